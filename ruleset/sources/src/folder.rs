@@ -15,25 +15,25 @@ use crate::snapshot::Snapshot;
 /// Like imports, paths are confined to the parent of the rule set's folder.
 #[derive(Debug)]
 pub struct Folder {
-    seen: RefCell<Snapshot>,
+    snapshot: RefCell<Snapshot>,
 }
 
 impl Folder {
     /// The inputs of a rule set that is a folder or a single rule file. Nothing is read yet.
     #[must_use]
     pub fn new(rules: &Path) -> Folder {
-        Folder { seen: RefCell::new(Snapshot::new(rules)) }
+        Folder { snapshot: RefCell::new(Snapshot::new(rules)) }
     }
 
     /// Everything that was requested so far, in its state just before it was read.
     #[must_use]
     pub fn into_snapshot(self) -> Snapshot {
-        self.seen.into_inner()
+        self.snapshot.into_inner()
     }
 
     /// Reads a single file of at most `bytes_max` bytes.
     fn read(&self, from: &str, bytes_max: u64) -> Result<Vec<u8>, Problem> {
-        let mut seen = self.seen.borrow_mut();
+        let mut seen = self.snapshot.borrow_mut();
         let path = input::locate(&seen.rules, from);
         seen.files.insert(from.to_owned(), path.as_deref().ok().and_then(Stamp::at));
         input::read(&path?, from, bytes_max)
@@ -47,7 +47,7 @@ impl Inputs for Folder {
     }
 
     fn files(&self, set: &FileSet) -> Files {
-        let mut seen = self.seen.borrow_mut();
+        let mut seen = self.snapshot.borrow_mut();
         let listing = Listing::of(&seen.rules, set);
         seen.sets.insert(set.clone(), listing.clone());
         let over = files::over_limit(set, seen.sets.values());

@@ -36,7 +36,7 @@ pub(crate) fn normalize(from: &str) -> Result<String, Problem> {
     for part in from.split('/') {
         match (part, parts.last()) {
             ("" | ".", _) => {}
-            ("..", Some(&"..")) => return Err(escapes(from)),
+            ("..", Some(&"..")) => return Err(escape_error(from)),
             ("..", Some(_)) => drop(parts.pop()),
             _ => parts.push(part),
         }
@@ -57,16 +57,16 @@ pub(crate) fn locate(rules: &Path, from: &str) -> Result<PathBuf, Problem> {
         }
         _ => root.to_owned(),
     };
-    if real.starts_with(root) { Ok(real) } else { Err(escapes(from)) }
+    if real.starts_with(root) { Ok(real) } else { Err(escape_error(from)) }
 }
 
 /// Reads a regular file of at most `bytes_max` bytes. `name` identifies it in errors.
 pub(crate) fn read(path: &Path, name: &str, bytes_max: u64) -> Result<Vec<u8>, Problem> {
     let failed = |error| unreadable(name, &error);
-    let file = platform::open(path).map_err(failed)?.ok_or_else(|| irregular(name))?;
+    let file = platform::open(path).map_err(failed)?.ok_or_else(|| not_regular_file(name))?;
     let metadata = file.metadata().map_err(failed)?;
     if !metadata.is_file() {
-        return Err(irregular(name));
+        return Err(not_regular_file(name));
     }
     let too_large = |length: u64| {
         Problem::error(name, format!("the file has {length} bytes, limit {bytes_max}"))
@@ -90,11 +90,11 @@ pub(crate) fn unreadable(name: &str, error: &io::Error) -> Problem {
     }
 }
 
-fn irregular(name: &str) -> Problem {
+fn not_regular_file(name: &str) -> Problem {
     Problem::error(name, "not a regular file").help("name the file itself, not a link or a folder")
 }
 
-fn escapes(from: &str) -> Problem {
+fn escape_error(from: &str) -> Problem {
     Problem::error(from, "the path leaves the folder above the rule set's own")
         .help("move the files into the rule set's folder, or into a folder beside it")
 }

@@ -1,5 +1,4 @@
-//! Loads a rule folder: every `*.rules.hcl` file under it and their imports. Size limits are checked before
-//! reading.
+//! Loads a rule folder: all `*.rules.hcl` files and their imports. Sizes are checked before reading.
 //!
 //! The command line, the language server, `dev` and build scripts all read through this crate, so
 //! that the same folder is the same rule set to each of them. Names are relative and use `/`, and
@@ -130,9 +129,9 @@ pub fn find(path: &Path, selection: Which) -> Result<Vec<Found>, SourcesError> {
     if is_folder {
         // An unreadable top folder is fatal. Errors below it are collected per entry.
         fs::read_dir(&base).map_err(missing)?;
-        walk.folder(&base, "", 0);
+        walk.visit_folder(&base, "", 0);
     } else if let Some(name) = path.file_name() {
-        walk.file(base.join(name), name.to_string_lossy().into_owned());
+        walk.add_file(base.join(name), name.to_string_lossy().into_owned());
     }
     if !matches!(selection, Which::Here | Which::Flat) {
         walk.read_imports(&base);
@@ -212,7 +211,7 @@ impl Walk {
         name.ends_with(SUFFIX) || self.selection != Which::Rules && name.ends_with(TEST_SUFFIX)
     }
 
-    fn folder(&mut self, path: &Path, prefix: &str, depth: usize) {
+    fn visit_folder(&mut self, path: &Path, prefix: &str, depth: usize) {
         if depth > FOLDER_DEPTH_MAX {
             let limit = FOLDER_DEPTH_MAX;
             return self.faults.push(Fault::TooDeep { path: prefix.to_owned(), limit });
@@ -233,13 +232,13 @@ impl Walk {
             let name = if prefix.is_empty() { file_name } else { format!("{prefix}/{file_name}") };
             match entry.file_type() {
                 Ok(kind) if kind.is_dir() && self.selection == Which::Flat => {}
-                Ok(kind) if kind.is_dir() => self.folder(&entry.path(), &name, depth + 1),
+                Ok(kind) if kind.is_dir() => self.visit_folder(&entry.path(), &name, depth + 1),
                 Ok(_) if self.accepts(&name) => {
                     if self.found.len() >= FILE_COUNT_MAX {
                         let path = if prefix.is_empty() { ".".into() } else { prefix.to_owned() };
                         return self.faults.push(Fault::TooMany { path, limit: FILE_COUNT_MAX });
                     }
-                    self.file(entry.path(), name);
+                    self.add_file(entry.path(), name);
                 }
                 Ok(_) => {}
                 Err(error) => self.unreadable(&name, &error),
@@ -280,7 +279,7 @@ impl Walk {
                 let is_missing = fs::symlink_metadata(&at)
                     .is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
                 if !is_missing {
-                    self.file(at, name);
+                    self.add_file(at, name);
                 }
             }
             (Ok(_), _) => self.faults.push(Fault::NotAFile { path: name }),
@@ -289,14 +288,14 @@ impl Walk {
         }
     }
 
-    fn file(&mut self, path: PathBuf, name: String) {
-        match self.text(&path, &name) {
+    fn add_file(&mut self, path: PathBuf, name: String) {
+        match self.read_text(&path, &name) {
             Ok(text) => self.found.push(Found { source: Source { name, text }, path }),
             Err(fault) => self.faults.push(fault),
         }
     }
 
-    fn text(&mut self, path: &Path, name: &str) -> Result<String, Fault> {
+    fn read_text(&mut self, path: &Path, name: &str) -> Result<String, Fault> {
         let unreadable = |error: std::io::Error| Fault::Unreadable {
             path: name.to_owned(),
             reason: error.to_string(),
@@ -318,8 +317,7 @@ impl Walk {
         if metadata.len() > FILE_BYTES_MAX {
             return Err(too_large(metadata.len(), FILE_BYTES_MAX));
         }
-        // The file may grow during the read, so enforce the limits on the bytes read. One extra byte detects
-        // an overrun.
+        // The file may grow during the read, so limit the bytes read. One extra byte detects an overrun.
         let left = FOLDER_BYTES_MAX.saturating_sub(self.total_bytes);
         let mut bytes = Vec::new();
         file.take(FILE_BYTES_MAX.min(left) + 1).read_to_end(&mut bytes).map_err(unreadable)?;

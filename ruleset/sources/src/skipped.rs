@@ -14,7 +14,7 @@ pub const OVERLOOKED_COUNT_MAX: usize = 20;
 /// Maximum number of entries examined under one symbolic link.
 const LINKED_COUNT_MAX: usize = 10_000;
 
-/// A file that [`crate::load`] skips although it looks like a rule file.
+/// A file that [`crate::read`] skips although it looks like a rule file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[error("{name} is not read: {}", match .why {
     Why::Name { .. } => "its name is not that of a rule file",
@@ -35,8 +35,7 @@ pub enum Why {
         /// The suggested name.
         meant: String,
     },
-    /// The file is in a symlinked folder. Such links are not followed, because their targets can change
-    /// unnoticed.
+    /// The file is in a symlinked folder, which is not followed because its target can change unnoticed.
     Link,
 }
 
@@ -54,7 +53,7 @@ impl Overlooked {
 }
 
 /// Returns up to [`OVERLOOKED_COUNT_MAX`] skipped files under `folder`, sorted by name. `read` is the list of
-/// loaded sources. Unreadable folders are ignored, since [`crate::load`] reports them.
+/// loaded sources. Unreadable folders are ignored, since [`crate::read`] reports them.
 #[must_use]
 pub fn overlooked(folder: &Path, read: &[Source]) -> Vec<Overlooked> {
     let Ok(base) = fs::canonicalize(folder).and_then(|base| fs::read_dir(&base).map(|_| base))

@@ -10,8 +10,7 @@ use crate::Overlooked;
 use crate::files::Listing;
 use crate::input::{self, Stamp};
 
-/// The names, sizes and change times of the inputs that a [`crate::Folder`] was asked for, including those
-/// that were missing.
+/// The names, sizes and change times of the inputs that a [`crate::Folder`] read or found missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot {
     pub(crate) rules: PathBuf,

@@ -3,7 +3,6 @@
 use cairn_ruleset::data::Problem;
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
 
-/// Maximum length of a pattern.
 const PATTERN_BYTES_MAX: usize = 1_024;
 
 /// Patterns over paths relative to the block's folder.

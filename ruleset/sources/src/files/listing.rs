@@ -14,11 +14,10 @@ use crate::input::{self, Stamp};
 const ENTRIES_MAX: usize = 200_000;
 /// Entries with these names are left out. `.git` is a file in a submodule or a worktree.
 const VERSION_CONTROL: [&str; 7] = [".git", ".hg", ".svn", ".bzr", ".jj", ".pijul", "_darcs"];
-/// Also ignored: Finder and Explorer create these automatically, which would make the digest
-/// machine-dependent.
+/// Also ignored: Finder and Explorer files, which would make the digest machine-dependent.
 const FILE_MANAGERS: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
-/// The selection of one block. It stops growing at one file over the limit.
+/// The files that one block selects. Listing stops as soon as the file limit is exceeded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Listing {
     /// The folder's real path.
@@ -47,7 +46,7 @@ impl Listing {
         listing
     }
 
-    /// Whether the listing has a file that is named relative to the rule set's folder.
+    /// Whether the listing contains `name`, a path relative to the rule set's folder.
     pub(crate) fn contains(&self, name: &str) -> bool {
         name.strip_prefix(&self.prefix).is_some_and(|path| self.files.contains_key(path))
     }

@@ -13,13 +13,12 @@ use super::{Globs, Listing, ReadFile};
 use crate::input;
 use crate::syntax::{At, Format, Text};
 
-/// Maximum size of a schema file.
 const SCHEMA_BYTES_MAX: u64 = 4 << 20;
 /// Maximum number of files that one schema may reference.
 const PARTS_MAX: usize = 256;
 /// Maximum number of violations reported per file and schema.
 const VIOLATIONS_MAX: usize = 10;
-/// The URI of the rule set's folder. It is deep enough that a reference which escapes stays recognizable.
+/// The URI of the rule set's folder. It is nested, so that a `$ref` that escapes it can be detected.
 const BASE: &str = "cairn:///above/parent/rules/";
 
 /// Validates each of the parsed `files` against every schema whose pattern matches it.
@@ -111,7 +110,7 @@ fn load(read_file: ReadFile<'_>, schema: &str) -> Result<Validator, Problem> {
         _ => utf8_percent_encode(part, NON_ALPHANUMERIC).to_string(),
     });
     let uri = format!("{BASE}{}", encoded.collect::<Vec<_>>().join("/"));
-    let parts = Parts::default();
+    let parts = SchemaStore::default();
     // The library keeps its retriever, which therefore cannot borrow `read_file`: a missing part fails the
     // build, is read here, and is available to the next attempt.
     loop {
@@ -163,7 +162,7 @@ fn read(read_file: ReadFile<'_>, name: &str) -> Result<Value, Problem> {
 
 /// Resolves references from memory, never from the network or the disk.
 #[derive(Clone, Default)]
-struct Parts(Arc<Mutex<Loaded>>);
+struct SchemaStore(Arc<Mutex<Loaded>>);
 
 #[derive(Default)]
 struct Loaded {
@@ -172,7 +171,7 @@ struct Loaded {
     missing: Option<String>,
 }
 
-impl Retrieve for Parts {
+impl Retrieve for SchemaStore {
     fn retrieve(
         &self,
         uri: &Uri<String>,

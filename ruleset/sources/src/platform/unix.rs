@@ -23,8 +23,7 @@ pub(crate) fn simplified(path: &Path) -> &Path {
     path
 }
 
-/// Opens a file for reading. Returns `None` for a symbolic link or socket. Does not block on a FIFO without a
-/// writer.
+/// Opens a file for reading, without blocking on a FIFO. Returns `None` for a symbolic link or socket.
 pub(crate) fn open(path: &Path) -> std::io::Result<Option<File>> {
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     // `custom_flags` takes a signed C integer. The flags use only its low bits.

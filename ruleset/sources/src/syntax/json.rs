@@ -11,12 +11,11 @@ use serde_json::value::RawValue;
 use super::node::{At, Kind, Node};
 use super::{Text, VALUES_MAX};
 
-/// Checks the syntax and returns the number of values. The first repeated key is a warning, because JSON
-/// permits it.
+/// Checks the syntax and returns the number of values. A duplicate key is legal, so it only warns.
 pub(super) fn check(file: &Text, warnings: &mut Vec<Problem>) -> Result<usize, Problem> {
     let count = |checks_keys| {
         let mut reader = serde_json::Deserializer::from_str(&file.text);
-        let count = Count { checks_keys }.deserialize(&mut reader)?;
+        let count = ValueCounter { checks_keys }.deserialize(&mut reader)?;
         reader.end().map(|()| count)
     };
     match count(true) {
@@ -76,13 +75,12 @@ fn explain(file: &Text, error: &serde_json::Error) -> (At, String) {
     (At::Byte(offset), message.to_owned())
 }
 
-/// Counts values without keeping them.
 #[derive(Clone, Copy)]
-struct Count {
+struct ValueCounter {
     checks_keys: bool,
 }
 
-impl<'de> DeserializeSeed<'de> for Count {
+impl<'de> DeserializeSeed<'de> for ValueCounter {
     type Value = usize;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<usize, D::Error> {
@@ -96,7 +94,7 @@ macro_rules! scalars {
     };
 }
 
-impl<'de> Visitor<'de> for Count {
+impl<'de> Visitor<'de> for ValueCounter {
     type Value = usize;
 
     fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {

@@ -134,7 +134,6 @@ impl<'a> Text<'a> {
         }
     }
 
-    /// An error at a position.
     pub(crate) fn error(&self, at: At, message: impl Into<String>) -> Problem {
         let (line, column) = match at {
             At::Line(line, column) => (line, column),

@@ -9,7 +9,6 @@ use quick_xml::events::{BytesStart, Event};
 use super::Text;
 use super::node::At;
 
-/// Maximum nesting depth of elements.
 const DEPTH_MAX: usize = 1_024;
 
 /// The encoding of a file without a byte order mark (XML 1.0, appendix F).

@@ -44,7 +44,7 @@ pub(super) fn parse(
             unused: BTreeMap::new(),
             documents: Vec::new(),
             value_count: 0,
-            aliased: 0,
+            aliased_count: 0,
         };
         let mut events = Parser::new_from_str(padded.as_ref().map_or(&*text, |one| &one.text));
         let error = loop {
@@ -109,8 +109,8 @@ struct Parsed {
     height: usize,
     /// Whether it is a mapping or a sequence of mappings.
     can_merge: bool,
-    /// The spelling of a scalar that is not a string.
-    spelling: Option<Rc<str>>,
+    /// The source text of a scalar that is not a string.
+    source_text: Option<Rc<str>>,
 }
 
 /// A sequence or a mapping that is not complete yet.
@@ -135,7 +135,7 @@ struct Reader<'a> {
     unused: BTreeMap<usize, At>,
     documents: Vec<Rc<Node>>,
     value_count: usize,
-    aliased: usize,
+    aliased_count: usize,
 }
 
 impl Reader<'_> {
@@ -149,7 +149,11 @@ impl Reader<'_> {
                     self.open.pop()
                 {
                     let (at, node) = (node.at, Rc::new(node));
-                    self.add(Parsed { node, size, height, can_merge, spelling: None }, anchor, at)?;
+                    self.add(
+                        Parsed { node, size, height, can_merge, source_text: None },
+                        anchor,
+                        at,
+                    )?;
                 }
             }
             Event::Scalar(text, style, anchor, tag) => {
@@ -159,10 +163,14 @@ impl Reader<'_> {
                 if self.open.is_empty() && text.is_empty() && value.is_null() {
                     return Ok(());
                 }
-                let spelling = (!value.is_string()).then(|| text.as_ref().into());
+                let source_text = (!value.is_string()).then(|| text.as_ref().into());
                 let node = Rc::new(Node { at, kind: Kind::Scalar(value) });
                 let size = 1 + text.len() / BYTES_PER_VALUE;
-                self.add(Parsed { node, size, height: 0, can_merge: false, spelling }, anchor, at)?;
+                self.add(
+                    Parsed { node, size, height: 0, can_merge: false, source_text },
+                    anchor,
+                    at,
+                )?;
             }
             Event::Alias(anchor) => {
                 self.unused.remove(&anchor);
@@ -170,8 +178,8 @@ impl Reader<'_> {
                     let reason = "the alias refers to its own parent or to another document";
                     return Err(self.file.invalid(at, reason));
                 };
-                self.aliased += target.size;
-                if self.aliased > VALUES_MAX {
+                self.aliased_count += target.size;
+                if self.aliased_count > VALUES_MAX {
                     let reason = format!("the aliases expand to more than {VALUES_MAX} values");
                     return Err(self.file.invalid_with(at, reason, "use fewer nested aliases"));
                 }
@@ -262,7 +270,7 @@ impl Reader<'_> {
 fn key_text(key: &Parsed) -> Option<&str> {
     match &key.node.kind {
         Kind::Scalar(Value::String(text)) => Some(text),
-        _ => key.spelling.as_deref(),
+        _ => key.source_text.as_deref(),
     }
 }
 

@@ -34,7 +34,7 @@ impl Padded {
         let mut padded = Padded { text: text.to_owned(), lines: BTreeSet::new() };
         let (mut error, mut parsed_bytes) = (error.clone(), 0);
         for _ in 0..ATTEMPTS_MAX {
-            let lines = shallow_lines(&padded.text, &error)?;
+            let lines = underindented_lines(&padded.text, &error)?;
             let count = padded.lines.len();
             padded.lines.extend(lines);
             parsed_bytes += text.len() + padded.lines.len() * PADDING;
@@ -61,7 +61,7 @@ impl Padded {
     }
 }
 
-fn shallow_lines(text: &str, error: &ScanError) -> Option<std::ops::RangeInclusive<usize>> {
+fn underindented_lines(text: &str, error: &ScanError) -> Option<std::ops::RangeInclusive<usize>> {
     let line = error.marker().line();
     match error.info() {
         "invalid indentation" | "invalid indentation in flow construct" => Some(line..=line),

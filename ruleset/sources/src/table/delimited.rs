@@ -16,8 +16,8 @@ const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 /// The number of rows from which the separator is chosen.
 const SAMPLE_ROWS: usize = 200;
 
-/// The cells of delimited text. A first line such as `sep=;` names the separator. Otherwise it is the one with
-/// the highest `score` for the first rows, and among equals the one that splits them most evenly.
+/// Parses delimited text. A first line such as `sep=;` sets the separator. Otherwise the separator with the
+/// highest `score` on the first rows wins, and ties go to the one that splits them most evenly.
 ///
 /// With `is_lenient`, a field on one line may have text after its closing quotation mark.
 ///
@@ -33,7 +33,7 @@ pub fn delimited(
         true => decoded.text.replace("\r\n", "\n").replace('\r', "\n").into(),
         false => Cow::Borrowed(&decoded.text),
     };
-    let named = SEPARATORS
+    let declared = SEPARATORS
         .into_iter()
         .find_map(|one| Some((one, text.strip_prefix(&format!("sep={one}\n"))?)));
     let is_tsv = file.to_ascii_lowercase().ends_with(".tsv");
@@ -43,7 +43,7 @@ pub fn delimited(
         let shape = shape(&sample);
         (score(&sample), is_tsv && *separator == '\t' && shape.0 > 0, shape, Reverse(*index))
     };
-    let (separator, body, line) = match named {
+    let (separator, body, line) = match declared {
         Some((separator, body)) => (separator, body, 2),
         None => (
             SEPARATORS.into_iter().enumerate().max_by_key(rank).map_or(',', |best| best.1),
@@ -113,7 +113,7 @@ fn field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
     let Some(inner) = text.trim_start_matches(' ').strip_prefix('"') else {
         return Some((plain.into(), after_plain));
     };
-    let close = closing(inner)?;
+    let close = closing_quote(inner)?;
     let (quoted, after) = (&inner[..close], inner[close + 1..].trim_start_matches(' '));
     // Reject two stray quotation marks in different rows. With commas, this is indistinguishable from a
     // multi-line cell.
@@ -135,7 +135,7 @@ fn field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
 fn lenient_field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
     let line = text.split('\n').next()?;
     let (quoted, rest) = match line.strip_prefix('"') {
-        Some(inner) => closing(inner).map(|close| (&inner[..close], &text[close + 2..]))?,
+        Some(inner) => closing_quote(inner).map(|close| (&inner[..close], &text[close + 2..]))?,
         None => ("", text),
     };
     let (tail, after) = rest.split_at(rest.find([separator, '\n']).unwrap_or(rest.len()));
@@ -143,7 +143,7 @@ fn lenient_field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
 }
 
 /// The position of the first quotation mark that is not doubled.
-fn closing(inner: &str) -> Option<usize> {
+fn closing_quote(inner: &str) -> Option<usize> {
     let mut close = inner.find('"')?;
     while inner[close + 1..].starts_with('"') {
         close += 2 + inner[close + 2..].find('"')?;

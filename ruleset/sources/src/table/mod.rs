@@ -70,7 +70,8 @@ fn only_sheet(file: &str, mut sheets: Vec<Grid>) -> Result<Grid, Problem> {
             Layout::Workbook(title) => Some(title.as_str()),
             _ => None,
         });
-        let message = format!("the workbook has several sheets: {}", workbook::listed(titles));
+        let message =
+            format!("the workbook has several sheets: {}", workbook::format_titles(titles));
         return Err(Problem::error(file, message).help("select one with `sheet = \"…\"`"));
     }
     sheets.pop().ok_or_else(|| Problem::error(file, "the workbook has no visible sheet"))

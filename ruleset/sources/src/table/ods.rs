@@ -11,10 +11,9 @@ use quick_xml::XmlVersion;
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesStart, Event};
 
-use super::workbook::{Sheets, number, unreadable};
+use super::workbook::{Sheets, format_number, unreadable};
 
-/// Maximum number of non-empty cells per row. [`Grid`] has a lower limit, which it reports first for most
-/// rows.
+/// Maximum number of non-empty cells per row. The lower limit of [`Grid`] usually applies first.
 const ROW_CELLS_MAX: usize = 1 << 16;
 
 /// Consecutive equal cells of a row.
@@ -164,7 +163,7 @@ impl<R: Read> Parser<'_, R> {
                 }
                 "office:value" => {
                     let parsed = text.parse().map_err(|_| self.damaged("a number is malformed"))?;
-                    value = Some((CellKind::Number, number(parsed)));
+                    value = Some((CellKind::Number, format_number(parsed)));
                 }
                 "office:boolean-value" => value = Some((CellKind::Bool, text.to_lowercase())),
                 "office:date-value" | "office:time-value" => {

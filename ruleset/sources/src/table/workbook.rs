@@ -11,8 +11,7 @@ use super::ods;
 
 /// Maximum total size of a workbook's unpacked parts, and of its cells in memory.
 const UNPACKED_BYTES_MAX: usize = 256 << 20;
-/// Maximum number of cells in an `.xls` file, including the empty cells between values, which its reader
-/// stores.
+/// Maximum number of cells in an `.xls` file, including empty ones, which its reader also stores.
 const XLS_CELLS_MAX: usize = 4_000_000;
 
 const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
@@ -61,11 +60,12 @@ pub fn workbook_and_skipped(
         }
     }
     match title {
-        Some(title) if sheets.grids.is_empty() => Err(Problem::error(
-            file,
-            format!("the workbook has no sheet {title:?}"),
-        )
-        .help(format!("its sheets are {}", listed(sheets.skipped.iter().map(String::as_str))))),
+        Some(title) if sheets.grids.is_empty() => {
+            Err(Problem::error(file, format!("the workbook has no sheet {title:?}")).help(format!(
+                "its sheets are {}",
+                format_titles(sheets.skipped.iter().map(String::as_str))
+            )))
+        }
         _ => Ok((sheets.grids, sheets.skipped)),
     }
 }
@@ -136,7 +136,7 @@ impl Filler {
             Data::Empty => return Ok(()),
             Data::String(text) => (CellKind::Text, text),
             Data::Int(value) => (CellKind::Number, value.to_string()),
-            Data::Float(value) => (CellKind::Number, number(value)),
+            Data::Float(value) => (CellKind::Number, format_number(value)),
             Data::Bool(value) => (CellKind::Bool, value.to_string()),
             Data::DateTime(date) if date.is_datetime() && (1.0..3e6).contains(&date.as_f64()) => {
                 let (year, month, day, ..) = date.to_ymd_hms_milli();
@@ -195,7 +195,7 @@ fn xls(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
 }
 
 /// A number as a spreadsheet shows it. Calculations leave noise after the 15th digit: 0.1 + 0.2 shows as 0.3.
-pub(super) fn number(value: f64) -> String {
+pub(super) fn format_number(value: f64) -> String {
     let shortest = value.to_string();
     match shortest.split_once('.') {
         Some((_, decimals)) if decimals.len() > 6 => {
@@ -232,6 +232,6 @@ pub(super) fn unreadable(file: &str, reason: impl Display) -> Problem {
 }
 
 /// The first few titles, separated by commas.
-pub(super) fn listed<'a>(titles: impl Iterator<Item = &'a str>) -> String {
+pub(super) fn format_titles<'a>(titles: impl Iterator<Item = &'a str>) -> String {
     titles.take(20).map(|title| format!("{title:?}")).collect::<Vec<_>>().join(", ")
 }
