@@ -23,7 +23,7 @@ use cairn_ruleset::rng;
 use cairn_sdk::{Context, Evaluator, Outcome, Pity, Reader};
 use support::{Fixture, Rng, build, generate, image_of};
 
-struct Counting;
+struct CountingAllocator;
 
 thread_local! {
     /// Per thread, because a reader's background thread allocates its reports.
@@ -32,7 +32,7 @@ thread_local! {
 
 // SAFETY: Every call is passed on unchanged to the system allocator, which upholds the contract;
 // counting touches no memory of the caller.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         // SAFETY: The caller upholds the contract for `layout`.
@@ -46,7 +46,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const ROUNDS: u32 = 12;
 
@@ -109,7 +109,7 @@ fn reporting_overhead(label: &str, program: Program, trigger: &str, calls: u32) 
     let sink =
         std::thread::spawn(move || std::io::copy(&mut socket.accept()?.0, &mut std::io::sink()));
     let mut reader = Reader::open(state.path(), agent::CHANNEL).expect("a live version");
-    let mut plain = Fixture::new(program).chosen;
+    let mut plain = Fixture::new(program).auto_backend;
     let time = |evaluator: &mut Evaluator| {
         let version = evaluator.version().clone();
         let mut context = Context::for_trigger(&version, trigger).expect("a trigger");

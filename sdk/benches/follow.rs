@@ -1,5 +1,4 @@
-//! Benchmarks the cost of version changes: 500 activations under a game that ticks 60 times a
-//! second.
+//! Benchmarks version changes: 500 activations under a game that ticks at 60 Hz.
 //!
 //! `cargo xtask bench follow`. Prints the CPU time that the game's thread spends in `tick()` and the next
 //! evaluation, for frames with and without a version change, and the memory use after every 100 versions. The
@@ -57,7 +56,7 @@ fn memory() -> (u64, usize) {
 
 /// Runs frames until the last version is live. Returns the costs of frames with and without a version change.
 fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
-    let (mut frames, mut others) = (Vec::new(), Vec::new());
+    let (mut frames, mut steady_frames) = (Vec::new(), Vec::new());
     let mut outcome = Outcome::new();
     let mut version = reader.pin();
     reader.evaluator().expect("an evaluator");
@@ -80,7 +79,7 @@ fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
         evaluator.eval(&context, &mut outcome).expect("an outcome");
         let elapsed = cpu_time() - before;
         if !is_new {
-            others.push(elapsed);
+            steady_frames.push(elapsed);
         } else {
             frames.push(elapsed);
             if frames.len().is_multiple_of(100) {
@@ -92,7 +91,7 @@ fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
             }
         }
     }
-    [frames, others]
+    [frames, steady_frames]
 }
 
 /// Returns the median, p99 and maximum.
@@ -109,7 +108,7 @@ fn main() {
     let example = example();
     activate(state.path(), &compiler, &version(&example, 1), 1);
     let reader = Reader::open(state.path(), CHANNEL).expect("a live version");
-    let [mut frames, mut others] = std::thread::scope(|scope| {
+    let [mut frames, mut steady_frames] = std::thread::scope(|scope| {
         let game = scope.spawn(|| play(reader));
         for generation in 2..=VERSIONS {
             // Longer than a frame, so that each version is seen.
@@ -118,7 +117,7 @@ fn main() {
         }
         game.join().expect("the game ends")
     });
-    let all = [("with a new version", &mut frames), ("without", &mut others)];
+    let all = [("with a new version", &mut frames), ("without", &mut steady_frames)];
     let [worst, _] = all.map(|(label, frames)| {
         let [median, p99, worst] = percentiles(frames);
         let count = frames.len();

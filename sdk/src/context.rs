@@ -29,7 +29,7 @@ pub struct Context {
     set: Vec<bool>,
     unset: usize,
     /// Bit mask of the fields whose values were rejected. Their errors have already been counted.
-    refused: u64,
+    rejected_fields: u64,
     /// The limit of each counter.
     counters: Vec<i64>,
     /// Whether the game overrode each timer's schedule.
@@ -86,7 +86,7 @@ impl Context {
             set: vec![false; fields.len()],
             fields,
             unset,
-            refused: 0,
+            rejected_fields: 0,
             counters: (0..counters as u16).filter_map(|at| image.counter_max(at)).collect(),
             overridden: vec![false; timers],
             has_overrides: false,
@@ -104,7 +104,7 @@ impl Context {
     pub fn clear(&mut self) {
         self.set.fill(false);
         self.unset = self.fields.len();
-        self.refused = 0;
+        self.rejected_fields = 0;
         if let Some(slots) = self.bytes.get_mut(slot_at(0)..) {
             slots.fill(0);
         }
@@ -421,7 +421,7 @@ impl Context {
 
     #[cold]
     fn reject_field(&mut self, field: u16, error: Error) -> Error {
-        self.refused |= 1 << (field % 64);
+        self.rejected_fields |= 1 << (field % 64);
         self.record_error(error)
     }
 
@@ -432,10 +432,11 @@ impl Context {
 
     /// As [`Context::bytes`], for an evaluation. Its error is counted, unless the setters have counted it.
     #[inline]
-    pub(crate) fn complete(&self) -> Result<&[u8]> {
+    pub(crate) fn bytes_for_eval(&self) -> Result<&[u8]> {
         self.bytes().map_err(|error| {
-            let is_counted =
-                |(field, set): (usize, &bool)| *set || self.refused >> (field % 64) & 1 == 1;
+            let is_counted = |(field, set): (usize, &bool)| {
+                *set || self.rejected_fields >> (field % 64) & 1 == 1
+            };
             if self.set.iter().enumerate().all(is_counted) {
                 error
             } else {
@@ -456,11 +457,11 @@ impl Context {
             self.shape = match self.on {
                 On::Trigger(index) => {
                     let fields = image.fields(index).map(|field| {
-                        let of = match field.slot.ty {
-                            Type::Enum(of) => image.enum_name(of).unwrap_or_default(),
+                        let enum_name = match field.slot.ty {
+                            Type::Enum(enum_name) => image.enum_name(enum_name).unwrap_or_default(),
                             _ => "",
                         };
-                        (field.name, field.slot.ty, of)
+                        (field.name, field.slot.ty, enum_name)
                     });
                     shape(self.on_name(), fields)
                 }

@@ -35,8 +35,7 @@ impl Window {
         Window { bucket_ms, head: 0, hits: [0; BUCKETS], total: 0 }
     }
 
-    /// Expires the buckets that left the window. If the clock jumps back, nothing expires until it catches
-    /// up.
+    /// Expires old buckets. If the clock jumps back, nothing expires until it catches up.
     fn advance(&mut self, now_ms: i64) {
         let now = u64::try_from(now_ms).unwrap_or(0) / self.bucket_ms;
         let passed = now.saturating_sub(self.head);

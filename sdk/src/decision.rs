@@ -150,7 +150,6 @@ impl<'a> Decision<'a> {
 }
 
 impl Output<'_> {
-    /// Returns a rule's outcomes.
     #[inline(always)]
     pub(crate) fn emissions(&self, rule: u16) -> impl Iterator<Item = Emission<'_>> {
         let records = self.shape.rules.get(usize::from(rule)).map_or(&[][..], Vec::as_slice);

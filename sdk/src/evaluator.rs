@@ -15,7 +15,7 @@ use crate::Engine;
 use crate::decision::Run;
 use crate::meter::Recorder;
 use crate::runner::{Chain, Extent, Failure, Sandbox};
-use crate::unit::{Killed, Shape, Unit, eval_fragment};
+use crate::unit::{FragmentKills, Shape, Unit, eval_fragment};
 use crate::{
     Backend, Code, Context, Decision, Error, Kills, LootRequest, Outcome, Result, Version,
 };
@@ -38,7 +38,6 @@ pub struct Evaluator {
     backend: Backend,
 }
 
-/// The fragments, grouped by trigger and timer.
 struct Fragments {
     by_trigger: Vec<Group>,
     by_timer: Vec<Group>,
@@ -190,7 +189,7 @@ impl Evaluator {
         }
     }
 
-    /// Replaces the recorder, for an agent, whose channels share evaluators.
+    /// Replaces the recorder. The agent needs this because its channels share evaluators.
     #[doc(hidden)]
     pub fn set_recorder(&mut self, recorder: Option<Recorder>) {
         self.recorder = recorder;
@@ -236,7 +235,7 @@ impl Evaluator {
             }
             found = true;
             let words = unit.shape.words.len();
-            let kills = unit.kills.get_or_insert_with(|| Box::new(Killed::none(words)));
+            let kills = unit.kills.get_or_insert_with(|| Box::new(FragmentKills::none(words)));
             if meta.name == name {
                 kills.fragment = killed;
             }
@@ -256,7 +255,7 @@ impl Evaluator {
     /// `on_fault = "fail"` (others are listed in [`Outcome::faults`]).
     pub fn eval(&mut self, context: &Context, outcome: &mut Outcome) -> Result<()> {
         self.check_version(context)?;
-        let bytes = context.complete()?;
+        let bytes = context.bytes_for_eval()?;
         outcome.clear();
         outcome.copy_from(&self.run(context, bytes)?);
         Ok(())
@@ -270,7 +269,7 @@ impl Evaluator {
     #[inline]
     pub fn decide(&mut self, context: &Context) -> Result<Decision<'_>> {
         self.check_version(context)?;
-        self.run(context, context.complete()?)
+        self.run(context, context.bytes_for_eval()?)
     }
 
     #[inline(always)]
@@ -293,13 +292,13 @@ impl Evaluator {
                 let Some(unit) = units.get_mut(usize::from(fragment)) else { continue };
                 let kills = unit.kills.as_deref();
                 if let Some(kills) = kills {
-                    let off = (0..unit.shape.rules.len()).filter(|rule| kills.rule(*rule));
+                    let off = (0..unit.shape.rules.len()).filter(|rule| kills.is_disabled(*rule));
                     run.off.extend(off.map(|rule| (fragment, rule as u16)));
                 }
                 match eval_fragment(sandbox, &mut unit.runner, kills, bytes) {
                     Ok(out) => run.record(fragment, &unit.shape, out),
                     Err(failure) => {
-                        skip(version, fragment, kills, failure)
+                        skip_or_fail(version, fragment, kills, failure)
                             .map_err(|error| context.record_error(error))?;
                         run.faults.push(fragment);
                     }
@@ -307,12 +306,11 @@ impl Evaluator {
             }
         }
         if let Some(recorder) = recorder {
-            recorder.evaluated(context.on(), bytes, context.timer_overrides(), run.fired());
+            recorder.record_evaluation(context.on(), bytes, context.timer_overrides(), run.fired());
         }
         Ok(Decision { sandbox, units, run })
     }
 
-    /// Rejects a context of another version.
     #[inline]
     fn check_version(&self, context: &Context) -> Result<()> {
         if Arc::ptr_eq(context.version(), &self.version)
@@ -421,9 +419,14 @@ fn rules(version: &Version, fragment: u16) -> &[RuleMeta] {
 
 /// Skips a failed fragment, unless one of its rules specifies `on_fault = "fail"`.
 #[cold]
-fn skip(version: &Version, fragment: u16, kills: Option<&Killed>, failure: Failure) -> Result<()> {
+fn skip_or_fail(
+    version: &Version,
+    fragment: u16,
+    kills: Option<&FragmentKills>,
+    failure: Failure,
+) -> Result<()> {
     // A disabled rule cannot fail the evaluation.
-    let off = |rule| kills.is_some_and(|kills| kills.rule(rule));
+    let off = |rule| kills.is_some_and(|kills| kills.is_disabled(rule));
     let mut rules = rules(version, fragment).iter().enumerate();
     let strict = rules.any(|(at, rule)| rule.on_fault == OnFault::Fail && !off(at));
     if strict || matches!(failure, Failure::Context { .. }) {
@@ -437,7 +440,6 @@ fn unknown_fragment(version: &Version, fragment: u16) -> Error {
     version.unknown("fragment", &fragment.to_string())
 }
 
-/// Converts a fragment's failure into the public error type.
 #[cold]
 fn to_error(version: &Version, fragment: u16, failure: Failure) -> Error {
     let meta = version.fragments().get(usize::from(fragment));

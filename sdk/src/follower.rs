@@ -51,7 +51,7 @@ pub(crate) enum Command {
 /// State shared between the background thread and the game.
 #[derive(Default)]
 pub(crate) struct Mailbox {
-    is_waiting: AtomicBool,
+    has_result: AtomicBool,
     ready: Mutex<Option<Result<Ready>>>,
     /// Whether to prepare an evaluator with each version.
     needs_evaluator: AtomicBool,
@@ -61,7 +61,7 @@ pub(crate) struct Mailbox {
 
 impl std::fmt::Debug for Mailbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Mailbox").field("is_waiting", &self.is_waiting).finish_non_exhaustive()
+        f.debug_struct("Mailbox").field("has_result", &self.has_result).finish_non_exhaustive()
     }
 }
 
@@ -73,12 +73,12 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Mailbox {
     /// Whether [`Mailbox::take`] would return a result. Costs one atomic load.
     #[inline]
-    pub(crate) fn is_waiting(&self) -> bool {
-        self.is_waiting.load(Ordering::Acquire)
+    pub(crate) fn has_result(&self) -> bool {
+        self.has_result.load(Ordering::Acquire)
     }
 
     pub(crate) fn take(&self) -> Option<Result<Ready>> {
-        self.is_waiting.store(false, Ordering::Relaxed);
+        self.has_result.store(false, Ordering::Relaxed);
         lock(&self.ready).take()
     }
 
@@ -88,7 +88,7 @@ impl Mailbox {
         if result.is_ok() || !matches!(*ready, Some(Ok(_))) {
             *ready = Some(result);
         }
-        self.is_waiting.store(true, Ordering::Release);
+        self.has_result.store(true, Ordering::Release);
     }
 
     /// Requests an evaluator with every future version.
@@ -116,7 +116,7 @@ pub(crate) struct Follower {
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) reporter: Arc<Mutex<Reporter>>,
     /// The generation word, and its value at the last successful poll.
-    pub(crate) seen: Option<(Arc<GenerationWord>, u64)>,
+    pub(crate) last_word: Option<(Arc<GenerationWord>, u64)>,
     /// The latest version delivered to the game, which may not have taken it yet.
     pub(crate) live: Option<Arc<Version>>,
     /// The bundle file that is followed until an agent has a live version.
@@ -138,7 +138,7 @@ impl Follower {
                 report_at = Instant::now() + reporter::PERIOD;
             }
             retired.retain(|version| Arc::strong_count(version) > 1);
-            let interval = match (failures, &self.seen) {
+            let interval = match (failures, &self.last_word) {
                 (0, Some(_)) => POLL_INTERVAL,
                 (0, None) => STARTUP_INTERVAL,
                 _ => (BACKOFF_BASE * (1 << failures.min(5))).min(POLL_INTERVAL),
@@ -173,7 +173,6 @@ impl Follower {
         }
     }
 
-    /// Reads the agent's heartbeat file.
     pub(crate) fn read_heartbeat(&self) {
         let path = beat_path(&self.state);
         let read = permissions::read(&path, BEAT_BYTES as u64, FileKind::Data);
@@ -201,12 +200,12 @@ impl Follower {
             return self.poll_file();
         }
         let path = live::generation_path(&self.state, &self.channel);
-        let known = self.seen.as_ref().filter(|(word, _)| word.is_at(&path));
+        let known = self.last_word.as_ref().filter(|(word, _)| word.is_at(&path));
         // A different file means that the state directory was recreated, so generations may restart.
-        let was_reset = self.seen.is_some() && known.is_none();
+        let was_reset = self.last_word.is_some() && known.is_none();
         let word = match known {
             Some((word, _)) => Arc::clone(word),
-            None => match self.map(&path)? {
+            None => match self.map_word(&path)? {
                 Some(word) => Arc::new(word),
                 // A game that already has a version keeps it while waiting for an agent.
                 None if self.live.is_some() => return self.poll_file(),
@@ -215,7 +214,11 @@ impl Follower {
         };
         // Loaded before the record, so that the next poll detects any change in between.
         let now = word.load();
-        if self.seen.as_ref().is_some_and(|(seen, then)| Arc::ptr_eq(seen, &word) && *then == now) {
+        if self
+            .last_word
+            .as_ref()
+            .is_some_and(|(seen, then)| Arc::ptr_eq(seen, &word) && *then == now)
+        {
             return Ok(None);
         }
         let record = self.read_record()?.ok_or_else(|| self.not_live())?;
@@ -237,15 +240,15 @@ impl Follower {
             Some(version) => Some(self.prepare(version, Some(&word), now)?),
             None => None,
         };
-        (self.seen, self.file) = (Some((word, now)), None);
+        (self.last_word, self.file) = (Some((word, now)), None);
         Ok(ready)
     }
 
     /// Prepares the version in the bundle file, if it is a new one.
     fn poll_file(&mut self) -> Result<Option<Ready>> {
         let (Some(file), Some(live)) = (&mut self.file, &self.live) else { return Ok(None) };
-        let read =
-            file.poll(|path| Version::shipped_of(&live.ruleset, path, self.scope.clone()))?;
+        let read = file
+            .poll(|path| Version::shipped_for_ruleset(&live.ruleset, path, self.scope.clone()))?;
         let Some(mut version) = read.filter(|read| read.digest != live.digest) else {
             return Ok(None);
         };
@@ -253,7 +256,7 @@ impl Follower {
         self.prepare(version, None, 0).map(Some)
     }
 
-    fn map(&self, path: &Path) -> Result<Option<GenerationWord>> {
+    fn map_word(&self, path: &Path) -> Result<Option<GenerationWord>> {
         if self.live.is_none() || self.state.exists() {
             permissions::check_dir(&self.state, FileKind::Data)?;
         }

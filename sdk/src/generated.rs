@@ -9,8 +9,8 @@ use crate::report::Read;
 use crate::{Error, Result, Version};
 
 impl Version {
-    /// Reads parameters for generated code: `Params(version.param_reader(&TYPED_PARAMS))`. A parameter that is
-    /// missing, or that the code would misread, is `None`, and health gates count that.
+    /// Reads parameters for generated code: `Params(version.param_reader(&TYPED_PARAMS))`. A missing or
+    /// incompatible parameter yields `None`, which health gates count as an error.
     pub fn param_reader<'a>(&'a self, names: &'a [&str]) -> impl Fn(u16) -> Option<i64> + 'a {
         move |index| self.param_raw(self.typed_param_index(names.get(usize::from(index))?).ok()??)
     }

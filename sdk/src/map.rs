@@ -59,7 +59,6 @@ pub(crate) struct GenerationWord {
     file: FileId,
 }
 
-/// Size of the generation file.
 const WORD_BYTES: usize = 8;
 
 impl GenerationWord {

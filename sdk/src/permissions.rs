@@ -9,10 +9,8 @@ use std::path::Path;
 
 use crate::{Error, Result, platform};
 
-/// The kind of content in a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileKind {
-    /// Data that is only read.
     Data,
     /// Executable code. Root is trusted as an owner, because it could replace this process anyway.
     Code,
@@ -25,7 +23,6 @@ fn check(path: &Path, metadata: &Metadata, kind: FileKind, safe_mode: u32) -> Re
     platform::check_mode(path, metadata, safe_mode)
 }
 
-/// Checks a directory.
 pub(crate) fn check_dir(path: &Path, kind: FileKind) -> Result<()> {
     let metadata =
         std::fs::metadata(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;

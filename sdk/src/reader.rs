@@ -79,11 +79,11 @@ impl Reader {
     /// agent's own zone is not inherited, because one machine may serve games of several shards.
     ///
     /// # Errors
-    /// As [`Reader::pending`].
+    /// As [`Reader::open_blocks`].
     pub fn open_at(state_dir: &Path, channel: &str, scope: Scope) -> Result<Reader> {
         if state_dir.is_file() {
             let ruleset = channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset);
-            let version = Version::shipped_of(ruleset, state_dir, scope)?;
+            let version = Version::shipped_for_ruleset(ruleset, state_dir, scope)?;
             return Reader::serve(version, state_dir, channel, true);
         }
         let mut follower = follower(state_dir, channel, scope);
@@ -96,7 +96,7 @@ impl Reader {
     /// game.
     ///
     /// # Errors
-    /// As [`Reader::pending`], after the timeout; `Mode` immediately.
+    /// As [`Reader::open_blocks`], after the timeout; `Mode` immediately.
     pub fn open_within(
         state_dir: &Path,
         channel: &str,
@@ -120,7 +120,7 @@ impl Reader {
     ///
     /// # Errors
     /// `Thread` if the background thread cannot be spawned. If `state_dir` is a bundle file, that is opened
-    /// instead, with the errors of [`Reader::pending`].
+    /// instead, with the errors of [`Reader::open_blocks`].
     pub fn starting_with(version: Version, state_dir: &Path, channel: &str) -> Result<Reader> {
         match state_dir.is_file() {
             true => Reader::open_at(state_dir, channel, version.scope().clone()),
@@ -176,16 +176,16 @@ impl Reader {
 
     /// Polls for a new version; call it about once a frame. Returns `true` if [`Reader::pin`] now
     /// returns a different one: a new generation, different kill switches, or a rebuilt bundle file.
-    /// Each call also counts as progress: a game that stops ticking holds a staged rollout.
+    /// Each call also counts as progress: a game that stops ticking blocks a staged rollout.
     ///
     /// # Errors
-    /// As [`Reader::pending`], once per failed attempt to load a new version. The pinned version stays in
+    /// As [`Reader::open_blocks`], once per failed attempt to load a new version. The pinned version stays in
     /// effect, and the background thread retries.
     #[inline]
     pub fn tick(&mut self) -> Result<bool> {
         self.progress.set(Activity::Active);
         let word = self.word.as_ref().map_or(0, |word| word.load());
-        if word == self.last_word && !self.mailbox.is_waiting() {
+        if word == self.last_word && !self.mailbox.has_result() {
             return Ok(false);
         }
         self.follow(word)
@@ -294,7 +294,7 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
         factory: Arc::new(EvaluatorFactory::new(state.to_owned())),
         mailbox: Arc::default(),
         reporter: Arc::new(Mutex::new(Reporter::new(state, channel))),
-        seen: None,
+        last_word: None,
         live: None,
         file: None,
         is_standalone: false,

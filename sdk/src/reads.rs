@@ -1,4 +1,4 @@
-//! Lookups that count towards the error gate.
+//! Lookups whose results count toward a rollout's error rate gate.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Sends a reader's reports. It never blocks, and an agent that is slow, absent or too old costs only reports.
+//! Sends a reader's reports without blocking. They are dropped if the agent is slow, absent or too old.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{ErrorKind, Read as _, Write as _};
@@ -62,7 +62,7 @@ impl Reporter {
             progress: Arc::default(),
             is_ended: false,
             is_counting: setting != "off",
-            // A mistyped value was meant to disable something, and inputs are the sensitive part.
+            // Any other value disables sampling: a typo must not leak inputs, which may be sensitive.
             is_sampling: matches!(&*setting, "" | "all"),
             state: Report { game, ..Report::default() },
             is_changed: true,
@@ -92,15 +92,15 @@ impl Reporter {
         self.state.alarm =
             alarm.map(|(digest, reason)| (digest, reason.chars().take(TEXT_CHARS_MAX).collect()));
         self.is_changed = true;
-        if self.is_ready() {
+        if self.connect_and_flush() {
             self.send(Vec::new());
         }
     }
 
     /// Sends the counts. Without an agent they are discarded, because they would be stale when one starts.
     pub(crate) fn report(&mut self) {
-        if !self.is_ended && (self.is_ready() || self.link.is_none()) {
-            self.collect();
+        if !self.is_ended && (self.connect_and_flush() || self.link.is_none()) {
+            self.send_counts();
         }
     }
 
@@ -112,8 +112,8 @@ impl Reporter {
         if is_orderly {
             self.progress.set(Activity::Closed);
         }
-        self.is_ready();
-        self.collect();
+        self.connect_and_flush();
+        self.send_counts();
     }
 
     /// Whether a connected agent still expects this reader's final report.
@@ -121,7 +121,7 @@ impl Reporter {
         self.is_counting && self.link.is_some() && !self.is_ended
     }
 
-    fn collect(&mut self) {
+    fn send_counts(&mut self) {
         let mut batches: Vec<Batch> = Vec::new();
         self.meters.retain(|meter| {
             let is_used = Arc::strong_count(meter) > 1;
@@ -137,8 +137,8 @@ impl Reporter {
         self.send(batches);
     }
 
-    /// Connects if necessary, and returns whether all queued bytes have been written.
-    fn is_ready(&mut self) -> bool {
+    /// Returns whether the agent is connected and all queued bytes have been written.
+    fn connect_and_flush(&mut self) -> bool {
         let is_open = |mut link: &LocalStream| match link.read(&mut [0; 64]) {
             Ok(count) => count > 0,
             Err(error) => matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted),

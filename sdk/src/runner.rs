@@ -22,7 +22,6 @@ const FUEL: u64 = 2 * COST_MAX;
 #[cfg(feature = "wasmtime")]
 const EPOCHS: u64 = 2;
 
-/// The cause of a fragment's failure.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// The context is too short, or of another layout.
@@ -109,10 +108,10 @@ impl Pages {
 pub(crate) struct Runner {
     /// Validated by [`Sandbox::instantiate`], the only constructor.
     extent: Extent,
-    code: Ready,
+    code: Executable,
 }
 
-enum Ready {
+enum Executable {
     /// Lives in the store of the [`Sandbox`] that created it, and is never used with another sandbox.
     #[cfg(feature = "wasmtime")]
     Sandboxed {
@@ -178,7 +177,7 @@ impl Sandbox {
         }
         let code = match loaded {
             Loaded::Interpreted(module) => Machine::new(module.clone())
-                .map(|machine| Ready::Interpreted(Box::new(machine)))
+                .map(|machine| Executable::Interpreted(Box::new(machine)))
                 .map_err(|error| fail("the memory", format!("cannot map it: {error}")))?,
             #[cfg(feature = "wasmtime")]
             Loaded::Machine(module) => {
@@ -196,7 +195,7 @@ impl Sandbox {
                     .map_err(|error| fail("the function", format!("{error:#}")))?;
                 let pages = std::ptr::NonNull::new(memory.data_ptr(&*store))
                     .ok_or_else(|| fail("the memory", "it has no address".to_owned()))?;
-                Ready::Sandboxed { pages: Pages(pages), eval }
+                Executable::Sandboxed { pages: Pages(pages), eval }
             }
         };
         Ok(Runner { extent, code })
@@ -211,10 +210,12 @@ impl Sandbox {
         let start = PARAMS_OFFSET as usize;
         let end = start + bytes.min((CTX_OFFSET - PARAMS_OFFSET) as usize);
         match &mut runner.code {
-            Ready::Interpreted(machine) => machine.memory_mut().get_mut(start..end),
+            Executable::Interpreted(machine) => machine.memory_mut().get_mut(start..end),
             // SAFETY: See `Pages::slice_mut`; the page lies within the memory.
             #[cfg(feature = "wasmtime")]
-            Ready::Sandboxed { pages, .. } => Some(unsafe { pages.slice_mut(start, end - start) }),
+            Executable::Sandboxed { pages, .. } => {
+                Some(unsafe { pages.slice_mut(start, end - start) })
+            }
         }
         .unwrap_or_default()
     }
@@ -224,12 +225,12 @@ impl Sandbox {
     pub(crate) fn output<'a>(&'a self, runner: &'a Runner) -> &'a [u8] {
         let (start, bytes) = (OUT_OFFSET as usize, runner.extent.out);
         match &runner.code {
-            Ready::Interpreted(machine) => {
+            Executable::Interpreted(machine) => {
                 machine.memory().get(start..start + bytes).unwrap_or_default()
             }
             // SAFETY: See `Pages::slice`; `instantiate` checked the extent.
             #[cfg(feature = "wasmtime")]
-            Ready::Sandboxed { pages, .. } => unsafe { pages.slice(start, bytes) },
+            Executable::Sandboxed { pages, .. } => unsafe { pages.slice(start, bytes) },
         }
     }
 
@@ -248,11 +249,11 @@ impl Sandbox {
             return Err(Failure::Context { actual_bytes, needed_bytes });
         };
         match &mut runner.code {
-            Ready::Interpreted(machine) => {
+            Executable::Interpreted(machine) => {
                 machine.eval_on(source, out_bytes).map_err(Failure::Interpreter)
             }
             #[cfg(feature = "wasmtime")]
-            Ready::Sandboxed { pages, eval } => {
+            Executable::Sandboxed { pages, eval } => {
                 let Some(store) = &mut self.store else { return Ok(&mut []) };
                 // SAFETY: See `Pages::slice_mut`; `instantiate` checked the extent.
                 unsafe { pages.slice_mut(CTX_OFFSET as usize, in_bytes) }.copy_from_slice(source);
@@ -270,8 +271,7 @@ impl Sandbox {
 
 #[cfg(feature = "wasmtime")]
 impl Sandbox {
-    /// Chains fragments of this sandbox. Returns `None` if that is impossible or saves nothing; the fragments
-    /// then run individually.
+    /// Chains fragments of this sandbox. Returns `None` if that is impossible or saves nothing.
     pub(crate) fn chain<'a>(
         &mut self,
         code: &Code,
@@ -281,7 +281,7 @@ impl Sandbox {
         let store = self.store.as_mut()?;
         let (mut evals, mut contexts) = (Vec::new(), Vec::new());
         for runner in runners {
-            let Ready::Sandboxed { pages, eval } = &runner.code else { return None };
+            let Executable::Sandboxed { pages, eval } = &runner.code else { return None };
             evals.push(Extern::from(*eval.func()));
             contexts.push((Pages(pages.0), runner.extent.context));
         }

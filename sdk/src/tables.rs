@@ -8,7 +8,6 @@ use crate::ImageBytes;
 /// Maximum size of the copy: a few thousand entries. Larger tables are rolled from the shared image.
 const COPY_BYTES_MAX: usize = 256 << 10;
 
-/// Every loot table of a version.
 #[derive(Debug)]
 pub(crate) struct Loot {
     tables: Vec<Table>,

@@ -10,11 +10,10 @@ pub(crate) struct Unit {
     pub(crate) runner: Runner,
     pub(crate) shape: Shape,
     /// `None` unless a kill switch affects the fragment, so the hot path needs one check.
-    pub(crate) kills: Option<Box<Killed>>,
+    pub(crate) kills: Option<Box<FragmentKills>>,
 }
 
-/// The kill switches that apply to one fragment.
-pub(crate) struct Killed {
+pub(crate) struct FragmentKills {
     pub(crate) fragment: bool,
     /// Bit mask of the enabled rules, per word of the fired-rule bit set.
     pub(crate) allowed: Vec<u64>,
@@ -63,13 +62,13 @@ impl Shape {
     }
 }
 
-impl Killed {
-    pub(crate) fn none(words: usize) -> Killed {
-        Killed { fragment: false, allowed: vec![u64::MAX; words] }
+impl FragmentKills {
+    pub(crate) fn none(words: usize) -> FragmentKills {
+        FragmentKills { fragment: false, allowed: vec![u64::MAX; words] }
     }
 
     /// Whether a rule is disabled, directly or through its fragment.
-    pub(crate) fn rule(&self, at: usize) -> bool {
+    pub(crate) fn is_disabled(&self, at: usize) -> bool {
         let allowed = self.allowed.get(at / 64).is_none_or(|word| word >> (at % 64) & 1 == 1);
         self.fragment || !allowed
     }
@@ -100,7 +99,7 @@ impl Killed {
 pub(crate) fn eval_fragment<'a>(
     sandbox: &'a mut Sandbox,
     runner: &'a mut Runner,
-    kills: Option<&Killed>,
+    kills: Option<&FragmentKills>,
     context: &[u8],
 ) -> Result<&'a [u8], Failure> {
     match kills {

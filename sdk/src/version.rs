@@ -156,7 +156,7 @@ impl Version {
     }
 
     /// As [`Version::shipped`], for a file that must hold `ruleset`.
-    pub(crate) fn shipped_of(ruleset: &str, path: &Path, scope: Scope) -> Result<Version> {
+    pub(crate) fn shipped_for_ruleset(ruleset: &str, path: &Path, scope: Scope) -> Result<Version> {
         let version = Version::shipped(path, scope)?;
         if version.ruleset != ruleset {
             let (expected, actual) = (ruleset.to_owned(), version.ruleset);
@@ -319,13 +319,13 @@ impl Version {
     }
 
     /// Updates a context's cache with the timer states at `now_ms`, in slot order.
-    pub(crate) fn windows_at(&self, now_ms: i64, into: &mut Option<Windows>) {
+    pub(crate) fn windows_at(&self, now_ms: i64, cache: &mut Option<Windows>) {
         let schedules = self.schedules.get_or_init(|| {
             let timers: Vec<_> = self.image.timers().collect();
             let parsed = Windows::new(&self.ruleset, &timers);
             Schedules { latest: Mutex::new(parsed.clone()), parsed }
         });
-        let own = into.get_or_insert_with(|| schedules.parsed.clone());
+        let own = cache.get_or_insert_with(|| schedules.parsed.clone());
         // Never blocks: if the shared cache is locked, the caller evaluates the schedules itself.
         let mut latest = match schedules.latest.try_lock() {
             Ok(latest) => latest,

@@ -9,7 +9,6 @@ use super::{Code, Loaded};
 use crate::permissions::{self, FileKind};
 use crate::{Engine, Error, Result, Version};
 
-/// Hash domain of the checksum.
 const DOMAIN: &str = "cairn 2026 machine code v1";
 /// Size of the checksum that precedes the code.
 const CHECKSUM_BYTES: usize = 32;
@@ -67,8 +66,7 @@ impl Code {
             let loaded = match &trusted {
                 Ok(()) if is_bundle => Ok(false),
                 Ok(()) => self.load_file(engine, digest, &path(state, &digest)),
-                // The directory passed the data check when the version was read, so fall back to
-                // interpreting.
+                // The directory is trusted for data but not for code, so interpret.
                 Err(_) => Ok(false),
             };
             if let Err(error) = &loaded {

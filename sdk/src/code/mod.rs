@@ -80,9 +80,8 @@ impl Code {
         Ok(())
     }
 
-    /// Loads a fragment for the interpreter if interpreting it is cheaper than entering the sandbox, and
-    /// returns whether it is. Longer interpreted fragments return `false`, since they may now have machine
-    /// code.
+    /// Loads a fragment for the interpreter if that is cheaper than entering the sandbox. Returns `false` for
+    /// a longer fragment, even one that is already interpreted, since it may now have machine code.
     #[cfg(feature = "wasmtime")]
     fn interpret_short(&mut self, fragment: Digest, wasm: &[u8]) -> Result<bool> {
         if let Some(loaded) = self.fragments.get(&fragment) {

@@ -1,8 +1,8 @@
 //! Finding the agent.
 //!
-//! An agent lists its listeners in `live/api`, in its state and games directories: one a line, as
-//! `unix:PATH` or `http://IP:PORT`, in order of preference. A relative path starts at the directory.
-//! Readers skip other lines. The file grants nothing: each listener keeps its own access control.
+//! An agent lists its listeners in `live/api`, in its state and games directories: one per line, as
+//! `unix:PATH` or `http://IP:PORT`, in order of preference. Relative paths are resolved against the
+//! directory. Readers skip other lines. Each listener enforces its own access control.
 
 use std::error::Error as _;
 use std::path::{Path, PathBuf};

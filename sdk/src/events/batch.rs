@@ -12,7 +12,7 @@ use super::http::{Client, Failure};
 const COUNT_MAX: usize = 256;
 /// With the longest cursor, this stays below the agent's limit of 1 MiB.
 const BYTES_MAX: usize = 256 << 10;
-/// A batch expires with its newest event, which extends the timeout of the others by at most this.
+/// Maximum time between a batch's first and last event. The batch times out with the last one.
 const SPAN_MAX: Duration = Duration::from_secs(1);
 /// Maximum time that the agent waits for the durability level in one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,20 +22,20 @@ pub(super) struct Queued {
     pub(super) json: Box<RawValue>,
     pub(super) channel: Option<String>,
     pub(super) after: Option<String>,
-    pub(super) since: Instant,
+    pub(super) queued_at: Instant,
 }
 
 /// One or more events, in order.
 pub(super) struct Batch(Vec<Queued>);
 
 impl Batch {
-    /// Takes a prefix of the queue. It has one channel, so an unknown channel fails no other event.
+    /// Takes the leading events that share a channel, so that an unknown channel fails only its own events.
     pub(super) fn take(queue: &mut VecDeque<Queued>) -> Option<Batch> {
         let (first, mut bytes) = (queue.front()?, 0);
         let fits = |event: &&Queued| {
             bytes += event.json.get().len();
             (&event.channel, &event.after) == (&first.channel, &first.after)
-                && event.since.duration_since(first.since) <= SPAN_MAX
+                && event.queued_at.duration_since(first.queued_at) <= SPAN_MAX
                 && bytes <= BYTES_MAX
         };
         let count = queue.iter().take(COUNT_MAX).take_while(fits).count();
@@ -47,7 +47,7 @@ impl Batch {
     }
 
     pub(super) fn age(&self) -> Duration {
-        self.0.last().map_or(Duration::ZERO, |event| event.since.elapsed())
+        self.0.last().map_or(Duration::ZERO, |event| event.queued_at.elapsed())
     }
 
     /// Makes one attempt, and returns the ids.

@@ -1,8 +1,8 @@
 //! A consumer's queue and positions, without I/O. In sequence numbers, `stored ≤ acked ≤ taken`.
 //!
-//! A session resumes at `taken`, so the game never sees an event twice. The agent joins every
-//! acknowledgement with the cursor at which the session started. Acknowledgements are therefore held
-//! back until they reach that point: otherwise a crash would lose the events in between.
+//! A session resumes at `taken`, so the game never sees an event twice. The agent merges every
+//! acknowledgement with the cursor at which the session started. Acknowledgements are therefore held back
+//! until they reach that point: otherwise a crash would lose the events in between.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -33,27 +33,27 @@ pub(super) struct Inbox {
     /// The highest acknowledgement.
     ack: Option<Position>,
     /// The cursor of the last message taken; initially the game's own, or empty.
-    resume: String,
+    resume_cursor: String,
     taken: u64,
     /// The last event or gap taken.
     last_significant: u64,
     pub(super) acked: u64,
     pub(super) stored: u64,
     /// The lowest acknowledgement that the session may send; `None` without a session.
-    floor: Option<u64>,
+    ack_floor: Option<u64>,
     /// The game has yet to take a `new_consumer`, which the agent reports only once.
     is_new: bool,
     pauses: PauseDetector,
-    /// A replacement may have handled this session's messages, so they are withheld.
+    /// Another consumer may have taken over and handled the queued messages, so they are withheld.
     pub(super) is_stale: bool,
     problem: Option<Problem>,
     pub(super) ended: Option<Problem>,
 }
 
 impl Inbox {
-    pub(super) fn new(resume: String) -> Inbox {
+    pub(super) fn new(resume_cursor: String) -> Inbox {
         let problem = Some(Problem::new("unreachable", "not connected yet"));
-        Inbox { resume, problem, ..Inbox::default() }
+        Inbox { resume_cursor, problem, ..Inbox::default() }
     }
 
     /// Returns the cursor for a new session, which delivers the queued messages again.
@@ -61,11 +61,11 @@ impl Inbox {
         self.beat(now);
         self.is_stale = false;
         self.queue.clear();
-        self.resume.clone()
+        self.resume_cursor.clone()
     }
 
     pub(super) fn open(&mut self, Opened { cursor, gap, new_consumer }: Opened) {
-        self.floor = Some(if gap.is_some() { self.taken + 1 } else { self.last_significant });
+        self.ack_floor = Some(if gap.is_some() { self.taken + 1 } else { self.last_significant });
         self.is_new |= new_consumer;
         self.problem = None;
         // Both cursors are past the gap, so the game must see the gap before it stores either.
@@ -80,20 +80,21 @@ impl Inbox {
     }
 
     pub(super) fn disconnect(&mut self, problem: Problem) {
-        (self.floor, self.problem) = (None, Some(problem));
+        (self.ack_floor, self.problem) = (None, Some(problem));
     }
 
     /// Records that the process is running. After a pause, the session is stale.
     pub(super) fn beat(&mut self, now: Duration) {
         self.is_stale |= self.pauses.beat(now);
-        if !self.is_stale && self.floor.is_some() && self.queue.is_empty() {
+        if !self.is_stale && self.ack_floor.is_some() && self.queue.is_empty() {
             self.pauses.progress();
         }
     }
 
-    /// A request is not abandoned before its `open`: the retry might take the name back.
+    /// Whether the session is stale and open. Retrying before `open` could evict a newer consumer of this
+    /// name.
     pub(super) fn must_reconnect(&self) -> bool {
-        self.is_stale && self.floor.is_some()
+        self.is_stale && self.ack_floor.is_some()
     }
 
     pub(super) fn has_message(&self) -> bool {
@@ -115,7 +116,7 @@ impl Inbox {
         }
         let Some((cursor, kind)) = self.queue.pop_front() else { return Ok(None) };
         self.taken += 1;
-        self.resume.clone_from(&cursor);
+        self.resume_cursor.clone_from(&cursor);
         match kind {
             Kind::Subscribed { .. } => self.is_new = false,
             Kind::Event(_) | Kind::Gap { .. } => self.last_significant = self.taken,
@@ -145,9 +146,8 @@ impl Inbox {
         Ok(())
     }
 
-    /// The acknowledgement to send now.
-    pub(super) fn due(&self) -> Option<&Position> {
-        let floor = self.floor?.max(self.stored + 1);
+    pub(super) fn due_ack(&self) -> Option<&Position> {
+        let floor = self.ack_floor?.max(self.stored + 1);
         self.ack.as_ref().filter(|ack| ack.sequence >= floor)
     }
 
@@ -156,14 +156,14 @@ impl Inbox {
         if problem.is_none() {
             self.stored = sequence;
         }
-        if self.floor.is_some() {
+        if self.ack_floor.is_some() {
             self.problem = problem;
         }
     }
 
     pub(super) fn health(&self) -> Health {
         let pending = self.unacked.iter().filter(|position| position.is_event).count();
-        let is_held = self.stored < self.acked && self.due().is_none();
+        let is_held = self.stored < self.acked && self.due_ack().is_none();
         let stalled = (is_held || pending >= WINDOW).then(|| {
             Problem::new("unacknowledged", "waiting for the game to acknowledge its messages")
         });
@@ -193,25 +193,25 @@ mod tests {
         }
         let [_, a, b] = [(); 3].map(|()| inbox.take(Duration::ZERO).unwrap().unwrap().sequence);
         inbox.ack(a).unwrap();
-        assert_eq!(inbox.due().unwrap().cursor, "a");
+        assert_eq!(inbox.due_ack().unwrap().cursor, "a");
         assert_eq!(reconnect(&mut inbox, None, false), "b");
-        assert!(inbox.due().is_none());
+        assert!(inbox.due_ack().is_none());
         assert_eq!(inbox.health().problem.unwrap().code, "unacknowledged");
         inbox.ack(b).unwrap();
         inbox.ack(a).unwrap();
-        assert_eq!(inbox.due().unwrap().cursor, "b");
+        assert_eq!(inbox.due_ack().unwrap().cursor, "b");
         assert!(inbox.ack(b + 1).is_err());
 
         reconnect(&mut inbox, Some(Gap { events: Some(7) }), false);
-        assert!(inbox.due().is_none());
+        assert!(inbox.due_ack().is_none());
         let gap = inbox.take(Duration::ZERO).unwrap().unwrap();
         assert_eq!(gap.kind, Kind::Gap { missed: Some(7) });
         inbox.ack(gap.sequence).unwrap();
-        assert_eq!(inbox.due().unwrap().cursor, "start");
+        assert_eq!(inbox.due_ack().unwrap().cursor, "start");
     }
 
     fn deliver(inbox: &mut Inbox, cursors: &[&str]) {
-        inbox.open(Opened { cursor: inbox.resume.clone(), gap: None, new_consumer: false });
+        inbox.open(Opened { cursor: inbox.resume_cursor.clone(), gap: None, new_consumer: false });
         for cursor in cursors {
             inbox.push((*cursor).to_owned(), Delivery::default());
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 pub(super) const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// After this many pauses without progress, each further one doubles the threshold. Otherwise a
 /// process that is paused during every reconnection would never receive an event.
-const STRICT_COUNT: u32 = 2;
+const PAUSES_BEFORE_BACKOFF: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct PauseDetector {
@@ -19,7 +19,8 @@ impl PauseDetector {
     /// Records a heartbeat, and returns whether a pause preceded it. `now` is wall-clock time, because
     /// the monotonic clock stops while a host is suspended. A clock step only costs a reconnection.
     pub(super) fn beat(&mut self, now: Duration) -> bool {
-        let threshold = PAUSE_MIN * 2_u32.saturating_pow(self.count.saturating_sub(STRICT_COUNT));
+        let threshold =
+            PAUSE_MIN * 2_u32.saturating_pow(self.count.saturating_sub(PAUSES_BEFORE_BACKOFF));
         let is_pause = self.last_beat.replace(now).is_some_and(|at| now.abs_diff(at) > threshold);
         self.count += u32::from(is_pause);
         is_pause

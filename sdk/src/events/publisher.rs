@@ -64,7 +64,7 @@ impl Publisher {
             json: event.encode()?,
             channel: event.channel.map(str::to_owned),
             after: event.after.map(str::to_owned),
-            since: Instant::now(),
+            queued_at: Instant::now(),
         };
         self.shared.outbox.update(|outbox| {
             if outbox.pending() >= PENDING_MAX {

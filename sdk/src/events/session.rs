@@ -27,7 +27,7 @@ pub(super) struct Session {
     pub(super) cancellation: Cancellation,
     address: Address,
     /// The header by which the agent distinguishes this consumer from its replacement.
-    instance: String,
+    instance_header: String,
     has_max_age: bool,
     stream: Monitor<Weak<Socket>>,
     /// Held while an acknowledgement is in flight, so that it does not arrive in the next session.
@@ -39,16 +39,23 @@ pub(super) struct Session {
 struct Attempts {
     failures: u32,
     is_unanswered: bool,
-    /// A stream was open before, so the consumer must not take its name from another.
+    /// Whether this is a reconnection, which must not evict another consumer of the same name.
     is_resume: bool,
 }
 
 impl Session {
     pub(super) fn new(address: Address, cursor: String, has_max_age: bool) -> Session {
-        let instance = format!("cairn-instance: {}\r\n", next_instance(worker::now()));
+        let instance_header = format!("cairn-instance: {}\r\n", next_instance(worker::now()));
         let (inbox, cancellation, stream, acknowledging) = Default::default();
-        let session =
-            Session { inbox, cancellation, address, instance, has_max_age, stream, acknowledging };
+        let session = Session {
+            inbox,
+            cancellation,
+            address,
+            instance_header,
+            has_max_age,
+            stream,
+            acknowledging,
+        };
         *session.inbox.lock() = Inbox::new(cursor);
         session
     }
@@ -59,8 +66,8 @@ impl Session {
         self.cancellation.cancel();
     }
 
-    /// Interrupts a stale stream one heartbeat after the pause. Until then the reader can find a
-    /// buffered `replaced`, which an agent of 0.5.1 would not repeat.
+    /// Closes a stale stream one heartbeat after the pause. The delay lets the reader find a buffered
+    /// `replaced` message, which a 0.5.1 agent sends only once.
     pub(super) fn detect_pauses(&self) {
         let mut was_stale = false;
         while self.cancellation.sleep(HEARTBEAT) {
@@ -103,7 +110,7 @@ impl Session {
         let headers = format!(
             "accept: text/event-stream\r\nlast-event-id: {}\r\n{}{resume}",
             escape(&cursor),
-            self.instance
+            self.instance_header
         );
         let body = connection.request(("GET", path), &headers, "");
         let body = body.inspect_err(|failure| attempts.is_unanswered |= failure.is_ambiguous)?;
@@ -131,8 +138,8 @@ impl Session {
                     });
                 }
                 Frame::End { .. } => {
-                    // The agent ends every stream at the same old event, until the game has taken
-                    // the events before it.
+                    // The agent ends a stream at an event that exceeds the maximum age. Let the game drain
+                    // the queue first, or the next stream would end at the same event.
                     if self.has_max_age {
                         drop(self.inbox.wait(PAUSE_MIN, |inbox| !inbox.has_message()));
                     }
@@ -148,13 +155,15 @@ impl Session {
     pub(super) fn acknowledge(&self, path: &str) {
         let mut client = Client::new(&self.address, &self.cancellation);
         let mut failures = 0;
-        let has_work = |inbox: &Inbox| inbox.ended.is_some() || inbox.due().is_some();
+        let has_work = |inbox: &Inbox| inbox.ended.is_some() || inbox.due_ack().is_some();
         while self.inbox.wait(Duration::MAX, has_work).ended.is_none() {
             let in_flight = self.acknowledging.lock();
-            let Some(ack) = self.inbox.lock().due().cloned() else { continue };
+            let Some(ack) = self.inbox.lock().due_ack().cloned() else { continue };
             let json = serde_json::json!({"cursor": ack.cursor}).to_string();
-            let problem =
-                client.post(path, &self.instance, &json).err().map(|failure| failure.problem);
+            let problem = client
+                .post(path, &self.instance_header, &json)
+                .err()
+                .map(|failure| failure.problem);
             if let Some(replaced) = problem.as_ref().filter(|problem| problem.code == REPLACED) {
                 return self.end(replaced.clone());
             }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Three of the agent's heartbeats on a stream. A connection that is silent for longer is replaced.
+/// Three heartbeat intervals of the agent. A connection that is silent for longer is replaced.
 const IO_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]

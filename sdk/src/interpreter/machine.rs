@@ -54,9 +54,8 @@ impl Machine {
         Ok(Machine { module, pages, returns })
     }
 
-    /// Returns the number of operations in the module.
     #[cfg(test)]
-    pub(super) fn operations(&self) -> usize {
+    pub(super) fn op_count(&self) -> usize {
         self.module.ops.len()
     }
 

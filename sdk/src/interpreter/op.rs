@@ -3,7 +3,6 @@
 /// Index of a register. The file has one for every index, so no access needs a bounds check.
 pub(super) type Register = u16;
 
-/// Size of the register file.
 pub(super) const REGISTERS: usize = 1 << 16;
 
 /// The instruction set. `i32` values are stored zero-extended, so most operations serve both widths and
@@ -59,7 +58,6 @@ pub(super) enum Opcode {
     OrShl,
     /// Runs the function that starts at operation `a | b << 16`.
     Call,
-    /// Returns from a call.
     Return,
 }
 

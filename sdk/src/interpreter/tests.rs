@@ -57,7 +57,6 @@ impl Writer<'_> {
         self.stack.extend(push);
     }
 
-    /// Pushes a value of type `ty`.
     fn push_value(&mut self, ty: ValType) {
         let local = self.rng.below(self.locals.len());
         if self.rng.below(3) > 0 && self.locals[local] == ty {
@@ -94,7 +93,7 @@ impl Writer<'_> {
     /// Emits one random operation, on the stack's operands if their types match and on new ones otherwise.
     fn step(&mut self, callees: &[(u32, Signature)]) {
         use ValType::{I32, I64};
-        let both = |writer: &mut Self, ty| {
+        let ensure_operands = |writer: &mut Self, ty| {
             let fits = writer.stack.ends_with(&[ty, ty]);
             if !fits || writer.rng.below(3) == 0 {
                 writer.push_value(ty);
@@ -127,7 +126,7 @@ impl Writer<'_> {
             }
             4 => {
                 let ty = if self.rng.below(2) == 0 { I32 } else { I64 };
-                both(self, ty);
+                ensure_operands(self, ty);
                 self.push_value(I32);
                 self.emit(I::Select, 3, Some(ty));
             }
@@ -144,7 +143,7 @@ impl Writer<'_> {
                 self.emit(I::I64ExtendI32U, 1, Some(I64));
             }
             7 => {
-                both(self, I32);
+                ensure_operands(self, I32);
                 let op = [I::I32And, I::I32Or, I::I32Xor][self.rng.below(3)].clone();
                 self.emit(op, 2, Some(I32));
             }
@@ -160,7 +159,7 @@ impl Writer<'_> {
                 self.emit(I::Call(*index), params.len(), *result);
             }
             10 => {
-                both(self, I64);
+                ensure_operands(self, I64);
                 let compare =
                     [I::I64Eq, I::I64Ne, I::I64LtS, I::I64LtU, I::I64LeS, I::I64GtS, I::I64GeS];
                 let op = compare[self.rng.below(compare.len())].clone();
@@ -179,7 +178,7 @@ impl Writer<'_> {
                 self.emit(join, 2, Some(I64));
             }
             _ => {
-                both(self, I64);
+                ensure_operands(self, I64);
                 let plain = [
                     I::I64Add,
                     I::I64Sub,
@@ -221,7 +220,7 @@ impl Writer<'_> {
     }
 }
 
-fn random(seed: u64) -> Vec<u8> {
+fn random_module(seed: u64) -> Vec<u8> {
     let mut rng = Rng(seed);
     let random_type = |rng: &mut Rng| [ValType::I32, ValType::I64][rng.below(2)];
     let mut signatures: Vec<Signature> = vec![(vec![ValType::I32, ValType::I32], None)];
@@ -295,7 +294,11 @@ fn machine_for(body: &[I<'static>]) -> Machine {
 }
 
 /// Runs a module in wasmtime, and returns the final memory and the kind of trap, if any.
-fn run_wasmtime(engine: &wasmtime::Engine, wasm: &[u8], fill: &[u8]) -> (Vec<u8>, Option<Kind>) {
+fn run_wasmtime(
+    engine: &wasmtime::Engine,
+    wasm: &[u8],
+    fill: &[u8],
+) -> (Vec<u8>, Option<TrapKind>) {
     let module = wasmtime::Module::new(engine, wasm).unwrap();
     let mut store = wasmtime::Store::new(engine, ());
     store.set_fuel(u64::MAX).unwrap();
@@ -306,9 +309,9 @@ fn run_wasmtime(engine: &wasmtime::Engine, wasm: &[u8], fill: &[u8]) -> (Vec<u8>
     let eval = instance.get_typed_func::<(u32, u32), ()>(&mut store, "eval").unwrap();
     let trap = eval.call(&mut store, (CTX_OFFSET, OUT_OFFSET)).err().map(|error| {
         match error.downcast_ref::<wasmtime::Trap>() {
-            Some(wasmtime::Trap::IntegerDivisionByZero) => Kind::Zero,
-            Some(wasmtime::Trap::IntegerOverflow) => Kind::Overflow,
-            Some(wasmtime::Trap::MemoryOutOfBounds) => Kind::Bounds,
+            Some(wasmtime::Trap::IntegerDivisionByZero) => TrapKind::Zero,
+            Some(wasmtime::Trap::IntegerOverflow) => TrapKind::Overflow,
+            Some(wasmtime::Trap::MemoryOutOfBounds) => TrapKind::Bounds,
             other => panic!("{other:?}: {error:#}"),
         }
     });
@@ -316,17 +319,17 @@ fn run_wasmtime(engine: &wasmtime::Engine, wasm: &[u8], fill: &[u8]) -> (Vec<u8>
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum TrapKind {
     Zero,
     Overflow,
     Bounds,
 }
 
-fn kind(trap: Trap) -> Kind {
+fn kind(trap: Trap) -> TrapKind {
     match trap {
-        Trap::DivideByZero => Kind::Zero,
-        Trap::Overflow => Kind::Overflow,
-        Trap::OutOfBounds { .. } => Kind::Bounds,
+        Trap::DivideByZero => TrapKind::Zero,
+        Trap::Overflow => TrapKind::Overflow,
+        Trap::OutOfBounds { .. } => TrapKind::Bounds,
     }
 }
 
@@ -335,7 +338,7 @@ fn random_modules_leave_the_same_memory() {
     let engine = wasmtime::Engine::new(&crate::engine::config()).unwrap();
     let (mut ended, mut trapped) = (0, 0);
     for seed in 0..400 {
-        let wasm = random(seed);
+        let wasm = random_module(seed);
         let mut rng = Rng(seed);
         let fill: Vec<u8> = (0..64).flat_map(|_| rng.word().to_le_bytes()).collect();
         let module = translate(&wasm).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
@@ -391,7 +394,7 @@ fn dead_code_is_eliminated() {
         ([&load[..], &store[..]].concat(), 3),
         ([&peek[..], &store[..]].concat(), 2),
     ] {
-        assert_eq!(machine_for(&body).operations(), operations, "{body:?}");
+        assert_eq!(machine_for(&body).op_count(), operations, "{body:?}");
     }
 }
 
@@ -399,7 +402,7 @@ proptest! {
     /// Translation never panics on corrupt input.
     #[test]
     fn corrupt_modules_are_rejected_or_run(seed in 0u64..64, at in any::<prop::sample::Index>(), bit in 0u8..8) {
-        let mut wasm = random(seed);
+        let mut wasm = random_module(seed);
         let at = at.index(wasm.len());
         wasm[at] ^= 1 << bit;
         if let Ok(module) = translate(&wasm) {

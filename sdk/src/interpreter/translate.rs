@@ -23,7 +23,6 @@ use allocation::{Allocation, Frame};
 /// takes 20 ns against 25 ns as machine code (`cargo xtask bench rivals decide`).
 const SHORT_OPS_MAX: usize = 5;
 
-/// The reason that a module cannot be interpreted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TranslateError {
     /// The module violates the whitelist.
@@ -161,7 +160,7 @@ pub(crate) fn translate(wasm: &[u8]) -> Result<Module, TranslateError> {
                     let export = export?;
                     if export.name == "eval" {
                         translator.eval = export.index;
-                        translator.mark(export.index);
+                        translator.mark_reachable(export.index);
                     }
                 }
             }
@@ -179,7 +178,7 @@ pub(crate) fn translate(wasm: &[u8]) -> Result<Module, TranslateError> {
 }
 
 impl Translator {
-    fn mark(&mut self, function: u32) {
+    fn mark_reachable(&mut self, function: u32) {
         if let Some(reachable) = self.reachable.get_mut(function as usize) {
             *reachable = true;
         }
@@ -254,7 +253,7 @@ impl Translator {
             O::I64ExtendI32U => return Some(()),
             O::I32WrapI64 => {
                 let value = coder.stack.pop()?;
-                if let Some(narrow) = self.wrapped(coder, value) {
+                if let Some(narrow) = self.fold_wrap(coder, value) {
                     coder.stack.push(narrow);
                 } else {
                     coder.push(Opcode::Wrap, [Some(value), None, None]);
@@ -327,7 +326,7 @@ impl Translator {
     }
 
     /// Folds `i32.wrap_i64` if the value is constant or already fits in 32 bits.
-    fn wrapped(&mut self, coder: &Coder, value: Id) -> Option<Id> {
+    fn fold_wrap(&mut self, coder: &Coder, value: Id) -> Option<Id> {
         match value {
             Id::Value(number) => coder.narrow.get(number as usize)?.then_some(value),
             Id::Constant(at) => {
@@ -338,7 +337,7 @@ impl Translator {
     }
 
     fn call(&mut self, coder: &mut Coder, function: u32) -> Option<()> {
-        self.mark(function);
+        self.mark_reachable(function);
         let signature = self.signature(function)?.clone();
         let first = coder.stack.len().checked_sub(signature.params.len())?;
         for (from, index) in coder.stack.drain(first..).zip(0u32..) {
@@ -432,8 +431,7 @@ impl Coder {
     }
 
     fn is_narrow(&self, id: Id) -> bool {
-        // Constants count as wide. Checking them is not worthwhile: the extra `Wrap` never occurs in
-        // practice.
+        // Constants count as wide. That could cost an extra `Wrap`, but never does in practice.
         matches!(id, Id::Value(number) if self.narrow.get(number as usize) == Some(&true))
     }
 

@@ -19,7 +19,7 @@ const RING_WORDS: usize = 4_096;
 const HIGH_WATER_WORDS: usize = RING_WORDS / 4 * 3;
 /// Target number of samples per collection. Below twice this much traffic, every input is sampled.
 const SAMPLE_TARGET: u64 = 64;
-/// 2³² divided by the golden ratio. Its multiples fall evenly on any cycle of inputs.
+/// 2³² divided by the golden ratio, so that sampling does not alias with periodic inputs.
 const PHASE_STEP: u32 = 0x9e37_79b9;
 /// Maximum size of an encoded scope (zone, NUL, shard), padded to whole words.
 const SCOPE_BYTES_MAX: usize = 2 * SCOPE_NAME_BYTES_MAX + 8;
@@ -55,7 +55,7 @@ pub(super) struct Lane {
 }
 
 /// An entry of the ring.
-pub(super) struct Sampled {
+pub(super) struct Sample {
     pub(super) slot: usize,
     /// A context, whose header marks the timers that the game set.
     pub(super) context: Vec<u8>,
@@ -81,9 +81,9 @@ impl Lane {
         }
     }
 
-    /// Increments a counter, and returns its new value.
+    /// Returns the counter's new value.
     #[inline(always)]
-    fn count(&self, slot: usize) -> u64 {
+    fn increment(&self, slot: usize) -> u64 {
         let Some(counter) = self.counts.get(slot) else { return 0 };
         let count = counter.load(Relaxed).wrapping_add(1);
         counter.store(count, Relaxed);
@@ -92,7 +92,7 @@ impl Lane {
 
     /// Empties the ring, and adapts the sampling rates to each trigger's `evaluations` since the last call. Only
     /// one thread at a time may call it.
-    pub(super) fn drain(&self, evaluations: &[u64]) -> Vec<Sampled> {
+    pub(super) fn drain(&self, evaluations: &[u64]) -> Vec<Sample> {
         if self.ring.is_empty() {
             return Vec::new();
         }
@@ -110,7 +110,7 @@ impl Lane {
                 words.into_iter().flat_map(u64::to_le_bytes).take(length).collect()
             };
             let (context, scope) = (bytes(context & 0xff_ffff), bytes(scope));
-            all.push(Sampled { slot: slot & 0xffff, context, scope });
+            all.push(Sample { slot: slot & 0xffff, context, scope });
         }
         self.read.store(end, Release);
         let total: u64 = evaluations.iter().sum();
@@ -146,7 +146,7 @@ impl Recorder {
 
     /// Counts a successful evaluation. `set_timers` marks the timers that the game overrode.
     #[inline(always)]
-    pub(crate) fn evaluated(
+    pub(crate) fn record_evaluation(
         &mut self,
         on: On,
         bytes: &[u8],
@@ -155,10 +155,10 @@ impl Recorder {
     ) {
         let lane = &*self.lane;
         let slot = lane.layout.slot(on);
-        let phase = (lane.count(slot) as u32).wrapping_mul(PHASE_STEP);
+        let phase = (lane.increment(slot) as u32).wrapping_mul(PHASE_STEP);
         for (fragment, rule) in fired {
             if let Some(first) = lane.layout.first_rule.get(usize::from(fragment)) {
-                lane.count(first + usize::from(rule));
+                lane.increment(first + usize::from(rule));
             }
         }
         if lane.thresholds.get(slot).is_some_and(|below| u64::from(phase) < below.load(Relaxed)) {
@@ -205,7 +205,7 @@ mod tests {
         // The first round is a burst; the others have adapted rates.
         for sampled_max in [RING_WORDS, 70, 70] {
             for trigger in std::iter::repeat_n(0, 50_000).chain([1]) {
-                recorder.evaluated(On::Trigger(trigger), &[0; 72], &[], std::iter::empty());
+                recorder.record_evaluation(On::Trigger(trigger), &[0; 72], &[], std::iter::empty());
             }
             let sampled = lane.drain(&[50_000, 1]);
             assert_eq!(sampled.iter().filter(|one| one.slot == 1).count(), 1);

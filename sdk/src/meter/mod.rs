@@ -17,7 +17,7 @@ use cairn_bundle::scope::Scope;
 use cairn_bundle::value::Value;
 
 pub use self::lane::Recorder;
-use self::lane::{Lane, Layout, Sampled, counters};
+use self::lane::{Lane, Layout, Sample, counters};
 use crate::ImageBytes;
 use crate::report::{
     BODY_BYTES_MAX, Batch, Count, Field, INPUT_BYTES_MAX, Input, Read, TEXT_CHARS_MAX,
@@ -138,7 +138,7 @@ impl Meter {
         self.reads[kind as usize].fetch_add(1, Relaxed);
     }
 
-    /// Counts a failed read, at the cost of [`Meter::failed`].
+    /// Counts a failed read. It costs the same as [`Meter::failed`].
     #[cold]
     pub fn read_failed(&self, kind: Read, error: &dyn std::fmt::Display) {
         self.keep_message(error);
@@ -168,12 +168,12 @@ impl Meter {
         let deltas = deltas.into_iter().enumerate().filter(|(_, count)| *count > 0);
         let evaluated = deltas.map(|(slot, count)| match slot.checked_sub(self.first_rule) {
             Some(rule) => (Count::FIRES, self.rules[rule].clone(), count),
-            None => (Count::EVALUATIONS, self.trigger(slot), count),
+            None => (Count::EVALUATIONS, self.trigger_name(slot), count),
         });
         let errors = take_nonzero(&self.errors)
-            .map(|(slot, count)| (Count::ERRORS, self.trigger(slot), count));
+            .map(|(slot, count)| (Count::ERRORS, self.trigger_name(slot), count));
         let drops =
-            take_nonzero(&self.drops).map(|(at, count)| (Count::DROPS, self.item(at), count));
+            take_nonzero(&self.drops).map(|(at, count)| (Count::DROPS, self.item_name(at), count));
         let reads = [(Count::READS, &self.reads), (Count::READ_ERRORS, &self.read_errors)];
         let reads = reads.into_iter().flat_map(|(kind, counters)| {
             take_nonzero(counters)
@@ -201,7 +201,7 @@ impl Meter {
         }
     }
 
-    fn trigger(&self, slot: usize) -> String {
+    fn trigger_name(&self, slot: usize) -> String {
         let name = self.on(slot).and_then(|on| match on {
             On::Trigger(index) => Some(self.image.trigger(index)?.name.to_owned()),
             On::Timer(index) => Some(format!("timer.{}", self.image.timer_name(index)?)),
@@ -210,7 +210,7 @@ impl Meter {
     }
 
     /// `TABLE/ITEM` for an index into `drops`.
-    fn item(&self, index: usize) -> String {
+    fn item_name(&self, index: usize) -> String {
         let table = self.first_entry.partition_point(|first| *first <= index) - 1;
         let entry = self.image.entries(table as u16).nth(index - self.first_entry[table]);
         match (self.image.table(table as u16), entry.map(|entry| entry.entry.gives)) {
@@ -219,7 +219,7 @@ impl Meter {
         }
     }
 
-    fn input(&self, sampled: &Sampled) -> Option<Input> {
+    fn input(&self, sampled: &Sample) -> Option<Input> {
         let (image, view) = (&*self.image, ContextView::new(&sampled.context, 0)?);
         let (zone, shard) = std::str::from_utf8(&sampled.scope).ok()?.split_once('\0')?;
         let mut fields = Vec::new();
@@ -246,7 +246,7 @@ impl Meter {
             Some((image.timer_name(index as u16)?.to_owned(), view.slot(first_timer + index) != 0))
         });
         Some(Input {
-            trigger: self.trigger(sampled.slot),
+            trigger: self.trigger_name(sampled.slot),
             seed: view.seed(),
             player: view.player(),
             now_ms: view.now_ms(),

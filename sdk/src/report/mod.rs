@@ -229,8 +229,8 @@ pub fn socket_path(dir: &Path) -> PathBuf {
     dir.join("live").join("reports")
 }
 
-/// Calls `open` with an address for [`socket_path`]. An address has about 100 bytes, so a longer path is
-/// reached through a descriptor of its directory, which only Linux can do.
+/// Calls `open` with an address for [`socket_path`]. Socket addresses are limited to about 100 bytes, so on
+/// Linux a longer path is reached through a descriptor of its directory.
 ///
 /// # Errors
 /// If `open` fails or the directory cannot be opened.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cairn_ruleset::lang::{self, Source};
 use cairn_sdk::{Context, Evaluator, Outcome, Pity, Scope, Version};
 
-use crate::support::{Fixture, build, compare, image_of};
+use crate::support::{Fixture, build, compare_backends, image_of};
 
 /// The example's rule files with their relative paths, without the content, which the rules do not read.
 fn sources(root: &Path) -> Vec<Source> {
@@ -63,6 +63,6 @@ fn example_agrees() {
     let unscoped = Fixture::new(program);
     assert_ne!(scoped.params, unscoped.params, "the scope must affect parameters");
     for (mut fixture, contexts) in [(unscoped, 10_000), (scoped, 1_000)] {
-        compare(&mut fixture, contexts, 20_261_120);
+        compare_backends(&mut fixture, contexts, 20_261_120);
     }
 }

@@ -58,8 +58,7 @@ impl Input {
         bytes
     }
 
-    /// Encodes the input through the setters of a new context.
-    fn set(&self, version: &Arc<Version>) -> Result<Vec<u8>> {
+    fn bytes_via_setters(&self, version: &Arc<Version>) -> Result<Vec<u8>> {
         let (mut context, image) = (Context::new(version, ON)?, version.image());
         for (field, value) in (0..).zip(&self.fields) {
             context.set(field, *value)?;
@@ -80,11 +79,11 @@ fn loading_into_reused_context_matches_setters() {
     let version = Arc::new(Version::open(1, image_of(&build(&program))).unwrap());
     let image = version.image();
     let fields: Vec<Slot> = image.fields(0).map(|field| field.slot).collect();
-    let named = image.fields(0).map(|field| match field.slot.ty {
+    let signature = image.fields(0).map(|field| match field.slot.ty {
         Type::Enum(of) => (field.name, field.slot.ty, image.enum_name(of).unwrap()),
         ty => (field.name, ty, ""),
     });
-    let shape = shape(image.trigger(0).unwrap().name, named);
+    let shape = shape(image.trigger(0).unwrap().name, signature);
     let (mut rng, mut now_ms) = (Rng(3), 1_800_000_000_000);
     let mut context = Context::new(&version, ON).unwrap();
     let (mut rejected, mut scheduled) = (0, 0);
@@ -93,7 +92,7 @@ fn loading_into_reused_context_matches_setters() {
         let input = Input::random(&fields, now_ms, &mut rng);
         let loaded = context.load(&input.bytes(shape)).and_then(|context| context.bytes());
         let loaded = loaded.map(<[u8]>::to_vec).map_err(|error| error.to_string());
-        assert_eq!(loaded, input.set(&version).map_err(|error| error.to_string()));
+        assert_eq!(loaded, input.bytes_via_setters(&version).map_err(|error| error.to_string()));
         let Ok(bytes) = loaded else {
             assert!(context.bytes().is_err(), "a rejected context cannot be evaluated");
             rejected += 1;

@@ -40,7 +40,11 @@ fn contexts(version: &Arc<Version>) -> impl Iterator<Item = Context> {
     })
 }
 
-fn in_place<'v>(evaluator: &mut Evaluator, version: &'v Version, context: &Context) -> Trace<'v> {
+fn trace_in_place<'v>(
+    evaluator: &mut Evaluator,
+    version: &'v Version,
+    context: &Context,
+) -> Trace<'v> {
     let (mut all, mut pity) = (Vec::new(), Pity::new(version));
     let decision = evaluator.decide(context).unwrap();
     let emitted = decision.emit(|emission| {
@@ -52,7 +56,11 @@ fn in_place<'v>(evaluator: &mut Evaluator, version: &'v Version, context: &Conte
     (decision.fired().collect(), all, pity.counts().to_vec())
 }
 
-fn copied<'v>(evaluator: &mut Evaluator, version: &'v Version, context: &Context) -> Trace<'v> {
+fn trace_copied<'v>(
+    evaluator: &mut Evaluator,
+    version: &'v Version,
+    context: &Context,
+) -> Trace<'v> {
     let (mut outcome, mut pity) = (Outcome::new(), Pity::new(version));
     evaluator.eval(context, &mut outcome).unwrap();
     let all = outcome.emitted_raw().map(|emitted| {
@@ -83,11 +91,15 @@ fn chained_and_individual_evaluation_agree() {
             Fixture::new(program(fragments));
         let (mut late_rules, mut drops) = (0, 0);
         for context in contexts(&version) {
-            let expected = copied(&mut interpreted, &version, &context);
+            let expected = trace_copied(&mut interpreted, &version, &context);
             assert_eq!(expected.0, fired(&mut interpreted, &version, &context));
-            assert_eq!(in_place(&mut evaluator, &version, &context), expected, "{fragments}");
-            assert_eq!(in_place(&mut interpreted, &version, &context), expected, "{fragments}");
-            assert_eq!(copied(&mut evaluator, &version, &context), expected, "{fragments}");
+            assert_eq!(trace_in_place(&mut evaluator, &version, &context), expected, "{fragments}");
+            assert_eq!(
+                trace_in_place(&mut interpreted, &version, &context),
+                expected,
+                "{fragments}"
+            );
+            assert_eq!(trace_copied(&mut evaluator, &version, &context), expected, "{fragments}");
             late_rules += expected.0.iter().filter(|(_, rule)| *rule >= 128).count();
             drops += expected.1.iter().map(|(.., drops)| drops.len()).sum::<usize>();
         }
@@ -116,9 +128,9 @@ fn chain_is_bypassed_when_fragment_is_disabled() {
 
     let mut evaluator = Evaluator::new(&engine, &version, &code).unwrap();
     let context = contexts(&version).next().unwrap();
-    assert_eq!(in_place(&mut evaluator, &version, &context).0, []);
+    assert_eq!(trace_in_place(&mut evaluator, &version, &context).0, []);
     assert!(evaluator.kill("f2/kill", true) && interpreted.kill("f2/kill", true));
-    let expected = copied(&mut interpreted, &version, &context);
+    let expected = trace_copied(&mut interpreted, &version, &context);
     assert_ne!(expected.0, []);
-    assert_eq!(in_place(&mut evaluator, &version, &context), expected);
+    assert_eq!(trace_in_place(&mut evaluator, &version, &context), expected);
 }

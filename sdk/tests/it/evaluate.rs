@@ -292,9 +292,9 @@ fn a_short_fragment_is_interpreted() {
         for level in [1, 9, 10, 50, 89, 90, 100] {
             let context = context(&fixture.evaluator, level);
             let bytes = context.bytes().unwrap();
-            fixture.agree(0, bytes);
+            fixture.assert_backends_agree(0, bytes);
             let expected = fixture.evaluator.eval_raw(0, bytes).unwrap().to_vec();
-            assert_eq!(fixture.chosen.eval_raw(0, bytes).unwrap(), expected);
+            assert_eq!(fixture.auto_backend.eval_raw(0, bytes).unwrap(), expected);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Generated code rejects a version that it would misread, and no other.
+//! Generated code rejects exactly the versions that it would misread.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ fn version(text: &str) -> Arc<Version> {
 }
 
 /// The bytes that the code generated from a version writes for `kill`.
-fn generated(version: &Version) -> Vec<u8> {
+fn generated_context(version: &Version) -> Vec<u8> {
     let mut slots = vec![10, 0];
     slots.resize(2 + version.image().timer_count(), 0);
     let fragments: Vec<_> = version.fragments().iter().collect();
@@ -60,8 +60,8 @@ fn generated(version: &Version) -> Vec<u8> {
 fn conflict(built_for: &Version, live: &Arc<Version>) -> Option<String> {
     let mut context = Context::for_trigger(live, "kill").unwrap();
     // Accepting one guard must not admit another.
-    let expected = context.load(&generated(live)).unwrap().bytes().unwrap().to_vec();
-    match context.load(&generated(built_for)) {
+    let expected = context.load(&generated_context(live)).unwrap().bytes().unwrap().to_vec();
+    match context.load(&generated_context(built_for)) {
         Err(Error::Layout { what, .. }) => Some(what),
         loaded => {
             assert_eq!(loaded.unwrap().bytes().unwrap(), expected);

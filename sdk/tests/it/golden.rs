@@ -94,8 +94,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
 }
 
-/// Returns the name of the corpus for the formats that this build writes.
-fn current() -> String {
+fn current_corpus() -> String {
     let (upload, envelope, manifest) = (UPLOAD_FORMAT, ENVELOPE_FORMAT, MANIFEST_FORMAT);
     let (segments, params, beside) = (meta::FORMAT, meta::PARAMS_FORMAT, meta::BESIDE_FORMAT);
     let loot = meta::EXTENDED_LOOT_FORMAT;
@@ -130,7 +129,7 @@ fn compile(text: &str) -> Program {
     checked.program.unwrap_or_else(|| panic!("{:?}", checked.diagnostics))
 }
 
-fn on(version: &Version, name: &str) -> On {
+fn resolve_trigger(version: &Version, name: &str) -> On {
     match name.strip_prefix("timer.") {
         Some(timer) => version.timer(timer).unwrap(),
         None => version.trigger(name).unwrap(),
@@ -149,7 +148,7 @@ fn fields(version: &Version, on: On) -> Vec<(String, Slot)> {
 }
 
 fn context(version: &Arc<Version>, case: &Case) -> Context {
-    let mut context = Context::new(version, on(version, &case.on)).unwrap();
+    let mut context = Context::new(version, resolve_trigger(version, &case.on)).unwrap();
     for (name, value) in &case.fields {
         context.set_named(name, *value).unwrap();
     }
@@ -169,7 +168,6 @@ fn export_pity(pity: &Pity, version: &Version) -> Vec<(String, String, u32)> {
     counts.map(|(table, entry, misses)| (table.to_owned(), entry.to_owned(), misses)).collect()
 }
 
-/// Evaluates a case and records all results.
 fn observe(evaluator: &mut Evaluator, case: &Case) -> Expect {
     let version = Arc::clone(evaluator.version());
     evaluator.relocate(&case.scope());
@@ -205,7 +203,6 @@ fn observe(evaluator: &mut Evaluator, case: &Case) -> Expect {
     expect
 }
 
-/// Checks that decoding and re-encoding a segment reproduces its bytes.
 fn assert_round_trip<S: Segment>(bytes: &[u8]) {
     assert_eq!(S::decode(bytes).unwrap().encode(), bytes, "the {} encoding changed", S::WHAT);
 }
@@ -231,7 +228,7 @@ fn replay(corpus: &Path) {
     // Both SDK back ends run the committed bundle; the reference interpreter runs the recompiled source.
     let program = compile(&fs::read_to_string(corpus.join(SOURCE)).unwrap());
     let built = cairn_ruleset::emit::Built { manifest: upload.manifest, blobs: upload.blobs };
-    let mut fixture = Fixture::of(program, &built, Scope::default());
+    let mut fixture = Fixture::from_bundle(program, &built, Scope::default());
     let cases: Vec<Case> = serde_json::from_slice(&fs::read(corpus.join(CASES)).unwrap()).unwrap();
     assert!(!cases.is_empty());
     for (index, case) in cases.iter().enumerate() {
@@ -243,7 +240,7 @@ fn replay(corpus: &Path) {
         let context = context(&version, case);
         fixture.params = fixture.program.page(&case.scope()).values;
         for fragment in version.fragments_on(context.on()) {
-            fixture.agree(fragment, context.bytes().unwrap());
+            fixture.assert_backends_agree(fragment, context.bytes().unwrap());
         }
     }
     // Guards against a vacuous corpus in which no rule fires.
@@ -292,7 +289,7 @@ fn exported_counter_imports_and_is_still_written() {
 
 #[test]
 fn current_format_has_corpus() {
-    let corpus = folder().join(current());
+    let corpus = folder().join(current_corpus());
     for file in [BUNDLE, KEY, CASES, SOURCE] {
         let exists = corpus.join(file).is_file();
         assert!(exists, "{} has no {file}: run `cargo xtask golden`", corpus.display());
@@ -305,7 +302,7 @@ fn changed_weight_fails_comparison() {
     let text = fs::read_to_string(folder().join(SOURCE)).unwrap();
     let other = compile(&text.replace("weight = 900", "weight = 1"));
     let mut fixture = Fixture::new(other);
-    let cases = fs::read(folder().join(current()).join(CASES)).unwrap();
+    let cases = fs::read(folder().join(current_corpus()).join(CASES)).unwrap();
     let cases: Vec<Case> = serde_json::from_slice(&cases).unwrap();
     let same = |case: &Case| observe(&mut fixture.evaluator, case) == case.expect;
     assert!(!cases.iter().all(same));
@@ -323,8 +320,8 @@ fn generate_cases(version: &Arc<Version>, seed: u64) -> Vec<Case> {
     let mut rng = Rng(seed);
     let mut cases = Vec::new();
     for (on, name) in triggers.chain(timers) {
-        let named = fields(version, on);
-        let slots: Vec<Slot> = named.iter().map(|(_, slot)| *slot).collect();
+        let named_slots = fields(version, on);
+        let slots: Vec<Slot> = named_slots.iter().map(|(_, slot)| *slot).collect();
         for number in 0..CASES_EACH {
             let (zone, shard) = SCOPES[number % SCOPES.len()];
             let mut context = Context::new(version, on).unwrap();
@@ -333,7 +330,8 @@ fn generate_cases(version: &Arc<Version>, seed: u64) -> Vec<Case> {
             let view = cairn_ruleset::context::ContextView::new(bytes, 0).unwrap();
             let slot = |at: usize| view.slot(at);
             let mut values = (0..).map(slot);
-            let fields = named.iter().map(|(name, _)| name.clone()).zip(values.by_ref()).collect();
+            let fields =
+                named_slots.iter().map(|(name, _)| name.clone()).zip(values.by_ref()).collect();
             let rates = (0..image.counter_count() as u16)
                 .map(|index| image.counter_limit(index).unwrap().0.to_owned())
                 .zip(values.by_ref())
@@ -368,7 +366,7 @@ fn generate_cases(version: &Arc<Version>, seed: u64) -> Vec<Case> {
 #[test]
 #[ignore = "writes the corpus of the current format: cargo xtask golden"]
 fn write_the_current_format() {
-    let corpus = folder().join(current());
+    let corpus = folder().join(current_corpus());
     // Not `create_dir_all`, so that a released corpus is never overwritten.
     if let Err(error) = fs::create_dir(&corpus) {
         panic!("{}: {error}; a corpus is written once", corpus.display());
@@ -379,7 +377,7 @@ fn write_the_current_format() {
     let publisher = SecretKey::from_seed([2; 32]);
     let envelope = Envelope::seal(&built.manifest, &[&publisher]).unwrap();
     let upload = Upload::new(envelope, built.blobs.clone()).unwrap();
-    let mut fixture = Fixture::of(program, &built, Scope::default());
+    let mut fixture = Fixture::from_bundle(program, &built, Scope::default());
     let rules: usize = fixture.metas.iter().map(|meta| meta.rules.len()).sum();
     // The first seed with which every rule fires somewhere.
     let drafts = (20_261_121..).map(|seed| {

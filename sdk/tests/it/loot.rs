@@ -15,7 +15,7 @@ use cairn_sdk::{Context, Error, On, Outcome, Pity, PityError, Slot, Version};
 use crate::support::{Fixture, Rng, build, fill, generate, image_of};
 
 /// Returns the item and count of every drop in one evaluation, using only the reference interpreter.
-fn expected(
+fn reference_drops(
     fixture: &Fixture,
     on: On,
     context: &[u8],
@@ -90,7 +90,7 @@ fn sdk_drops_match_interpreter() {
             }
             let found: Vec<_> =
                 drops.iter().map(|drop| (drop.item.to_owned(), drop.count)).collect();
-            assert_eq!(found, expected(&fixture, on, &bytes, draw, &mut misses));
+            assert_eq!(found, reference_drops(&fixture, on, &bytes, draw, &mut misses));
             let counters: Vec<_> = pity.iter(&version).collect();
             let tables = fixture.program.tables.as_slice();
             assert_eq!(counters, misses.iter(tables).collect::<Vec<_>>());

@@ -1,5 +1,4 @@
-//! The integration tests, in one binary because each additional binary links all dependencies
-//! again.
+//! The integration tests, in one binary so that dependencies are linked only once.
 
 mod agreement;
 mod context;

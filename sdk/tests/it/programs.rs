@@ -2,14 +2,14 @@
 
 use cairn_sdk::{Error, Scope};
 
-use crate::support::{Fixture, compare, generate};
+use crate::support::{Fixture, compare_backends, generate};
 
 #[test]
 fn small_programs_agree() {
     for seed in 0..60 {
         let program = generate::program(seed, 1 + seed as usize % 9, 1 + seed as u32 % 5);
         let mut fixture = Fixture::new(program);
-        compare(&mut fixture, 40, seed);
+        compare_backends(&mut fixture, 40, seed);
     }
 }
 
@@ -19,7 +19,7 @@ fn small_programs_agree() {
 fn programs_agree_in_every_scope() {
     for seed in 0..6 {
         let program = generate::program(seed, 9, 3);
-        let mut moving = Fixture::new(program.clone());
+        let mut relocated = Fixture::new(program.clone());
         let mut pages = std::collections::BTreeSet::new();
         for zone in generate::ZONES.into_iter().chain([Some("unheard of")]) {
             for shard in generate::SHARDS.into_iter().chain([Some("unheard of")]) {
@@ -30,11 +30,11 @@ fn programs_agree_in_every_scope() {
                     assert_eq!(fixture.version.param_raw(index), Some(*value), "{scope}");
                 }
                 pages.insert(fixture.params.clone());
-                compare(&mut fixture, 20, seed);
-                moving.params.clone_from(&fixture.params);
-                moving.evaluator.relocate(&scope);
-                moving.interpreted.relocate(&scope);
-                compare(&mut moving, 20, seed);
+                compare_backends(&mut fixture, 20, seed);
+                relocated.params.clone_from(&fixture.params);
+                relocated.evaluator.relocate(&scope);
+                relocated.interpreted.relocate(&scope);
+                compare_backends(&mut relocated, 20, seed);
             }
         }
         assert!(pages.len() > 4, "only {} distinct parameter pages", pages.len());
@@ -51,7 +51,7 @@ fn custom_params_are_validated_and_reset_by_relocate() {
         evaluator.set_params(&custom).expect("values in range");
     }
     let defaults = std::mem::replace(&mut fixture.params, custom.clone());
-    compare(&mut fixture, 40, 1);
+    compare_backends(&mut fixture, 40, 1);
     custom[1] = slot.max + 1;
     for evaluator in [&mut fixture.evaluator, &mut fixture.interpreted] {
         let outside = evaluator.set_params(&custom);
@@ -60,12 +60,12 @@ fn custom_params_are_validated_and_reset_by_relocate() {
         assert!(matches!(few, Err(Error::Page { actual: 4, expected: 5, .. })));
     }
     // The rejected values had no effect.
-    compare(&mut fixture, 40, 2);
+    compare_backends(&mut fixture, 40, 2);
     for evaluator in [&mut fixture.evaluator, &mut fixture.interpreted] {
         evaluator.relocate(&Scope::default());
     }
     fixture.params = defaults;
-    compare(&mut fixture, 40, 3);
+    compare_backends(&mut fixture, 40, 3);
 }
 
 /// Covers fragments that span several functions, and the word boundaries of the bit set.
@@ -73,6 +73,6 @@ fn custom_params_are_validated_and_reset_by_relocate() {
 fn large_fragments_agree() {
     for rules in [0, 63, 64, 65, 128, 150] {
         let mut fixture = Fixture::new(generate::program(rules as u64, rules, 2));
-        compare(&mut fixture, 200, 7);
+        compare_backends(&mut fixture, 200, 7);
     }
 }

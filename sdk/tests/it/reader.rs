@@ -78,7 +78,6 @@ fn tick_until(reader: &mut Reader, done: impl Fn(cairn_sdk::Result<bool>) -> boo
     }
 }
 
-/// Ticks until the pinned version changes.
 fn await_change(reader: &mut Reader) {
     tick_until(reader, |result| matches!(result, Ok(true)));
 }
@@ -381,7 +380,7 @@ fn game_starts_on_shipped_bundle_and_switches_to_agent() {
 }
 
 /// Writes a bundle file in place, as a copy does.
-fn ship(path: &Path, program: &Program) -> cairn_sdk::Digest {
+fn write_bundle(path: &Path, program: &Program) -> cairn_sdk::Digest {
     let built = build(program);
     let envelope = Envelope::seal(&built.manifest, &[]).unwrap();
     let digest = envelope.digest();
@@ -393,19 +392,19 @@ fn ship(path: &Path, program: &Program) -> cairn_sdk::Digest {
 fn bundle_file_is_reloaded_unless_invalid() {
     let home = private_dir();
     let file = home.path().join("game.bundle");
-    let first = ship(&file, &program(1));
+    let first = write_bundle(&file, &program(1));
     assert!(matches!(Reader::open(&file, "other/dev"), Err(Error::WrongRuleset { .. })));
     let scope = Scope::new(Some("eu"), None).unwrap();
     let mut reader = Reader::open_at(&file, CHANNEL, scope.clone()).unwrap();
 
     std::fs::write(&file, "damaged").unwrap();
     tick_until(&mut reader, |result| matches!(result, Err(Error::Bundle { .. })));
-    ship(&file, &Program { ruleset: "other".to_owned(), ..program(2) });
+    write_bundle(&file, &Program { ruleset: "other".to_owned(), ..program(2) });
     tick_until(&mut reader, |result| matches!(result, Err(Error::WrongRuleset { .. })));
     assert_eq!(reader.evaluator().unwrap().version().digest, first);
 
     std::fs::remove_file(&file).unwrap();
-    let second = ship(&file, &program(2));
+    let second = write_bundle(&file, &program(2));
     await_change(&mut reader);
     assert_eq!(reader.evaluator().unwrap().version().digest, second);
     assert_eq!(reader.pin().scope(), &scope);
@@ -415,9 +414,9 @@ fn bundle_file_is_reloaded_unless_invalid() {
 fn first_activation_replaces_reloaded_fallback_bundle() {
     let state = private_dir();
     let file = state.path().join("game.bundle");
-    ship(&file, &program(1));
+    write_bundle(&file, &program(1));
     let version = Version::shipped(&file, Scope::default()).unwrap();
-    let rebuilt = ship(&file, &program(2));
+    let rebuilt = write_bundle(&file, &program(2));
     let mut reader = Reader::starting_with(version, state.path(), CHANNEL).unwrap();
     await_change(&mut reader);
     assert_eq!(reader.pin().digest, rebuilt);

@@ -68,23 +68,21 @@ pub(crate) struct Fixture {
     /// The same version on the SDK's own interpreter.
     pub(crate) interpreted: Evaluator,
     /// Runs each fragment on the back end that [`Code::open`] selects, as a game does.
-    pub(crate) chosen: Evaluator,
+    pub(crate) auto_backend: Evaluator,
     pub(crate) metas: Vec<FragmentMeta>,
 }
 
 impl Fixture {
-    /// Creates a fixture without a zone or shard.
     pub(crate) fn new(program: Program) -> Fixture {
         Fixture::at(program, Scope::default())
     }
 
     pub(crate) fn at(program: Program, scope: Scope) -> Fixture {
         let built = build(&program);
-        Fixture::of(program, &built, scope)
+        Fixture::from_bundle(program, &built, scope)
     }
 
-    /// Creates a fixture from an existing bundle of `program`.
-    pub(crate) fn of(program: Program, built: &Built, scope: Scope) -> Fixture {
+    pub(crate) fn from_bundle(program: Program, built: &Built, scope: Scope) -> Fixture {
         let params = program.page(&scope).values;
         let version = Version::open_at(1, image_of(built), scope).expect("an image that opens");
         let version = Arc::new(version);
@@ -94,15 +92,14 @@ impl Fixture {
         let evaluator = Evaluator::new(&engine, &version, &code).expect("an evaluator");
         let interpreted = Evaluator::interpreted(&version).expect("valid fragments");
         let opened = Code::open(&engine, dir.path(), &version).expect("a valid state directory");
-        let chosen = Evaluator::new(&engine, &version, &opened).expect("an evaluator");
+        let auto_backend = Evaluator::new(&engine, &version, &opened).expect("an evaluator");
         let metas: Vec<_> =
             program.fragments.iter().map(|def| FragmentMeta::of(&program, def)).collect();
         assert_eq!(metas.as_slice(), version.fragments(), "fragments keep their order");
-        Fixture { program, params, version, evaluator, interpreted, chosen, metas }
+        Fixture { program, params, version, evaluator, interpreted, auto_backend, metas }
     }
 
-    /// Evaluates one fragment on every back end of the SDK and compares every byte.
-    pub(crate) fn agree(&mut self, fragment: u16, context: &[u8]) {
+    pub(crate) fn assert_backends_agree(&mut self, fragment: u16, context: &[u8]) {
         let at = usize::from(fragment);
         let (def, meta) = (&self.program.fragments[at], &self.metas[at]);
         let view = ContextView::new(context, meta.slots()).expect("enough slots");
@@ -197,7 +194,7 @@ pub(crate) fn fill(context: &mut Context, fields: &[Slot], rng: &mut Rng) {
 }
 
 /// Runs random contexts through every fragment on both back ends.
-pub(crate) fn compare(fixture: &mut Fixture, contexts: usize, seed: u64) {
+pub(crate) fn compare_backends(fixture: &mut Fixture, contexts: usize, seed: u64) {
     let version = Arc::clone(&fixture.version);
     let mut rng = Rng(seed);
     for (fragment, meta) in (0u16..).zip(version.fragments()) {
@@ -211,7 +208,7 @@ pub(crate) fn compare(fixture: &mut Fixture, contexts: usize, seed: u64) {
         for _ in 0..contexts {
             fill(&mut context, &fields, &mut rng);
             let bytes = context.bytes().expect("every field is set");
-            fixture.agree(fragment, bytes);
+            fixture.assert_backends_agree(fragment, bytes);
         }
     }
 }
