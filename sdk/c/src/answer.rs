@@ -1,5 +1,4 @@
-//! The result of an evaluation or a roll, in C layout. Its buffers are reused, so it stops allocating
-//! after the first few results.
+//! The result of an evaluation or a roll, in C layout. Buffers are reused to avoid allocations.
 
 use std::ptr;
 
@@ -20,10 +19,10 @@ pub(crate) struct Answer {
     values: Vec<cairn_value>,
     drops: Vec<cairn_drop>,
     misses: Vec<cairn_misses>,
-    /// Pity counters that this version does not know. They are returned unchanged, for a version that does.
-    unknown: Vec<(String, String, u32)>,
-    /// Scratch buffer for rolls.
-    rolled: Vec<Drop<'static>>,
+    /// Pity counters that this version does not define. They are returned unchanged, for use by other
+    /// versions.
+    unknown_pity: Vec<(String, String, u32)>,
+    scratch: Vec<Drop<'static>>,
 }
 
 /// Clears a vector and reuses its allocation for a different lifetime.
@@ -42,7 +41,7 @@ impl Answer {
         self.values.clear();
         self.drops.clear();
         self.misses.clear();
-        self.unknown = unknown;
+        self.unknown_pity = unknown;
     }
 
     /// Copies an evaluation's outcomes, and rolls the loot that they request.
@@ -87,12 +86,12 @@ impl Answer {
         &mut self,
         roll: impl FnOnce(&mut Vec<Drop<'a>>) -> cairn_sdk::Result<()>,
     ) -> Result<()> {
-        let mut rolled = reuse(std::mem::take(&mut self.rolled));
+        let mut rolled = reuse(std::mem::take(&mut self.scratch));
         let result = roll(&mut rolled);
         let drop =
             |drop: &Drop<'_>| cairn_drop { item: cairn_text::of(drop.item), count: drop.count };
         self.drops.extend(rolled.iter().map(drop));
-        self.rolled = reuse(rolled);
+        self.scratch = reuse(rolled);
         Ok(result?)
     }
 
@@ -111,7 +110,8 @@ impl Answer {
     /// Appends the player's updated pity counters.
     pub(crate) fn push_pity(&mut self, version: &Version, pity: &Pity) {
         let known = pity.iter(version).filter(|(_, _, misses)| *misses > 0);
-        let unknown = self.unknown.iter().map(|(t, e, misses)| (t.as_str(), e.as_str(), *misses));
+        let unknown =
+            self.unknown_pity.iter().map(|(t, e, misses)| (t.as_str(), e.as_str(), *misses));
         self.misses.extend(known.chain(unknown).map(|(table, entry, misses)| cairn_misses {
             table: cairn_text::of(table),
             entry: cairn_text::of(entry),

@@ -60,7 +60,7 @@ pub(crate) unsafe fn write_out<T>(into: *mut T, value: T) {
 /// Returns the message of the last failed call on this thread. Valid until another call fails.
 #[unsafe(no_mangle)]
 pub extern "C" fn cairn_error() -> *const c_char {
-    failure::last()
+    failure::last_message()
 }
 
 /// Opens the channel `RULESET/NAME` in an agent's state directory. `zone` and `shard` select parameter
@@ -173,7 +173,7 @@ pub unsafe extern "C" fn cairn_signal(
     call(|| {
         // SAFETY: The game passes a NUL-terminated string, or null.
         let reason = unsafe { args::optional(reason, "the reason") };
-        // An alarm matters more than the encoding of its reason.
+        // Invalid UTF-8 in the reason must not suppress the alarm.
         let reason = reason.unwrap_or("a reason that is not UTF-8");
         // SAFETY: The handle is open or null.
         unsafe { handle(rules) }?.signal(ok, reason);
@@ -189,7 +189,7 @@ pub unsafe extern "C" fn cairn_live(
 ) -> cairn_status {
     call(|| {
         // SAFETY: The handle is open or null.
-        let live = unsafe { handle(rules) }?.live();
+        let live = unsafe { handle(rules) }?.live_version();
         // SAFETY: The output pointer is writable or null.
         unsafe { write_out(version, live) };
         Ok(())

@@ -18,7 +18,7 @@ pub(crate) fn watch() {
     has_begun();
 }
 
-/// Whether this thread, or the process through it, is exiting.
+/// Whether this thread is exiting or has called `exit`.
 pub(crate) fn has_begun() -> bool {
     SENTINEL.try_with(|_| ()).is_err()
 }

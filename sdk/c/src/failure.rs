@@ -96,6 +96,6 @@ pub(crate) fn call(run: impl FnOnce() -> Result<()>) -> cairn_status {
 }
 
 /// Returns the message that [`call`] stored. It is valid until another call on this thread fails.
-pub(crate) fn last() -> *const c_char {
+pub(crate) fn last_message() -> *const c_char {
     LAST.with_borrow(|last| last.as_ptr())
 }

@@ -9,6 +9,6 @@ pub(crate) fn pin_library() {
     static ANCHOR: u16 = 0;
     let flags = GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS | GET_MODULE_HANDLE_EX_FLAG_PIN;
     let mut module = std::ptr::null_mut();
-    // SAFETY: With these flags, the name is any address in the module. That is loaded, so the call succeeds.
+    // SAFETY: With these flags, the name is any address in the module, which is loaded, so the call succeeds.
     unsafe { GetModuleHandleExW(flags, &ANCHOR, &mut module) };
 }

@@ -18,7 +18,6 @@ use crate::failure::{Failure, Result};
 // Locked during each call, so a concurrent call from another thread fails safely.
 pub struct cairn_rules(pub(crate) Mutex<Rules>);
 
-/// The state behind a handle.
 pub(crate) struct Rules {
     pub(crate) reader: Reader,
     version: Arc<Version>,
@@ -100,7 +99,7 @@ impl Rules {
         self.reader.signal(ok, reason);
     }
 
-    pub(crate) fn live(&mut self) -> cairn_version {
+    pub(crate) fn live_version(&mut self) -> cairn_version {
         let (agent, agent_run, stale) = match self.reader.agent() {
             Agent::Unknown => (cairn_agent::CAIRN_AGENT_UNKNOWN, 0, Duration::ZERO),
             Agent::Running { run, stale } => (cairn_agent::CAIRN_AGENT_RUNNING, run, stale),

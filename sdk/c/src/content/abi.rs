@@ -54,7 +54,7 @@ impl cairn_cell {
     pub(crate) fn of(cell: Cell<'_>) -> cairn_cell {
         let (r#type, raw, opaque) = match cell {
             Cell::List(list) => (cairn_cell_type::CAIRN_CELL_LIST, list.count() as i64, pack(list)),
-            _ => (single_type(cell), cell.raw().unwrap_or(0), [null(); 4]),
+            _ => (scalar_type(cell), cell.raw().unwrap_or(0), [null(); 4]),
         };
         cairn_cell { r#type, raw, text: cairn_text::of(cell.text().unwrap_or_default()), opaque }
     }
@@ -74,7 +74,7 @@ impl cairn_cell {
     }
 }
 
-fn single_type(cell: Cell<'_>) -> cairn_cell_type {
+fn scalar_type(cell: Cell<'_>) -> cairn_cell_type {
     match cell {
         Cell::Bool(_) => cairn_cell_type::CAIRN_CELL_BOOL,
         Cell::Int(_) => cairn_cell_type::CAIRN_CELL_INT,

@@ -258,7 +258,7 @@ pub unsafe extern "C" fn cairn_table_row_at(
     unsafe { look_up(table, row, |table| Ok(cairn_row::of(table.row_at(position)))) }
 }
 
-/// Runs a lookup. A failed one leaves a row that is not found, for games that ignore the status.
+/// Runs a lookup. On failure, `row->found` is false, for games that ignore the status.
 ///
 /// # Safety
 /// `table` is as [`view`] requires, and `row` is null or writable.

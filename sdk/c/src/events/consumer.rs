@@ -112,7 +112,7 @@ pub unsafe extern "C" fn cairn_consumer_next(
         unsafe { write_out(message, cairn_message::of(None)) };
         // SAFETY: The handle is open or null.
         let consumer = unsafe { handle::borrow(consumer) }?;
-        let mut last = handle::last(&consumer.last)?;
+        let mut last = handle::lock_last(&consumer.last)?;
         *last = consumer.inner.wait(millis(wait_ms))?;
         // SAFETY: The output pointer is writable or null.
         unsafe { write_out(message, cairn_message::of(last.as_ref())) };

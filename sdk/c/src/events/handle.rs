@@ -8,16 +8,16 @@ use crate::failure::{Failure, Result};
 /// Stores a new handle, or null if that fails.
 ///
 /// # Safety
-/// `into` is null or writable.
-pub(super) unsafe fn open<T>(into: *mut *mut T, make: impl FnOnce() -> Result<T>) -> Result<()> {
-    if into.is_null() {
+/// `out` is null or writable.
+pub(super) unsafe fn open<T>(out: *mut *mut T, make: impl FnOnce() -> Result<T>) -> Result<()> {
+    if out.is_null() {
         return Err(Failure::refused("the output pointer for the handle is null"));
     }
-    // SAFETY: `into` is writable.
-    unsafe { into.write(std::ptr::null_mut()) };
+    // SAFETY: `out` is writable.
+    unsafe { out.write(std::ptr::null_mut()) };
     let handle = Box::into_raw(Box::new(make()?));
-    // SAFETY: `into` is writable.
-    unsafe { into.write(handle) };
+    // SAFETY: `out` is writable.
+    unsafe { out.write(handle) };
     Ok(())
 }
 
@@ -36,7 +36,7 @@ pub(super) unsafe fn take<T>(handle: *mut T) -> Option<T> {
 }
 
 /// Locks the value that the last result points into.
-pub(super) fn last<T>(slot: &Mutex<T>) -> Result<MutexGuard<'_, T>> {
+pub(super) fn lock_last<T>(slot: &Mutex<T>) -> Result<MutexGuard<'_, T>> {
     match slot.try_lock() {
         Ok(slot) => Ok(slot),
         Err(TryLockError::Poisoned(slot)) => Ok(slot.into_inner()),

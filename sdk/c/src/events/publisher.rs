@@ -85,7 +85,7 @@ pub unsafe extern "C" fn cairn_publisher_next(
     call(|| {
         // SAFETY: The handle is open or null.
         let publisher = unsafe { handle::borrow(publisher) }?;
-        let mut last = handle::last(&publisher.last)?;
+        let mut last = handle::lock_last(&publisher.last)?;
         *last = publisher.inner.wait(millis(wait_ms));
         // SAFETY: The output pointer is writable or null.
         unsafe { write_out(receipt, cairn_receipt::of(last.as_ref())) };

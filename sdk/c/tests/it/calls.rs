@@ -49,7 +49,7 @@ unsafe impl GlobalAlloc for Counting {
 static COUNTING: Counting = Counting;
 
 /// A state directory in which the shared cases' rules are live.
-fn activated() -> tempfile::TempDir {
+fn live_state_dir() -> tempfile::TempDir {
     let permissions = std::fs::Permissions::from_mode(0o700);
     let state = tempfile::Builder::new().permissions(permissions).tempdir().unwrap();
     let write = |path: &Path, bytes: &[u8]| {
@@ -79,7 +79,7 @@ pub(crate) struct Rules(pub(crate) *mut cairn_rules, tempfile::TempDir);
 
 impl Rules {
     pub(crate) fn open() -> Rules {
-        let state = activated();
+        let state = live_state_dir();
         let path = CString::new(state.path().to_str().unwrap()).unwrap();
         let mut rules = null_mut();
         let (path, channel) = (path.as_ptr(), CHANNEL.as_ptr());

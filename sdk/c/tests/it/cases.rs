@@ -20,7 +20,7 @@ fn folder() -> PathBuf {
 }
 
 /// Builds the named rule set in `sdk/cases`.
-pub(crate) fn built(name: &str) -> emit::Built {
+pub(crate) fn build_ruleset(name: &str) -> emit::Built {
     let rules = folder().join(name);
     let sources = cairn_sources::read(&rules).unwrap();
     let inputs = cairn_sources::Folder::new(&rules);
@@ -32,16 +32,15 @@ pub(crate) fn built(name: &str) -> emit::Built {
     built
 }
 
-/// Builds the image of the shared rules.
 pub(crate) fn image() -> Vec<u8> {
-    let built = built("rules");
+    let built = build_ruleset("rules");
     image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned()).unwrap()
 }
 
 /// Runs queries, with one cached evaluator per zone and shard.
 struct Host {
     image: Vec<u8>,
-    off: Kills,
+    kills: Kills,
     evaluators: BTreeMap<(String, String), Evaluator>,
 }
 
@@ -55,18 +54,18 @@ impl<E: std::error::Error> From<E> for Refused {
 }
 
 impl Host {
-    fn new(off: &[&str]) -> Host {
+    fn new(kills: &[&str]) -> Host {
         let image = image();
-        let off = Kills::new(off.iter().map(|name| (*name).to_owned()));
-        Host { image, off, evaluators: BTreeMap::new() }
+        let kills = Kills::new(kills.iter().map(|name| (*name).to_owned()));
+        Host { image, kills, evaluators: BTreeMap::new() }
     }
 
-    fn at(&mut self, zone: &str, shard: &str) -> Result<&mut Evaluator, Refused> {
+    fn evaluator_for(&mut self, zone: &str, shard: &str) -> Result<&mut Evaluator, Refused> {
         let location = (zone.to_owned(), shard.to_owned());
         if !self.evaluators.contains_key(&location) {
             let nonempty = |name| Some(name).filter(|name: &&str| !name.is_empty());
             let scope = Scope::new(nonempty(zone), nonempty(shard))?;
-            let version = Version::open_at(1, self.image.clone(), scope)?.under(self.off.clone());
+            let version = Version::open_at(1, self.image.clone(), scope)?.under(self.kills.clone());
             self.evaluators.insert(location.clone(), Evaluator::interpreted(&Arc::new(version))?);
         }
         Ok(self.evaluators.get_mut(&location).expect("just inserted"))
@@ -77,7 +76,7 @@ impl Host {
     }
 
     fn try_answer(&mut self, query: &Query<'_>) -> Result<String, Refused> {
-        let evaluator = self.at(query.location.0, query.location.1)?;
+        let evaluator = self.evaluator_for(query.location.0, query.location.1)?;
         let version = Arc::clone(evaluator.version());
         let mut pity = Pity::new(&version);
         for (table, entry, misses) in &query.pity {
@@ -237,7 +236,7 @@ fn draw(seed: &mut u64, min: i64, max: i64) -> i64 {
 }
 
 /// Generates the fields of `boss_kill`, biased toward their bounds.
-fn boss(seed: &mut u64) -> String {
+fn boss_fields(seed: &mut u64) -> String {
     let mut field = |min: i64, max: i64| match draw(seed, 0, 9) {
         0 => min,
         1 => max,
@@ -261,7 +260,7 @@ fn params() -> Vec<String> {
     queries.chain(["param nothing".to_owned()]).collect()
 }
 
-fn bosses(count: usize, seed: u64) -> Vec<String> {
+fn boss_queries(count: usize, seed: u64) -> Vec<String> {
     let mut draws = seed;
     let query = |at: usize| {
         let (now, player) =
@@ -274,7 +273,7 @@ fn bosses(count: usize, seed: u64) -> Vec<String> {
         } else {
             String::new()
         };
-        let boss = boss(&mut draws);
+        let boss = boss_fields(&mut draws);
         format!("eval boss_kill now={now} seed={seed} player={player}{location}{pity} {boss}")
     };
     (0..count).map(query).collect()
@@ -283,7 +282,7 @@ fn bosses(count: usize, seed: u64) -> Vec<String> {
 /// Queries at timer boundaries, on excluded dates and around daylight saving time (DST).
 fn timers() -> Vec<String> {
     let instants: [i64; 20] = [
-        1_795_201_199_999, // 2026-11-20, a second before the night hunt of that Friday
+        1_795_201_199_999, // 2026-11-20, 1 ms before the night hunt of that Friday
         1_795_201_200_000,
         1_795_208_399_999,
         1_795_208_400_000,
@@ -334,13 +333,13 @@ fn rolls() -> Vec<String> {
     let conditional = (0..14).map(|at| {
         let table = ["chest", "Cases:Keller"][at % 2];
         let pity = if at % 4 == 0 { " pity.chest.crown=9" } else { "" };
-        let boss = boss(&mut draws);
+        let boss = boss_fields(&mut draws);
         format!("roll {table} seed={at} count=3{pity} on=boss_kill now=1 player=1 {boss}")
     });
     plain.into_iter().chain(conditional).collect()
 }
 
-fn invalid() -> Vec<String> {
+fn invalid_queries() -> Vec<String> {
     let boss = "level=50 zone=1 first=1 took=0 share=0 born=0";
     [
         "eval login now=-1 seed=1 player=1".to_owned(),
@@ -363,13 +362,20 @@ fn invalid() -> Vec<String> {
 }
 
 fn render_cases() -> String {
-    let all =
-        [params(), bosses(66, 1), timers(), rolls(), invalid(), content_cases::queries()].concat();
+    let all = [
+        params(),
+        boss_queries(66, 1),
+        timers(),
+        rolls(),
+        invalid_queries(),
+        content_cases::queries(),
+    ]
+    .concat();
     let logins: Vec<_> = timers().into_iter().take(6).collect();
     let groups: [(&[&str], Vec<String>); 3] = [
         (&[], all),
-        (&["purse"], bosses(12, 2)),
-        (&["spoils", "timers/login"], [bosses(12, 3), logins].concat()),
+        (&["purse"], boss_queries(12, 2)),
+        (&["spoils", "timers/login"], [boss_queries(12, 3), logins].concat()),
     ];
     let schema = Version::open(1, Host::new(&[]).image).unwrap().schema_hash();
     let mut text = format!("{{\"ruleset\": \"cases\", \"schema\": \"{schema}\", \"groups\": [");
@@ -404,6 +410,6 @@ fn rust_sdk_matches_shared_cases() {
 #[ignore = "writes the cases"]
 fn write_the_cases() {
     std::fs::write(folder().join("cases.json"), render_cases()).unwrap();
-    let (path, text) = content_cases::generated();
+    let (path, text) = content_cases::generated_code();
     std::fs::write(path, text).unwrap();
 }

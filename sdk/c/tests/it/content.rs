@@ -67,7 +67,7 @@ impl Drop for Weapons {
 }
 
 #[track_caller]
-fn refused(status: cairn_status, message: &str) {
+fn assert_refused(status: cairn_status, message: &str) {
     assert_eq!(status, CAIRN_REFUSED);
     assert!(last_error().contains(message), "{:?} has no {message:?}", last_error());
 }
@@ -82,29 +82,41 @@ fn unknown_names_and_wrong_types_get_a_message() {
         let column = |name: &CStr, ty: &CStr| {
             cairn_table_column(table, name.as_ptr(), ty.as_ptr(), false, null_mut())
         };
-        refused(column(c"cost", c""), "data table `weapons` has no column `cost`");
-        refused(column(c"tags", c"text"), "has the type list(text), expected text");
-        refused(column(c"crit", c"int"), "is optional, expected a required column");
+        assert_refused(column(c"cost", c""), "data table `weapons` has no column `cost`");
+        assert_refused(column(c"tags", c"text"), "has the type list(text), expected text");
+        assert_refused(column(c"crit", c"int"), "is optional, expected a required column");
         assert_eq!(column(c"crit", c""), CAIRN_OK);
 
         let motd = c"motd".as_ptr();
-        refused(cairn_param(rules.0, motd, null_mut()), "has the type text: pin the version");
-        refused(cairn_content_param(null(), motd, null(), null_mut()), "call cairn_pin");
+        assert_refused(
+            cairn_param(rules.0, motd, null_mut()),
+            "has the type text: pin the version",
+        );
+        assert_refused(cairn_content_param(null(), motd, null(), null_mut()), "call cairn_pin");
         let status = cairn_content_param(content, motd, c"list(text)".as_ptr(), null_mut());
-        refused(status, "has the type text, expected list(text)");
-        refused(cairn_content_file(content, motd, null_mut()), "no file `motd`");
-        refused(cairn_content_table(content, motd, null(), null_mut()), "no data table `motd`");
+        assert_refused(status, "has the type text, expected list(text)");
+        assert_refused(cairn_content_file(content, motd, null_mut()), "no file `motd`");
+        assert_refused(
+            cairn_content_table(content, motd, null(), null_mut()),
+            "no data table `motd`",
+        );
 
         let mut row = weapons.row("sword");
-        refused(cairn_row_cell(&row, 16, null_mut()), "no column 16: the table has 16 columns");
-        refused(cairn_table_row_int(table, 1, &raw mut row), "has the type text, got a number");
-        refused(cairn_row_cell(&row, 0, null_mut()), "the row was not found");
-        refused(cairn_table_row(table, c"\xff".as_ptr(), 1, null_mut()), "not UTF-8");
-        refused(cairn_table_row_int(&zeroed(), 1, null_mut()), "not a result of");
+        assert_refused(
+            cairn_row_cell(&row, 16, null_mut()),
+            "no column 16: the table has 16 columns",
+        );
+        assert_refused(
+            cairn_table_row_int(table, 1, &raw mut row),
+            "has the type text, got a number",
+        );
+        assert_refused(cairn_row_cell(&row, 0, null_mut()), "the row was not found");
+        assert_refused(cairn_table_row(table, c"\xff".as_ptr(), 1, null_mut()), "not UTF-8");
+        assert_refused(cairn_table_row_int(&zeroed(), 1, null_mut()), "not a result of");
         assert!(!cairn_list_next(&mut weapons.cell("bow", c"damage", c"int"), null_mut()));
 
         let mut pinned = content;
-        refused(cairn_pin(null_mut(), &raw mut pinned), "the handle is null");
+        assert_refused(cairn_pin(null_mut(), &raw mut pinned), "the handle is null");
         assert!(pinned.is_null());
         cairn_unpin(pinned);
     }

@@ -9,13 +9,13 @@ use cairn_ruleset::contents::Contents;
 use cairn_sdk::content::ContentError;
 use cairn_sdk::{Cell, Key, Version};
 
-use crate::cases::{SCOPES, built};
+use crate::cases::{SCOPES, build_ruleset};
 
 include!("earlier.rs.txt");
 
 /// Returns the path and the expected text of the generated code.
-pub(crate) fn generated() -> (std::path::PathBuf, String) {
-    let built = built("earlier");
+pub(crate) fn generated_code() -> (std::path::PathBuf, String) {
+    let built = build_ruleset("earlier");
     let contents = Contents::of_bundle(&built.manifest, &built.blobs).unwrap();
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/earlier.rs.txt");
     (path, rust_data(&contents).unwrap())
@@ -23,7 +23,7 @@ pub(crate) fn generated() -> (std::path::PathBuf, String) {
 
 #[test]
 fn generated_row_types_are_up_to_date() {
-    let (path, text) = generated();
+    let (path, text) = generated_code();
     let committed = std::fs::read_to_string(path).unwrap();
     assert!(committed == text, "write them with the ignored test `write_the_cases`");
 }
@@ -32,7 +32,7 @@ pub(crate) fn queries() -> Vec<String> {
     let mut queries = Vec::new();
     for kind in ["value", "typed"] {
         for name in ["motd", "rewards"] {
-            queries.extend(SCOPES.map(|place| format!("{kind} {name}{place}")));
+            queries.extend(SCOPES.map(|scope| format!("{kind} {name}{scope}")));
         }
         queries.extend(["tips", "tiers", "version"].map(|name| format!("{kind} {name}")));
     }
@@ -79,7 +79,7 @@ pub(crate) fn answer(
                 row.cells().map(|(column, cell)| format!("{}={}", column.name, cell.show()));
             cells.collect::<Vec<_>>().join(" ")
         }),
-        "typed" => typed(version, target, key).unwrap_or_else(|error| {
+        "typed" => typed_answer(version, target, key).unwrap_or_else(|error| {
             let message = error.to_string();
             let names: Vec<_> = message.split('`').skip(1).step_by(2).collect();
             format!("refused {}", names.join(" "))
@@ -88,7 +88,11 @@ pub(crate) fn answer(
     })
 }
 
-fn typed(version: &Arc<Version>, target: &str, key: Key<'_>) -> Result<String, ContentError> {
+fn typed_answer(
+    version: &Arc<Version>,
+    target: &str,
+    key: Key<'_>,
+) -> Result<String, ContentError> {
     let (params, none) = (data::ContentParams(version), || "none".to_owned());
     Ok(match (target, key) {
         ("weapons", Key::Text(key)) => {

@@ -36,7 +36,7 @@ fn header_is_up_to_date() {
 }
 
 /// Compiles the header with the compiler in the environment variable `variable`, or else `default`.
-fn compiles(variable: &str, default: &str, language: &str, standard: &str) {
+fn assert_compiles(variable: &str, default: &str, language: &str, standard: &str) {
     let mut compile = Command::new(std::env::var(variable).unwrap_or_else(|_| default.into()));
     compile.current_dir(env!("CARGO_MANIFEST_DIR")).args([standard, "-fsyntax-only"]);
     compile.args(["-Wall", "-Wextra", "-Wpedantic", "-Werror", "-x", language, HEADER]);
@@ -47,13 +47,13 @@ fn compiles(variable: &str, default: &str, language: &str, standard: &str) {
 
 #[test]
 fn the_header_compiles_as_c99() {
-    compiles("CC", "cc", "c", "-std=c99");
+    assert_compiles("CC", "cc", "c", "-std=c99");
 }
 
 #[test]
 #[ignore = "needs c++"]
 fn the_header_compiles_as_cpp() {
-    compiles("CXX", "c++", "c++", "-std=c++11");
+    assert_compiles("CXX", "c++", "c++", "-std=c++11");
 }
 
 #[test]
