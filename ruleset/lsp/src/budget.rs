@@ -24,8 +24,7 @@ impl Budget {
         Budget(Arc::new(Inner { bytes_max, taken_bytes: Mutex::new(0), freed: Condvar::new() }))
     }
 
-    /// Reserves `bytes`, blocking until they are available. A larger request than the capacity is clamped to
-    /// it.
+    /// Reserves `bytes`, clamped to the capacity. Blocks until they are available.
     pub(super) fn acquire(&self, bytes: u64) -> Permit {
         let bytes = bytes.min(self.0.bytes_max);
         let taken = self.0.taken_bytes.lock().unwrap_or_else(PoisonError::into_inner);

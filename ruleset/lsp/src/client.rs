@@ -107,7 +107,6 @@ pub(super) fn folders(params: &InitializeParams) -> Vec<PathBuf> {
     found
 }
 
-/// The paths of workspace folders.
 pub(super) fn paths(folders: &[WorkspaceFolder]) -> Vec<PathBuf> {
     folders.iter().filter_map(|folder| uri::path(&folder.uri)).take(FOLDER_COUNT_MAX).collect()
 }

@@ -277,7 +277,7 @@ fn symbol_kind(kind: &str) -> SymbolKind {
     }
 }
 
-/// Converts a snippet to plain text: `${2:word}` becomes `label`, and `$1` is removed.
+/// Converts a snippet to plain text: `${2:word}` becomes `word`, and `$1` is removed.
 fn snippet_to_text(snippet: &str) -> String {
     let mut text = String::new();
     let mut rest = snippet;

@@ -23,7 +23,6 @@ pub(super) const CHANGE_COUNT_MAX: usize = 8_192;
 /// thousands of changes in multi-kilobyte lines approach it.
 pub(super) const SEARCHED_BYTES_MAX: usize = 256 << 20;
 
-/// An open document.
 #[derive(Clone, Debug)]
 pub(super) struct Document {
     /// The editor's version number.
@@ -53,13 +52,12 @@ pub(super) enum DocumentError {
     #[error("{uri}: {actual_count} changes in one message, limit {CHANGE_COUNT_MAX}")]
     TooManyChanges { uri: String, actual_count: usize },
     #[error(
-        "{uri}: the changes of one message are in lines of more than {SEARCHED_BYTES_MAX} bytes \
-         together; break the lines"
+        "{uri}: applying the changes in this message would scan more than {SEARCHED_BYTES_MAX} \
+         bytes; split the document's long lines"
     )]
     TooMuchWork { uri: String },
 }
 
-/// All open documents.
 #[derive(Debug, Default)]
 pub(super) struct Documents {
     open: BTreeMap<Uri, Document>,

@@ -11,7 +11,6 @@ use serde_json::json;
 pub(super) const MESSAGE_BYTES_MAX: u64 = 8 << 20;
 /// Maximum length of a header line. A longer one ends the session.
 const HEADER_BYTES_MAX: u64 = 4_096;
-/// Maximum number of header lines.
 const HEADER_COUNT_MAX: usize = 32;
 
 /// The result of reading one message.
@@ -91,7 +90,6 @@ pub(super) fn read_body(from: &mut impl BufRead, length: u64) -> io::Result<Fram
 const PARSE_ERROR: i32 = lsp_server::ErrorCode::ParseError as i32;
 const INVALID_REQUEST: i32 = lsp_server::ErrorCode::InvalidRequest as i32;
 
-/// Writes one message.
 pub(super) fn write(to: &mut impl Write, message: &Message) -> io::Result<()> {
     let mut value = serde_json::to_value(message)?;
     value["jsonrpc"] = json!("2.0");

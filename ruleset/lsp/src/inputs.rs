@@ -12,7 +12,7 @@ use cairn_sources::{Folder, Snapshot};
 
 type Entries<K, V> = RefCell<BTreeMap<K, (Snapshot, V)>>;
 
-/// The inputs of the last analysis. They come from the disk, also if the editor has them open.
+/// The inputs of the last analysis. They are read from disk, even if the editor has them open.
 #[derive(Default)]
 pub(super) struct Cache {
     tables: Entries<(String, Option<String>), Result<Arc<Grid>, Problem>>,

@@ -41,7 +41,6 @@ pub(super) struct Report {
 }
 
 impl Job {
-    /// Creates a job for the test named `test`.
     pub(super) fn new(analysis: Arc<Analysis>, test: String) -> Result<Job, JobError> {
         if analysis.program().is_none() {
             return Err(JobError::Broken);
@@ -127,7 +126,6 @@ impl Report {
         }
     }
 
-    /// Returns a one-line summary.
     pub(super) fn summary(&self) -> String {
         if self.failed == 0 {
             return format!("{}: {} passed", self.test, self.passed);

@@ -207,7 +207,7 @@ impl Queue {
     fn enqueue(&mut self, event: Event, output: &mut impl Write) -> io::Result<()> {
         let cancelled = match &event {
             Event::Frame(Frame::Message(Message::Notification(message)), _) => {
-                server::cancelled(message)
+                server::cancelled_request(message)
             }
             _ => None,
         };
@@ -217,7 +217,7 @@ impl Queue {
         };
         let is_target = |event: &Event| matches!(event, Event::Frame(Frame::Message(Message::Request(request)), _) if request.id == id);
         let Some(index) = self.pending.iter().position(is_target) else {
-            // The request is either answered already or a running test. Jump the queue to stop the test
+            // The request is already answered, or is a running test. Jump the queue to stop the test
             // promptly.
             self.pending.push_front(event);
             return Ok(());

@@ -1,6 +1,5 @@
-//! The pages about error codes as files that an editor can open. They are part of the binary and
-//! written to a temporary folder when a code first occurs; the folder is removed when the server
-//! exits.
+//! Help pages for diagnostic codes. They are embedded in the binary and written to a temporary folder on
+//! first use, so that an editor can open them. The folder is removed on exit.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +17,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Returns the URI of a code's page. If the page cannot be written, returns `None` and the diagnostic has
-    /// no link.
+    /// Returns the URI of a code's page, or `None` if the page cannot be written.
     pub(super) fn uri(&mut self, code: Code) -> Option<Uri> {
         if let Some(known) = self.written.get(&code) {
             return known.clone();

@@ -52,7 +52,7 @@ impl Rulesets {
         }
         let roots: Vec<Root> = match uri::path(uri) {
             None => vec![Root::Untitled(uri.clone())],
-            Some(path) => self.folders(&path, documents),
+            Some(path) => self.find_roots(&path, documents),
         };
         self.roots.insert(uri.clone(), roots.clone());
         roots
@@ -63,7 +63,7 @@ impl Rulesets {
         self.roots(uri, documents).into_iter().next()
     }
 
-    fn folders(&mut self, path: &Path, documents: &Documents) -> Vec<Root> {
+    fn find_roots(&mut self, path: &Path, documents: &Documents) -> Vec<Root> {
         let Some(parent) = path.parent() else { return Vec::new() };
         let mut found: Vec<PathBuf> = self.enclosing(path, parent, documents).into_iter().collect();
         for folder in self.candidate_importers(path, parent, documents) {
@@ -153,8 +153,7 @@ impl Rulesets {
         self.imported.insert(folder.clone(), found);
     }
 
-    /// Invalidates all cached roots and file contents, since a `ruleset` block may have been added or
-    /// removed.
+    /// Invalidates all cached roots and files, since a `ruleset` block may have been added or removed.
     pub(super) fn invalidate(&mut self) {
         self.roots.clear();
         self.children.clear();
@@ -165,7 +164,7 @@ impl Rulesets {
     }
 
     /// Invalidates the analysis of every rule set that contains this document.
-    pub(super) fn changed(&mut self, uri: &Uri) {
+    pub(super) fn invalidate_document(&mut self, uri: &Uri) {
         for (root, set) in &mut self.sets {
             let Some(name) = root.name(uri) else { continue };
             if set.analysis.as_ref().is_some_and(|analysis| analysis.file(&name).is_some()) {
@@ -227,8 +226,8 @@ impl Rulesets {
     }
 
     /// Returns the error from reading a rule set's folder, if any.
-    pub(super) fn unreadable(&self, root: &Root) -> Option<&SourcesError> {
-        self.sets.get(root)?.unreadable.as_ref()
+    pub(super) fn read_error(&self, root: &Root) -> Option<&SourcesError> {
+        self.sets.get(root)?.read_error.as_ref()
     }
 }
 
@@ -356,7 +355,7 @@ mod tests {
         };
         let encoding = cairn_ruleset::lang::ide::Encoding::Utf8;
         documents.change(&quest, 2, vec![change], encoding).unwrap();
-        rulesets.changed(&quest);
+        rulesets.invalidate_document(&quest);
         assert_eq!(rulesets.resolve(&documents), resolved);
         assert_eq!(rulesets.roots(&zones, &documents), [root("raid")]);
     }

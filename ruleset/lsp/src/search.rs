@@ -34,7 +34,7 @@ pub(super) fn has_ruleset(folder: &Path, documents: &Documents) -> bool {
     let unsaved = documents.iter().filter_map(|(uri, document)| {
         uri::path(uri).filter(|path| path.parent() == Some(folder)).map(|_| document)
     });
-    if unsaved.into_iter().any(|document| declares(&document.text)) {
+    if unsaved.into_iter().any(|document| declares_ruleset(&document.text)) {
         return true;
     }
     let Ok(entries) = std::fs::read_dir(folder) else { return false };
@@ -45,11 +45,11 @@ pub(super) fn has_ruleset(folder: &Path, documents: &Documents) -> bool {
     files.take(SEARCHED_COUNT_MAX).any(|path| {
         let small = std::fs::metadata(&path)
             .is_ok_and(|meta| meta.is_file() && meta.len() <= SEARCHED_BYTES_MAX);
-        small && std::fs::read_to_string(&path).is_ok_and(|text| declares(&text))
+        small && std::fs::read_to_string(&path).is_ok_and(|text| declares_ruleset(&text))
     })
 }
 
-fn declares(text: &str) -> bool {
+fn declares_ruleset(text: &str) -> bool {
     text.lines().any(|line| {
         line.trim_start()
             .strip_prefix("ruleset")
@@ -93,7 +93,7 @@ mod tests {
             ("rulesets \"a\" {}", false),
             ("# ruleset \"a\" {}", false),
         ] {
-            assert_eq!(declares(text), expected, "{text}");
+            assert_eq!(declares_ruleset(text), expected, "{text}");
         }
     }
 }

@@ -30,7 +30,7 @@ pub(super) struct Set {
     /// The analysis, cached until a file changes.
     pub(super) analysis: Option<Arc<Analysis>>,
     /// The error from the last attempt to read the folder.
-    pub(super) unreadable: Option<SourcesError>,
+    pub(super) read_error: Option<SourcesError>,
 }
 
 impl Set {
@@ -54,7 +54,7 @@ impl Set {
         let is_fresh =
             |read: &Option<Instant>| read.is_some_and(|read| read.elapsed() < DISK_AGE_MAX);
         if !self.disk.as_ref().is_some_and(|(read, _)| is_fresh(read)) {
-            self.unreadable = None;
+            self.read_error = None;
             self.imports.clear();
             let read = if flat { cairn_sources::read_flat } else { cairn_sources::read_with_tests };
             let found = match read(folder) {
@@ -65,7 +65,7 @@ impl Set {
                     .map_or(Vec::new(), |found| found.into_iter().map(|one| one.source).collect()),
                 // Fall back to the last successful read instead of an empty rule set.
                 Err(error) => {
-                    self.unreadable = Some(error);
+                    self.read_error = Some(error);
                     self.disk.take().map(|(_, found)| found).unwrap_or_default()
                 }
             };

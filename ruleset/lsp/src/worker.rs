@@ -12,7 +12,6 @@ use crate::job::{Job, Report};
 /// An update on the worker's current job.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum WorkerEvent {
-    /// Progress, as a percentage.
     Percent(u32),
     /// The job has ended and the worker is idle.
     Ended(JobResult),
@@ -20,7 +19,6 @@ pub(super) enum WorkerEvent {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum JobResult {
-    /// The test ran to completion.
     Done(Report),
     /// The job was canceled.
     Stopped,

@@ -74,10 +74,9 @@ struct Published {
     /// The URI in the editor's spelling.
     uri: Uri,
     version: Option<i32>,
-    found: Vec<lsp_types::Diagnostic>,
+    diagnostics: Vec<lsp_types::Diagnostic>,
 }
 
-/// A JSON-RPC error.
 pub(crate) struct RpcError {
     pub(crate) code: ErrorCode,
     pub(crate) message: String,
@@ -89,13 +88,12 @@ impl RpcError {
     }
 }
 
-/// Deserializes the parameters of a message.
 pub(crate) fn params<T: DeserializeOwned>(value: Value) -> Result<T, RpcError> {
     serde_json::from_value(value).map_err(|error| RpcError::invalid(error.to_string()))
 }
 
 /// Returns the id of the request that a `$/cancelRequest` notification cancels.
-pub(crate) fn cancelled(message: &Notification) -> Option<RequestId> {
+pub(crate) fn cancelled_request(message: &Notification) -> Option<RequestId> {
     if message.method != notification::Cancel::METHOD {
         return None;
     }
@@ -188,7 +186,7 @@ impl Server {
             return fx;
         }
         let Some(client) = self.client.filter(|_| !self.shut_down) else { return fx };
-        if let Some(id) = cancelled(&message) {
+        if let Some(id) = cancelled_request(&message) {
             return self.cancel(&id);
         }
         let result = match message.method.as_str() {
@@ -204,7 +202,7 @@ impl Server {
                 self.rulesets.invalidate();
                 Ok(true)
             }
-            notification::DidChangeWorkspaceFolders::METHOD => self.folders(message.params),
+            notification::DidChangeWorkspaceFolders::METHOD => self.change_folders(message.params),
             notification::WorkDoneProgressCancel::METHOD => {
                 match params::<lsp_types::WorkDoneProgressCancelParams>(message.params) {
                     Ok(params) => return self.cancel_progress(&params.token),
@@ -250,7 +248,7 @@ impl Server {
             // The change cannot be applied, so the tracked text is now out of sync.
             Err(error) => match target.filter(|uri| self.documents.close(uri)) {
                 Some(uri) => {
-                    return Err(self.desynced(format!("{}: {}", uri.as_str(), error.message)));
+                    return Err(self.on_desync(format!("{}: {}", uri.as_str(), error.message)));
                 }
                 None => return Err(error),
             },
@@ -262,17 +260,17 @@ impl Server {
         let (uri, changes) = (uri::canonical(&document.uri), params.content_changes);
         match self.documents.change(&uri, document.version, changes, client.encoding) {
             Ok(()) => {
-                self.rulesets.changed(&uri);
+                self.rulesets.invalidate_document(&uri);
                 Ok(true)
             }
             // The document is not tracked. Any warning was shown when it was dropped.
             Err(DocumentError::NotOpen { .. }) => Ok(false),
-            Err(reason) => Err(self.desynced(reason.to_string())),
+            Err(reason) => Err(self.on_desync(reason.to_string())),
         }
     }
 
     /// Invalidates the caches after an out-of-sync document was dropped, and returns the warning to show.
-    fn desynced(&mut self, reason: String) -> RpcError {
+    fn on_desync(&mut self, reason: String) -> RpcError {
         self.rulesets.invalidate();
         RpcError::invalid(format!(
             "{reason}. The file on disk is used until you close the document and open it again"
@@ -286,7 +284,7 @@ impl Server {
         Ok(true)
     }
 
-    fn folders(&mut self, value: Value) -> Result<bool, RpcError> {
+    fn change_folders(&mut self, value: Value) -> Result<bool, RpcError> {
         let params: lsp_types::DidChangeWorkspaceFoldersParams = params(value)?;
         let removed = client::paths(&params.event.removed);
         let folders = &mut self.rulesets.folders;
@@ -338,9 +336,13 @@ impl Server {
         }
         for (key, found) in files {
             let version = self.documents.get(&key).map(|document| document.version);
-            let current = Published { uri: self.documents.client_uri(key.clone()), version, found };
+            let current = Published {
+                uri: self.documents.client_uri(key.clone()),
+                version,
+                diagnostics: found,
+            };
             let previous = self.published.get(&key);
-            let quiet = previous.is_none() && version.is_none() && current.found.is_empty();
+            let quiet = previous.is_none() && version.is_none() && current.diagnostics.is_empty();
             if quiet || previous == Some(&current) {
                 continue;
             }
@@ -348,7 +350,7 @@ impl Server {
             if let Some(old) = previous.filter(|old| old.uri != current.uri) {
                 fx.send.push(diagnostics(old.uri.clone(), None, Vec::new()));
             }
-            fx.send.push(diagnostics(current.uri.clone(), version, current.found.clone()));
+            fx.send.push(diagnostics(current.uri.clone(), version, current.diagnostics.clone()));
             self.published.insert(key, current);
         }
         fx
@@ -356,7 +358,7 @@ impl Server {
 
     /// Reports a folder's read error, unless it has already been shown.
     fn warn(&mut self, root: &Root, fx: &mut Effects) {
-        let Some(error) = self.rulesets.unreadable(root).map(ToString::to_string) else {
+        let Some(error) = self.rulesets.read_error(root).map(ToString::to_string) else {
             self.warned.remove(root);
             return;
         };

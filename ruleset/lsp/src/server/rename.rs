@@ -20,12 +20,12 @@ use serde_json::Value;
 use crate::client::Client;
 use crate::convert::{Convert, workspace_edit};
 use crate::root::Root;
-use crate::server::requests::{failed, to_json};
+use crate::server::requests::{request_failed, to_json};
 use crate::server::{RpcError, Server, params};
 use crate::uri;
 
 /// The warning for a rename that changes random draws.
-const REDRAWS: &str = "chance, pick, loot, bucket and jitter are seeded by the name, so their \
+const RESEED_WARNING: &str = "chance, pick, loot, bucket and jitter are seeded by the name, so their \
                        results change once this is published";
 const ANNOTATION: &str = "redraws";
 
@@ -50,16 +50,16 @@ impl Server {
         let Some(doc) = self.locate(&at.text_document.uri) else { return Ok(Value::Null) };
         let convert = Convert::new(&doc.analysis, &doc.root, client, &self.documents);
         let offset = convert.offset(doc.file, at.position);
-        let (_, old) = doc.analysis.prepare_rename(doc.file, offset).map_err(failed)?;
+        let (_, old) = doc.analysis.prepare_rename(doc.file, offset).map_err(request_failed)?;
         let occurrences =
             self.occurrences(&doc.root, uri::canonical(&at.text_document.uri), offset);
         for (root, analysis) in &occurrences.sets {
             let edits = occurrences.edits(root, analysis, &new_name);
             analysis.admits(&old, &new_name, &edits).map_err(|error| match root.folder() {
                 Some(folder) if *root != doc.root => {
-                    failed(format!("{}: {error}", folder.display()))
+                    request_failed(format!("{}: {error}", folder.display()))
                 }
-                _ => failed(error),
+                _ => request_failed(error),
             })?;
         }
         if old == new_name {
@@ -83,7 +83,7 @@ impl Server {
         }
         let mut edit = workspace_edit(files, client, &self.documents);
         if redraws && !annotate(&mut edit, client) {
-            let message = format!("cairn: `{old}` is now `{new_name}`: {REDRAWS}");
+            let message = format!("cairn: `{old}` is now `{new_name}`: {RESEED_WARNING}");
             let warning = ShowMessageParams { typ: MessageType::WARNING, message };
             send.push(
                 Notification::new(notification::ShowMessage::METHOD.to_owned(), warning).into(),
@@ -141,7 +141,7 @@ fn annotate(edit: &mut WorkspaceEdit, client: Client) -> bool {
     let annotation = ChangeAnnotation {
         label: "Renaming changes random draws".to_owned(),
         needs_confirmation: Some(true),
-        description: Some(REDRAWS.to_owned()),
+        description: Some(RESEED_WARNING.to_owned()),
     };
     edit.change_annotations = Some([(ANNOTATION.to_owned(), annotation)].into_iter().collect());
     true

@@ -168,7 +168,7 @@ pub(crate) fn to_json(value: impl Serialize) -> Result<Value, RpcError> {
 }
 
 /// Returns a `RequestFailed` error whose message is meant for the user.
-pub(crate) fn failed(error: impl ToString) -> RpcError {
+pub(crate) fn request_failed(error: impl ToString) -> RpcError {
     RpcError { code: ErrorCode::RequestFailed, message: error.to_string() }
 }
 
@@ -187,7 +187,7 @@ fn hover(query: &Query<'_>) -> Result<Value, RpcError> {
 
 fn prepare_rename(query: &Query<'_>) -> Result<Value, RpcError> {
     let found = query.convert.analysis.prepare_rename(query.file, query.offset);
-    let (span, placeholder) = found.map_err(failed)?;
+    let (span, placeholder) = found.map_err(request_failed)?;
     let range = query.convert.range(span);
     to_json(PrepareRenameResponse::RangeWithPlaceholder { range, placeholder })
 }
@@ -248,7 +248,7 @@ fn format(query: &Query<'_>) -> Result<Value, RpcError> {
     let formatted = match lang::format(text) {
         Ok(formatted) => formatted,
         Err(FormatError::Syntax(_)) => return Ok(Value::Null),
-        Err(error) => return Err(failed(error)),
+        Err(error) => return Err(request_failed(error)),
     };
     let (start, end, replacement) = difference(text, &formatted);
     if start == end && replacement.is_empty() {

@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::client::Client;
 use crate::job::{Job, Report};
 use crate::root::Root;
-use crate::server::requests::{failed, to_json};
+use crate::server::requests::{request_failed, to_json};
 use crate::server::{Effects, RpcError, Server, error_response, notify, params};
 use crate::worker::{JobResult, WorkerEvent};
 
@@ -69,7 +69,6 @@ impl Runs {
         fx.send.extend(run.progress(WorkDoneProgress::Begin(begin)));
     }
 
-    /// Cancels the run at index `at` of the queue.
     fn cancel(&mut self, at: usize, reason: &str, fx: &mut Effects) {
         if at > 0 {
             let removed = self.0.remove(at).and_then(|run| run.id);
@@ -99,7 +98,7 @@ impl Server {
     /// Handles `workspace/executeCommand`. An accepted run is answered when it ends.
     pub(crate) fn command(&mut self, client: Client, id: RequestId, value: Value) -> Effects {
         let mut fx = Effects::default();
-        match self.run(client, value) {
+        match self.prepare_run(client, value) {
             Ok(run) => {
                 self.runs.0.push_back(Run { id: Some(id), ..run });
                 if self.runs.0.len() == 1 {
@@ -111,7 +110,7 @@ impl Server {
         fx
     }
 
-    fn run(&mut self, client: Client, value: Value) -> Result<Run, RpcError> {
+    fn prepare_run(&mut self, client: Client, value: Value) -> Result<Run, RpcError> {
         let params: ExecuteCommandParams = params(value)?;
         if params.command != COMMAND {
             return Err(RpcError::invalid(format!(
@@ -123,11 +122,11 @@ impl Server {
         let argument: Argument = crate::server::params(first)?;
         let doc = self
             .locate(&argument.uri)
-            .ok_or_else(|| failed(format!("{} holds no rules", argument.uri.as_str())))?;
-        let job = Job::new(doc.analysis, argument.test).map_err(failed)?;
+            .ok_or_else(|| request_failed(format!("{} holds no rules", argument.uri.as_str())))?;
+        let job = Job::new(doc.analysis, argument.test).map_err(request_failed)?;
         let actual_count = self.runs.0.len();
         if actual_count >= RUN_COUNT_MAX {
-            return Err(failed(format!(
+            return Err(request_failed(format!(
                 "{actual_count} tests running or queued, limit {RUN_COUNT_MAX}; run this one when \
                  one of them has ended, or cancel some"
             )));
@@ -149,7 +148,7 @@ impl Server {
             }
             WorkerEvent::Ended(end) => {
                 if let Some(run) = self.runs.0.pop_front() {
-                    self.end(run, end, &mut fx);
+                    self.finish_run(run, end, &mut fx);
                 }
                 self.runs.start(&mut fx);
             }
@@ -157,10 +156,10 @@ impl Server {
         fx
     }
 
-    fn end(&mut self, mut run: Run, end: JobResult, fx: &mut Effects) {
+    fn finish_run(&mut self, mut run: Run, finish_run: JobResult, fx: &mut Effects) {
         // A canceled run has already been answered.
         let Some(id) = run.id.take() else { return };
-        let result = match end {
+        let result = match finish_run {
             JobResult::Done(report) => Ok(report),
             JobResult::Stopped => {
                 Err(RpcError { code: ErrorCode::RequestCanceled, message: "cancelled".to_owned() })
@@ -174,11 +173,11 @@ impl Server {
             Ok(report) => report.summary(),
             Err(error) => error.message.clone(),
         };
-        let end = WorkDoneProgressEnd { message: Some(message) };
-        fx.send.extend(run.progress(WorkDoneProgress::End(end)));
+        let finish_run = WorkDoneProgressEnd { message: Some(message) };
+        fx.send.extend(run.progress(WorkDoneProgress::End(finish_run)));
         let response = result.and_then(|report| {
             let value = to_json(&report);
-            self.show(&run, report, fx);
+            self.show_report(&run, report, fx);
             value
         });
         fx.send.push(match response {
@@ -188,7 +187,7 @@ impl Server {
     }
 
     /// Shows a run's summary, and publishes its failures as diagnostics if the rule set is unchanged.
-    fn show(&mut self, run: &Run, report: Report, fx: &mut Effects) {
+    fn show_report(&mut self, run: &Run, report: Report, fx: &mut Effects) {
         let typ = if report.failed == 0 { MessageType::INFO } else { MessageType::ERROR };
         let mut message = report.summary();
         let current = run.root.clone().map(|root| {
@@ -210,7 +209,6 @@ impl Server {
         self.cancel_where(|run| run.id.as_ref() == Some(id))
     }
 
-    /// Cancels the run with this progress token.
     pub(crate) fn cancel_progress(&mut self, token: &ProgressToken) -> Effects {
         self.cancel_where(|run| run.token.as_ref() == Some(token))
     }

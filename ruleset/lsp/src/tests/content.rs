@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::editor::{Editor, main};
+use super::editor::{Editor, main_rules};
 
 #[test]
 fn problems_appear_in_file_and_block_until_fixed() {
@@ -13,7 +13,7 @@ fn problems_appear_in_file_and_block_until_fixed() {
     editor.put("hunt/t.csv", "id\n1\nx\n");
     let names = ["hunt/hunt.rules.hcl", "hunt/config/a.yaml", "hunt/t.csv"];
     let uris = names.map(|name| editor.uri(name));
-    editor.open(&uris[0], &(main("hunt") + blocks));
+    editor.open(&uris[0], &(main_rules("hunt") + blocks));
     assert_eq!(uris.each_ref().map(|uri| editor.codes(uri).len()), [2, 1, 1]);
     editor.put("hunt/config/a.yaml", "a: 1\n");
     editor.put("hunt/t.csv", "id\n1\n");

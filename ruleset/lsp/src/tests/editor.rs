@@ -1,5 +1,4 @@
-//! A test editor that drives a session's core without a clock or streams, and steps the worker
-//! manually.
+//! A test editor that drives the server without a clock or streams, and steps the worker manually.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +13,7 @@ use crate::worker::{JobResult, WorkerEvent};
 
 pub(super) const ZONES: &str = "enum \"zone\" { values = [\"meadow\", \"crypt\"] }\n";
 
-pub(super) fn main(name: &str) -> String {
+pub(super) fn main_rules(name: &str) -> String {
     format!(
         "ruleset \"{name}\" {{\n  dialect = 1\n  context = \"{name}@1\"\n}}\n\
          import \"../shared/zones.rules.hcl\" {{}}\n\
@@ -58,8 +57,8 @@ impl Editor {
             job: None,
             stopped: false,
         };
-        editor.put("hunt/hunt.rules.hcl", &main("hunt"));
-        editor.put("raid/raid.rules.hcl", &main("raid"));
+        editor.put("hunt/hunt.rules.hcl", &main_rules("hunt"));
+        editor.put("raid/raid.rules.hcl", &main_rules("raid"));
         editor.put("shared/zones.rules.hcl", ZONES);
         let folder = json!({ "uri": editor.uri(""), "name": "rules" });
         let params = json!({ "capabilities": capabilities, "workspaceFolders": [folder] });
@@ -161,14 +160,13 @@ impl Editor {
         self.request("textDocument/rename", params)
     }
 
-    /// Delivers a worker event to the server.
     pub(super) fn worker_event(&mut self, event: WorkerEvent) {
         let fx = self.server.on_worker_event(event);
         self.apply(fx);
     }
 
     /// Runs the worker's job to completion, unless it was canceled.
-    pub(super) fn work(&mut self) {
+    pub(super) fn run_job(&mut self) {
         let job = self.job.take().expect("a job");
         let (stopped, mut percents) = (self.stopped, Vec::new());
         let report = job.run(&|| !stopped, &mut |percent| percents.push(percent));

@@ -1,5 +1,4 @@
-//! Sessions driven message by message over the wire, with all their threads, while a very long test
-//! runs.
+//! End-to-end sessions with real threads, driven message by message while a very long test runs.
 
 use std::io::{self, BufReader, Read, Write};
 use std::sync::Arc;
@@ -74,7 +73,7 @@ impl Write for ChannelWriter {
 }
 
 /// A running session and the messages received from it.
-struct Live {
+struct LiveSession {
     dir: tempfile::TempDir,
     to: Sender<Vec<u8>>,
     from: Receiver<Value>,
@@ -82,9 +81,9 @@ struct Live {
     session: JoinHandle<io::Result<bool>>,
 }
 
-impl Live {
+impl LiveSession {
     /// Starts a session and opens the rules.
-    fn new() -> Live {
+    fn new() -> LiveSession {
         let dir = tempfile::tempdir().unwrap();
         let (to, receive) = channel();
         let (send, from) = channel();
@@ -93,7 +92,7 @@ impl Live {
             let mut frames = ChannelWriter { to: send, bytes: Vec::new() };
             crate::run(BufReader::new(wire), &mut frames)
         });
-        let mut live = Live { dir, to, from, received: Vec::new(), session };
+        let mut live = LiveSession { dir, to, from, received: Vec::new(), session };
         let folder = json!({ "uri": uri::of(live.dir.path()).unwrap(), "name": "rules" });
         let capabilities = json!({ "window": { "workDoneProgress": true } });
         let params = json!({ "capabilities": capabilities, "workspaceFolders": [folder] });
@@ -156,7 +155,7 @@ impl Live {
 
 #[test]
 fn server_stays_responsive_and_can_cancel_running_test() {
-    let mut live = Live::new();
+    let mut live = LiveSession::new();
     live.run(2, "slow");
     live.wait_started(2);
     let document = json!({ "uri": live.uri(), "version": 2 });
@@ -200,7 +199,7 @@ fn server_stays_responsive_and_can_cancel_running_test() {
 #[test]
 fn exit_does_not_wait_for_running_test() {
     for exits in [true, false] {
-        let mut live = Live::new();
+        let mut live = LiveSession::new();
         live.run(2, "slow");
         live.wait_started(2);
         if exits {

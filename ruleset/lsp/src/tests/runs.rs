@@ -2,26 +2,26 @@
 
 use serde_json::{Value, json};
 
-use super::editor::{Editor, main};
+use super::editor::{Editor, main_rules};
 use crate::job::DIFFERENCE_COUNT_MAX;
 use crate::server::runs::RUN_COUNT_MAX;
 use crate::worker::{JobResult, WorkerEvent};
 
 /// Returns the `hunt` rules with two failing tests. The second fails in two of its four cases.
-fn failing() -> String {
-    main("hunt")
+fn failing_rules() -> String {
+    main_rules("hunt")
         + "test \"t\" {\n  on        = kill\n  trigger   = { zone = \"crypt\" }\n  not_fired = [reward]\n}\n\
            test \"u\" {\n  on    = kill\n  fired = [reward]\n  cases = [\n    \
            { trigger = { zone = \"crypt\" } }, { trigger = { zone = \"crypt\" } },\n    \
            { trigger = { zone = \"meadow\" } }, { trigger = { zone = \"meadow\" } },\n  ]\n}\n"
 }
 
-/// Returns an editor that has `failing()` open, and the document's URI.
+/// Returns an editor that has the failing rules open, and the document's URI.
 fn editor(capabilities: Value) -> (Editor, String) {
     let mut editor = Editor::with(capabilities);
     let hunt = editor.uri("hunt/hunt.rules.hcl");
-    editor.put("hunt/hunt.rules.hcl", &failing());
-    editor.open(&hunt, &failing());
+    editor.put("hunt/hunt.rules.hcl", &failing_rules());
+    editor.open(&hunt, &failing_rules());
     assert_eq!(editor.codes(&hunt), [""; 0]);
     (editor, hunt)
 }
@@ -56,7 +56,7 @@ fn requests_and_edits_do_not_wait_for_a_run() {
     editor.change(&hunt, 2, json!([{ "text": "@@@" }]));
     assert!(!editor.codes(&hunt).is_empty());
     assert!(editor.responses.is_empty(), "{:?}", editor.responses);
-    editor.work();
+    editor.run_job();
     let response = editor.responses.remove(&id).unwrap();
     assert_eq!(
         (&response["result"]["passed"], &response["result"]["failed"]),
@@ -68,7 +68,7 @@ fn requests_and_edits_do_not_wait_for_a_run() {
 fn failures_are_cleared_when_disk_changes() {
     let (mut editor, hunt) = editor(json!({}));
     let id = editor.run(&hunt, "t");
-    editor.work();
+    editor.run_job();
     assert_eq!(editor.responses[&id]["result"]["failed"], 1);
     assert_eq!(editor.codes(&hunt), ["test"]);
     // Saving unchanged text keeps the failure.
@@ -85,35 +85,35 @@ fn failures_are_shown_only_for_the_tested_text() {
     let (mut editor, hunt) = editor(json!({}));
     // A run on outdated text is not shown, and does not discard the failures of the restored text.
     editor.run(&hunt, "t");
-    editor.work();
-    editor.change(&hunt, 2, json!([{ "text": failing() + "# more\n" }]));
+    editor.run_job();
+    editor.change(&hunt, 2, json!([{ "text": failing_rules() + "# more\n" }]));
     editor.run(&hunt, "u");
-    editor.change(&hunt, 3, json!([{ "text": failing() }]));
-    editor.work();
+    editor.change(&hunt, 3, json!([{ "text": failing_rules() }]));
+    editor.run_job();
     assert!(editor.messages.pop().unwrap().ends_with(stale));
     assert_eq!(editor.codes(&hunt), ["test"]);
     // The text is edited and restored during the run.
     editor.run(&hunt, "u");
     editor.change(&hunt, 4, json!([{ "text": "@@@" }]));
     editor.codes(&hunt);
-    editor.change(&hunt, 5, json!([{ "text": failing() }]));
-    editor.work();
+    editor.change(&hunt, 5, json!([{ "text": failing_rules() }]));
+    editor.run_job();
     assert!(!editor.messages.pop().unwrap().ends_with(stale));
     assert_eq!(editor.codes(&hunt), ["test"; 2]);
     // The document is closed and reopened during the run.
     editor.run(&hunt, "t");
     editor.close(&hunt);
     assert_eq!(editor.codes(&hunt), [""; 0]);
-    editor.open(&hunt, &failing());
-    editor.work();
+    editor.open(&hunt, &failing_rules());
+    editor.run_job();
     assert!(editor.messages.pop().unwrap().ends_with(stale));
     assert_eq!(editor.codes(&hunt), [""; 0]);
     // The document is closed just before the run ends, which discards the failures.
     editor.run(&hunt, "t");
     editor.close(&hunt);
-    editor.work();
+    editor.run_job();
     assert_eq!(editor.codes(&hunt), [""; 0]);
-    editor.open(&hunt, &failing());
+    editor.open(&hunt, &failing_rules());
     assert_eq!(editor.codes(&hunt), [""; 0]);
 }
 
@@ -132,7 +132,7 @@ fn runs_are_queued_up_to_the_limit() {
     ids.push(editor.run(&hunt, "t"));
     for id in ids {
         assert!(editor.responses.is_empty(), "{:?}", editor.responses);
-        editor.work();
+        editor.run_job();
         assert_eq!(editor.responses.remove(&id).unwrap()["result"]["failed"], 1);
     }
     assert!(editor.job.is_none());
@@ -151,13 +151,13 @@ fn canceled_run_is_answered_once_and_blocks_next_until_it_ends() {
     }
     assert!(editor.responses.is_empty() && !editor.stopped);
     // The job finishes before it sees the cancellation, and its result is discarded.
-    editor.work();
+    editor.run_job();
     assert!(editor.responses.is_empty() && editor.messages.is_empty());
-    editor.work();
+    editor.run_job();
     assert_eq!(editor.responses.remove(&second).unwrap()["result"]["failed"], 2);
     let third = editor.run(&hunt, "t");
     editor.cancel(third);
-    editor.work();
+    editor.run_job();
     assert_eq!(editor.error_code(third), json!(-32800));
     assert!(editor.job.is_none() && editor.responses.is_empty());
     assert_eq!(editor.codes(&hunt), ["test"; 2]);
@@ -170,7 +170,7 @@ fn panicking_run_returns_error_and_next_run_starts() {
     editor.job = None;
     editor.worker_event(WorkerEvent::Ended(JobResult::Panicked));
     assert_eq!(editor.error_code(first), json!(-32603));
-    editor.work();
+    editor.run_job();
     assert_eq!(editor.responses.remove(&second).unwrap()["result"]["failed"], 1);
 }
 
@@ -183,9 +183,9 @@ fn differences_are_truncated_but_all_failures_counted() {
         let test = format!(
             "test \"v\" {{\n  on    = kill\n  fired = [reward]\n  cases = [\n{rows}  ]\n}}\n"
         );
-        editor.change(&hunt, 2, json!([{ "text": main("hunt") + &test }]));
+        editor.change(&hunt, 2, json!([{ "text": main_rules("hunt") + &test }]));
         let id = editor.run(&hunt, "v");
-        editor.work();
+        editor.run_job();
         let response = editor.responses.remove(&id).unwrap();
         assert_eq!(response["result"]["failed"], count, "{response}");
         let differences = response["result"]["differences"].as_array().unwrap();
@@ -208,7 +208,7 @@ fn progress_requires_capability_and_token() {
             params["workDoneToken"] = token.clone();
         }
         editor.send("workspace/executeCommand", params.clone());
-        editor.work();
+        editor.run_job();
         let take_progress = |editor: &mut Editor| -> Vec<Value> {
             let all = std::mem::take(&mut editor.progress);
             assert!(all.iter().all(|one| Some(&one["token"]) == token.as_ref()), "{all:?}");
@@ -256,6 +256,6 @@ fn shutdown_answers_every_run() {
     assert!(editor.request("shutdown", Value::Null)["error"].is_null());
     assert_eq!(runs.map(|id| editor.error_code(id)), [json!(-32800), json!(-32800), json!(-32800)]);
     assert!(editor.stopped);
-    editor.work();
+    editor.run_job();
     assert!(editor.job.is_none() && editor.responses.is_empty() && editor.messages.is_empty());
 }

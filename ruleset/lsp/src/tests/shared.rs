@@ -1,15 +1,14 @@
-//! Shared files and out-of-sync documents, from an editor's point of view. The session has no clock or
-//! streams.
+//! Shared files and out-of-sync documents, from an editor's point of view.
 
 use serde_json::json;
 
-use super::editor::{Editor, ZONES, main};
+use super::editor::{Editor, ZONES, main_rules};
 
 #[test]
 fn diagnostics_survive_closing_a_related_document() {
     let mut editor = Editor::new();
     let (hunt, zones) = (editor.uri("hunt/hunt.rules.hcl"), editor.uri("shared/zones.rules.hcl"));
-    let bad = main("hunt").replace("\"crypt\"", "\"nowhere\"");
+    let bad = main_rules("hunt").replace("\"crypt\"", "\"nowhere\"");
     editor.open(&hunt, &bad);
     let found = editor.codes(&hunt);
     assert_eq!(found.len(), 1, "{found:?}");
@@ -50,7 +49,7 @@ fn rename_edits_all_importers_or_none() {
     let mut editor = Editor::new();
     let names = ["hunt/hunt.rules.hcl", "raid/raid.rules.hcl", "shared/zones.rules.hcl"];
     let [hunt, raid, zones] = names.map(|name| editor.uri(name));
-    editor.open(&hunt, &main("hunt"));
+    editor.open(&hunt, &main_rules("hunt"));
     // From a use in one rule set, and from the declaration, which is not open.
     for (from, line, character) in [(&hunt, 6, 20), (&zones, 0, 7)] {
         let response = editor.rename(from, line, character, "area");
@@ -64,7 +63,7 @@ fn rename_edits_all_importers_or_none() {
         }
     }
     // The other rule set has the new name already.
-    let taken = main("raid") + "enum \"area\" { values = [\"a\"] }\n";
+    let taken = main_rules("raid") + "enum \"area\" { values = [\"a\"] }\n";
     editor.put("raid/raid.rules.hcl", &taken);
     editor.notify("workspace/didChangeWatchedFiles", json!({ "changes": [] }));
     let refused = editor.rename(&hunt, 6, 20, "area");
@@ -80,11 +79,11 @@ fn unsaved_import_takes_effect() {
     let quest = editor.uri("quest/quest.rules.hcl");
     editor.open(&quest, head);
     assert_eq!(editor.codes(&quest), [""; 0]);
-    let rest = main("quest").split_off(head.len());
+    let rest = main_rules("quest").split_off(head.len());
     let end = json!({ "line": 4, "character": 0 });
     editor.change(&quest, 2, json!([{ "range": { "start": end, "end": end }, "text": rest }]));
     assert_eq!(editor.codes(&quest), [""; 0]);
-    let gone = main("quest").replace("zones.rules", "gone.rules");
+    let gone = main_rules("quest").replace("zones.rules", "gone.rules");
     editor.change(&quest, 3, json!([{ "text": gone }]));
     assert!(editor.codes(&quest).contains(&"C1003".to_owned()));
 }
@@ -104,7 +103,7 @@ fn responses_use_the_editors_uri_spelling() {
     let canonical = editor.uri("hunt/hunt.rules.hcl");
     let unescaped = canonical.replace("%2B", "+");
     assert_ne!(canonical, unescaped);
-    let bad = main("hunt").replace("\"crypt\"", "\"nowhere\"");
+    let bad = main_rules("hunt").replace("\"crypt\"", "\"nowhere\"");
     editor.open(&unescaped, &bad);
     assert_eq!(editor.codes(&unescaped).len(), 1);
     assert!(!editor.diagnostics.contains_key(&canonical), "{:?}", editor.diagnostics);
@@ -130,7 +129,7 @@ fn out_of_sync_document_is_dropped_until_reopened() {
         ),
         (1, insert("# x\n")),
     ] {
-        editor.open(&hunt, &main("hunt"));
+        editor.open(&hunt, &main_rules("hunt"));
         editor.messages.clear();
         editor.change(&hunt, version, changes);
         assert_eq!(editor.messages.len(), 1);
@@ -140,7 +139,7 @@ fn out_of_sync_document_is_dropped_until_reopened() {
         assert_eq!((editor.codes(&hunt).len(), editor.messages.len()), (0, 1));
         editor.close(&hunt);
     }
-    editor.open(&hunt, &main("hunt"));
+    editor.open(&hunt, &main_rules("hunt"));
     editor.change(&hunt, 2, insert("@@@"));
     assert!(!editor.codes(&hunt).is_empty());
 }
@@ -153,7 +152,7 @@ fn rename_warns_when_draws_change() {
         let annotates = capabilities == supported;
         let mut editor = Editor::with(capabilities);
         let hunt = editor.uri("hunt/hunt.rules.hcl");
-        let plain = main("hunt");
+        let plain = main_rules("hunt");
         for (text, draws) in [
             (plain.replace("\"crypt\"", "\"crypt\" && chance(0.5)"), true),
             (plain.replace("\"crypt\"", "\"crypt\" && bucket(2) == 0"), true),
@@ -227,7 +226,7 @@ fn tests_on_disk_belong_to_rules_that_are_not_saved_yet() {
     let mut editor = Editor::new();
     editor.put("fair/a.test.hcl", "test \"t\" {\n  on    = kill\n  fired = [nothing]\n}\n");
     let (rules, tests) = (editor.uri("fair/fair.rules.hcl"), editor.uri("fair/a.test.hcl"));
-    editor.open(&rules, &main("fair"));
+    editor.open(&rules, &main_rules("fair"));
     assert_eq!(editor.codes(&rules), [""; 0]);
     assert_eq!(editor.codes(&tests), ["C1201"]);
 }
