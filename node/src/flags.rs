@@ -71,7 +71,7 @@ impl NodeArgs {
         };
         let addr = self.addr.as_ref().map(|addr| arg("addr", addr.to_string().as_ref()));
         let socket = self.socket.as_ref().map(|path| arg("socket", path.as_ref()));
-        let timeout = arg("timeout", duration::exact(self.timeout).as_ref());
+        let timeout = arg("timeout", duration::format_exact(self.timeout).as_ref());
         let token = self.token.as_ref().map(|token| arg("token", token.as_ref()));
         let trust = self.trust.as_ref().map(|path| arg("trust", path.as_ref()));
         let ca = self.ca.as_ref().map(|path| arg("ca", path.as_ref()));

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cairn_gossip::{Directive, Time};
 use cairn_merkle::Digest;
-use cairn_types::durability::Decisions;
+use cairn_types::durability::StateKind;
 
 use super::Violation;
 use crate::timeline::{
@@ -271,7 +271,7 @@ fn unserved(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
 fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
     let period = before(check.at, RECOVERY_LATENCY)..=check.at;
     let mut unarchived =
-        check.unarchived.iter().filter(|_| !check.pending.contains(&Decisions::Content));
+        check.unarchived.iter().filter(|_| !check.pending.contains(&StateKind::Content));
     let digest = unarchived.find(|digest| {
         let mut recent = timeline.checks.iter().filter(|other| period.contains(&other.at));
         recent.all(|other| other.unarchived.contains(digest))

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cairn_gossip::{Directive, NodeId, Rollout, Time};
 use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
-use cairn_types::durability::Decisions;
+use cairn_types::durability::StateKind;
 use cairn_types::exit::Exit;
 
 use super::{Line, ProcessId};
@@ -172,7 +172,7 @@ pub struct StatusCheck {
     /// The blockers that are also listed as problems, so that the command exits with 3.
     pub blockers: Vec<Blocker>,
     /// The decisions reported as not yet durable.
-    pub pending: Vec<Decisions>,
+    pub pending: Vec<StateKind>,
     /// The desired versions of etcd's valid records whose content is in fact not in etcd.
     pub unarchived: Vec<Digest>,
 }

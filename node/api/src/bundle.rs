@@ -72,11 +72,12 @@ pub async fn read(
     });
     let opened = opened.await.map_err(Problem::stopped)?;
     let (head, fragments) = opened.map_err(|reason| match query.digest {
-        Some(_) => Problem::missing("unknown-version", "version not stored on this agent", reason)
-            .hint(
+        Some(_) => {
+            Problem::not_found("unknown-version", "version not stored on this agent", reason).hint(
                 "agents retain the versions that their channels name; controllers also retain the \
                  newest published versions",
-            ),
+            )
+        }
         None => bundle_lost(digest, &reason),
     })?;
     let length: u64 =

@@ -37,7 +37,7 @@ pub async fn delete(
         Err(ConsumeError::Refused {
             reason: reason @ ConsumerError::UnknownConsumer { .. },
             ..
-        }) => Err(Problem::missing("unknown-consumer", "unknown consumer", reason.to_string())
+        }) => Err(Problem::not_found("unknown-consumer", "unknown consumer", reason.to_string())
             .hint("names are per agent; GET /v1/consumers lists them")),
         Err(error) => Err(to_problem(error)),
     }

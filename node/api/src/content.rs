@@ -70,7 +70,7 @@ pub async fn conditional<F: Future<Output = Result<Response, Problem>>>(
 pub(crate) fn unknown(live: &Live, kind: &str, name: &str) -> Problem {
     let name: String = name.chars().take(NAME_BYTES_MAX).collect();
     let detail = format!("`{name}` in {} {}", live.ruleset(), live.version());
-    Problem::missing(&format!("unknown-{kind}"), &format!("unknown {kind}"), detail)
+    Problem::not_found(&format!("unknown-{kind}"), &format!("unknown {kind}"), detail)
 }
 
 /// Returns the most similar of `count` sorted names. Only the neighbors of `name` in sort order are compared,

@@ -24,11 +24,15 @@ pub async fn read(State(api): State<Api>, Path(digest): Path<Digest>) -> Result<
     };
     let heads = heads.map_err(Problem::stopped)?.map_err(|error| corrupt(error.to_string()))?;
     let head = heads.into_iter().find(|head| head.bundle.digest == digest).ok_or_else(|| {
-        Problem::missing("unknown-version", "version not stored on this agent", digest.to_string())
-            .hint(
-                "agents retain the versions that their channels name; controllers also retain the \
+        Problem::not_found(
+            "unknown-version",
+            "version not stored on this agent",
+            digest.to_string(),
+        )
+        .hint(
+            "agents retain the versions that their channels name; controllers also retain the \
                  newest published versions",
-            )
+        )
     })?;
     let bytes = postcard::to_stdvec(&head).map_err(|error| corrupt(error.to_string()))?;
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())

@@ -87,14 +87,14 @@ impl Api {
         let channels = self.agent.channels();
         let known = || channels.iter().map(String::as_str);
         match (requested, channels) {
-            (_, []) => Err(Problem::missing(
+            (_, []) => Err(Problem::not_found(
                 "unknown-channel",
                 "this agent does not serve the channel",
                 "it is a controller without a channel of its own",
             )
             .hint("send the request to an agent that serves the channel")),
             (Some(name), _) if channels.iter().any(|channel| channel == name) => Ok(name),
-            (Some(name), _) => Err(Problem::missing(
+            (Some(name), _) => Err(Problem::not_found(
                 "unknown-channel",
                 "this agent does not serve the channel",
                 format!("channel `{name}`"),
@@ -180,7 +180,7 @@ impl Api {
                 .hint("retry; if this persists, check the agent's seeds"));
         }
         let truncated: String = name.chars().take(128).collect();
-        Err(Problem::missing(
+        Err(Problem::not_found(
             "unknown-channel",
             "this agent does not know the channel",
             format!("channel `{truncated}`"),

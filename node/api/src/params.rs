@@ -121,7 +121,7 @@ pub async fn read(
     let render = |live: &Live, resolved: &cairn_sdk::Scope| {
         let Some(info) = live.count_read(report::Read::Param, &name, live.param(&name, resolved))
         else {
-            return Err(Problem::missing(
+            return Err(Problem::not_found(
                 "unknown-param",
                 "unknown parameter",
                 format!("`{name}` in {} {}", live.ruleset(), live.version()),

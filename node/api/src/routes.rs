@@ -153,7 +153,7 @@ pub fn probes(api: Api) -> Router {
         .route("/readyz", get(health::ready_plain))
         .route("/metrics", get(metrics::read))
         .fallback(async || {
-            Problem::missing(
+            Problem::not_found(
                 "unknown-path",
                 "this address serves only health probes and metrics",
                 "",
@@ -166,7 +166,7 @@ pub fn probes(api: Api) -> Router {
 async fn unknown_path(uri: axum::http::Uri) -> Problem {
     let mut paths: Vec<String> = ROUTES.iter().map(Route::usage).collect();
     paths.dedup();
-    Problem::missing("unknown-path", "unknown path", uri.path())
+    Problem::not_found("unknown-path", "unknown path", uri.path())
         .hint(suggest::hint(uri.path(), paths.iter().map(String::as_str)))
 }
 

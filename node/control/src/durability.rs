@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cairn_gossip::{Notice, Replica, Time};
 
-use cairn_types::durability::{ContentUsage, Decisions, Durability, Skipped};
+use cairn_types::durability::{ContentUsage, Durability, SkippedRecord, StateKind};
 
 use crate::admission::Order;
 pub use crate::archive::digests::StateDigests;
@@ -45,7 +45,7 @@ pub enum Event {
         /// An arbitrary name for the part.
         part: String,
         /// The records that were skipped, or why etcd refused a request.
-        result: Result<Vec<Skipped>, String>,
+        result: Result<Vec<SkippedRecord>, String>,
     },
 }
 
@@ -55,7 +55,7 @@ struct Watched {
     records: BTreeMap<String, Result<Order, String>>,
     digests: StateDigests,
     content: Option<ContentUsage>,
-    findings: BTreeMap<String, Result<Vec<Skipped>, String>>,
+    findings: BTreeMap<String, Result<Vec<SkippedRecord>, String>>,
 }
 
 /// The facts about this node that durability tracking depends on.
@@ -76,7 +76,7 @@ pub(crate) struct Tracker {
     own: Option<Stored>,
     /// The last state that a watcher confirmed. It stays while no watcher reaches the coordinator.
     confirmed: StateDigests,
-    pending: Vec<Decisions>,
+    pending: Vec<StateKind>,
     pending_since: Option<Time>,
 }
 
@@ -98,14 +98,14 @@ impl Watched {
     fn report(&self, is_archiver: bool) -> Stored {
         let truncate = |text: &str| text.chars().take(CHARS_MAX).collect::<String>();
         let invalid = self.records.iter().filter_map(|(channel, stored)| {
-            Some(Skipped {
+            Some(SkippedRecord {
                 key: format!("v1/channel/{channel}"),
                 reason: truncate(stored.as_ref().err()?),
             })
         });
         let skipped = self.findings.values().flatten().flatten();
-        let skipped =
-            skipped.map(|one| Skipped { key: truncate(&one.key), reason: truncate(&one.reason) });
+        let skipped = skipped
+            .map(|one| SkippedRecord { key: truncate(&one.key), reason: truncate(&one.reason) });
         Stored {
             digests: self.digests,
             content: self.content.filter(|_| is_archiver),
@@ -173,7 +173,7 @@ impl Tracker {
         let reported: Vec<StateDigests> =
             self.reports(fleet).map(|stored| stored.digests).collect();
         self.pending.clear();
-        for kind in [Decisions::Channels, Decisions::Kills, Decisions::Keys] {
+        for kind in [StateKind::Channels, StateKind::Kills, StateKind::Keys] {
             let (own, confirmed) = (*own.of_kind(kind), self.confirmed.of_kind(kind));
             if !reported.is_empty() {
                 let is_stored =
@@ -181,14 +181,14 @@ impl Tracker {
                 *confirmed = if is_stored { own } else { 0 };
             }
             let is_unknown =
-                kind == Decisions::Kills && context.is_replacing_kill && !context.is_embedded;
+                kind == StateKind::Kills && context.is_replacing_kill && !context.is_embedded;
             self.pending.extend((is_unknown || (own != 0 && own != *confirmed)).then_some(kind));
         }
         // A budget of 0 means that content is to stay on disks.
         let is_unstored =
             |content: ContentUsage| content.desired_unstored > 0 && content.budget_bytes > 0;
         if self.reports(fleet).find_map(|stored| stored.content).is_some_and(is_unstored) {
-            self.pending.push(Decisions::Content);
+            self.pending.push(StateKind::Content);
         }
         self.pending_since = (!self.pending.is_empty()).then(|| self.pending_since.unwrap_or(now));
     }
@@ -210,7 +210,7 @@ impl Tracker {
     /// Returns whether this node knows every version that the coordinator's channel records name.
     pub(crate) fn knows_all_records(&self, replica: &Replica) -> bool {
         if self.own.is_none() {
-            return self.confirmed.channels != 0 && !self.pending.contains(&Decisions::Channels);
+            return self.confirmed.channels != 0 && !self.pending.contains(&StateKind::Channels);
         }
         let is_known = |(name, stored): (&String, &Result<Order, String>)| match stored {
             Ok(stored) => replica.order(name) >= *stored,
@@ -236,7 +236,7 @@ impl Tracker {
         let pending = is_overdue.then(|| {
             let kinds: Vec<&str> = status.pending.iter().map(|kind| kind.name()).collect();
             let fix = match status.pending[..] {
-                [Decisions::Content] => "raise --etcd-budget, or publish the live versions again",
+                [StateKind::Content] => "raise --etcd-budget, or publish the live versions again",
                 _ => "keep the agents' state directories until it has",
             };
             format!(

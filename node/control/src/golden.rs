@@ -3,7 +3,7 @@
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{NodeId, Notice, Signature};
 use cairn_merkle::Digest;
-use cairn_types::durability::{ContentUsage, Skipped};
+use cairn_types::durability::{ContentUsage, SkippedRecord};
 use cairn_types::error_rate::ErrorSample;
 use cairn_types::kills::Seen;
 use cairn_types::status::Rejection;
@@ -90,7 +90,7 @@ fn report(flags: u16) -> Report {
                 over_budget: 313,
                 desired_unstored: 314,
             }),
-            skipped: vec![Skipped { key: "v2/other".into(), reason: "empty value".into() }],
+            skipped: vec![SkippedRecord { key: "v2/other".into(), reason: "empty value".into() }],
             error: Some("timeout".into()),
         }),
         usage: vec![Usage {

@@ -103,7 +103,7 @@ impl Probe {
     /// Adds the server to the games that use an SDK. Results for versions other than `live` are ignored.
     pub fn add_to(&self, games: &mut Liveness, live: Digest, now: Time) {
         games.running = games.running.saturating_add(1);
-        games.vanished += self.vanished;
+        games.unclean_exits += self.vanished;
         games.stalls += self.stalls;
         if !self.has_probed(live) || self.state == State::Starting {
             games.is_starting = true;
@@ -155,7 +155,7 @@ mod tests {
         let games = run(script, false);
         let otherwise = if games.is_starting { "starting" } else { "running" };
         let state = games.probe_error.as_deref().unwrap_or(otherwise);
-        assert_eq!(((state, games.stalls, games.vanished), games.running), (expected, 1));
+        assert_eq!(((state, games.stalls, games.unclean_exits), games.running), (expected, 1));
     }
 
     #[test]

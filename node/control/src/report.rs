@@ -7,7 +7,7 @@
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
-use cairn_types::durability::{ContentUsage, Skipped};
+use cairn_types::durability::{ContentUsage, SkippedRecord};
 use cairn_types::status::{
     CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, NodeRollout, Rejection, is_reload_fault,
 };
@@ -109,7 +109,7 @@ pub(crate) enum Floor {
 pub(crate) struct Stored {
     pub(crate) digests: StateDigests,
     pub(crate) content: Option<ContentUsage>,
-    pub(crate) skipped: Vec<Skipped>,
+    pub(crate) skipped: Vec<SkippedRecord>,
     pub(crate) error: Option<String>,
 }
 

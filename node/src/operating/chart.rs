@@ -106,7 +106,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             .hint("choose another directory with --out")
     })?;
     let chart = path.display().to_string();
-    let helm_timeout = chart::timeout(strategy.as_ref()).map(duration::exact);
+    let helm_timeout = chart::timeout(strategy.as_ref()).map(duration::format_exact);
     match format {
         Format::Json => output::json(&Report {
             chart,

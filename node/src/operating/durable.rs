@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cairn_client::Client;
-use cairn_types::durability::Decisions;
+use cairn_types::durability::StateKind;
 use cairn_types::status::Status;
 
 use crate::output;
@@ -19,7 +19,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(20);
 /// Returns whether the coordinator has stored the agent's decisions of this kind, and warns if not. Returns
 /// `None` if the agent is too old to report it. The decision is in effect either way, so this never fails a
 /// command.
-pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
+pub(super) async fn confirm(client: &Client, kind: StateKind) -> Option<bool> {
     let started = Instant::now();
     let cause = loop {
         let Status { durability, coordinator, joining, awaits_members, .. } =
@@ -55,7 +55,7 @@ pub(super) async fn warn_over_budget(client: &Client, mut status: Status) {
     while let Some(durability) =
         status.durability.filter(|one| one.content.is_some_and(|content| content.over_budget > 0))
     {
-        if durability.pending.contains(&Decisions::Content) {
+        if durability.pending.contains(&StateKind::Content) {
             return output::note(
                 "warning: not durable yet: a live version is only on the agents' disks; raise --etcd-budget",
             );

@@ -268,7 +268,7 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
             path.push_str(&escape(channels));
         }
         if let Some(age) = args.max_age {
-            path.push_str(&format!("&max_age={}", duration::exact(age)));
+            path.push_str(&format!("&max_age={}", duration::format_exact(age)));
         }
         if let Some(cursor) = &cursor {
             path.push_str("&cursor=");

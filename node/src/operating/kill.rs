@@ -10,7 +10,7 @@ use cairn_control::kill::Kill;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
 use cairn_trust::directory;
-use cairn_types::durability::Decisions;
+use cairn_types::durability::StateKind;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -239,7 +239,7 @@ async fn wait(
             let (confirmed, nodes) = (progress.confirmed, progress.nodes);
             let took_ms = took.as_secs_f64() * 1_000.0;
             super::wait::check_reach(client, &channel).await?;
-            let durable = durable::confirm(client, Decisions::Kills).await;
+            let durable = durable::confirm(client, StateKind::Kills).await;
             match format {
                 Format::Json => {
                     output::json(&Report {
@@ -286,7 +286,7 @@ async fn wait(
 }
 
 fn format_ttl(ms: u64) -> String {
-    duration::exact(Duration::from_millis(ms))
+    duration::format_exact(Duration::from_millis(ms))
 }
 
 async fn list(client: &Client, channel: Option<&str>, format: Format) -> Result<Exit, Failure> {

@@ -119,7 +119,7 @@ pub(super) async fn follow(
         if let Some(rollout) =
             progress.rollout.as_ref().filter(|_| progress.generation >= goal.generation)
         {
-            plan = Some(rollout.planned().map_err(Failure::internal)?);
+            plan = Some(rollout.to_plan().map_err(Failure::internal)?);
             let line = describe(&progress);
             if line != last {
                 match format {

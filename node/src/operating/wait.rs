@@ -7,7 +7,7 @@ use cairn_client::{Client, channel};
 use cairn_control::command::{Goal, State, lockout};
 use cairn_gossip::Rollout;
 use cairn_merkle::Digest;
-use cairn_types::durability::Decisions;
+use cairn_types::durability::StateKind;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -102,7 +102,7 @@ impl Wait {
     /// coordinator has since stored the change.
     pub(super) async fn active_without_coordinator(self, goal: &Goal) -> Result<Exit, Failure> {
         let report = self.poll(goal, self.format == Format::Table, None).await?;
-        let durable = durable::confirm(&self.client, Decisions::Channels).await;
+        let durable = durable::confirm(&self.client, StateKind::Channels).await;
         self.report(&Report { durable, ..report })
     }
 

@@ -56,7 +56,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let reader = reader.map_err(|error| match error {
         Error::Mode { .. } => Failure::usage(with_sources(&error)),
         _ => {
-            let (waited, cause) = (duration::exact(*timeout), with_sources(&error));
+            let (waited, cause) = (duration::format_exact(*timeout), with_sources(&error));
             Failure::new(Exit::Timeout, format!("no rules after {waited}: {cause}")).hint(
                 "check that this host's agent serves the channel and writes to this directory, \
                  and that a version was rolled out",

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A condition that blocks a rollout or a rollback, with its remedy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blocker {
     pub kind: BlockerKind,

@@ -52,14 +52,16 @@ pub struct Channel {
     /// The highest generation that any node has used, or may have used before a restore. The next change must exceed it.
     #[serde(default)]
     pub generation_floor: u64,
-    /// Whether the floor is above the record only because nothing was decided since a restore.
+    /// Whether `generation_floor` exceeds `generation` only because the channel has not changed since a
+    /// restore.
     #[serde(default)]
     pub restored: bool,
-    /// The earlier versions of the line, latest first. Absent if the fleet cannot record it: this agent is older than
-    /// 0.6, or some member is older than 0.2.
+    /// The rollback history (line), latest first. Absent if this agent is older than 0.6, or a member older
+    /// than 0.2.
     #[serde(default)]
     pub line: Option<Vec<BundleRef>>,
-    /// The version of a rollout that returned to the live version without quarantine, while `chain` shows that.
+    /// The canary version of a rollout that was reverted without quarantine, while `chain` still shows that
+    /// rollout.
     #[serde(default)]
     pub withdrawn: Option<BundleRef>,
     /// The rollbacks in `chain` whose commands send a receipt, newest first.
@@ -102,7 +104,7 @@ impl Channel {
         self.revoked || (self.generation_floor > self.generation && !self.restored)
     }
 
-    /// Returns the earlier versions of the line, latest first.
+    /// Returns the rollback history: the earlier versions, latest first.
     pub fn line(&self) -> Vec<&BundleRef> {
         match &self.line {
             Some(line) => line.iter().collect(),
@@ -110,8 +112,7 @@ impl Channel {
         }
     }
 
-    /// Returns the target of a plain rollback: the latest earlier version of the line that is not
-    /// quarantined.
+    /// Returns the default rollback target: the latest earlier version that is not quarantined.
     pub fn previous(&self) -> Option<&BundleRef> {
         unquarantined(self.line(), &self.quarantined).next()
     }
@@ -181,7 +182,6 @@ impl Channel {
     }
 }
 
-/// Filters out the quarantined versions.
 fn unquarantined<'a>(
     versions: impl IntoIterator<Item = &'a BundleRef>,
     quarantined: &[Quarantined],
@@ -197,7 +197,6 @@ pub struct Quarantined {
     pub version: String,
     pub digest: Digest,
     pub envelope_bytes: u32,
-    /// The reason for the rollback.
     pub reason: String,
 }
 
@@ -260,7 +259,7 @@ impl From<&cairn_gossip::Rollout> for Rollout {
 
 impl Rollout {
     /// Converts to the form that directives store.
-    pub fn planned(&self) -> Result<cairn_gossip::Rollout, String> {
+    pub fn to_plan(&self) -> Result<cairn_gossip::Rollout, String> {
         let (failing_max, error_rate_max) = (self.failing_max, self.refused_max);
         Ok(cairn_gossip::Rollout {
             baseline: self.from.clone(),
@@ -325,7 +324,6 @@ pub struct Step {
     pub plan_signer: Option<Signer>,
 }
 
-/// A key that signed a directive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signer {
     pub id: String,
@@ -378,7 +376,6 @@ impl Step {
 pub struct Proposed {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The recorded generation.
     pub generation: u64,
 }
 
@@ -415,7 +412,6 @@ pub struct Progress {
 /// A node in a staged rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// The display name.
     pub name: String,
     /// `outside` (on the baseline), `silent` (no report), `coming` (not active yet), `active` or `failed`.
     pub stage: String,

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, Status};
 
-/// Shorter input is sent as it is: it takes a few packets either way.
+/// Shorter input is sent uncompressed: it takes only a few packets either way.
 pub const BYTES_MIN: usize = 4 << 10;
 
 /// Higher levels save a few percent more, in about twice the time.
@@ -14,8 +14,8 @@ const LEVEL: u32 = 3;
 const SAMPLE_BYTES: usize = 1_024;
 
 thread_local! {
-    // These are large, aligned allocations. One for each piece of a large version fragments glibc's heap by
-    // more than the version's size.
+    // Reused, because one large, aligned allocation per chunk fragments glibc's heap by more than a version's
+    // size.
     static COMPRESSOR: RefCell<Compress> = RefCell::new(Compress::new(Compression::new(LEVEL), false));
     static DECOMPRESSOR: RefCell<Decompress> = RefCell::new(Decompress::new(false));
 }
@@ -52,8 +52,7 @@ pub fn expand(compressed: &[u8], bytes_max: usize) -> Result<Vec<u8>, ExpandErro
     (is_complete && bytes.len() <= bytes_max).then_some(bytes).ok_or(ExpandError { bytes_max })
 }
 
-/// Returns whether an evenly spaced sample has about as few pairs of equal bytes as random bytes have: one in
-/// 256.
+/// Returns whether an evenly spaced sample has about the byte collision rate of random data: one in 256.
 fn looks_random(bytes: &[u8]) -> bool {
     let (mut counts, mut equal_pairs) = ([0_usize; 256], 0);
     // An odd stride samples every byte position of aligned numbers.

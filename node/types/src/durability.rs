@@ -11,11 +11,11 @@ use crate::text::plural;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Durability {
     /// The decisions in effect here that the coordinator is not known to have.
-    pub pending: Vec<Decisions>,
+    pub pending: Vec<StateKind>,
     /// The content in etcd; absent with an embedded coordinator, and while no controller reports it.
     pub content: Option<ContentUsage>,
     /// Some of the records in etcd that are malformed, oversized or not signed by this cluster.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedRecord>,
     /// The error with which etcd refuses to read or store the fleet's state.
     pub error: Option<String>,
 }
@@ -23,7 +23,7 @@ pub struct Durability {
 /// A kind of state that operators change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Decisions {
+pub enum StateKind {
     Channels,
     Kills,
     Keys,
@@ -34,15 +34,15 @@ pub enum Decisions {
     Unknown,
 }
 
-impl Decisions {
+impl StateKind {
     /// Returns the name used in messages.
     pub fn name(self) -> &'static str {
         match self {
-            Decisions::Channels => "channel records",
-            Decisions::Kills => "kill switches",
-            Decisions::Keys => "key list",
-            Decisions::Content => "versions' content",
-            Decisions::Unknown => "other decisions",
+            StateKind::Channels => "channel records",
+            StateKind::Kills => "kill switches",
+            StateKind::Keys => "key list",
+            StateKind::Content => "versions' content",
+            StateKind::Unknown => "other decisions",
         }
     }
 }
@@ -52,13 +52,12 @@ impl Decisions {
 pub struct ContentUsage {
     /// Total size, counting each fragment once.
     pub bytes: u64,
-    /// The limit of `bytes`.
     pub budget_bytes: u64,
-    /// The versions that are stored.
+    /// Number of stored versions.
     pub versions: u32,
-    /// The retained versions that do not fit, and are only on agents' disks.
+    /// Number of retained versions that exceed the budget, and are only on agents' disks.
     pub over_budget: u32,
-    /// The desired versions of channels that are not stored, for whatever reason.
+    /// Number of the channels' desired versions that are not stored, for any reason.
     pub desired_unstored: u32,
 }
 
@@ -79,12 +78,12 @@ impl fmt::Display for ContentUsage {
 
 /// A record in etcd that is not applied. Also part of a node's report, so its layout is frozen.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Skipped {
+pub struct SkippedRecord {
     pub key: String,
     pub reason: String,
 }
 
-impl Skipped {
+impl SkippedRecord {
     pub fn fix(&self) -> &'static str {
         match self.key.contains("v1/channel/") {
             true => "`cairn rollout VERSION` with a valid key replaces it",
@@ -93,7 +92,7 @@ impl Skipped {
     }
 }
 
-impl fmt::Display for Skipped {
+impl fmt::Display for SkippedRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "etcd record {} is skipped: {}", self.key, self.reason)
     }
@@ -109,3 +108,7 @@ pub struct Storage {
     /// The reason why the content is not in etcd; absent if it is, and with an embedded coordinator.
     pub reason: Option<String>,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{SkippedRecord as Skipped, StateKind as Decisions};

@@ -31,7 +31,7 @@ pub fn show(duration: Duration) -> String {
 }
 
 /// Formats a duration for [`parse`], in the largest unit that divides it evenly.
-pub fn exact(duration: Duration) -> String {
+pub fn format_exact(duration: Duration) -> String {
     let ms = duration.as_millis();
     let units = [("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     let fits = units.into_iter().find(|(_, unit)| ms >= *unit && ms.is_multiple_of(*unit));
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn exact_format_round_trips() {
         for text in ["0ms", "500ms", "90s", "1m", "2h", "36h", "1500ms"] {
-            assert_eq!(exact(parse(text).unwrap()), text);
+            assert_eq!(format_exact(parse(text).unwrap()), text);
         }
     }
 }

@@ -55,13 +55,13 @@ pub struct ErrorRates {
 }
 
 impl ErrorRates {
-    /// Counts a batch.
     pub fn add(&mut self, counts: &Counts) {
         self.overall.add(total(&counts.evaluations), total(&counts.errors));
         self.add_by_name(counts);
     }
 
-    /// Counts a batch under its names only. Reads are so frequent that they would dilute the overall rate.
+    /// Counts a batch per name, but not overall. Reads are so frequent that they would dilute the overall
+    /// rate.
     pub fn add_by_name(&mut self, counts: &Counts) {
         let successes = counts.evaluations.iter().map(|(name, count)| (name, *count, 0));
         let errors = counts.errors.iter().map(|(name, count)| (name, 0, *count));
@@ -128,7 +128,6 @@ pub struct ErrorSample {
 }
 
 impl ErrorSample {
-    /// Returns the size of the sample.
     pub fn attempts(&self) -> u64 {
         self.triggers.iter().map(|(_, (attempts, _))| *attempts).fold(self.overall.0, u64::max)
     }

@@ -36,24 +36,18 @@ pub struct Publish {
 pub struct PublishBatch {
     /// The events, in order.
     pub events: Bounded<BatchEvent, BATCH_COUNT_MAX>,
-    /// See [`Publish::level`].
     pub level: Option<String>,
-    /// See [`Publish::timeout_ms`].
     pub timeout_ms: Option<u64>,
-    /// See [`Publish::cursor`].
     pub cursor: Option<String>,
 }
 
+/// One event of a batch. Its fields are those of [`Publish`].
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BatchEvent {
-    /// See [`Publish::topic`].
     pub topic: String,
-    /// See [`Publish::channel`].
     pub channel: Option<String>,
-    /// See [`Publish::payload`].
     pub payload: Option<Box<RawValue>>,
-    /// See [`Publish::key`].
     pub key: Option<Key>,
 }
 
@@ -118,7 +112,6 @@ pub struct Polled<E = Delivered> {
     pub new_consumer: bool,
 }
 
-/// One delivered event.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Delivered {
     /// The id that was returned to the publisher.
@@ -161,7 +154,6 @@ pub fn show_level(level: Level) -> String {
     }
 }
 
-/// The body of an acknowledgement.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ack {
@@ -173,7 +165,6 @@ pub struct Ack {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Acked {
     pub consumer: String,
-    /// The position that was acknowledged.
     pub cursor: String,
 }
 

@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-/// The exit codes of every subcommand. They never change meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {

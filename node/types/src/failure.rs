@@ -10,7 +10,6 @@ use crate::finding::Finding;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// Decides the exit code.
     pub exit: Exit,
     /// A description of the error, with the actual values.
     pub message: String,

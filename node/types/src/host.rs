@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 
 use crate::problem::Problem;
 
-/// Lets a request through if `Host`, and `Origin` where a browser sent one, name loopback.
+/// Accepts a request only if its `Host` and any `Origin` header name a loopback host.
 pub async fn guard(request: Request, next: Next) -> Response {
     match foreign_header(request.headers()) {
         Some((name, value)) => Problem::of(
@@ -39,10 +39,10 @@ fn foreign_header(headers: &HeaderMap) -> Option<(HeaderName, String)> {
     };
     refused(HOST, is_local)
         .or_else(|| refused(ORIGIN, is_local))
-        .or_else(|| refused(HeaderName::from_static("sec-fetch-site"), is_own_site))
+        .or_else(|| refused(HeaderName::from_static("sec-fetch-site"), is_same_origin))
 }
 
-fn is_own_site(text: &str) -> bool {
+fn is_same_origin(text: &str) -> bool {
     matches!(text, "same-origin" | "none")
 }
 

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The response to a submitted key list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeysResponse {
     pub result: KeyListOutcome,

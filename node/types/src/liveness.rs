@@ -7,18 +7,18 @@ use std::time::Duration;
 pub struct Liveness {
     /// The game processes that are connected, including idle ones. A health probe counts as one.
     pub running: u32,
-    /// The longest time since a game made progress, leaving out those that are declared idle.
+    /// The longest time since any non-idle game made progress.
     pub quiet_for: Duration,
     /// The processes that have ended without an orderly exit since the agent started. A probe that
     /// reaches its failure threshold counts as one.
-    pub vanished: u64,
-    /// The probes that failed directly after a success, outside the start-up grace.
+    pub unclean_exits: u64,
+    /// Number of probe failures that directly followed a success, outside the start-up grace.
     pub stalls: u64,
     /// A probe is in its start-up grace, and has not succeeded yet.
     pub is_starting: bool,
     /// The last error of a probe that is at its failure threshold.
     pub probe_error: Option<String>,
-    /// The reason of a game that signals a failure of the live version.
+    /// The reason that a game gave when it signaled a failure of the live version.
     pub signal: Option<String>,
     /// Set if games with an SDK are connected, and none of them has loaded the live version.
     pub lag: Option<Lag>,

@@ -28,25 +28,24 @@ pub(crate) fn parse_int<T>(
 ) -> Result<T, String> {
     let text = raw.get();
     let quoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
-    parse(without_zeros(quoted.unwrap_or(text)))
-        .or_else(|reason| parse(without_zeros(&expand_exponent(text).ok_or(reason)?)))
+    parse(strip_zero_fraction(quoted.unwrap_or(text)))
+        .or_else(|reason| parse(strip_zero_fraction(&expand_exponent(text).ok_or(reason)?)))
         .map_err(|reason| format!("{text:.64} is {reason}"))
 }
 
 /// Integers by name.
 pub type JsonInts = BTreeMap<String, JsonInt<u64>>;
 
-/// Converts the values to plain integers.
 pub fn int_map(values: JsonInts) -> BTreeMap<String, u64> {
     values.into_iter().map(|(name, JsonInt(number))| (name, number)).collect()
 }
 
-/// Largest exponent that is written out. Beyond it a number is out of every range anyway.
+/// Largest exponent to expand. A larger one is out of range for every type.
 const EXPONENT_MAX: u32 = 40;
 
 /// Returns the same number without an exponent: `1e-05` becomes `0.00001`, `12.50` stays.
 ///
-/// JSON writers use exponents for small and large numbers; the language's own texts do not.
+/// JSON encoders use exponents for small and large numbers, but the rule language has none.
 pub fn expand_exponent(text: &str) -> Option<String> {
     let Some(split) = text.find(['e', 'E']) else { return Some(text.to_owned()) };
     let exponent: i32 = text[split + 1..].parse().ok()?;
@@ -79,9 +78,8 @@ pub fn expand_exponent(text: &str) -> Option<String> {
     })
 }
 
-/// Strips an all-zero fraction: `5.0` becomes `5`. Other input is returned unchanged, and fails to parse
-/// later.
-pub fn without_zeros(number: &str) -> &str {
+/// Strips an all-zero fraction: `5.0` becomes `5`. Other input is returned unchanged.
+pub fn strip_zero_fraction(number: &str) -> &str {
     match number.split_once('.') {
         Some((whole, zeros)) if !whole.is_empty() && zeros.bytes().all(|byte| byte == b'0') => {
             whole

@@ -39,7 +39,6 @@ pub struct Preview {
 /// The results of evaluating inputs on a live version and on the candidate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totals {
-    /// By trigger.
     pub triggers: BTreeMap<String, TriggerTotals>,
     /// Whether a node left out rules or items because its answer was too large.
     pub truncated: bool,
@@ -64,9 +63,7 @@ pub struct TriggerTotals {
 /// A count in both versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pair {
-    /// In the live version.
     pub live: u64,
-    /// In the candidate.
     pub candidate: u64,
 }
 
@@ -83,7 +80,6 @@ pub struct Shift<'a> {
     pub trigger: &'a str,
     /// The rule or the item.
     pub name: &'a str,
-    /// Whether `name` is an item.
     pub is_item: bool,
     pub counts: Pair,
     /// Number of inputs that both versions accept.
@@ -154,8 +150,8 @@ impl Totals {
 }
 
 impl Preview {
-    /// Returns the result in one sentence. Unless the sample `covers_all` changes, it does not claim that
-    /// nothing differs.
+    /// Returns a one-sentence summary. It claims that nothing differs only if the sample `covers_all`
+    /// changes.
     pub fn summary(&self, covers_all: bool) -> String {
         let (totals, Coverage { serving, answered, .. }) = (&self.totals, &self.coverage);
         let inputs = totals.sum(|one| one.inputs);

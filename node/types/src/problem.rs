@@ -24,7 +24,6 @@ pub struct Problem {
     pub location: Box<Location>,
 }
 
-/// A location in a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Location {
     /// The path in the body or query, such as `requests[3].context.level`.
@@ -64,8 +63,7 @@ impl Problem {
         Problem::of(StatusCode::BAD_REQUEST, code, title).detail(detail)
     }
 
-    /// Creates a 404 for a resource that does not exist.
-    pub fn missing(code: &str, title: &str, detail: impl Into<String>) -> Problem {
+    pub fn not_found(code: &str, title: &str, detail: impl Into<String>) -> Problem {
         Problem::of(StatusCode::NOT_FOUND, code, title).detail(detail)
     }
 

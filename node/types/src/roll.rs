@@ -50,7 +50,7 @@ fn once() -> JsonInt<u32> {
 
 #[derive(Debug, Serialize)]
 pub struct RollResponse {
-    /// The version that was rolled on.
+    /// The version used for the roll.
     #[serde(flatten)]
     pub served: Served,
     pub table: String,

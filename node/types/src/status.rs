@@ -8,12 +8,10 @@ use crate::durability::Durability;
 use crate::kills::KillStatus;
 use crate::traffic::Usage;
 
-/// A snapshot of this node's state.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Status {
     /// This node's id, 32 hex digits.
     pub node: String,
-    /// The display name.
     pub name: String,
     /// The zone of the node's games, if set.
     pub zone: Option<String>,
@@ -50,7 +48,7 @@ pub struct Status {
     /// Number of starts with this state directory.
     #[serde(default)]
     pub incarnation: u32,
-    /// Content root: equal root and equal vector mean equal state.
+    /// Merkle root of the content. Nodes with equal `root` and `vector` have equal state.
     #[serde(default)]
     pub root: Digest,
     /// Delivered events per stream, `origin-incarnation` → highest contiguous sequence.
@@ -120,8 +118,8 @@ const CONTROLLERS_SHOWN_MAX: usize = 5;
 pub const NO_CHANNEL: &str = "(none)";
 
 impl Status {
-    /// Returns whether the node is in the initial phase of joining. A rollback may wait for that, but not for
-    /// absent members.
+    /// Returns whether the node is in its initial join phase. Rollbacks wait for this, but not for absent
+    /// members.
     pub fn is_starting(&self) -> bool {
         self.joining && !self.awaits_members
     }
@@ -149,8 +147,7 @@ impl Status {
         self.channels.iter().map(|own| own.channel.as_str()).chain(others).collect()
     }
 
-    /// Returns some of the other controllers that are alive, each with the address of its API if that is
-    /// known.
+    /// Returns a few of the other live controllers, each with its API address if known.
     pub fn controllers(&self) -> Vec<String> {
         let controllers = self.members.iter().filter(|member| member.controller && member.alive);
         let describe = |member: &MemberStatus| match &member.api {
@@ -168,8 +165,8 @@ pub struct ChannelStatus {
     pub channel: String,
     /// Newest generation received, or 0.
     pub generation: u64,
-    /// The version that this node should serve. In a staged rollout, the baseline until a step includes the
-    /// node.
+    /// The version that this node should serve: during a staged rollout, the baseline until it becomes a
+    /// canary.
     pub desired: Option<String>,
     pub desired_digest: Option<Digest>,
     /// The local progress of the desired version.
@@ -546,7 +543,6 @@ pub struct Readiness {
 pub struct Check {
     /// The subject of the check: `channel treasure_hunt/prod`, `coordinator`, `store`.
     pub name: String,
-    /// Whether the check passed.
     pub ok: bool,
     /// Whether readiness depends on the check.
     pub required: bool,
@@ -567,8 +563,7 @@ pub const RELOAD_FAILED_CODE: &str = "reload.failed";
 /// The code of a version that is live although `--on-activate` has timed out.
 pub const RELOAD_TIMEOUT_CODE: &str = "reload.timeout";
 
-/// Returns whether a fault with this code concerns a version that is live, but that the program may not have
-/// loaded.
+/// Returns whether `code` means that the version is live, but the program may not have loaded it.
 pub fn is_reload_fault(code: &str) -> bool {
     [RELOAD_FAILED_CODE, RELOAD_TIMEOUT_CODE].contains(&code)
 }
@@ -578,13 +573,11 @@ pub fn is_transient(code: &str) -> bool {
     code == FETCH_CODE || is_host_fault(code)
 }
 
-/// The prefix of the codes of faults that are local to a host.
-pub const HOST: &str = "host.";
+pub const HOST_FAULT_PREFIX: &str = "host.";
 
-/// Returns whether a fault with this code is local to the reporting host, which retries until it succeeds and
-/// does not reject the version.
+/// Returns whether `code` is a host-local fault. The host retries, and does not reject the version.
 pub fn is_host_fault(code: &str) -> bool {
-    code.starts_with(HOST)
+    code.starts_with(HOST_FAULT_PREFIX)
 }
 
 // Former names.

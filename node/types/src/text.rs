@@ -10,14 +10,14 @@ use unicode_width::UnicodeWidthStr as _;
 /// Escapes untrusted text, such as a reason, name or topic, for use within a line.
 #[must_use]
 pub fn sanitize(text: &str) -> Cow<'_, str> {
-    escaped(text, |_, _| 0)
+    escape_except(text, |_, _| 0)
 }
 
 /// Escapes complete output, keeping line breaks, tabs and colors. A fallback for untrusted text that did not
 /// pass through [`sanitize`].
 #[must_use]
 pub fn sanitize_lines(text: &str) -> Cow<'_, str> {
-    escaped(text, |character, rest| match character {
+    escape_except(text, |character, rest| match character {
         '\n' | '\t' => 1,
         '\u{1b}' => color_bytes(rest),
         _ => 0,
@@ -25,7 +25,7 @@ pub fn sanitize_lines(text: &str) -> Cow<'_, str> {
 }
 
 /// Escapes every control character, unless `keeps` returns a number of bytes to pass through there.
-fn escaped(text: &str, keeps: impl Fn(char, &str) -> usize) -> Cow<'_, str> {
+fn escape_except(text: &str, keeps: impl Fn(char, &str) -> usize) -> Cow<'_, str> {
     if !text.contains(needs_escape) {
         return Cow::Borrowed(text);
     }

@@ -65,15 +65,19 @@ pub struct Counts {
     pub drops: BTreeMap<String, Tally>,
 }
 
-/// Returns the value for a name, or for [`OTHER`] if the map has `max` names without it.
-fn bounded<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str, max: usize) -> &'a mut T {
+/// Returns the entry for `name`, or for [`OTHER`] if `name` is new and the map already has `max` names.
+fn bounded_entry<'a, T: Default>(
+    map: &'a mut BTreeMap<String, T>,
+    name: &str,
+    max: usize,
+) -> &'a mut T {
     let name = if map.len() < max || map.contains_key(name) { name } else { OTHER };
     map.entry(name.to_owned()).or_default()
 }
 
 /// Adds to the count of a trigger or a rule.
 pub fn add(tally: &mut Tally, name: &str, count: u64) {
-    let total = bounded(tally, name, NAMES_MAX);
+    let total = bounded_entry(tally, name, NAMES_MAX);
     *total = total.saturating_add(count);
 }
 
@@ -83,9 +87,9 @@ pub fn total(tally: &Tally) -> u64 {
 }
 
 impl Counts {
-    /// Adds drops of an item.
     pub fn add_drops(&mut self, table: &str, item: &str, count: u64) {
-        let total = bounded(bounded(&mut self.drops, table, TABLES_MAX), item, ITEMS_MAX);
+        let total =
+            bounded_entry(bounded_entry(&mut self.drops, table, TABLES_MAX), item, ITEMS_MAX);
         *total = total.saturating_add(count);
     }
 
@@ -112,8 +116,8 @@ pub struct VersionTraffic {
     pub nodes: u32,
     /// The totals of the nodes' games.
     pub counts: Counts,
-    /// For tables that have dropped, the declared weights of the items that are only drawn by weight.
-    /// A table without weights has its chances here, in billionths.
+    /// For each table with drops, the declared weights of its purely weighted items. For a table without
+    /// weights, the drop chances in billionths.
     pub weights: BTreeMap<String, Tally>,
 }
 

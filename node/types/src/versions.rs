@@ -16,7 +16,6 @@ pub struct Versions {
     pub versions: Vec<Version>,
 }
 
-/// One published version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
     pub version: String,

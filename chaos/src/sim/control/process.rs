@@ -119,9 +119,9 @@ impl Host for SimHost {
     }
 
     fn liveness(&self, _channel: &str) -> Liveness {
-        let Games { running, vanished, progressed } = self.games;
+        let Games { running, vanished: unclean_exits, progressed } = self.games;
         let quiet_for = progressed.map(|at| self.now.since(at)).unwrap_or_default();
-        Liveness { running, quiet_for, vanished, ..Liveness::default() }
+        Liveness { running, quiet_for, unclean_exits, ..Liveness::default() }
     }
 
     fn key_list(&self) -> Notice {

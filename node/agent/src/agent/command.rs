@@ -49,7 +49,7 @@ pub(super) enum CommandError {
     Start(io::Error),
     #[error("failed ({status}){output}")]
     Failed { status: ExitStatus, output: String },
-    #[error("timed out after {}{output}", duration::exact(*timeout))]
+    #[error("timed out after {}{output}", duration::format_exact(*timeout))]
     Timeout { timeout: Duration, output: String },
 }
 

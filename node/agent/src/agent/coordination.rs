@@ -14,7 +14,7 @@ use cairn_coordinator::{
 use cairn_gossip::{Address, BundleHead, ChannelRecord, Input, NodeId, Replica, Verify as _};
 use cairn_store::Store;
 use cairn_trust::identity::Verifier;
-use cairn_types::durability::Skipped;
+use cairn_types::durability::SkippedRecord;
 
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
@@ -249,7 +249,7 @@ impl Coordination {
                     .channels()
                     .filter(|channel| key.ends_with(channel))
                     .for_each(|channel| self.read_revision(channel, fx));
-                let result = Ok(vec![Skipped { key: key.clone(), reason }]);
+                let result = Ok(vec![SkippedRecord { key: key.clone(), reason }]);
                 control.stored(durability::Event::Checked { part: key, result });
             }
             WatchEvent::Repaired { key } => {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use cairn_gossip::head::ENVELOPE_BYTES_MAX;
 use cairn_gossip::{BlobRef, BundleHead, BundleRef, Directive, Replica, Verify};
 use cairn_merkle::Digest;
-use cairn_types::durability::{ContentUsage, Skipped};
+use cairn_types::durability::{ContentUsage, SkippedRecord};
 
 use super::{Entry, Write, check_key, decode, encode, skipped};
 
@@ -73,7 +73,7 @@ pub fn chunks(blob: BlobRef, mut bytes: Bytes) -> impl Iterator<Item = Write> {
 ///
 /// # Errors
 /// The joined bytes do not match the fragment's digest.
-pub fn assemble(blob: BlobRef, chunks: &[Bytes]) -> Result<Bytes, Skipped> {
+pub fn assemble(blob: BlobRef, chunks: &[Bytes]) -> Result<Bytes, SkippedRecord> {
     let bytes = chunks.concat();
     if Digest::of(&bytes) == blob.digest {
         return Ok(bytes.into());
@@ -88,7 +88,7 @@ impl Bundle {
         (stored_key, value): &Entry,
         historic: &dyn Verify,
         read: ReadEnvelope<'_>,
-    ) -> Result<Bundle, Skipped> {
+    ) -> Result<Bundle, SkippedRecord> {
         let verified = || {
             let (head, envelope): (BundleHead, Bytes) = decode(value, ENTRY_BYTES_MAX)?;
             historic.head(&head).map_err(|fault| fault.to_string())?;
@@ -114,7 +114,7 @@ pub struct Inventory {
     /// the version is published again.
     pub revoked: BTreeSet<Digest>,
     /// The entries that are not this cluster's.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedRecord>,
 }
 
 impl Inventory {

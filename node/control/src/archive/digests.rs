@@ -2,7 +2,7 @@
 
 use cairn_gossip::Notice;
 use cairn_merkle::Digest;
-use cairn_types::durability::Decisions;
+use cairn_types::durability::StateKind;
 use serde::{Deserialize, Serialize};
 
 use super::{Write, notices};
@@ -39,11 +39,11 @@ impl StateDigests {
         StateDigests { channels: 0, kills: of_kind(Notice::KILL), keys: of_kind(Notice::KEYS) }
     }
 
-    pub(crate) fn of_kind(&mut self, kind: Decisions) -> &mut u64 {
+    pub(crate) fn of_kind(&mut self, kind: StateKind) -> &mut u64 {
         match kind {
-            Decisions::Kills => &mut self.kills,
-            Decisions::Keys => &mut self.keys,
-            Decisions::Channels | Decisions::Content | Decisions::Unknown => &mut self.channels,
+            StateKind::Kills => &mut self.kills,
+            StateKind::Keys => &mut self.keys,
+            StateKind::Channels | StateKind::Content | StateKind::Unknown => &mut self.channels,
         }
     }
 }

@@ -11,7 +11,7 @@ use std::str::FromStr;
 
 use cairn_gossip::FleetId;
 use cairn_merkle::Digest;
-use cairn_types::durability::Skipped;
+use cairn_types::durability::SkippedRecord;
 
 use super::{Entry, skipped};
 
@@ -115,7 +115,7 @@ pub struct Claim {
     /// The next entry to create, unless its key exists by then. The prefix must be read again afterwards.
     pub create: Option<Entry>,
     /// Entries that are malformed.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedRecord>,
 }
 
 /// Checks which fleet owns the etcd prefix, from the entries under [`PREFIX`]. `initial_id` is a random id if
@@ -143,7 +143,11 @@ pub fn claim(
     Ok(Claim { fleet, create, skipped })
 }
 
-fn read<T: FromStr>(stored: &[Entry], expected: &str, malformed: &mut Vec<Skipped>) -> Option<T> {
+fn read<T: FromStr>(
+    stored: &[Entry],
+    expected: &str,
+    malformed: &mut Vec<SkippedRecord>,
+) -> Option<T> {
     let (key, value) = stored.iter().find(|(key, _)| key == expected)?;
     let id = str::from_utf8(value).ok().and_then(|text| text.trim().parse().ok());
     if id.is_none() {

@@ -26,7 +26,7 @@ pub mod notices;
 
 use bytes::Bytes;
 use cairn_gossip::Verify;
-use cairn_types::durability::Skipped;
+use cairn_types::durability::SkippedRecord;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -56,7 +56,7 @@ pub struct Plan<T> {
     /// The changes that bring the archive up to date.
     pub writes: Vec<Write>,
     /// The records that are neither applied nor deleted.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedRecord>,
 }
 
 fn encode(record: &impl Serialize) -> Bytes {
@@ -81,6 +81,6 @@ fn check_key(key: &str, expected: &str) -> Result<(), String> {
     (key == expected).then_some(()).ok_or_else(|| "its content does not match its key".to_owned())
 }
 
-fn skipped(key: &str, reason: String) -> Skipped {
-    Skipped { key: format!("v2/{key}"), reason }
+fn skipped(key: &str, reason: String) -> SkippedRecord {
+    SkippedRecord { key: format!("v2/{key}"), reason }
 }

@@ -131,7 +131,7 @@ pub(super) fn is_rolling_back(current: &Channel) -> bool {
 }
 
 fn planned(current: &Channel) -> Result<Option<Rollout>, Failure> {
-    current.rollout.as_ref().map(|rollout| rollout.planned()).transpose().map_err(Failure::internal)
+    current.rollout.as_ref().map(|rollout| rollout.to_plan()).transpose().map_err(Failure::internal)
 }
 
 /// Returns the running rollout and its version.

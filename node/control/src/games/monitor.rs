@@ -98,7 +98,7 @@ impl Monitor {
     }
 
     fn next_state(&self, liveness: &Liveness) -> GameState {
-        let has_vanished = liveness.vanished > self.last.vanished;
+        let has_vanished = liveness.unclean_exits > self.last.unclean_exits;
         match liveness.running {
             0 if has_vanished || self.state == GameState::Missing => GameState::Missing,
             0 => GameState::Absent,
@@ -126,7 +126,7 @@ impl Monitor {
         Tally {
             game_ms,
             silent_ms,
-            exits: u64::from(liveness.vanished > self.last.vanished && !is_burst),
+            exits: u64::from(liveness.unclean_exits > self.last.unclean_exits && !is_burst),
             stalls: u64::from(fell_silent || liveness.stalls > self.last.stalls),
         }
     }
@@ -220,7 +220,7 @@ mod tests {
 
         fn restart(&mut self, version: Digest, times: usize, uptime_seconds: u64) {
             for _ in 0..times {
-                self.games.vanished += 1;
+                self.games.unclean_exits += 1;
                 self.run(version, uptime_seconds, false);
             }
         }
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn terminated_matches_and_simultaneous_exits_are_not_crash_loops() {
         let mut node = Node::default();
-        node.games.vanished = 20;
+        node.games.unclean_exits = 20;
         node.run(OLD, 5, false);
         assert!(!node.monitor.is_looping());
         node.restart(OLD, 20, 300);

@@ -22,7 +22,7 @@ impl Control {
         for channel in &self.profile.channels {
             let mut liveness = host.liveness(channel);
             if self.profile.defects.crashes_ignored.is_on() {
-                liveness.vanished = 0;
+                liveness.unclean_exits = 0;
             }
             let version = host.serving(channel).map(|serving| serving.digest);
             let is_withdrawn = |digest| {

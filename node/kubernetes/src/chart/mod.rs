@@ -67,12 +67,12 @@ fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, 
         ),
         Some("channel") => format!("channel: {}", quoted(channel)),
         Some("steps") => format!("steps: {}", serde_json::Value::from(steps.clone())),
-        Some("bake") => format!("bake: {}", duration::exact(bake)),
+        Some("bake") => format!("bake: {}", duration::format_exact(bake)),
         Some("manual") if let Some(manual) = gates.manual => format!("manual: {manual}"),
         Some("maxFailing") if let Some(max) = gates.max_failing => format!("maxFailing: {max}"),
         Some("maxRefused") if let Some(max) = gates.max_refused => format!("maxRefused: {max}%"),
         Some("maxP99") if let Some(max) = gates.max_p99 => {
-            format!("maxP99: {}", duration::exact(max))
+            format!("maxP99: {}", duration::format_exact(max))
         }
         Some("minEvaluations") if let Some(min) = gates.min_evaluations => {
             format!("minEvaluations: {min}")
@@ -80,7 +80,7 @@ fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, 
         Some("noGameGates") if let Some(off) = gates.no_game_gates => format!("noGameGates: {off}"),
         Some("allowBreaking") => format!("allowBreaking: {allow_breaking}"),
         Some("progressDeadline") if let Some(deadline) = deadline => {
-            format!("progressDeadline: {}", duration::exact(deadline))
+            format!("progressDeadline: {}", duration::format_exact(deadline))
         }
         _ => line.to_owned(),
     };
@@ -105,8 +105,9 @@ mod tests {
         let steps = ["1%", "10%"].map(|step| step.parse().unwrap()).to_vec();
         let strategy =
             cairn_control::command::plan::strategy(steps, Duration::from_secs(600)).unwrap();
-        let with =
-            |gates: GateOptions| timeout(Some(&gates.apply(strategy.clone()))).map(duration::exact);
+        let with = |gates: GateOptions| {
+            timeout(Some(&gates.apply(strategy.clone()))).map(duration::format_exact)
+        };
         let defaults = GateOptions::default();
         assert_eq!(with(defaults).unwrap(), "65m");
         assert_eq!(

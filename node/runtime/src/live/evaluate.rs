@@ -8,7 +8,7 @@ use cairn_bundle::ir::{Audience, On, Slot, Type};
 use cairn_bundle::value::{self, ValueError};
 use cairn_sdk::{Context, Evaluator, Value};
 use cairn_types::evaluate::PityMap;
-use cairn_types::number::without_zeros;
+use cairn_types::number::strip_zero_fraction;
 
 use super::Live;
 use super::error::{EvalError, Hints};
@@ -355,7 +355,7 @@ impl Live {
                 return Err(at(EvalError::wrong_type(name, expected, "a number in quotes")));
             }
             // Many languages have only floats, so accept a zero fraction, and quotes around 64-bit ids.
-            (Type::Int | Type::Instant, InputValue::Number(text)) => without_zeros(text),
+            (Type::Int | Type::Instant, InputValue::Number(text)) => strip_zero_fraction(text),
             (Type::Int, InputValue::Text(text)) if text.parse::<i64>().is_ok() => text,
             (Type::Decimal, InputValue::Number(text))
             | (Type::Decimal | Type::Duration | Type::Instant, InputValue::Text(text))

@@ -74,7 +74,7 @@ impl LivenessTracker {
         Liveness {
             running: processes.len() as u32,
             quiet_for: earliest.map(|at| now.duration_since(*at)).unwrap_or_default(),
-            vanished: self.crashes,
+            unclean_exits: self.crashes,
             ..Liveness::default()
         }
     }
@@ -112,7 +112,7 @@ mod tests {
             now += Duration::from_secs(1);
         }
         let seen = tracker.snapshot(now);
-        (seen.running, seen.quiet_for.as_secs(), seen.vanished)
+        (seen.running, seen.quiet_for.as_secs(), seen.unclean_exits)
     }
 
     #[test]

@@ -9,7 +9,7 @@ use cairn_client::Client;
 use cairn_client::keys::to_failure;
 use cairn_trust::directory;
 use cairn_types::channels::{Channel, Channels};
-use cairn_types::durability::Decisions;
+use cairn_types::durability::StateKind;
 use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::kills::Kills;
 use cairn_types::text::sanitize;
@@ -54,7 +54,7 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         let kills = client.read::<Kills>("/v1/kills").await.ok();
         let headers = [("content-type", "application/octet-stream".to_owned())];
         let renewed = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
-        let durable = durable::confirm(&client, Decisions::Keys).await;
+        let durable = durable::confirm(&client, StateKind::Keys).await;
         warn_revoked(&client, kills).await;
         Ok::<_, Failure>(Report { renewed, durable })
     })?;

@@ -14,7 +14,7 @@ pub(super) fn run(config: &FilesConfig, channels: &[String]) -> Vec<Check> {
     let channels = channels.iter().filter(|channel| !channel.is_empty());
     let mut checks: Vec<Check> =
         channels.map(|channel| current(&config.dir.join(channel).join("current"))).collect();
-    let timeout = duration::exact(config.timeout);
+    let timeout = duration::format_exact(config.timeout);
     for (flag, line) in [("--check-files", &config.check), ("--on-activate", &config.on_activate)] {
         checks.push(match line {
             Some(line) => Check::ok(CHECK, format!("{flag} runs `{line}` for up to {timeout}")),

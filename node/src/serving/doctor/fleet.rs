@@ -2,7 +2,7 @@
 
 use cairn_control::archive::identity;
 use cairn_types::blocker::BlockerKind;
-use cairn_types::durability::{Decisions, Durability};
+use cairn_types::durability::{Durability, StateKind};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
     NO_ANSWER_YET, Rejection, Status, is_reload_fault, is_transient,
@@ -148,7 +148,7 @@ fn durability(status: &Durability) -> Vec<Check> {
             error,
             "check etcd's quota, and that its user has readwrite on the whole prefix",
         ),
-        (None, Some(content)) if status.pending.contains(&Decisions::Content) => Check::finding(
+        (None, Some(content)) if status.pending.contains(&StateKind::Content) => Check::finding(
             CHECK,
             format!("a live version is only on disks: {content}"),
             "raise --etcd-budget, or publish it again",

@@ -15,7 +15,7 @@ use cairn_control::archive::identity::{self, Claim, FleetMismatch};
 use cairn_control::{Snapshot, durability, election};
 use cairn_gossip::{FleetId, Time};
 use cairn_merkle::Digest;
-use cairn_types::durability::Skipped;
+use cairn_types::durability::SkippedRecord;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
@@ -181,7 +181,7 @@ impl Cluster {
 
     fn report_pass(&mut self, slot: usize, part: &str, outcome: Outcome) {
         // Only this cluster's controllers write to the simulated etcd.
-        for Skipped { key, reason } in outcome.iter().flatten() {
+        for SkippedRecord { key, reason } in outcome.iter().flatten() {
             self.world
                 .violate("C5", format!("the archive's own record {key} is skipped: {reason}"));
         }
@@ -197,4 +197,4 @@ impl Cluster {
 }
 
 /// The records that a pass skipped, or an error if etcd rejected its writes.
-type Outcome = Result<Vec<Skipped>, OutOfSpace>;
+type Outcome = Result<Vec<SkippedRecord>, OutOfSpace>;

@@ -57,7 +57,7 @@ impl Cluster {
         let change = decide(request, target.clone(), (&view, &status), seed)?;
         let step = match &change {
             Some(change) => change.rollout.clone(),
-            None => view.rollout.as_ref().and_then(|rollout| rollout.planned().ok()),
+            None => view.rollout.as_ref().and_then(|rollout| rollout.to_plan().ok()),
         };
         let step = step.filter(|_| !request.intent.follows_rollout());
         entry.claim = Some(Claim::Version { digest: target.digest, step });

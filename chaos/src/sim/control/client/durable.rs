@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_gossip::Time;
-use cairn_types::durability::Decisions;
+use cairn_types::durability::StateKind;
 
 use crate::sim::control::cluster::{Cluster, Event};
 use crate::timeline::{Claim, Command, Decision, ProcessId, Subject, Writer};
@@ -47,9 +47,9 @@ impl Cluster {
         let pending = node.status().durability.unwrap_or_default().pending;
         let decision = &mut self.observer.timeline.decisions[index];
         let kind = match decision.subject {
-            Subject::Change { .. } => Decisions::Channels,
-            Subject::Kill { .. } => Decisions::Kills,
-            Subject::Revocation { .. } => Decisions::Keys,
+            Subject::Change { .. } => StateKind::Channels,
+            Subject::Kill { .. } => StateKind::Kills,
+            Subject::Revocation { .. } => StateKind::Keys,
         };
         let has_warned = now.since(decision.acknowledged) >= TIMEOUT;
         if pending.contains(&kind) {

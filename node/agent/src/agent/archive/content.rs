@@ -11,7 +11,7 @@ use cairn_coordinator::etcd::{Fence, Mirror};
 use cairn_gossip::{BlobRef, BundleHead, Verify as _};
 use cairn_merkle::Digest;
 use cairn_trust::identity::read_envelope;
-use cairn_types::durability::Skipped;
+use cairn_types::durability::SkippedRecord;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{ArchiveError, Archiver};
@@ -40,7 +40,7 @@ pub(super) struct PassState {
     /// The time at which each stored version stopped being retained.
     unretained: BTreeMap<Digest, Instant>,
     /// The fragments whose chunks did not verify. They are written again once this node has them.
-    damaged: BTreeMap<BlobRef, Skipped>,
+    damaged: BTreeMap<BlobRef, SkippedRecord>,
     entries: Mirror,
     is_settled: bool,
 }
@@ -122,7 +122,7 @@ impl Archiver {
         state: &mut PassState,
         published: Option<&BundleHead>,
         stored: &mut BTreeSet<Digest>,
-    ) -> Result<Option<Vec<Skipped>>, ArchiveError> {
+    ) -> Result<Option<Vec<SkippedRecord>>, ArchiveError> {
         let mut fence = self.archive.fence().await?;
         let (entries, chunks) = tokio::try_join!(
             self.archive.list_changed(
@@ -305,7 +305,7 @@ impl Archiver {
     async fn read_chunks(
         &self,
         blob: BlobRef,
-    ) -> Result<Option<Result<Bytes, Skipped>>, ArchiveError> {
+    ) -> Result<Option<Result<Bytes, SkippedRecord>>, ArchiveError> {
         let mut chunks = Vec::new();
         for key in content::chunk_keys(blob) {
             let Some(chunk) = self.archive.get(&key).await? else { return Ok(None) };

@@ -21,7 +21,7 @@ use cairn_gossip::{BundleHead, Notice};
 use cairn_merkle::Digest;
 use cairn_store::{Store, StoreError};
 use cairn_trust::identity::Verifier;
-use cairn_types::durability::Skipped;
+use cairn_types::durability::SkippedRecord;
 use cairn_types::text::with_sources;
 use tokio::sync::{Notify, mpsc, oneshot};
 
@@ -39,7 +39,7 @@ pub(crate) enum ArchiveError {
 }
 
 /// The result of a pass, with the invalid records that it skipped.
-type Outcome = Result<Vec<Skipped>, ArchiveError>;
+type Outcome = Result<Vec<SkippedRecord>, ArchiveError>;
 
 /// Runs the reconciliation passes.
 pub(crate) struct Archiver {
@@ -72,7 +72,7 @@ struct Work {
     /// The versions to read from etcd.
     restores: BTreeSet<Digest>,
     /// The last message logged for each part.
-    logged: BTreeMap<String, Result<Vec<Skipped>, String>>,
+    logged: BTreeMap<String, Result<Vec<SkippedRecord>, String>>,
 }
 
 impl Archiver {
@@ -218,12 +218,12 @@ impl Archiver {
         outcome.map(drop)
     }
 
-    fn log(&self, part: &str, result: &Result<Vec<Skipped>, String>) {
+    fn log(&self, part: &str, result: &Result<Vec<SkippedRecord>, String>) {
         let logged = &mut self.work().logged;
         if logged.remove(part).as_ref() != Some(result) {
             match result.as_deref() {
                 Ok([]) => {}
-                Ok(all @ [Skipped { key, reason }, ..]) => {
+                Ok(all @ [SkippedRecord { key, reason }, ..]) => {
                     tracing::error!(
                         key,
                         reason,

@@ -45,7 +45,7 @@ impl ProbeUrl {
     pub(super) async fn probe(&self, timeout: Duration) -> Result<(), String> {
         match tokio::time::timeout(timeout, self.request()).await {
             Ok(result) => result.map_err(|error| format!("failed: {error}")),
-            Err(_) => Err(format!("timed out after {}", duration::exact(timeout))),
+            Err(_) => Err(format!("timed out after {}", duration::format_exact(timeout))),
         }
     }
 
