@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
 use cairn_control::timers::events::{self, Presence};
-use cairn_control::timers::ledger::{Fired, Ledger, Progress};
+use cairn_control::timers::ledger::{FiredEvent, Ledger, Progress};
 use cairn_control::timers::{Instant, Limits, LiveVersion, Timer, Timers, View};
 use cairn_gossip::{Dot, Event, EventKey, Input, Level, Publish, Replica, Routing, tombstone};
 use cairn_merkle::Digest;
@@ -77,14 +77,14 @@ impl Leader {
             },
         );
         if let Some(at_ms) = events::handled_up_to(unhandled) {
-            leader.timers.handled(CHANNEL, NAME, at_ms);
+            leader.timers.mark_handled(CHANNEL, NAME, at_ms);
         }
         leader
     }
 
     fn has_fired(&mut self, instant_ms: i64, replica: &Replica) -> bool {
         if let Some(dot) = replica.first_copy(&key(instant_ms)) {
-            self.ledger.fired(Fired { instant_ms, dot });
+            self.ledger.record_fired(FiredEvent { instant_ms, dot });
         }
         replica.contains_key(&key(instant_ms))
     }
@@ -97,12 +97,12 @@ impl Leader {
         now_ms: i64,
     ) -> Option<Event> {
         let replication = |dot: &Dot| replica.replication(dot);
-        if let Some(lost) = self.ledger.lost(replication) {
+        if let Some(lost) = self.ledger.lost_event(replication) {
             let (channel, key) = tombstone::address(CHANNEL, lost.dot, lost.instant_ms as u64);
             if !replica.contains_key(&key) {
                 return Some(event(tombstone::TOPIC, channel, key, false));
             }
-            self.ledger.reported(replica.first_copy(&key).unwrap_or(lost.dot));
+            self.ledger.record_tombstone(replica.first_copy(&key).unwrap_or(lost.dot));
         }
         self.timers.tick(now_ms, &mut Vec::new());
         while let Some(at_ms) = self.timers.next().map(|instant| instant.at_ms) {
@@ -117,14 +117,14 @@ impl Leader {
                     self.ledger.may_repeat(at_ms),
                 ));
             }
-            self.timers.done();
+            self.timers.complete_next();
         }
         self.timers
-            .all_handled()
-            .for_each(|(_, until_ms)| self.ledger.handled(until_ms, replication));
-        if let Some((due, record)) = self.ledger.due(now_ms).zip(etcd) {
+            .checkpoints()
+            .for_each(|(_, until_ms)| self.ledger.mark_handled(until_ms, replication));
+        if let Some((due, record)) = self.ledger.record_to_write(now_ms).zip(etcd) {
             *record = Some(due);
-            self.ledger.stored(due, now_ms);
+            self.ledger.mark_stored(due, now_ms);
         }
         None
     }

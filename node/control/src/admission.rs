@@ -13,7 +13,7 @@ use cairn_types::channels::{Channel, Rollback};
 use cairn_types::problem::Problem;
 
 use crate::command::{BRIDGE, line};
-use crate::report::names;
+use crate::report::name_list;
 
 /// A node's view of a channel, against which proposals are checked.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -25,18 +25,18 @@ pub struct ChannelView {
     pub revoked: bool,
     /// The highest generation that any node is known to have used, or the [recovery floor](crate::recovery).
     pub floor: u64,
-    /// Whether only the recovery floor is above the record.
+    /// Whether the record may come from a backup: only the recovery floor exceeds its generation.
     pub restored: bool,
     /// A recovery floor that a command may have read before it was withdrawn, or 0.
     pub presumed_floor: u64,
     /// The live nodes that serve the channel or have not reported otherwise.
     pub served_by: Vec<String>,
     /// The live nodes that run a release before 0.2.
-    pub outdated: Vec<String>,
+    pub before_0_2: Vec<String>,
     /// The live nodes that run a release before 0.5.
     pub before_0_5: Vec<String>,
     /// The nodes of `before_0_5` that may serve the channel.
-    pub without_content: Vec<String>,
+    pub without_content_support: Vec<String>,
     /// The live nodes that run a release before 0.6: their report's level is below `LEVEL_GAMES`.
     pub before_0_6: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel and retains.
@@ -56,7 +56,7 @@ pub struct Proposal {
     /// See [`crate::authority::is_scoped`].
     pub is_scoped: bool,
     /// A description of the version's content, if agents before 0.5 would reject it. Relevant only while
-    /// [`ChannelView::without_content`] is not empty.
+    /// [`ChannelView::without_content_support`] is not empty.
     pub needs_0_5: Option<&'static str>,
 }
 
@@ -67,12 +67,14 @@ pub enum Refusal {
     #[error("the channel is at generation {actual}")]
     Conflict { actual: u64 },
     /// The channel cannot be deleted.
-    #[error("it is still served by {}", names(nodes))]
+    #[error("it is still served by {}", name_list(nodes))]
     InUse { nodes: Vec<String> },
     /// Some nodes could not follow the change.
-    #[error("{feature} needs Cairn {release} on every agent; not upgraded yet: {}", names(nodes))]
+    #[error(
+        "{feature} needs Cairn {release} on every agent; not upgraded yet: {}",
+        name_list(nodes)
+    )]
     Outdated {
-        /// The unsupported feature.
         feature: &'static str,
         /// The first release that supports `feature`.
         release: &'static str,
@@ -122,15 +124,15 @@ impl ChannelView {
             revoked: self.revoked,
             generation_floor: self.floor,
             restored: self.restored,
-            line: channel.line.filter(|_| self.outdated.is_empty()),
+            line: channel.line.filter(|_| self.before_0_2.is_empty()),
             rollbacks: self.rollbacks.clone(),
             has_old_agents: !self.before_0_6.is_empty(),
             ..channel
         })
     }
 
-    /// Returns the record that results from a proposal. `stored` is the coordinator's, unverified;
-    /// break-glass passes none.
+    /// Returns the record that results from a proposal. `stored` is the coordinator's unverified record, or
+    /// `None` for break-glass.
     pub fn admit(
         &self,
         proposal: &Proposal,
@@ -244,8 +246,8 @@ impl ChannelView {
         })
     }
 
-    /// Refuses to release a version to nodes that would reject it. Such a node may join at any
-    /// time, and must not block a rollback or a rollout that is running.
+    /// Rejects the release of a version that some nodes cannot read. Rollbacks and running rollouts are
+    /// exempt, because such a node may join at any time.
     fn check_readers(
         &self,
         directive: &Directive,
@@ -260,18 +262,22 @@ impl ChannelView {
             // A bridge rolls back by naming an earlier version.
             _ => directive.writer != BRIDGE || !self.is_rollback(directive, base),
         };
-        if !is_release || self.without_content.is_empty() {
+        if !is_release || self.without_content_support.is_empty() {
             return Ok(());
         }
-        Err(Refusal::Outdated { feature, release: "0.5", nodes: self.without_content.clone() })
+        Err(Refusal::Outdated {
+            feature,
+            release: "0.5",
+            nodes: self.without_content_support.clone(),
+        })
     }
 
     fn check_fleet(&self, directive: &Directive, is_scoped: bool) -> Result<(), Refusal> {
         if directive.deleted && !self.served_by.is_empty() {
             return Err(Refusal::InUse { nodes: self.served_by.clone() });
         }
-        // Every node must be able to read the record, whichever channels it serves. A node that joins later must
-        // not stop the leader.
+        // Every node must be able to read the record, whichever channels it serves. The leader's steps are
+        // exempt, so that an old node that joins later cannot stall a rollout.
         let planned = directive.rollout.as_ref().filter(|_| directive.plan.is_none());
         let limits = planned.map(|rollout| rollout.limits).unwrap_or_default();
         if limits.ignores_games && !self.before_0_6.is_empty() {
@@ -292,24 +298,21 @@ impl ChannelView {
             }
             _ => "this change with a bridge's key",
         };
-        self.require(feature)
+        self.require_0_2(feature)
     }
 
     /// Checks that all live nodes support a feature of release 0.2.
-    ///
-    /// # Errors
-    /// [`Refusal::Outdated`] with the names of the older nodes.
-    pub fn require(&self, feature: &'static str) -> Result<(), Refusal> {
-        match self.outdated.is_empty() {
+    pub fn require_0_2(&self, feature: &'static str) -> Result<(), Refusal> {
+        match self.before_0_2.is_empty() {
             true => Ok(()),
             false => {
-                Err(Refusal::Outdated { feature, release: "0.2", nodes: self.outdated.clone() })
+                Err(Refusal::Outdated { feature, release: "0.2", nodes: self.before_0_2.clone() })
             }
         }
     }
 }
 
-/// Returns the chain that a directive extends: `base`, or none if it may and does start a new one.
+/// Returns the chain that a directive extends: `base`, or `None` if it validly starts a new chain.
 fn predecessor<'a>(
     directive: &Directive,
     base: Option<&'a ChannelRecord>,
@@ -406,8 +409,10 @@ mod tests {
     fn older_nodes_block_content_release_but_not_rollback() {
         let (_, first) = change(None, 1, ROLLOUT);
         let (_, record) = change(Some(&first), 2, ROLLOUT);
-        let known =
-            ChannelView { without_content: vec!["old-1".to_owned()], ..ChannelView::default() };
+        let known = ChannelView {
+            without_content_support: vec!["old-1".to_owned()],
+            ..ChannelView::default()
+        };
         let check = |known: &ChannelView, version, writer| {
             known.check_readers(&change(Some(&record), version, writer).0, Some(&record), "content")
         };

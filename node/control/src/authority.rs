@@ -51,8 +51,8 @@ impl Document {
 
 /// A key list and its signature checks.
 pub trait Keys {
-    /// Verifies that a key with `role` signed a document. `digest` names the document among those that
-    /// stay valid after a revocation.
+    /// Verifies that a key with `role` signed a document. `digest` identifies the document in the list of
+    /// those that stay valid after a revocation.
     ///
     /// # Errors
     /// [`Fault::KeyNotAllowed`] or [`Fault::BadSignature`].
@@ -64,10 +64,7 @@ pub trait Keys {
         digest: &Digest,
     ) -> Result<(), Fault>;
 
-    /// Verifies that a publisher signed a bundle's head.
-    ///
-    /// # Errors
-    /// As [`Keys::verify`].
+    /// Verifies that a publisher signed a bundle's head. Fails like [`Keys::verify`].
     fn publisher(&self, head: &BundleHead) -> Result<(), Fault>;
 
     /// Returns the channel patterns to which a key is limited; `None` if it is not limited.
@@ -84,7 +81,7 @@ pub fn directive(keys: &impl Keys, signed: &SignedDirective) -> Result<Directive
         None => verify_decision(keys, signed, decoded)?,
         Some(plan) => {
             // The leader may only execute a plan that an operator or a bridge signed.
-            signed_by(keys, Role::Controller, signed)?;
+            check_signer(keys, Role::Controller, signed)?;
             let plan = verify_decision(keys, plan, Directive::decode(&plan.body))?;
             let directive = decoded?;
             directive.check_plan(&plan).map_err(|reason| Document::Directive.denied(reason))?;
@@ -99,20 +96,19 @@ pub fn directive(keys: &impl Keys, signed: &SignedDirective) -> Result<Directive
     Ok(directive)
 }
 
-/// Verifies a directive of an operator, or of a bridge under an operator's policy. `decoded` is its decoded
-/// body.
+/// Verifies a directive of an operator, or of a bridge under an operator's policy.
 fn verify_decision(
     keys: &impl Keys,
     signed: &SignedDirective,
     decoded: Result<Directive, Fault>,
 ) -> Result<Directive, Fault> {
     let is_delegated = decoded.as_ref().is_ok_and(|directive| directive.delegation.is_some());
-    signed_by(keys, if is_delegated { Role::Bridge } else { Role::Operator }, signed)?;
+    check_signer(keys, if is_delegated { Role::Bridge } else { Role::Operator }, signed)?;
     let directive = decoded?;
-    in_scope(keys, Document::Directive, &signed.key, &directive.channel)?;
+    check_scope(keys, Document::Directive, &signed.key, &directive.channel)?;
     if let Some(DelegationProof { policy, head }) = directive.delegation.as_deref() {
         keys.verify(Document::Policy, Role::Operator, policy, &Digest::of(&policy.body))?;
-        in_scope(keys, Document::Policy, &policy.key, &directive.channel)?;
+        check_scope(keys, Document::Policy, &policy.key, &directive.channel)?;
         keys.publisher(head)?;
         let allowed = Policy::decode(&policy.body)?.allows(&signed.key, &directive, head);
         allowed.map_err(|reason| Document::Directive.denied(reason))?;
@@ -120,12 +116,12 @@ fn verify_decision(
     Ok(directive)
 }
 
-fn signed_by(keys: &impl Keys, role: Role, directive: &SignedDirective) -> Result<(), Fault> {
+fn check_signer(keys: &impl Keys, role: Role, directive: &SignedDirective) -> Result<(), Fault> {
     let SignedDirective { body, key, signature } = directive.clone();
     keys.verify(Document::Directive, role, &Signed { body, key, signature }, &directive.digest())
 }
 
-fn in_scope(
+fn check_scope(
     keys: &impl Keys,
     document: Document,
     key: &[u8; 32],
@@ -172,14 +168,14 @@ pub fn receipt(keys: &impl Keys, notice: &Notice) -> Result<NoticeInfo, Fault> {
     let (receipt, signed) = Receipt::decode(notice)?;
     let verify = |role| keys.verify(Document::Receipt, role, &signed, &Digest::of(&signed.body));
     verify(Role::Operator).or_else(|fault| verify(Role::Bridge).map_err(|_| fault))?;
-    in_scope(keys, Document::Receipt, &signed.key, &receipt.channel)?;
-    Ok(receipt.meta(&signed.key))
+    check_scope(keys, Document::Receipt, &signed.key, &receipt.channel)?;
+    Ok(receipt.notice_info(&signed.key))
 }
 
 /// Decodes a kill-switch notice and verifies that the signers of all its records are authorized.
 pub fn kill(keys: &impl Keys, notice: &Notice) -> Result<Register, Fault> {
     let register = Register::decode(notice)?;
-    register.records().try_for_each(|record| kill_record(keys, record))?;
+    register.records().try_for_each(|record| verify_kill_record(keys, record))?;
     Ok(register)
 }
 
@@ -189,20 +185,20 @@ pub fn kill(keys: &impl Keys, notice: &Notice) -> Result<Register, Fault> {
 pub fn valid_kills(keys: &impl Keys, notice: &Notice) -> Option<Notice> {
     (notice.kind == Notice::KILL).then_some(())?;
     let register = Register::decode(notice).ok()?;
-    let valid = register.records().filter(|record| kill_record(keys, record).is_ok());
+    let valid = register.records().filter(|record| verify_kill_record(keys, record).is_ok());
     let valid = valid.map(|record| Register::from(record.clone()));
     valid.reduce(|merged, next| merged.merge(&next)).map(|merged| merged.notice())
 }
 
-fn kill_record(keys: &impl Keys, record: &Record) -> Result<(), Fault> {
+fn verify_kill_record(keys: &impl Keys, record: &Record) -> Result<(), Fault> {
     let verify = |role, signed: &Signed| {
         keys.verify(Document::Kill, role, signed, &Digest::of(&signed.body))
     };
     let by_operator = |record: &Record| {
         verify(Role::Operator, &record.signed)?;
-        in_scope(keys, Document::Kill, &record.signed.key, &record.kill.channel)
+        check_scope(keys, Document::Kill, &record.signed.key, &record.kill.channel)
     };
-    let Some(expired) = record.expired()? else { return by_operator(record) };
+    let Some(expired) = record.expired_kill()? else { return by_operator(record) };
     verify(Role::Controller, &record.signed)?;
     by_operator(&expired)?;
     match record.kill.is_expiry_of(&expired.kill) {

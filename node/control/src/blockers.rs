@@ -12,13 +12,13 @@ use cairn_types::status::NO_ANSWER_YET;
 
 use crate::election::Election;
 use crate::host::Certificate;
-use crate::report::names;
+use crate::report::name_list;
 use crate::rollout::Rollouts;
 
 /// The earliest warning before a certificate expires.
 const EXPIRY_WARNING_MAX: Duration = Duration::from_secs(14 * 24 * 3_600);
 /// A certificate is reported in the last fifth of its lifetime. Automatic renewal usually happens before.
-const EXPIRY_WARNING_PARTS: u64 = 5;
+const EXPIRY_WARNING_DIVISOR: u64 = 5;
 const BREAK_GLASS: &str = "`cairn rollback --break-glass --reason TEXT` still works";
 
 fn blocker(kind: BlockerKind, cause: String, fix: impl Into<String>) -> Blocker {
@@ -88,7 +88,7 @@ pub(crate) fn channel(replica: &Replica, rollouts: &Rollouts, channel: &str) -> 
     }
     let fix =
         "`cairn rollout status` lists its nodes; `cairn rollout promote` or `abort` ends the wait";
-    Some(on_channel(channel, BlockerKind::RolloutStalled, &rollouts.stall(directive)?, fix))
+    Some(on_channel(channel, BlockerKind::RolloutStalled, &rollouts.stall_reason(directive)?, fix))
 }
 
 /// Returns a blocker if no node supplies a channel's desired version or its rollback target.
@@ -117,8 +117,7 @@ fn content_of(version: &str) -> String {
     format!("the content of {version},")
 }
 
-/// Returns whether a blocker keeps `version` from going live on `channel`. A missing rollback target does
-/// not.
+/// Returns whether `blocker` prevents `version` from going live on `channel`.
 pub(crate) fn blocks_version(blocker: &Blocker, channel: &str, version: &str) -> bool {
     blocker.channel.as_deref() == Some(channel)
         && (blocker.kind != BlockerKind::ContentMissing
@@ -129,7 +128,7 @@ pub(crate) fn blocks_version(blocker: &Blocker, channel: &str, version: &str) ->
 pub(crate) fn generation_ahead(channel: &str, generation: u64, nodes: &[String]) -> Blocker {
     let cause = format!(
         "the valid record is at generation {generation}, below that of {}, probably after a key was revoked",
-        names(nodes)
+        name_list(nodes)
     );
     let fix = "`cairn rollout VERSION` writes a generation that all nodes follow";
     on_channel(channel, BlockerKind::GenerationAhead, &cause, fix)
@@ -151,7 +150,7 @@ pub(crate) fn certificate(
     time_ms: u64,
 ) -> Option<Blocker> {
     let lifetime = not_after.saturating_sub(not_before);
-    let warning = (lifetime / EXPIRY_WARNING_PARTS).min(EXPIRY_WARNING_MAX.as_secs());
+    let warning = (lifetime / EXPIRY_WARNING_DIVISOR).min(EXPIRY_WARNING_MAX.as_secs());
     let left = not_after.saturating_sub(time_ms / 1_000);
     (left <= warning).then(|| {
         let at = instant_text(i64::try_from(not_after.saturating_mul(1_000)).unwrap_or(i64::MAX));

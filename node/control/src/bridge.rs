@@ -17,7 +17,7 @@ use cairn_types::status::Status;
 use crate::blockers;
 use crate::command::plan::NO_CONTROLLER_KEY;
 use crate::command::{Change, Goal, Planner, State, breaking, line, lockout};
-use crate::report::names;
+use crate::report::name_list;
 
 pub use self::attempt::Attempt;
 pub use self::origin::Origin;
@@ -140,17 +140,16 @@ impl Request {
         }
     }
 
-    /// Returns whether nothing is left to write. `is_handled` means that a bridge has acted on this request
-    /// before.
+    /// Returns whether nothing is left to write. `is_handled` means a bridge has acted on it before.
     pub fn is_recorded(&self, site: &Site, current: &Channel, is_handled: bool) -> bool {
         (is_handled && !self.is_overtaken(site, current))
             || current.chain.iter().any(|step| step.writer == WRITER && step.reason == self.reason)
     }
 
-    /// Returns whether an older request of the object was recorded after this one was handled. It was in
-    /// flight while this one's version was still live.
+    /// Returns whether an older request of the same object, still in flight when this request was handled,
+    /// has since replaced its version.
     fn is_overtaken(&self, site: &Site, current: &Channel) -> bool {
-        // The leader's confirmation repeats the reason. A restored record is old, not late.
+        // The leader's confirmation repeats the reason. A record from a backup is not a late write.
         let newest = current
             .chain
             .first()
@@ -178,14 +177,16 @@ impl Request {
         if current.digest == Some(target.digest) && !ends_steps && !must_sign {
             return Ok(None);
         }
-        if let Some(report) = quarantined(current, &target.version).filter(|_| !self.is_override) {
+        if let Some(report) =
+            quarantine_report(current, &target.version).filter(|_| !self.is_override)
+        {
             return Err(report);
         }
         let is_signed_again = current.digest == Some(target.digest) && current.rollout.is_none();
         let is_rollback = rolls_back(current, &target, policy.is_some());
         let immediate = Change::to(target, WRITER);
         if is_rollback || is_signed_again {
-            // An explicit state of the freeze lets the change pass a frozen channel.
+            // Setting `freeze` explicitly allows the change on a frozen channel.
             return Ok(Some(Change { freeze: Some(current.frozen), ..immediate }));
         }
         if current.frozen {
@@ -222,7 +223,7 @@ impl Request {
         Ok(Some(Change { rollout, ..immediate }))
     }
 
-    /// Adds to a report what the channel serves instead of this request, and the effect of an override.
+    /// Appends to a report the version that is live instead, and the effect of an override.
     pub fn explain(&self, mut report: Report, current: &Channel) -> Report {
         let is_refused = report.is_stalled || ["NotPublished", "Refused"].contains(&report.reason);
         let instead = self.describe_live(current).filter(|_| is_refused);
@@ -275,7 +276,7 @@ fn is_automated(writer: &str) -> bool {
     [WRITER, CONTROLLER].contains(&writer)
 }
 
-fn quarantined(current: &Channel, requested: &str) -> Option<Report> {
+fn quarantine_report(current: &Channel, requested: &str) -> Option<Report> {
     let one = current.quarantined.iter().find(|one| one.version == requested)?;
     let message = format!(
         "{requested} was rolled back: {}; publish a fixed version, or release this one with \
@@ -306,7 +307,7 @@ pub fn report(current: &Channel, status: &Status, requested: &str) -> Report {
              and recreate this object",
             goal.generation, goal.version, newest.reason, newest.actor, newest.writer
         );
-        let report = quarantined(current, requested)
+        let report = quarantine_report(current, requested)
             .unwrap_or_else(|| Report::stalled("Superseded", message));
         return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
     }
@@ -314,32 +315,36 @@ pub fn report(current: &Channel, status: &Status, requested: &str) -> Report {
         .blockers
         .iter()
         .find(|one| blockers::blocks_version(one, &current.channel, requested));
-    let report = match (tally.rejected(), tally.pending().into_iter().next(), &current.rollout) {
-        (Some((name, fault)), ..) => Report::stalled(
-            "Rejected",
-            format!("{name} rejected {requested}: {} ({})", fault.reason, fault.code),
-        ),
-        _ if let Some(blocker) = blocker => {
-            Report::stalled("Blocked", format!("{}; {}", blocker.cause, blocker.fix))
-        }
-        (None, Some(behind), _) => Report::waiting("Converging", behind),
-        (None, None, Some(rollout)) if rollout.paused => {
-            let message =
-                format!("{}, paused; `cairn rollout promote` advances it", rollout.step_label());
-            Report { is_paused: true, ..Report::waiting("InSteps", message) }
-        }
-        (None, None, Some(rollout)) if !status.coordinator.moves_releases => {
-            Report::waiting("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.step_label()))
-        }
-        (None, None, Some(rollout)) => Report::waiting("InSteps", rollout.step_label()),
-        (None, None, None) => {
-            let mut parts = vec![format!("{requested} is live, generation {}", goal.generation)];
-            let down = (!tally.down.is_empty()).then(|| names(&tally.down));
-            parts.extend(down.map(|down| format!("down, to catch up later: {down}")));
-            parts.extend(lockout::warning(status, &current.channel));
-            Report { ready: "True", ..Report::waiting("Live", parts.join("; ")) }
-        }
-    };
+    let report =
+        match (tally.first_rejection(), tally.pending().into_iter().next(), &current.rollout) {
+            (Some((name, fault)), ..) => Report::stalled(
+                "Rejected",
+                format!("{name} rejected {requested}: {} ({})", fault.reason, fault.code),
+            ),
+            _ if let Some(blocker) = blocker => {
+                Report::stalled("Blocked", format!("{}; {}", blocker.cause, blocker.fix))
+            }
+            (None, Some(behind), _) => Report::waiting("Converging", behind),
+            (None, None, Some(rollout)) if rollout.paused => {
+                let message = format!(
+                    "{}, paused; `cairn rollout promote` advances it",
+                    rollout.step_label()
+                );
+                Report { is_paused: true, ..Report::waiting("InSteps", message) }
+            }
+            (None, None, Some(rollout)) if !status.coordinator.moves_releases => {
+                Report::waiting("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.step_label()))
+            }
+            (None, None, Some(rollout)) => Report::waiting("InSteps", rollout.step_label()),
+            (None, None, None) => {
+                let mut parts =
+                    vec![format!("{requested} is live, generation {}", goal.generation)];
+                let down = (!tally.down.is_empty()).then(|| name_list(&tally.down));
+                parts.extend(down.map(|down| format!("down, to catch up later: {down}")));
+                parts.extend(lockout::warning(status, &current.channel));
+                Report { ready: "True", ..Report::waiting("Live", parts.join("; ")) }
+            }
+        };
     let rejected =
         tally.nodes.iter().filter(|node| matches!(node.state, State::Rejected(_))).count();
     Report { nodes: Some(Nodes { all, active: tally.active_count(), rejected }), ..report }

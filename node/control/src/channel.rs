@@ -14,11 +14,11 @@ pub(crate) fn directive<'a>(replica: &'a Replica, channel: &str) -> Option<&'a D
 
 /// Returns the name of a version that a node serves on a channel.
 pub(crate) fn version_name(replica: &Replica, channel: &str, digest: &Digest) -> Option<String> {
-    let named = replica
+    let referenced = replica
         .directive(channel)
         .into_iter()
         .flat_map(|one| one.stable_versions().chain([&one.target]));
-    let mut known = named.chain(replica.head(digest).map(|head| &head.bundle));
+    let mut known = referenced.chain(replica.head(digest).map(|head| &head.bundle));
     known.find(|version| version.digest == *digest).map(|version| version.version.clone())
 }
 
@@ -44,7 +44,7 @@ fn status(
         .map(|rejected| rejected.fault.clone());
     // A host-local fault is retried and is not a rejection.
     let rejected = fault.clone().filter(|fault| !is_host_fault(&fault.code));
-    // Beside a rejection, a version whose reload failed cannot be mistaken for a success.
+    // Report a version whose reload failed only alongside a fault, so it cannot look like a success.
     let since = if rejected.is_some() { 0 } else { desired };
     let (serving, files_fault) = match host.files(name).map(|files| files.report(since)) {
         Some((serving, fault)) => (serving.cloned(), fault.cloned()),
@@ -63,7 +63,7 @@ fn status(
         Some(reached) if reached.fetched >= desired => Progress::Fetched,
         _ => Progress::Heard,
     };
-    let unfetched = || {
+    let fetch_error = || {
         let reason =
             replica.bundle(&target?.digest)?.rejected.filter(|_| progress < Progress::Stored)?;
         Some(Rejection { code: FETCH_CODE.to_owned(), reason })
@@ -78,7 +78,7 @@ fn status(
         progress,
         rejected: fault
             .map(|fault| Rejection { code: fault.code, reason: fault.detail })
-            .or_else(unfetched),
+            .or_else(fetch_error),
         active_generation,
         active_digest: serving.as_ref().map(|serving| serving.digest),
         active: serving.map(|serving| serving.version),

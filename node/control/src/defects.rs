@@ -15,7 +15,7 @@ pub struct Defects {
     pub forget_failures: Defect,
     /// Canaries are not replaced, and steps have no deadline.
     pub wait_forever: Defect,
-    /// A step passes without its canaries' confirmation, and silent games do not hold it.
+    /// A step passes without its canaries' confirmation, and hung games do not block it.
     pub silence_passes: Defect,
     /// Games that end without an orderly exit are not counted.
     pub crashes_ignored: Defect,
@@ -27,7 +27,7 @@ pub struct Defects {
     pub bake_not_restarted: Defect,
     /// A revoked record is treated as valid, so changes try to extend its chain.
     pub extend_revoked_chain: Defect,
-    /// A controller that starts does not wait for the members that its fleet had.
+    /// A starting controller does not wait for the fleet's former members.
     pub members_forgotten: Defect,
     /// Decisions after a restore reuse the generations of the lost history.
     pub reuse_generations: Defect,

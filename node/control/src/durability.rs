@@ -14,7 +14,7 @@ use crate::admission::Order;
 pub use crate::archive::digests::StateDigests;
 use crate::archive::digests::combine;
 use crate::fleet::Fleet;
-use crate::report::Stored;
+use crate::report::StorageReport;
 
 /// Time for a change to become durable before it is reported as a problem.
 const GRACE: Duration = Duration::from_secs(5);
@@ -58,7 +58,6 @@ struct Watched {
     findings: BTreeMap<String, Result<Vec<SkippedRecord>, String>>,
 }
 
-/// The facts about this node that durability tracking depends on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Context {
     pub(crate) is_synced: bool,
@@ -72,17 +71,15 @@ pub(crate) struct Context {
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     watched: Watched,
-    /// This node's own report.
-    own: Option<Stored>,
+    own_report: Option<StorageReport>,
     /// The last state that a watcher confirmed. It stays while no watcher reaches the coordinator.
     confirmed: StateDigests,
     pending: Vec<StateKind>,
     pending_since: Option<Time>,
 }
 
-/// Returns the notices of this node that belong in the archive. The replica has a new `key_list` only after
-/// an fsync.
-pub(crate) fn archived(replica: &Replica, key_list: Notice) -> Vec<Notice> {
+/// Returns the notices to archive. `key_list` is passed in because the replica gets it only after an fsync.
+pub(crate) fn notices_to_archive(replica: &Replica, key_list: Notice) -> Vec<Notice> {
     let kinds = [Notice::EPOCH, Notice::KILL, Notice::RECEIPT];
     let others = kinds.into_iter().flat_map(|kind| replica.notices(kind));
     std::iter::once(key_list).chain(others.cloned()).collect()
@@ -95,7 +92,7 @@ fn records(replica: &Replica) -> impl Iterator<Item = (&str, Order)> {
 }
 
 impl Watched {
-    fn report(&self, is_archiver: bool) -> Stored {
+    fn report(&self, is_archiver: bool) -> StorageReport {
         let truncate = |text: &str| text.chars().take(CHARS_MAX).collect::<String>();
         let invalid = self.records.iter().filter_map(|(channel, stored)| {
             Some(SkippedRecord {
@@ -106,7 +103,7 @@ impl Watched {
         let skipped = self.findings.values().flatten().flatten();
         let skipped = skipped
             .map(|one| SkippedRecord { key: truncate(&one.key), reason: truncate(&one.reason) });
-        Stored {
+        StorageReport {
             digests: self.digests,
             content: self.content.filter(|_| is_archiver),
             skipped: invalid.chain(skipped).take(SKIPPED_MAX).collect(),
@@ -155,8 +152,10 @@ impl Tracker {
         now: Time,
     ) {
         let channels = combine(records(replica).map(|(_, (.., digest))| digest));
-        let mut own =
-            StateDigests { channels, ..StateDigests::of(&archived(replica, key_list), &[]) };
+        let mut own = StateDigests {
+            channels,
+            ..StateDigests::of(&notices_to_archive(replica, key_list), &[])
+        };
         let Watched { records: stored, digests, .. } = &mut self.watched;
         if context.is_embedded {
             *digests = own;
@@ -168,7 +167,7 @@ impl Tracker {
             // The coordinator has lost records.
             digests.channels = 0;
         }
-        self.own = context.is_synced.then(|| self.watched.report(context.is_archiver));
+        self.own_report = context.is_synced.then(|| self.watched.report(context.is_archiver));
 
         let reported: Vec<StateDigests> =
             self.reports(fleet).map(|stored| stored.digests).collect();
@@ -184,7 +183,7 @@ impl Tracker {
                 kind == StateKind::Kills && context.is_replacing_kill && !context.is_embedded;
             self.pending.extend((is_unknown || (own != 0 && own != *confirmed)).then_some(kind));
         }
-        // A budget of 0 means that content is to stay on disks.
+        // A budget of 0 keeps content on the controllers' disks only.
         let is_unstored =
             |content: ContentUsage| content.desired_unstored > 0 && content.budget_bytes > 0;
         if self.reports(fleet).find_map(|stored| stored.content).is_some_and(is_unstored) {
@@ -193,13 +192,13 @@ impl Tracker {
         self.pending_since = (!self.pending.is_empty()).then(|| self.pending_since.unwrap_or(now));
     }
 
-    fn reports<'a>(&'a self, fleet: &'a Fleet) -> impl Iterator<Item = &'a Stored> {
-        let others = fleet.notable_reports().filter_map(|(_, report)| report.stored.as_ref());
-        self.own.iter().chain(others)
+    fn reports<'a>(&'a self, fleet: &'a Fleet) -> impl Iterator<Item = &'a StorageReport> {
+        let others = fleet.priority_reports().filter_map(|(_, report)| report.stored.as_ref());
+        self.own_report.iter().chain(others)
     }
 
-    pub(crate) fn report(&self) -> Option<Stored> {
-        self.own.clone()
+    pub(crate) fn report(&self) -> Option<StorageReport> {
+        self.own_report.clone()
     }
 
     /// Returns whether this node's watch has found any channel record, valid or not.
@@ -209,7 +208,7 @@ impl Tracker {
 
     /// Returns whether this node knows every version that the coordinator's channel records name.
     pub(crate) fn knows_all_records(&self, replica: &Replica) -> bool {
-        if self.own.is_none() {
+        if self.own_report.is_none() {
             return self.confirmed.channels != 0 && !self.pending.contains(&StateKind::Channels);
         }
         let is_known = |(name, stored): (&String, &Result<Order, String>)| match stored {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cairn_gossip::Epoch;
 
-/// Epochs that are kept beside the current one: events stay for at least that many days.
+/// Number of past epochs to keep, and so the minimum event retention in days.
 pub const EPOCHS_KEPT: u32 = 4;
 /// Length of an epoch, by the leader's monotonic clock.
 const EPOCH_LENGTH: Duration = Duration::from_secs(24 * 3_600);
@@ -29,10 +29,14 @@ fn first_of_list(serial: u64) -> u32 {
 ///
 /// If hosts are replaced daily, no node sees an epoch for its full length. The next epoch is then due when
 /// `wall_age` reaches twice that length.
-pub(crate) fn due(current: Epoch, age: Duration, wall_age: Option<Duration>) -> Option<Epoch> {
+pub(crate) fn next_if_due(
+    current: Epoch,
+    age: Duration,
+    wall_age: Option<Duration>,
+) -> Option<Epoch> {
     let length = if current.number == 0 { FIRST_DELAY } else { EPOCH_LENGTH };
     let is_due = age >= length || wall_age.is_some_and(|age| age >= 2 * EPOCH_LENGTH);
-    // After a jump, the epochs before it expire together, when the last of them would have.
+    // After a key revocation skips epoch numbers, all earlier epochs expire when the newest would have.
     let since_jump = current.number % (1 << BITS_PER_LIST);
     let expired = if since_jump < EPOCHS_KEPT - 1 { 0 } else { current.number - (EPOCHS_KEPT - 1) };
     is_due.then_some(Epoch {
@@ -41,7 +45,7 @@ pub(crate) fn due(current: Epoch, age: Duration, wall_age: Option<Duration>) -> 
     })
 }
 
-/// Returns the epoch after a `controller.key` was revoked by the key list `serial`. Nothing expires with it.
+/// Returns the epoch to start after key list `serial` revokes a `controller.key`. No epoch expires.
 pub(crate) fn replacement(current: Epoch, serial: u64) -> Epoch {
     Epoch {
         number: current.number.saturating_add(1).max(first_of_list(serial)),
@@ -56,10 +60,13 @@ mod tests {
     #[test]
     fn an_epoch_is_due_by_either_clock_and_expires_the_oldest() {
         let (current, next) = (Epoch { number: 9, horizon: 5 }, Epoch { number: 10, horizon: 6 });
-        assert_eq!(due(current, EPOCH_LENGTH / 2, Some(EPOCH_LENGTH)), None);
-        assert_eq!(due(current, EPOCH_LENGTH, None), Some(next));
-        assert_eq!(due(current, Duration::ZERO, Some(2 * EPOCH_LENGTH)), Some(next));
-        assert_eq!(due(Epoch::default(), FIRST_DELAY, None), Some(Epoch { number: 1, horizon: 0 }));
+        assert_eq!(next_if_due(current, EPOCH_LENGTH / 2, Some(EPOCH_LENGTH)), None);
+        assert_eq!(next_if_due(current, EPOCH_LENGTH, None), Some(next));
+        assert_eq!(next_if_due(current, Duration::ZERO, Some(2 * EPOCH_LENGTH)), Some(next));
+        assert_eq!(
+            next_if_due(Epoch::default(), FIRST_DELAY, None),
+            Some(Epoch { number: 1, horizon: 0 })
+        );
     }
 
     #[test]
@@ -68,9 +75,9 @@ mod tests {
         assert!(epoch.number > epoch_max(2) && epoch.number < epoch_max(3));
         let first = epoch.number;
         for _ in 1..EPOCHS_KEPT {
-            epoch = due(epoch, EPOCH_LENGTH, None).unwrap();
+            epoch = next_if_due(epoch, EPOCH_LENGTH, None).unwrap();
             assert_eq!(epoch.horizon, 5);
         }
-        assert_eq!(due(epoch, EPOCH_LENGTH, None).unwrap().horizon, first);
+        assert_eq!(next_if_due(epoch, EPOCH_LENGTH, None).unwrap().horizon, first);
     }
 }

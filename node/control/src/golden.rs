@@ -12,7 +12,9 @@ use cairn_types::traffic::{Games, Usage};
 use crate::archive::digests::{StateDigests, combine};
 use crate::games::{Adoption, GameHealth, GameState, History, Measurements, Tally};
 use crate::kill::{Kill, Record, Register};
-use crate::report::{Floor, Participation, Reachability, RelayedFailure, Report, Served, Stored};
+use crate::report::{
+    ChannelReport, Floor, Participation, Reachability, RelayedFailure, Report, StorageReport,
+};
 
 /// Reads a golden file, which must equal `encoded`.
 #[track_caller]
@@ -28,7 +30,7 @@ fn report(flags: u16) -> Report {
     let rejection = |code: &str| Some(Rejection { code: code.into(), reason: "too slow".into() });
     Report {
         name: "game-1".into(),
-        channels: vec![Served {
+        channels: vec![ChannelReport {
             channel: "hunt/prod".into(),
             generation: 301,
             active_generation: 300,
@@ -77,7 +79,7 @@ fn report(flags: u16) -> Report {
             reason: "crashed".into(),
         }],
         api: Some("https://game-1:7600".into()),
-        stored: Some(Stored {
+        stored: Some(StorageReport {
             digests: StateDigests {
                 channels: combine([Digest([3; 32])].into_iter()),
                 kills: 308,
@@ -168,6 +170,6 @@ fn expiry_merged_with_a_concurrent_kill() {
     let body = golden("merged-kill.bin", &merged.body).into();
     let register = Register::decode(&Notice { kind: 3, body }).unwrap();
     assert_eq!(register.records().collect::<Vec<_>>(), [&expiry, &concurrent]);
-    assert_eq!(register.latest().expired(), Ok(Some(expired)));
+    assert_eq!(register.latest().expired_kill(), Ok(Some(expired)));
     assert_eq!(register.effective(), &concurrent.kill);
 }

@@ -31,7 +31,7 @@ pub struct Probe {
     version: Option<(Digest, Time)>,
     state: State,
     /// The start of the last successful probe, or of the grace.
-    progressed: Time,
+    progressed_at: Time,
     /// Whether the current outage is in `vanished`. It counts once, however many versions it spans.
     is_counted: bool,
     vanished: u64,
@@ -53,7 +53,7 @@ impl Probe {
             may_restart,
             version: None,
             state: State::Starting,
-            progressed: Time::ZERO,
+            progressed_at: Time::ZERO,
             is_counted: false,
             vanished: 0,
             stalls: 0,
@@ -65,15 +65,15 @@ impl Probe {
         if !self.has_probed(version) {
             self.version = Some((version, started));
             if self.may_restart || self.state != State::Healthy {
-                (self.state, self.progressed) = (State::Starting, started);
+                (self.state, self.progressed_at) = (State::Starting, started);
             }
         }
         let Err(error) = result else {
-            (self.state, self.progressed, self.is_counted) = (State::Healthy, started, false);
+            (self.state, self.progressed_at, self.is_counted) = (State::Healthy, started, false);
             return;
         };
         let count = match self.state {
-            State::Starting if started.since(self.progressed) < self.tolerance.grace => return,
+            State::Starting if started.since(self.progressed_at) < self.tolerance.grace => return,
             State::Starting | State::Healthy => 1,
             State::Failing { count, .. } => count.saturating_add(1),
         };
@@ -86,7 +86,7 @@ impl Probe {
 
     /// Records the agent's shutdown, after which a server that is down cannot reach the threshold.
     pub fn stop(&mut self) {
-        let is_early = |(_, since)| self.progressed.since(since) < EARLY_EXIT;
+        let is_early = |(_, since)| self.progressed_at.since(since) < EARLY_EXIT;
         if self.state != State::Healthy && self.version.is_some_and(is_early) {
             self.count_outage();
         }
@@ -108,7 +108,7 @@ impl Probe {
         if !self.has_probed(live) || self.state == State::Starting {
             games.is_starting = true;
         } else {
-            games.quiet_for = games.quiet_for.max(now.since(self.progressed));
+            games.quiet_for = games.quiet_for.max(now.since(self.progressed_at));
             games.probe_error = self.error().map(str::to_owned);
         }
     }

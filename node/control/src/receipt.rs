@@ -1,8 +1,8 @@
 //! Receipts: the fleet's record of which rollbacks were reported as done.
 //!
-//! A retry and a second rollback can be the same command line. They differ only in whether the first command
-//! reported success, so it sends a receipt when it has. If the receipt is lost, the next identical command
-//! counts as a retry and changes nothing, which fails safe.
+//! A retry and a second rollback can have the same command line. To distinguish them, a command sends a
+//! receipt after it reports success. If the receipt is lost, the next identical command counts as a retry and
+//! changes nothing, which fails safe.
 //!
 //! A receipt is a notice, not a directive, so it takes no generation and needs no coordinator. Each key has its own
 //! register for each channel, and so cannot affect the rollbacks of another key.
@@ -61,19 +61,21 @@ impl Receipt {
         }
     }
 
-    pub(crate) fn meta(&self, key: &[u8; 32]) -> NoticeInfo {
-        NoticeInfo { name: register(&self.channel, key), order: self.order, epoch: None }
+    pub(crate) fn notice_info(&self, key: &[u8; 32]) -> NoticeInfo {
+        NoticeInfo { name: register_name(&self.channel, key), order: self.order, epoch: None }
     }
 }
 
-fn register(channel: &str, key: &[u8; 32]) -> String {
+fn register_name(channel: &str, key: &[u8; 32]) -> String {
     Digest::derive("cairn 2026 receipt register v1", &[key, channel.as_bytes()]).to_string()
 }
 
 /// Returns the rollbacks in a channel's record that expect a receipt, newest first.
 pub(crate) fn rollbacks(replica: &Replica, channel: &str) -> Vec<Rollback> {
     rollbacks_with(replica.channel(channel), |key| {
-        Some(Receipt::decode(replica.notice(Notice::RECEIPT, &register(channel, key))?).ok()?.0)
+        Some(
+            Receipt::decode(replica.notice(Notice::RECEIPT, &register_name(channel, key))?).ok()?.0,
+        )
     })
 }
 

@@ -60,7 +60,7 @@ pub(crate) enum Records {
 pub(crate) struct Recovery {
     start: Start,
     /// The floor derived from the wall clock at process start.
-    by_clock: Option<u64>,
+    clock_floor: Option<u64>,
     presumed: u64,
     presumed_since: Option<Time>,
     settled: Option<u64>,
@@ -73,13 +73,20 @@ impl Recovery {
             Start::Resumed { floor } => Some(floor.min(FLOOR_MAX)),
             Start::Blank | Start::Rebuilt | Start::Restored => None,
         };
-        Recovery { start, by_clock: None, presumed: 0, presumed_since: None, settled: saved, saved }
+        Recovery {
+            start,
+            clock_floor: None,
+            presumed: 0,
+            presumed_since: None,
+            settled: saved,
+            saved,
+        }
     }
 
     /// Records the wall clock. Only the first reading counts, so that commands see a constant floor.
     pub(crate) fn read_clock(&mut self, time_ms: u64) {
         let ticks = time_ms.saturating_sub(ORIGIN_MS) / TICK_MS;
-        let floor = *self.by_clock.get_or_insert((FLOOR_MIN + ticks).min(FLOOR_MAX));
+        let floor = *self.clock_floor.get_or_insert((FLOOR_MIN + ticks).min(FLOOR_MAX));
         if self.start == Start::Restored {
             self.settle(floor);
         }
@@ -108,7 +115,7 @@ impl Recovery {
             Records::Unknown => {}
             Records::Absent => self.settle(0),
             Records::Present => {
-                self.presumed = self.presumed.max(self.by_clock.unwrap_or(FLOOR_MIN));
+                self.presumed = self.presumed.max(self.clock_floor.unwrap_or(FLOOR_MIN));
                 if now.since(*self.presumed_since.get_or_insert(now)) >= SURVIVOR_WAIT {
                     self.settle(self.presumed);
                 }
@@ -116,7 +123,7 @@ impl Recovery {
         }
     }
 
-    /// Ends the presumption. A settled floor only rises.
+    /// Makes the floor definite. A settled floor never decreases.
     pub(crate) fn settle(&mut self, floor: u64) {
         self.settled = self.settled.max(Some(floor.min(FLOOR_MAX)));
     }

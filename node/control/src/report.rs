@@ -31,8 +31,8 @@ pub(crate) const LEVEL_GAMES: u8 = 4;
 /// The feature level of this release.
 pub(crate) const LEVEL: u8 = LEVEL_GAMES;
 
-/// Returns the interval between two reports of a count that changes often. A fleet of any size sends at most
-/// 50 a second.
+/// Returns the reporting interval for fast-changing counts, so that a fleet sends at most 50 reports a
+/// second.
 pub(crate) fn report_interval(replica: &Replica) -> Duration {
     (Duration::from_millis(20) * replica.others_count() as u32).max(Duration::from_millis(500))
 }
@@ -45,11 +45,10 @@ const LEGACY_MARGIN_BYTES: usize = 128;
 /// Maximum number of nodes that a message names; the others are counted.
 const NAMED_MAX: usize = 5;
 
-/// The status that a node gossips about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Report {
     pub(crate) name: String,
-    pub(crate) channels: Vec<Served>,
+    pub(crate) channels: Vec<ChannelReport>,
     /// `None` if the node has no coordinator.
     pub(crate) reachability: Option<Reachability>,
     pub(crate) rollouts: Vec<Participation>,
@@ -61,7 +60,6 @@ pub(crate) struct Report {
     pub(crate) root: String,
     /// The node has no usable `controller.key`.
     pub(crate) keyless: bool,
-    /// The node is shutting down.
     pub(crate) is_leaving: bool,
     /// The previous process ended without a graceful stop. Not reported before 0.5.1.
     pub(crate) follows_crash: bool,
@@ -82,7 +80,7 @@ pub(crate) struct Report {
     /// The API's URL, if the node is a controller.
     pub(crate) api: Option<String>,
     /// The node's view of the coordinator's state, while its watch is connected.
-    pub(crate) stored: Option<Stored>,
+    pub(crate) stored: Option<StorageReport>,
     /// The connected games and used triggers of each channel.
     pub(crate) usage: Vec<Usage>,
     pub(crate) games: Vec<GameHealth>,
@@ -106,7 +104,7 @@ pub(crate) enum Floor {
 
 /// A watcher's view of the coordinator's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stored {
+pub(crate) struct StorageReport {
     pub(crate) digests: StateDigests,
     pub(crate) content: Option<ContentUsage>,
     pub(crate) skipped: Vec<SkippedRecord>,
@@ -125,9 +123,9 @@ pub(crate) struct RelayedFailure {
     pub(crate) reason: String,
 }
 
-/// One channel on a node.
+/// A node's state on one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Served {
+pub(crate) struct ChannelReport {
     pub(crate) channel: String,
     /// The newest generation received; `rejected` refers to it.
     pub(crate) generation: u64,
@@ -172,26 +170,32 @@ pub(crate) struct Reachability {
     pub(crate) keyless: bool,
 }
 
-impl Served {
+impl ChannelReport {
     /// Returns a channel without a version.
-    pub(crate) fn idle(channel: &str) -> Served {
+    pub(crate) fn idle(channel: &str) -> ChannelReport {
         let channel = channel.to_owned();
-        Served { channel, generation: 0, active_generation: 0, active_digest: None, rejected: None }
+        ChannelReport {
+            channel,
+            generation: 0,
+            active_generation: 0,
+            active_digest: None,
+            rejected: None,
+        }
     }
 }
 
-impl From<ChannelStatus> for Served {
-    fn from(status: ChannelStatus) -> Served {
+impl From<ChannelStatus> for ChannelReport {
+    fn from(status: ChannelStatus) -> ChannelReport {
         let ChannelStatus {
             channel, generation, active_generation, active_digest, rejected, ..
         } = status;
-        Served { channel, generation, active_generation, active_digest, rejected }
+        ChannelReport { channel, generation, active_generation, active_digest, rejected }
     }
 }
 
-impl From<&Served> for MemberChannel {
-    fn from(served: &Served) -> MemberChannel {
-        let Served { channel, generation, active_generation, active_digest, rejected } =
+impl From<&ChannelReport> for MemberChannel {
+    fn from(served: &ChannelReport) -> MemberChannel {
+        let ChannelReport { channel, generation, active_generation, active_digest, rejected } =
             served.clone();
         MemberChannel {
             channel,
@@ -212,31 +216,29 @@ impl From<&Participation> for NodeRollout {
 }
 
 impl Report {
-    /// Returns the entry for a channel.
-    pub(crate) fn served(&self, channel: &str) -> Option<&Served> {
+    pub(crate) fn channel(&self, channel: &str) -> Option<&ChannelReport> {
         self.channels.iter().find(|served| served.channel == channel)
     }
 
-    /// Returns the node's participation in the rollout on a channel.
     pub(crate) fn rollout(&self, channel: &str) -> Option<&Participation> {
         self.rollouts.iter().find(|rollout| rollout.channel == channel)
     }
 
     /// Returns whether the node serves a channel, or the report cannot rule that out.
     pub(crate) fn may_serve(&self, channel: &str) -> bool {
-        self.truncated || self.served(channel).is_some()
+        self.truncated || self.channel(channel).is_some()
     }
 
-    /// Encodes the report, within 1 KiB if `is_legacy`. To fit, it drops labels, reason texts, games and
-    /// relayed failures first, then channels; those with a failure or a rollout last. The regular limit fits
-    /// all 64 channels that a node may have.
+    /// Encodes the report, within 1 KiB if `is_legacy`. An oversized report drops labels, reason texts, games
+    /// and relayed failures first, then channels. Channels with a failure or a rollout are dropped last. The
+    /// regular limit fits all 64 channels that a node may have.
     pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
         let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
         self.shorten_reasons(REASON_CHARS_MAX, OUTPUT_CHARS_MAX);
         if self.channels.is_empty() {
-            self.channels.push(Served::idle(NO_CHANNEL));
+            self.channels.push(ChannelReport::idle(NO_CHANNEL));
         }
-        let full = self.bytes();
+        let full = self.to_bytes();
         if full.len() <= bytes_max {
             return full;
         }
@@ -262,7 +264,7 @@ impl Report {
             (!has_failed, rollout.is_none())
         });
         loop {
-            let bytes = self.bytes();
+            let bytes = self.to_bytes();
             if bytes.len() > bytes_max
                 && (self.usage.pop().is_some()
                     || self.games.pop().is_some()
@@ -304,7 +306,7 @@ impl Report {
         }
     }
 
-    fn bytes(&self) -> Vec<u8> {
+    fn to_bytes(&self) -> Vec<u8> {
         let added_by: Vec<_> = self.rollouts.iter().map(|rollout| rollout.added_by).collect();
         let steps: Vec<_> = self.rollouts.iter().map(|rollout| rollout.step).collect();
         let evaluations: Vec<_> = self.rollouts.iter().map(|rollout| rollout.evaluations).collect();
@@ -332,16 +334,24 @@ impl Report {
         let (&FORMAT, body) = bytes.split_first()? else { return None };
         let ((name, channels), mut rest) = postcard::take_from_bytes(body).ok()?;
         let rest = &mut rest;
-        let (reachability, rollouts, kills) = (appended(rest), appended(rest), appended(rest));
-        let (addr, root, keyless) = (appended(rest), appended(rest), appended(rest));
-        let (is_leaving, added_by, disk_full) = (appended(rest), appended(rest), appended(rest));
-        let (zone, level, truncated) = (appended(rest), appended(rest), appended(rest));
-        let (no_games, labels, steps) = (appended(rest), appended(rest), appended(rest));
-        let (read_only, relayed) = (appended(rest), appended(rest));
-        let (api, stored, usage) = (appended(rest), appended(rest), appended(rest));
-        let (evaluations, follows_crash): (Vec<u32>, bool) = (appended(rest), appended(rest));
-        let measured: Vec<Measurements> = appended(rest);
-        let (games, challenges, floor) = (appended(rest), appended(rest), appended(rest));
+        let (reachability, rollouts, kills) =
+            (take_or_default(rest), take_or_default(rest), take_or_default(rest));
+        let (addr, root, keyless) =
+            (take_or_default(rest), take_or_default(rest), take_or_default(rest));
+        let (is_leaving, added_by, disk_full) =
+            (take_or_default(rest), take_or_default(rest), take_or_default(rest));
+        let (zone, level, truncated) =
+            (take_or_default(rest), take_or_default(rest), take_or_default(rest));
+        let (no_games, labels, steps) =
+            (take_or_default(rest), take_or_default(rest), take_or_default(rest));
+        let (read_only, relayed) = (take_or_default(rest), take_or_default(rest));
+        let (api, stored, usage) =
+            (take_or_default(rest), take_or_default(rest), take_or_default(rest));
+        let (evaluations, follows_crash): (Vec<u32>, bool) =
+            (take_or_default(rest), take_or_default(rest));
+        let measured: Vec<Measurements> = take_or_default(rest);
+        let (games, challenges, floor) =
+            (take_or_default(rest), take_or_default(rest), take_or_default(rest));
         let mut report = Report {
             name,
             channels,
@@ -367,7 +377,7 @@ impl Report {
             games,
             challenges,
             floor,
-            knows_members: appended(rest),
+            knows_members: take_or_default(rest),
         };
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -384,14 +394,14 @@ impl Report {
 }
 
 /// Returns the next field, or its default if the sender's release does not have it.
-fn appended<T: Default + DeserializeOwned>(rest: &mut &[u8]) -> T {
+fn take_or_default<T: Default + DeserializeOwned>(rest: &mut &[u8]) -> T {
     let (field, after) = postcard::take_from_bytes(std::mem::take(rest)).unwrap_or_default();
     *rest = after;
     field
 }
 
 /// Formats the first few node names, followed by the number of the rest.
-pub(crate) fn names(nodes: &[impl AsRef<str>]) -> String {
+pub(crate) fn name_list(nodes: &[impl AsRef<str>]) -> String {
     let listed: Vec<&str> = nodes.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
     match nodes.len().saturating_sub(NAMED_MAX) {
         0 => listed.join(", "),
@@ -406,7 +416,7 @@ mod tests {
     /// Builds a report in which every channel is in a rollout, and the last one fails.
     fn report(channels_count: usize, name_bytes: usize) -> Report {
         let names = (0..channels_count).map(|index| format!("h/{index:0>name_bytes$}"));
-        let served = |channel| Served {
+        let served = |channel| ChannelReport {
             channel,
             generation: 7,
             active_generation: 7,
@@ -487,8 +497,11 @@ mod tests {
     fn only_older_agents_see_a_placeholder_for_no_channels() {
         let report = Report { level: LEVEL, ..Report::default() };
         let bytes = report.clone().encode(false);
-        let (_, older): (String, Vec<Served>) = postcard::from_bytes(&bytes[1..]).unwrap();
-        assert_eq!((older, Report::decode(&bytes)), (vec![Served::idle(NO_CHANNEL)], Some(report)));
+        let (_, older): (String, Vec<ChannelReport>) = postcard::from_bytes(&bytes[1..]).unwrap();
+        assert_eq!(
+            (older, Report::decode(&bytes)),
+            (vec![ChannelReport::idle(NO_CHANNEL)], Some(report))
+        );
     }
 
     #[test]

@@ -11,7 +11,7 @@ use cairn_gossip::{BundleRef, Input, Replica, Time};
 use cairn_merkle::Digest;
 
 use crate::fleet::{Fleet, Member};
-use crate::report::Served;
+use crate::report::ChannelReport;
 
 /// Time for peers to supply a version before it is read from etcd.
 const RESTORE_AFTER: Duration = Duration::from_secs(1);
@@ -89,7 +89,7 @@ impl Supply {
             });
             if search.next_round <= now {
                 let (age, suppliers) = (now.since(search.since), suppliers(replica, fleet, digest));
-                // Each node starts with another supplier.
+                // Each node starts with a different supplier.
                 let first = usize::from(replica.own().node.0[0]) + search.rounds * FANOUT;
                 let targets = suppliers.iter().cycle().skip(first % suppliers.len().max(1));
                 let targets = targets.take(FANOUT.min(suppliers.len()));
@@ -111,7 +111,6 @@ impl Supply {
         steps
     }
 
-    /// Returns whether a version is being fetched.
     pub(crate) fn is_fetching(&self) -> bool {
         self.is_fetching
     }
@@ -121,7 +120,6 @@ impl Supply {
         self.searches.values().any(|search| search.rounds > 2)
     }
 
-    /// Returns the time of the next round of queries.
     pub(crate) fn next_round(&self) -> Option<Time> {
         self.searches.values().map(|search| search.next_round).min()
     }
@@ -133,8 +131,7 @@ impl Supply {
     }
 }
 
-/// Returns the members that should hold a version: the controllers, and the nodes of the channels that name
-/// it.
+/// Returns the members that should have a version: controllers, and nodes of the channels that reference it.
 fn suppliers<'a>(replica: &Replica, fleet: &'a Fleet, digest: &Digest) -> Vec<&'a Member> {
     let references = |channel: &&str| {
         replica
@@ -146,26 +143,31 @@ fn suppliers<'a>(replica: &Replica, fleet: &'a Fleet, digest: &Digest) -> Vec<&'
         .active()
         .filter(|member| {
             member.is_controller()
-                || channels.iter().any(|channel| member.active(channel).is_some())
+                || channels.iter().any(|channel| member.active_digest(channel).is_some())
         })
         .collect();
     // Members that serve the version certainly have it.
-    let serves =
-        |member: &&Member| channels.iter().any(|channel| member.active(channel) == Some(*digest));
+    let serves = |member: &&Member| {
+        channels.iter().any(|channel| member.active_digest(channel) == Some(*digest))
+    };
     if suppliers.iter().any(serves) {
         suppliers.retain(|member| serves(member) || member.is_controller());
     }
     suppliers
 }
 
-/// Returns the version that a member serves, if a record makes it keep the content: this node's, which is at
-/// `generation` and has the versions `named`, or a later one. A member drops any other version as soon as it
-/// receives the record, which may be before its report arrives.
-pub(crate) fn offered(served: &Served, generation: u64, named: &[BundleRef]) -> Option<Digest> {
+/// Returns a member's active version, if a channel record still retains its content. This node's record is at
+/// `generation` and references `retained`. A member drops unreferenced versions as soon as it receives a
+/// record, so its last report may be stale.
+pub(crate) fn available_version(
+    served: &ChannelReport,
+    generation: u64,
+    retained: &[BundleRef],
+) -> Option<Digest> {
     let is_current = served.active_generation >= generation.max(served.generation);
     served
         .active_digest
-        .filter(|active| is_current || named.iter().any(|one| one.digest == *active))
+        .filter(|active| is_current || retained.iter().any(|one| one.digest == *active))
 }
 
 #[cfg(test)]
@@ -175,15 +177,15 @@ mod tests {
     #[test]
     fn a_served_version_is_supplied_only_while_a_record_retains_it() {
         let old = BundleRef { digest: Digest([1; 32]), version: "1".to_owned(), envelope_bytes: 1 };
-        let check = |received, recorded, named: &[BundleRef]| {
-            let served = Served {
+        let check = |received, recorded, retained: &[BundleRef]| {
+            let served = ChannelReport {
                 channel: "hunt/prod".to_owned(),
                 generation: received,
                 active_generation: 6,
                 active_digest: Some(old.digest),
                 rejected: None,
             };
-            offered(&served, recorded, named).is_some()
+            available_version(&served, recorded, retained).is_some()
         };
         assert!(!check(6, 7, &[]), "a new chain has replaced the record, and the report is stale");
         assert!(!check(7, 0, &[]), "the member is leaving the version");

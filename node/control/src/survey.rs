@@ -1,8 +1,8 @@
 //! Surveys: scatter-gather queries about the games on other nodes.
 //!
-//! The requesting node dials each member of a [`Panel`] directly, so a survey costs the same in a fleet of
-//! any size. Requests and replies are postcard, and their variants are append-only. Replies hold totals,
-//! never inputs.
+//! The requesting node dials each of its [`Respondents`] directly, so a survey costs the same in a fleet of any
+//! size. Requests and replies are postcard, and their variants are append-only. Replies hold totals, never
+//! inputs.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::fleet::Fleet;
 use crate::report::{LEVEL_CONTENT, Report};
 
-/// Maximum number of nodes that a survey queries.
-pub const PANEL_MAX: usize = 64;
+pub const RESPONDENTS_MAX: usize = 64;
 /// The longest reply, which must fit a gossip frame.
 const REPLY_BYTES_MAX: usize = 60 << 10;
 
@@ -41,9 +40,7 @@ pub enum Topic {
 pub enum Reply {
     /// The reason why the node has no result.
     Failed(String),
-    /// To [`Topic::Traffic`].
     Traffic(Box<VersionTraffic>),
-    /// To [`Topic::Preview`].
     Preview(Totals),
 }
 
@@ -60,8 +57,7 @@ impl SurveyRequest {
 }
 
 impl Reply {
-    /// Encodes the reply. An oversized one repeatedly drops the less significant half of its entries until it
-    /// fits.
+    /// Encodes the reply, repeatedly dropping the less significant half of its entries until it fits.
     pub fn encode(mut self) -> Vec<u8> {
         loop {
             let bytes = postcard::to_stdvec(&self).unwrap_or_default();
@@ -108,7 +104,6 @@ fn halve<T>(map: &mut BTreeMap<String, T>, weight: impl Fn(&T) -> u64) {
     *map = all.split_off(all.len().div_ceil(2)).into_iter().collect();
 }
 
-/// A queried node.
 #[derive(Clone, Debug)]
 pub struct Respondent {
     pub name: String,
@@ -118,27 +113,27 @@ pub struct Respondent {
 
 /// The nodes of one survey, and which of them have answered.
 #[derive(Clone, Debug, Default)]
-pub struct Panel {
+pub struct Respondents {
     /// The nodes that have not responded yet.
     pub waiting: BTreeMap<NodeId, Respondent>,
     coverage: Coverage,
 }
 
-impl Panel {
-    /// Takes nodes from every version and zone in turn, so that a single canary is among them. Those whose games
-    /// are known to evaluate come first. Nodes that serve `excluded` are left out.
+impl Respondents {
+    /// Picks nodes round-robin across versions and zones, so that even a single canary is included. Nodes
+    /// with known traffic come first. Nodes that serve `excluded` are skipped.
     pub(crate) fn choose(
         fleet: &Fleet,
         own: (NodeId, &Report),
         channel: &str,
         excluded: Option<Digest>,
-    ) -> Panel {
+    ) -> Respondents {
         let others = fleet
             .active()
             .filter_map(|one| Some((one.node, one.report.as_deref()?, one.live.clone())));
         let (mut turns, mut nodes) = (BTreeMap::new(), Vec::new());
         for (node, report, route) in others.chain([(own.0, own.1, None)]) {
-            let Some(served) = report.served(channel) else { continue };
+            let Some(served) = report.channel(channel) else { continue };
             if excluded.is_some() && served.active_digest == excluded {
                 continue;
             }
@@ -150,25 +145,24 @@ impl Panel {
             }
         }
         nodes.sort_by_key(|(rank, ..)| *rank);
-        let mut panel = Panel::default();
-        panel.coverage.serving = nodes.len();
-        for ((.., node), report, route) in nodes.into_iter().take(PANEL_MAX) {
+        let mut respondents = Respondents::default();
+        respondents.coverage.serving = nodes.len();
+        for ((.., node), report, route) in nodes.into_iter().take(RESPONDENTS_MAX) {
             let name = report.name.clone();
             if report.level < LEVEL_CONTENT {
-                panel.miss(name, "it runs a release before 0.5");
+                respondents.record_missing(name, "it runs a release before 0.5");
             } else {
-                panel.waiting.insert(node, Respondent { name, route });
+                respondents.waiting.insert(node, Respondent { name, route });
             }
         }
-        panel
+        respondents
     }
 
-    /// Records a node's reply. Returns it if it counts: it is the first from a queried node, and not a
-    /// failure.
-    pub fn replied(&mut self, node: &NodeId, reply: Reply) -> Option<Reply> {
+    /// Records a reply, and returns it if it is a queried node's first reply and not a failure.
+    pub fn record_reply(&mut self, node: &NodeId, reply: Reply) -> Option<Reply> {
         let Respondent { name, .. } = self.waiting.remove(node)?;
         if let Reply::Failed(reason) = &reply {
-            self.miss(name, reason);
+            self.record_missing(name, reason);
             return None;
         }
         self.coverage.answered += 1;
@@ -177,12 +171,12 @@ impl Panel {
 
     pub fn finish(mut self) -> Coverage {
         for Respondent { name, .. } in std::mem::take(&mut self.waiting).into_values() {
-            self.miss(name, "it did not answer in time");
+            self.record_missing(name, "it did not answer in time");
         }
         self.coverage
     }
 
-    fn miss(&mut self, name: String, reason: &str) {
+    fn record_missing(&mut self, name: String, reason: &str) {
         self.coverage.missing.push(Missing { name, reason: reason.chars().take(200).collect() });
     }
 }
@@ -190,6 +184,10 @@ impl Panel {
 // Former names.
 #[doc(hidden)]
 pub use self::SurveyRequest as Question;
+
+// Former names.
+#[doc(hidden)]
+pub use self::Respondents as Panel;
 
 #[cfg(test)]
 mod tests {
@@ -250,11 +248,13 @@ mod tests {
     #[test]
     fn each_queried_node_counts_once() {
         let respondent = |n: u8| (NodeId([n; 16]), Respondent { name: n.to_string(), route: None });
-        let mut panel = Panel { waiting: [1, 2, 3].map(respondent).into(), ..Panel::default() };
-        let counted = [1, 1, 9].map(|n| panel.replied(&NodeId([n; 16]), preview([])).is_some());
+        let mut respondents =
+            Respondents { waiting: [1, 2, 3].map(respondent).into(), ..Respondents::default() };
+        let counted =
+            [1, 1, 9].map(|n| respondents.record_reply(&NodeId([n; 16]), preview([])).is_some());
         assert_eq!(counted, [true, false, false]);
-        assert_eq!(panel.replied(&NodeId([2; 16]), Reply::Failed("busy".into())), None);
-        let Coverage { answered, missing, .. } = panel.finish();
+        assert_eq!(respondents.record_reply(&NodeId([2; 16]), Reply::Failed("busy".into())), None);
+        let Coverage { answered, missing, .. } = respondents.finish();
         let reasons: Vec<_> = missing.iter().map(|one| one.reason.as_str()).collect();
         assert_eq!((answered, reasons), (1, vec!["busy", "it did not answer in time"]));
     }

@@ -167,7 +167,8 @@ async fn apply(
         seed: channel::seed(),
     });
     let wait = operation.wait();
-    let mut quarantines = from.and_then(|from| command::abandoned(&operation.current, from));
+    let mut quarantines =
+        from.and_then(|from| command::reverted_without_quarantine(&operation.current, from));
     let may_quarantine = operation.current.rollout.is_none()
         && signer(&operation).is_some_and(|one| one.is_operator());
     if let Some(reverted) = quarantines.take_if(|_| !may_quarantine) {

@@ -65,10 +65,10 @@ fn signed_timer_checkpoint() {
 
 #[test]
 fn signed_timer_progress() {
-    use cairn_control::timers::ledger::{Fired, Progress};
+    use cairn_control::timers::ledger::{FiredEvent, Progress};
 
     let dot = "abababababababababababababababab-3.9-42".parse().unwrap();
-    let last = Some(Fired { instant_ms: 1_800_000_000_000, dot });
+    let last = Some(FiredEvent { instant_ms: 1_800_000_000_000, dot });
     let progress = Progress {
         completed_ms: Some(1_800_000_000_500),
         claimed_ms: Some(1_800_000_005_000),

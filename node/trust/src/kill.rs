@@ -71,7 +71,10 @@ mod tests {
         let ended = sign(&end, &key(3)).unwrap();
         assert_eq!(verifier.kill(&ended).unwrap().effective(), &end);
         assert_eq!(verifier.notice(&ended).unwrap().order, 8);
-        assert_eq!([&timed, &ended].map(|one| verifier.kill(one).unwrap().signed().len()), [1, 2]);
+        assert_eq!(
+            [&timed, &ended].map(|one| verifier.kill(one).unwrap().signed_digests().len()),
+            [1, 2]
+        );
         denied(&sign(&end, &key(2)).unwrap());
         let denied_with = |change: fn(&mut Kill)| {
             let mut end = end.clone();

@@ -82,7 +82,11 @@ impl Cluster {
         Some([
             Write::Head(bundle.head),
             Write::Channel { name: channel.to_owned(), record },
-            Write::Notice { kind: Notice::KILL, name: kill.kill.register(), notice: kill.notice() },
+            Write::Notice {
+                kind: Notice::KILL,
+                name: kill.kill.register_name(),
+                notice: kill.notice(),
+            },
         ])
     }
 }

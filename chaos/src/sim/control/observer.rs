@@ -75,7 +75,7 @@ impl Observer {
             at,
             format!(
                 "{}: counter {}, off: {} ({})",
-                kill.register(),
+                kill.register_name(),
                 kill.counter,
                 kill.off,
                 kill.reason

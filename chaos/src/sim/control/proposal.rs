@@ -118,7 +118,7 @@ impl Cluster {
         let unreachable = |reason: &str| Err(Failure::new(Exit::Unreachable, reason));
         match &proposal.step {
             Step::Gossip(record) => {
-                self.processes[slot].iter_mut().for_each(|one| one.control.proposed(record));
+                self.processes[slot].iter_mut().for_each(|one| one.control.on_proposed(record));
                 self.world
                     .handle_gossip(slot, Input::Propose { record: record.clone(), trace: None });
                 Ok(None)

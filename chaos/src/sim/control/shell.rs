@@ -35,7 +35,7 @@ impl Cluster {
             Tapped::Heartbeat(peer) => {
                 process
                     .barrier
-                    .synced(peer)
+                    .mark_synced(peer)
                     .into_iter()
                     .for_each(|held| self.world.handle(slot, held));
             }

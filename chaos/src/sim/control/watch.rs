@@ -46,7 +46,7 @@ impl Watch {
 impl Cluster {
     pub(super) fn coordinator(&mut self, slot: usize, event: Event) {
         if let Some(process) = self.processes[slot].as_mut() {
-            process.control.coordinator(event);
+            process.control.on_coordinator_event(event);
         }
     }
 

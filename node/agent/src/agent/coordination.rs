@@ -195,7 +195,7 @@ impl Coordination {
             self.forward(record.clone(), fx);
         }
         self.records.insert(channel.clone(), record);
-        control.stored(durability::Event::Record { channel, stored: Some(stored) });
+        control.on_storage_event(durability::Event::Record { channel, stored: Some(stored) });
     }
 
     /// Returns whether `watch` is the id of the running watch.
@@ -218,12 +218,14 @@ impl Coordination {
             WatchEvent::ChannelGone { channel } => {
                 self.stored.remove(&channel);
                 self.records.remove(&channel);
-                control
-                    .stored(durability::Event::Record { channel: channel.clone(), stored: None });
+                control.on_storage_event(durability::Event::Record {
+                    channel: channel.clone(),
+                    stored: None,
+                });
                 self.write_back(&channel, replica, control.election(), fx);
             }
             WatchEvent::Synced { restored } => {
-                control.coordinator(election::Event::Synced);
+                control.on_coordinator_event(election::Event::Synced);
                 self.announce_seeds(fx);
                 if restored {
                     tracing::warn!(
@@ -237,11 +239,11 @@ impl Coordination {
             }
             WatchEvent::Unreachable { reason } => {
                 tracing::warn!(reason, "coordinator unreachable; live versions keep serving");
-                control.coordinator(election::Event::Unreachable(reason));
+                control.on_coordinator_event(election::Event::Unreachable(reason));
             }
             WatchEvent::Reachable => {
                 tracing::info!("coordinator reachable");
-                control.coordinator(election::Event::Reachable);
+                control.on_coordinator_event(election::Event::Reachable);
             }
             WatchEvent::Corrupt { key, reason } => {
                 tracing::error!(key, reason, "invalid value in the coordinator ignored");
@@ -250,11 +252,10 @@ impl Coordination {
                     .filter(|channel| key.ends_with(channel))
                     .for_each(|channel| self.read_revision(channel, fx));
                 let result = Ok(vec![SkippedRecord { key: key.clone(), reason }]);
-                control.stored(durability::Event::Checked { part: key, result });
+                control.on_storage_event(durability::Event::Checked { part: key, result });
             }
-            WatchEvent::Repaired { key } => {
-                control.stored(durability::Event::Checked { part: key, result: Ok(Vec::new()) })
-            }
+            WatchEvent::Repaired { key } => control
+                .on_storage_event(durability::Event::Checked { part: key, result: Ok(Vec::new()) }),
             WatchEvent::Node(node) => self.registered(&node, fx),
             WatchEvent::NodeGone { id } => {
                 self.seeds.remove(&id);
@@ -295,7 +296,10 @@ impl Coordination {
     pub(super) fn corrupt_at(&mut self, channel: &str, revision: Revision, control: &mut Control) {
         self.stored.insert(channel.to_owned(), (revision, Order::default()));
         self.records.remove(channel);
-        control.stored(durability::Event::Record { channel: channel.to_owned(), stored: None });
+        control.on_storage_event(durability::Event::Record {
+            channel: channel.to_owned(),
+            stored: None,
+        });
     }
 
     /// Stores the versions from the watch, in case the coordinator loses them.

@@ -52,7 +52,7 @@ impl AgentHandle {
         let is_scoped = authority::is_scoped(verifier, &signed);
         let mut proposal = Proposal { is_scoped, signed, expected, needs_0_5: None };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
-        if !view.without_content.is_empty() {
+        if !view.without_content_support.is_empty() {
             proposal.needs_0_5 = self.needs_0_5(target.digest).await;
         }
         let conflict =

@@ -1,6 +1,6 @@
 //! Events that callers and the coordinator send to the event loop.
 
-use cairn_control::survey::{Panel, Reply, SurveyRequest};
+use cairn_control::survey::{Reply, Respondents, SurveyRequest};
 use cairn_types::events::Consumers;
 
 use cairn_control::archive::identity::FleetMismatch;
@@ -60,7 +60,7 @@ pub(crate) struct Upload {
 
 /// A survey whose query has been sent.
 pub(crate) struct OpenSurvey {
-    pub(crate) panel: Panel,
+    pub(crate) panel: Respondents,
     pub(crate) replies: mpsc::Receiver<(NodeId, Reply)>,
 }
 

@@ -322,7 +322,7 @@ impl AgentHandle {
         let kill = record.kill.clone();
         self.store().check_record_space().map_err(|full| refused(full.to_string()))?;
         if self.verifier().scope(&record.signed.key).is_some() {
-            let supported = self.channel_view(&kill.channel).await?.require("a scoped key");
+            let supported = self.channel_view(&kill.channel).await?.require_0_2("a scoped key");
             supported.map_err(|refusal| refused(refusal.to_string()))?;
         }
         self.request(|reply| Request::Kill { record, reply }).await??;

@@ -76,7 +76,7 @@ impl AgentHandle {
         while !panel.waiting.is_empty() {
             let Ok(next) = tokio::time::timeout_at(deadline, replies.recv()).await else { break };
             let (node, reply) = next.ok_or_else(|| self.stopped())?;
-            panel.replied(&node, reply).into_iter().for_each(&mut add);
+            panel.record_reply(&node, reply).into_iter().for_each(&mut add);
         }
         Ok(panel.finish())
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cairn_control::survey::{Panel, Reply, SurveyRequest, Topic};
+use cairn_control::survey::{Reply, Respondents, SurveyRequest, Topic};
 use cairn_gossip::{Body, Class, Frame, Input, NodeId, Peer, Replica, Time};
 use cairn_merkle::Digest;
 use cairn_runtime::live::{Live, LiveTable};
@@ -65,7 +65,7 @@ impl Surveys {
     pub(super) fn open(
         &mut self,
         question: &SurveyRequest,
-        panel: Panel,
+        panel: Respondents,
         replica: &Replica,
         peers: &mut Peers,
         fx: &mut Effects,

@@ -304,14 +304,14 @@ impl Host for AgentHost {
     }
 
     fn skipped(&self, skipped: &Skipped) {
-        let Skipped { channel, timer, first_ms, last_ms, count, more, reason } = skipped;
+        let Skipped { channel, timer, first_ms, last_ms, count, has_more, reason } = skipped;
         tracing::warn!(
             channel,
             timer,
             first_ms,
             last_ms,
             count,
-            more,
+            more = has_more,
             why = ?reason,
             "missed timer instants skipped"
         );

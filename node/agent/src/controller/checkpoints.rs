@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_control::timers::ledger::{Fired, Ledger, Progress};
+use cairn_control::timers::ledger::{FiredEvent, Ledger, Progress};
 use cairn_control::timers::{Instant, Timers, View};
 use cairn_gossip::{Dot, Replication, tombstone};
 use tokio::time::Instant as Monotonic;
@@ -81,7 +81,7 @@ impl Checkpoints {
     /// Records that an event of this instant is in the log.
     pub(super) fn fired(&mut self, instant: &Instant, dot: Dot) {
         if let Some(ledger) = self.ledgers.get_mut(&instant.channel) {
-            ledger.fired(Fired { instant_ms: instant.at_ms, dot });
+            ledger.record_fired(FiredEvent { instant_ms: instant.at_ms, dot });
         }
     }
 
@@ -91,7 +91,9 @@ impl Checkpoints {
             host.replication(self.ledgers.values().flat_map(Ledger::events).collect()).await;
         let replication = |dot: &Dot| known.get(dot).copied().unwrap_or(Replication::Local);
         for (channel, ledger) in &mut self.ledgers {
-            let Some(Fired { instant_ms, dot }) = ledger.lost(replication) else { continue };
+            let Some(FiredEvent { instant_ms, dot }) = ledger.lost_event(replication) else {
+                continue;
+            };
             let (address, key) = tombstone::address(channel, dot, instant_ms.cast_unsigned());
             let (topic, payload) = (tombstone::TOPIC.to_owned(), Bytes::new());
             if let Ok(published) =
@@ -102,23 +104,23 @@ impl Checkpoints {
                     instant_ms,
                     "no reachable agent has the last timer event; consumers that missed it get a gap"
                 );
-                ledger.reported(published);
+                ledger.record_tombstone(published);
             }
         }
-        for (channel, until_ms) in timers.all_handled() {
+        for (channel, until_ms) in timers.checkpoints() {
             let Some(ledger) = self.ledgers.get_mut(channel) else { continue };
-            ledger.handled(until_ms, replication);
+            ledger.mark_handled(until_ms, replication);
             if let Some(completed_ms) = ledger.completed_ms()
                 && self.gossiped.get(channel).is_none_or(|at| at.elapsed() >= GOSSIP_PERIOD)
             {
                 host.gossip_checkpoint(channel.to_owned(), completed_ms).await;
                 self.gossiped.insert(channel.to_owned(), Monotonic::now());
             }
-            if let Some(record) = ledger.due(now_ms)
+            if let Some(record) = ledger.record_to_write(now_ms)
                 && self.store(host, channel, record).await
                 && let Some(ledger) = self.ledgers.get_mut(channel)
             {
-                ledger.stored(record, now_ms);
+                ledger.mark_stored(record, now_ms);
             }
         }
     }

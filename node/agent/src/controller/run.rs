@@ -215,10 +215,10 @@ impl<H: Host> TimerLoop<H> {
         }
         self.retry = None;
         if let Some(timers) = &mut self.timers {
-            timers.done();
+            timers.complete_next();
             // Time spent draining a long queue does not count as a process stall.
             if let (at, Some(at_ms)) = self.last_poll {
-                timers.running(at_ms.saturating_add_unsigned(at.elapsed().as_millis() as u64));
+                timers.heartbeat(at_ms.saturating_add_unsigned(at.elapsed().as_millis() as u64));
             }
             if timers.next().is_none() {
                 return self.poll().await;
@@ -269,7 +269,7 @@ async fn recover_fired<H: Host>(
             }
         }
         if let (Some(at_ms), Some(instant)) = (handled_up_to(states), instants.first()) {
-            timers.handled(channel, &instant.timer, at_ms);
+            timers.mark_handled(channel, &instant.timer, at_ms);
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use bytes::Bytes;
 use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
 use cairn_control::timers::events::key;
-use cairn_control::timers::ledger::{Fired, Progress};
+use cairn_control::timers::ledger::{FiredEvent, Progress};
 use cairn_control::timers::{LiveVersion, Skipped, Timer, View};
 use cairn_gossip::{Dot, Incarnation, NodeId, Replication, Stream};
 use cairn_merkle::Digest;
@@ -315,7 +315,7 @@ async fn checkpoint_covers_all_earlier_instants() {
 #[tokio::test]
 async fn leader_with_empty_disk_resumes_from_etcd() {
     let mut harness = Harness::start(Missed::Fire, 50);
-    let last = Fired { instant_ms: START + 48_000, dot: dot(START as u64 + 48_000) };
+    let last = FiredEvent { instant_ms: START + 48_000, dot: dot(START as u64 + 48_000) };
     *harness.host.etcd.lock().unwrap() = Progress {
         completed_ms: Some(START + 48_500),
         claimed_ms: Some(START + 49_000),

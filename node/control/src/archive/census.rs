@@ -12,8 +12,7 @@ use serde::{Deserialize, Serialize};
 /// The census's key in the archive. Releases before 0.6 do not read it.
 pub const KEY: &str = "census";
 
-/// Maximum total size of named members (about a hundred). For further members, only the channels are
-/// recorded.
+/// Maximum total size of named members (about 100). Of the rest, only channels are recorded.
 const NAMED_BYTES_MAX: usize = 8 * 1024;
 /// Maximum number of channels of unnamed members. Further ones are omitted.
 const UNNAMED_MAX: usize = 64;

@@ -64,15 +64,11 @@ pub fn chunk_keys(blob: BlobRef) -> impl Iterator<Item = String> {
     (0..count).map(move |index| format!("{CHUNKS}{}/{index}", blob.digest))
 }
 
-/// Returns a fragment's chunks.
 pub fn chunks(blob: BlobRef, mut bytes: Bytes) -> impl Iterator<Item = Write> {
     chunk_keys(blob).map(move |key| (key, Some(bytes.split_to(CHUNK_BYTES.min(bytes.len())))))
 }
 
-/// Joins the values of a fragment's [`chunk_keys`].
-///
-/// # Errors
-/// The joined bytes do not match the fragment's digest.
+/// Joins the values of a fragment's [`chunk_keys`], and verifies the digest.
 pub fn assemble(blob: BlobRef, chunks: &[Bytes]) -> Result<Bytes, SkippedRecord> {
     let bytes = chunks.concat();
     if Digest::of(&bytes) == blob.digest {
@@ -140,8 +136,7 @@ impl Inventory {
         chunk_keys(*blob).all(|key| self.chunks.contains(&key))
     }
 
-    /// Returns the heads of the complete versions. They must be announced to the replica before [`retained`]
-    /// is called.
+    /// Returns the complete versions' heads. Announce them to the replica before calling [`retained`].
     pub fn heads(&self) -> Vec<BundleHead> {
         let restorable = self.bundles.keys().filter_map(|digest| self.restorable(digest));
         restorable.map(|bundle| bundle.head.clone()).collect()
@@ -171,12 +166,12 @@ pub struct Retained {
 /// Returns the retained versions in the order in which they get a share of the budget: the desired version of
 /// each channel, then the one before it, then all others, newest first.
 pub fn retained(replica: &Replica) -> Vec<Retained> {
-    let mut named: BTreeMap<Digest, (usize, &str)> = BTreeMap::new();
+    let mut ranks: BTreeMap<Digest, (usize, &str)> = BTreeMap::new();
     for channel in replica.channels() {
         let ruleset = channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset);
         let versions = replica.channel(channel).map(|record| record.versions()).unwrap_or_default();
         for (rank, version) in versions.iter().enumerate() {
-            let best = named.entry(version.digest).or_insert((rank, ruleset));
+            let best = ranks.entry(version.digest).or_insert((rank, ruleset));
             *best = (*best).min((rank, ruleset));
         }
     }
@@ -190,22 +185,22 @@ pub fn retained(replica: &Replica) -> Vec<Retained> {
         let ((version, blobs), head) = (replica.retained(digest)?, replica.head(digest));
         let ruleset = head
             .map(|head| head.ruleset.as_str())
-            .or(named.get(digest).map(|(_, ruleset)| *ruleset))?;
+            .or(ranks.get(digest).map(|(_, ruleset)| *ruleset))?;
         let (version, ruleset) = (version.clone(), ruleset.to_owned());
-        let is_desired = named.get(digest).is_some_and(|(rank, _)| *rank == 0);
+        let is_desired = ranks.get(digest).is_some_and(|(rank, _)| *rank == 0);
         Some(Retained {
             version,
             ruleset,
             is_desired,
             is_recent: targets.contains(digest)
-                || named.get(digest).is_some_and(|(rank, _)| *rank < PINNED_PER_CHANNEL),
+                || ranks.get(digest).is_some_and(|(rank, _)| *rank < PINNED_PER_CHANNEL),
             head: head.cloned(),
             blobs: blobs.map(<[_]>::to_vec),
         })
     };
     let mut all: Vec<Retained> = replica.bundles().filter_map(one).collect();
     all.sort_by_key(|one| {
-        let rank = named.get(&one.version.digest).map_or(usize::MAX, |(rank, _)| *rank);
+        let rank = ranks.get(&one.version.digest).map_or(usize::MAX, |(rank, _)| *rank);
         (rank.min(PINNED_PER_CHANNEL), Reverse(one.head.as_ref().map(|head| head.published_ms)))
     });
     all
@@ -214,7 +209,7 @@ pub fn retained(replica: &Replica) -> Vec<Retained> {
 /// The entries that may be removed from the archive.
 #[derive(Clone, Copy)]
 pub enum Eviction<'a> {
-    /// Nothing: this node may not know every channel's record, and with it what the fleet needs.
+    /// Evict nothing: this node may be missing a channel's record, and so not know what is needed.
     Nothing,
     /// Content that does not fit the budget, and these versions unless they are retained.
     Expired(&'a BTreeSet<Digest>),
@@ -267,8 +262,8 @@ impl<'a> Selection<'a> {
     }
 }
 
-/// Keeps the stored versions that a channel has just left, unless a newer release needs the space. Deleting
-/// frees no quota until etcd compacts, so two versions that evicted each other would cost their size at every
+/// Keeps the stored versions that were live until recently, unless a newer release needs the space. Deleting
+/// frees no quota until etcd compacts, so two versions that evicted each other would use more quota at every
 /// switch.
 fn keep_recent<'a>(
     over_budget: &mut Vec<&Retained>,

@@ -21,7 +21,7 @@ fn key(signed: &SignedDirective) -> String {
 }
 
 /// Returns the stored keys that are not in `own`, whose values [`plan`] needs.
-pub fn unknown(own: &[SignedDirective], keys: &[String]) -> Vec<String> {
+pub fn unknown_keys(own: &[SignedDirective], keys: &[String]) -> Vec<String> {
     let own: BTreeSet<String> = own.iter().map(key).collect();
     keys.iter().filter(|key| !own.contains(*key)).cloned().collect()
 }
@@ -36,7 +36,7 @@ pub fn plan(
 ) -> Plan<SignedDirective> {
     let keys: BTreeSet<&String> = keys.iter().collect();
     let generation = |signed: &SignedDirective| Directive::peek(&signed.body).unwrap_or_default().1;
-    // Controllers before 0.6 expire entries by generation. Writing those again would never end.
+    // Controllers before 0.6 expire entries by generation, so rewriting older ones would loop.
     let horizon = own.first().map_or(0, generation).saturating_sub(HISTORY_MAX);
     let recent = own.iter().filter(|signed| generation(signed) > horizon);
     let absent = recent.map(|signed| (key(signed), signed));

@@ -53,10 +53,7 @@ pub enum FleetMismatch {
 pub struct Pin(String);
 
 impl Pin {
-    /// Checks the fleet of a peer, a coordinator or a state directory.
-    ///
-    /// # Errors
-    /// The fleet id does not match the pin.
+    /// Checks the fleet id of a peer, a coordinator or a state directory against the pin.
     pub fn check(&self, fleet: Option<FleetId>) -> Result<(), FleetMismatch> {
         match fleet.filter(|id| !id.to_string().starts_with(&self.0)) {
             Some(theirs) => Err(FleetMismatch::Setting { ours: self.clone(), theirs }),
@@ -69,8 +66,7 @@ impl Pin {
         self.0.parse::<FleetId>().is_ok()
     }
 
-    /// Returns the id for a fleet that has none. `None` if the setting is abbreviated: only a member can
-    /// complete it.
+    /// Returns the id for a fleet that has none, or `None` if the pin is only a prefix.
     pub fn initial_id(&self, random: FleetId) -> Option<FleetId> {
         if self.0.is_empty() { Some(random) } else { self.0.parse().ok() }
     }
@@ -95,9 +91,6 @@ impl fmt::Display for Pin {
 }
 
 /// Returns a node's fleet id after a handshake with a peer or a read from its coordinator.
-///
-/// # Errors
-/// If the two belong to different fleets.
 pub fn reconcile(
     own: Option<FleetId>,
     other: Option<FleetId>,
@@ -118,11 +111,8 @@ pub struct Claim {
     pub skipped: Vec<SkippedRecord>,
 }
 
-/// Checks which fleet owns the etcd prefix, from the entries under [`PREFIX`]. `initial_id` is a random id if
-/// the fleet has a release, or is about to record one.
-///
-/// # Errors
-/// The prefix belongs to another fleet.
+/// Checks which fleet owns the etcd prefix, from the entries under [`PREFIX`]. `new_id` is a random id if the
+/// fleet has a release, or is about to record one.
 pub fn claim(
     cluster: Digest,
     own: Option<FleetId>,

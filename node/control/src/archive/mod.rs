@@ -14,8 +14,9 @@
 //! | `rollouts/<channel>` | the signed evidence of the latest rollout, likewise | `rollout::evidence` |
 //! | `census` | the members that a new controller waits for, likewise | [`census`] |
 //!
-//! The other records are named by their digests, so concurrent writers never overwrite each other, and a foreign value
-//! never occupies the key of one of ours. A record is deleted only after it has been verified and superseded.
+//! The other records are keyed by their digests, so concurrent writers never overwrite each other, and
+//! another cluster's record never takes a key of this cluster. A record is deleted only after it has been
+//! verified and superseded.
 
 pub mod census;
 pub mod content;

@@ -37,18 +37,18 @@ impl Attempt {
     }
 
     /// Records that another bridge has handled the request.
-    pub fn handled_elsewhere(&mut self) {
+    pub fn mark_handled(&mut self) {
         self.is_handled = true;
     }
 
     /// Records that this bridge wrote the request as `generation`.
-    pub fn released(&mut self, generation: u64) {
+    pub fn on_released(&mut self, generation: u64) {
         (self.is_handled, self.written_generation) = (true, generation);
     }
 
     /// Records the result of a [`Request::change`] that led to no directive: no change was needed, or it was
     /// refused. Neither is final without the coordinator, because the agent's record may be outdated.
-    pub fn not_released(&mut self, refusal: Option<&Report>, status: &Status) {
+    pub fn on_not_released(&mut self, refusal: Option<&Report>, status: &Status) {
         let is_final = refusal.is_none_or(|report| report.reason == "WentBack");
         self.is_handled |= is_final && status.coordinator.is_usable();
     }
@@ -101,8 +101,8 @@ impl Attempt {
 
     /// Returns whether an operator has chosen a version since the request was queued.
     ///
-    /// A new agent learns of old directives late, so their arrival proves nothing: without a baseline, their
-    /// time decides. One that is dated in the future comes from a fast clock, and is taken to be older.
+    /// A new agent receives old directives late, so without a baseline their timestamps decide. A timestamp
+    /// in the future comes from a fast clock, and counts as earlier than the request.
     fn is_superseded(&self, current: &Channel, time_ms: u64) -> bool {
         let is_later = |step: &Step| match self.baseline {
             Some((generation, digest)) => step.generation > generation && current.digest != digest,
@@ -177,10 +177,10 @@ mod tests {
     fn request_survives_freeze_but_not_quarantine() {
         let frozen = Channel { frozen: true, ..channel(ROLLOUT, "x") };
         let mut attempt = Attempt::new(QUEUED_MS);
-        attempt.not_released(Some(&Report::stalled("Frozen", "")), &running());
+        attempt.on_not_released(Some(&Report::stalled("Frozen", "")), &running());
         let unfrozen = after(&frozen, command::freeze(&frozen, false).unwrap().writer, 1_500);
         assert!(is_due(&mut attempt, &unfrozen, &running()));
-        attempt.not_released(Some(&Report::stalled("WentBack", "")), &running());
+        attempt.on_not_released(Some(&Report::stalled("WentBack", "")), &running());
         assert!(!is_due(&mut attempt, &unfrozen, &running()));
     }
 
@@ -201,9 +201,9 @@ mod tests {
             assert!(check(&status).unwrap_err().is_tentative);
         }
         assert_eq!(check(&unavailable("refused")), Ok(true));
-        attempt.not_released(None, &unavailable("refused"));
+        attempt.on_not_released(None, &unavailable("refused"));
         assert_eq!(attempt.queued_ms(), Some(QUEUED_MS));
-        attempt.released(current.generation + 1);
+        attempt.on_released(current.generation + 1);
         assert!(attempt.is_due(&request("2.0.0", 1), &site(), &current, &running(), 0).is_err());
     }
 }

@@ -22,7 +22,7 @@ impl Origin {
         Origin { namespace: namespace.to_owned(), name: name.to_owned(), generation, uid }
     }
 
-    /// Parses the end of a reason. The text before the tag is free, and may look like another tag.
+    /// Parses the tag at the end of a reason. The preceding free text may resemble another tag.
     pub(super) fn of(reason: &str) -> Option<Origin> {
         let (_, tag) = reason.strip_suffix(']')?.rsplit_once('[')?;
         let (namespace, rest) = tag.split_once('/')?;

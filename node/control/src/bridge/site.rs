@@ -74,8 +74,8 @@ impl Site {
     /// Returns the change that reverts the rollout of `initiator` to its baseline, unless an object still
     /// requests it.
     ///
-    /// `requested` has the channel and version of each object, because a renamed one takes over. It must be read
-    /// after `current`, or it may be older than the rollout.
+    /// `requested` has the channel and version of each object, because a renamed object takes over the
+    /// rollout. It must be read after `current`, or it may predate the rollout.
     pub fn withdrawal<'a>(
         &self,
         current: &Channel,
@@ -90,7 +90,7 @@ impl Site {
         // A rollout that replaced a staged rollback has a quarantined baseline.
         let is_quarantined = current.quarantined.iter().any(|one| one.digest == baseline.digest);
         let target = if is_quarantined { current.previous()? } else { baseline };
-        // With the tag, an object that asks for the version again while this is in flight is overtaken, and retries.
+        // The tag lets an object that requests the version again meanwhile detect this write and retry.
         let reason = format!("{version} {WITHDRAWN} {initiator}");
         let author = Author { actor: format!("bridge{}", self.suffix), reason, time_ms };
         Some((Change::to(target.clone(), WRITER), author))

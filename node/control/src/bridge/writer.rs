@@ -12,8 +12,8 @@ use super::Report;
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 /// Delay before a bridge takes over from the last writer.
 const TAKEOVER_DELAY: Duration = Duration::from_secs(3);
-/// The time that a restart or a new node may take before the status shows it. Failure detection takes about 10 s.
-const SETBACK_DELAY: Duration = Duration::from_secs(15);
+/// Grace period before a restart or a new node affects the status. Failure detection takes about 10 s.
+const NOT_READY_DELAY: Duration = Duration::from_secs(15);
 /// The time before a bridge repeats a report that another one has overwritten. The leader's bridge does not wait.
 const DISPUTE_DELAY: Duration = Duration::from_secs(300);
 
@@ -32,9 +32,7 @@ pub enum Stored {
 /// A status that a bridge would write in place of the stored one.
 #[derive(Clone, Copy, Debug)]
 pub struct Update<'a> {
-    /// The kind of the stored status.
     pub stored: Stored,
-    /// The new condition.
     pub report: &'a Report,
     /// Whether the new status marks the request as handled.
     pub is_handled: bool,
@@ -80,12 +78,12 @@ impl<S: Clone + PartialEq> Writer<S> {
         let is_repeated = self.last_write.as_ref().is_some_and(|(_, written)| written == report);
         match stored {
             Stored::Outdated if report.is_tentative => Some(FIRST_DELAY),
-            Stored::Queued if report.is_tentative && is_own => Some(SETBACK_DELAY),
+            Stored::Queued if report.is_tentative && is_own => Some(NOT_READY_DELAY),
             _ if report.is_tentative => None,
             Stored::Outdated => Some(Duration::ZERO),
             Stored::Queued if is_handled => Some(Duration::ZERO),
             _ if is_repeated && !is_own && !is_leader => Some(DISPUTE_DELAY),
-            Stored::Ready if !report.is_settled() => Some(SETBACK_DELAY),
+            Stored::Ready if !report.is_settled() => Some(NOT_READY_DELAY),
             _ if is_own => Some(Duration::ZERO),
             _ => Some(TAKEOVER_DELAY),
         }

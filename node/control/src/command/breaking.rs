@@ -8,7 +8,7 @@ use cairn_types::traffic::Usage;
 
 use super::line::is_earlier;
 use super::release::is_rolling_back;
-use crate::report::names;
+use crate::report::name_list;
 
 /// The reason for [`must_wait`].
 pub const AWAITS_MEMBERS: &str = "this controller has not heard from its fleet yet; releases wait for that, rollbacks and kills do not";
@@ -25,8 +25,8 @@ pub struct Break {
 }
 
 /// Returns the version to compare `target` with: the last fully rolled-out one. `None` if there is none, or
-/// if the release repeats the recorded one. Releasing a canary's version without steps is not a repeat,
-/// because it skips the remaining gates.
+/// if the command is a retry. Releasing a canary's version without steps is not a retry, because it skips the
+/// remaining gates.
 pub fn baseline(current: &Channel, target: &BundleRef, is_staged: bool) -> Option<BundleRef> {
     let skips_gates = current.rollout.is_some() && !is_staged && !is_rolling_back(current);
     let is_repeated = current.digest == Some(target.digest) && !skips_gates;
@@ -34,14 +34,13 @@ pub fn baseline(current: &Channel, target: &BundleRef, is_staged: bool) -> Optio
     (live.digest != target.digest).then_some(live)
 }
 
-/// Returns whether a release of `target` must wait, because the agent may not know all games and canaries
-/// yet.
+/// Returns whether a release must wait until the agent knows all games and canaries.
 pub fn must_wait(current: &Channel, target: &BundleRef, status: &Status) -> bool {
     status.joining && !is_earlier(current, &target.digest)
 }
 
 /// Returns whether the record may come from a backup that running agents are about to correct. A change on
-/// top of it would outrank theirs, so only an operator's rollback goes ahead.
+/// top of it would outrank their newer record, so only an operator's rollback is allowed.
 pub fn is_unconfirmed(current: &Channel, status: &Status) -> bool {
     current.restored && status.joining
 }
@@ -56,7 +55,7 @@ fn is_rollback(current: &Channel, target: &BundleRef) -> bool {
 /// rollback.
 pub fn is_guarded(current: &Channel, target: &BundleRef, status: &Status) -> bool {
     !is_rollback(current, target)
-        && users(status, &current.channel)
+        && usage_by_node(status, &current.channel)
             .any(|(_, usage)| !usage.triggers.is_empty() || !usage.games.is_empty())
 }
 
@@ -73,7 +72,7 @@ pub fn refusal(
             (one.reinterprets_param && !usage.games.is_empty())
                 || one.triggers.iter().any(|trigger| usage.has_used(trigger))
         };
-        let hit = users(status, &current.channel).filter(|(_, usage)| is_hit(usage));
+        let hit = usage_by_node(status, &current.channel).filter(|(_, usage)| is_hit(usage));
         let mut nodes: Vec<String> = hit.map(|(name, _)| name).collect();
         // Each agent lists itself first, but all bridges must give the same message.
         nodes.sort();
@@ -84,7 +83,7 @@ pub fn refusal(
     let ((description, nodes), more) =
         harmful.split_first().filter(|_| is_guarded(current, target, status))?;
     let more = if more.is_empty() { String::new() } else { format!(", and {} more", more.len()) };
-    let (version, nodes) = (&target.version, names(nodes));
+    let (version, nodes) = (&target.version, name_list(nodes));
     let text = format!(
         "{version} would break running games: {description} (used in the last hour on {nodes}){more}"
     );
@@ -93,7 +92,10 @@ pub fn refusal(
 
 /// Returns the name and the games of each node that has any on a channel. A node that has just gone down
 /// counts, because its games keep running.
-fn users<'a>(status: &'a Status, channel: &'a str) -> impl Iterator<Item = (String, &'a Usage)> {
+fn usage_by_node<'a>(
+    status: &'a Status,
+    channel: &'a str,
+) -> impl Iterator<Item = (String, &'a Usage)> {
     let own = status.usage.iter().map(|usage| (status.name.clone(), usage));
     let others =
         status.members.iter().flat_map(|one| one.usage.iter().map(|usage| (one.label(), usage)));

@@ -18,7 +18,7 @@ pub use cairn_gossip::directive::ROLLBACK;
 pub const ROLLOUT: &str = "cli rollout";
 /// The writer of a bridge.
 pub const BRIDGE: &str = "kubernetes";
-/// Follows the version in the reason with which a bridge withdraws a rollout.
+/// The text after the version in a bridge's reason for withdrawing a rollout.
 pub const WITHDRAWN: &str = "is no longer requested";
 /// The writer of `cairn channels delete`.
 pub const DELETE: &str = "cli delete";
@@ -35,7 +35,7 @@ pub struct Change {
     pub freeze: Option<bool>,
     /// Whether the change bypasses the coordinator.
     pub break_glass: bool,
-    /// A version to quarantine that the channel has already left.
+    /// A version to quarantine that is no longer live.
     pub quarantines: Option<BundleRef>,
 }
 
@@ -78,7 +78,7 @@ impl Change {
             self.check_freeze(current)?;
         }
         let deleted = self.writer == DELETE;
-        let restarts = current.revoked || current.deleted || deleted;
+        let starts_chain = current.revoked || current.deleted || deleted;
         let skipped =
             if delegation.is_none() && self.outranks_others(current) { PLAN_SPAN } else { 0 };
         let mut directive = Directive {
@@ -91,7 +91,7 @@ impl Change {
             target: self.target.clone(),
             rollout: self.rollout.clone(),
             freeze: self.freeze.unwrap_or(current.frozen),
-            previous: current.chain.first().filter(|_| !restarts).map(|step| step.directive),
+            previous: current.chain.first().filter(|_| !starts_chain).map(|step| step.directive),
             break_glass: self.break_glass,
             actor: author.actor.clone(),
             writer: self.writer.to_owned(),
@@ -109,8 +109,8 @@ impl Change {
             lineage: Lineage::default(),
         };
         if !deleted {
-            let line = line::after(current, &self.target.digest, is_rollback);
-            // Readers that do not know the line then find the same previous version.
+            let line = line::after_change(current, &self.target.digest, is_rollback);
+            // Rollback candidates first, so that older releases pick the same rollback target.
             directive.prior.sort_by_key(|version| !line.contains(version));
             if current.line.is_some() {
                 let line = (line != directive.line()).then_some(line);
@@ -147,8 +147,8 @@ impl Change {
         ))
     }
 
-    /// Returns whether the change must skip the generations that others may write without having seen it: the
-    /// leader's, under the current plan, and for break-glass a bridge's.
+    /// Returns whether the change must skip generations that may be written concurrently: by the leader under
+    /// the current plan or, for break-glass, by a bridge.
     fn outranks_others(&self, current: &Channel) -> bool {
         let has_plan = current.chain.first().is_some_and(|step| step.plan.is_some());
         current.rollout.is_some() || has_plan || (self.break_glass && current.has_bridge)
@@ -181,8 +181,12 @@ fn drop_oldest(directive: &mut Directive) -> bool {
         return true;
     }
     // A bridge may not shorten the quarantine.
-    let has_choice = directive.delegation.is_none() && !directive.quarantined.is_empty();
-    let long = directive.lineage.line.as_mut().filter(|line| !has_choice || line.len() > PRIOR_MAX);
+    let can_trim_quarantine = directive.delegation.is_none() && !directive.quarantined.is_empty();
+    let long = directive
+        .lineage
+        .line
+        .as_mut()
+        .filter(|line| !can_trim_quarantine || line.len() > PRIOR_MAX);
     long.and_then(Vec::pop).is_some() || directive.quarantined.pop().is_some()
 }
 

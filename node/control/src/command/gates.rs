@@ -28,7 +28,6 @@ pub struct GateOptions {
 }
 
 impl GateOptions {
-    /// Applies these gates to a strategy.
     pub fn apply(&self, mut strategy: RolloutStrategy) -> RolloutStrategy {
         let RolloutStrategy { gates, limits, paused, .. } = &mut strategy;
         *paused = self.manual.unwrap_or(*paused);
@@ -81,19 +80,13 @@ impl fmt::Display for Failing {
     }
 }
 
-/// Parses a minimum of evaluations.
-///
-/// # Errors
-/// The text is not a positive number of 32 bits.
+/// Parses a minimum number of evaluations, which must be positive.
 pub fn evaluations(text: &str) -> Result<u32, String> {
     let count = text.parse().ok().filter(|count| *count > 0);
     count.ok_or_else(|| format!("write a whole number from 1 to {}", u32::MAX))
 }
 
-/// Parses a progress deadline into milliseconds.
-///
-/// # Errors
-/// The text is not a duration between 1 ms and 49 days.
+/// Parses a progress deadline of 1 ms to 49 days into milliseconds.
 pub fn deadline_ms(text: &str) -> Result<u32, String> {
     let ms = u32::try_from(duration::parse(text)?.as_millis()).ok().filter(|ms| *ms > 0);
     ms.ok_or_else(|| "it must be between 1ms and 49d".to_owned())

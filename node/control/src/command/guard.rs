@@ -119,7 +119,7 @@ impl Snapshot {
     }
 }
 
-/// `cairn rollout VERSION --from LIVE`. A repetition passes, because it only waits for the nodes.
+/// Checks `cairn rollout VERSION --from LIVE`. A retry is accepted: it only waits for the nodes.
 ///
 /// # Errors
 /// Exit code 7 if another version is live or is being rolled out.
@@ -135,7 +135,8 @@ pub fn check_release(
     if is_repeated { Ok(()) } else { check_live(current, from) }
 }
 
-/// `cairn rollout promote`. With `from`, there is no change once the rollout is past `step` or has completed.
+/// Returns the change for `cairn rollout promote`. With `from`, returns `None` if the rollout is already past
+/// `step` or has completed.
 ///
 /// # Errors
 /// Exit code 7 for another version or an earlier step, and as [`release::promote`].
@@ -160,8 +161,8 @@ pub fn promote(
     }
 }
 
-/// `cairn rollout pause` and `resume`. With `from`, there is no change if the rollout is in that state, or has
-/// completed since it was resumed.
+/// Returns the change for `cairn rollout pause` or `resume`. With `from`, returns `None` if the rollout is
+/// already in that state, or has completed since it was resumed.
 ///
 /// # Errors
 /// Exit code 7 for another version, and as [`release::pause`].
@@ -177,8 +178,9 @@ pub fn pause(
     release::pause(current, paused).map(Some)
 }
 
-/// `cairn rollout abort --from VERSION`: whether that rollout is still running. If none is, the command is
-/// `cairn rollback --from VERSION`, so that neither a repetition nor the leader's last step makes it fail.
+/// Returns whether the rollout of `cairn rollout abort --from VERSION` is still running. If not, the command
+/// acts as `cairn rollback --from VERSION`, so that it also succeeds on a retry, or just after the leader has
+/// completed the rollout.
 ///
 /// # Errors
 /// Exit code 7 if another version is being rolled out. Exit code 2 if `from` is live for any other reason than the
@@ -194,7 +196,7 @@ pub fn is_running(current: &Channel, from: &str) -> Result<bool, Failure> {
             && current.previous().is_some_and(|before| before.digest == ended.digest));
     if current.version.as_deref() == Some(from) && !was_completed {
         return Err(Failure::usage(format!("no staged rollout is running on {}", current.channel))
-            .hint(format!("`cairn rollback --from {from}` leaves the live version")));
+            .hint(format!("`cairn rollback --from {from}` rolls back the live version")));
     }
     Ok(false)
 }

@@ -1,4 +1,4 @@
-//! `cairn kill` and `cairn unkill`: the record to sign, and when it has succeeded.
+//! `cairn kill` and `cairn unkill`: builds the record to sign, and checks its progress.
 
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -12,16 +12,16 @@ use crate::kill::Kill;
 /// Returns the record that disables a rule or fragment. `known` are the channel's kill switches.
 ///
 /// # Errors
-/// Exit code 2 for a name that the live version does not have, if `is_checked`.
+/// Exit code 2 if `check_name` is set and the live version has no such rule or fragment.
 pub fn disable(
     known: &Kills,
     channel: &str,
     rule: &str,
     author: &Author,
-    is_checked: bool,
+    check_name: bool,
 ) -> Result<Kill, Failure> {
-    let before = known.kills.iter().find(|kill| kill.rule == rule);
-    if is_checked && before.is_none() && !known.names.iter().any(|name| name == rule) {
+    let previous = known.kills.iter().find(|kill| kill.rule == rule);
+    if check_name && previous.is_none() && !known.names.iter().any(|name| name == rule) {
         let (message, hint) = match known.names.is_empty() {
             true => (format!("no version is live on {channel} at this agent"), String::new()),
             false => {
@@ -36,7 +36,8 @@ pub fn disable(
             "{hint}for a rule that exists only in a canary or a future version, add --unchecked"
         )));
     }
-    let earlier = before.filter(|before| before.off).into_iter().flat_map(|before| &before.rules);
+    let earlier =
+        previous.filter(|previous| previous.off).into_iter().flat_map(|previous| &previous.rules);
     let mut rules: Vec<String> =
         known.fragments.get(rule).into_iter().flatten().chain(earlier).cloned().collect();
     rules.sort_unstable();
@@ -47,7 +48,7 @@ pub fn disable(
         off: true,
         rules,
         duration_ms: Some(u64::MAX),
-        ..next_record(before, channel, rule, author)
+        ..next_record(previous, channel, rule, author)
     };
     while !kill.rules.is_empty() && kill.encode().is_err() {
         kill.rules.truncate(kill.rules.len() * 7 / 8);
@@ -61,8 +62,8 @@ pub fn disable(
 /// Exit code 2 if the rule is not disabled.
 pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Result<Kill, Failure> {
     let off = || known.kills.iter().filter(|kill| kill.off);
-    if let Some(before) = off().find(|kill| kill.rule == rule) {
-        return Ok(next_record(Some(before), channel, rule, author));
+    if let Some(previous) = off().find(|kill| kill.rule == rule) {
+        return Ok(next_record(Some(previous), channel, rule, author));
     }
     let hint = match off().find(|kill| kill.rules.iter().any(|covered| covered == rule)) {
         Some(fragment) => {
@@ -77,15 +78,15 @@ pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Resu
     Err(Failure::usage(format!("`{rule}` is not disabled on {channel}")).hint(hint))
 }
 
-fn next_record(before: Option<&KillStatus>, channel: &str, rule: &str, author: &Author) -> Kill {
+fn next_record(previous: Option<&KillStatus>, channel: &str, rule: &str, author: &Author) -> Kill {
     Kill {
         channel: channel.to_owned(),
         rule: rule.to_owned(),
-        counter: before.map_or(1, |before| before.counter.saturating_add(1)),
+        counter: previous.map_or(1, |previous| previous.counter.saturating_add(1)),
         reason: author.reason.clone(),
         actor: author.actor.clone(),
         time_ms: author.time_ms,
-        seen: before.map_or_else(|| Some(Default::default()), |before| before.seen.clone()),
+        seen: previous.map_or_else(|| Some(Default::default()), |previous| previous.seen.clone()),
         ..Kill::default()
     }
 }

@@ -1,8 +1,8 @@
 //! Classifies a version change as a rollback or a release, for the command line, the console and the bridge.
 //!
-//! A channel has a *line*: the sequence of versions that it can roll back through. A rollback moves to an
-//! earlier one and abandons those after it. Any other change of version is a release, and extends the line. A
-//! canary's version joins the line when its rollout completes.
+//! A channel's *line* is its rollback history: the versions that it can roll back through. A rollback moves
+//! to an earlier version and drops the later ones. Any other version change is a release, and extends the
+//! line. A canary's version joins the line when its rollout completes.
 
 use cairn_gossip::BundleRef;
 use cairn_gossip::directive::LINE_MAX;
@@ -21,8 +21,12 @@ fn full_line(current: &Channel) -> impl Iterator<Item = &BundleRef> {
     head.into_iter().chain(current.line().into_iter().filter(move |one| Some(one.digest) != digest))
 }
 
-/// Returns the earlier versions after a change to `target`.
-pub(super) fn after(current: &Channel, target: &Digest, is_rollback: bool) -> Vec<BundleRef> {
+/// Returns the rollback history after a change to `target`.
+pub(super) fn after_change(
+    current: &Channel,
+    target: &Digest,
+    is_rollback: bool,
+) -> Vec<BundleRef> {
     if current.digest == Some(*target) {
         return current.line().into_iter().cloned().collect();
     }
@@ -60,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_reaches_beyond_the_retained_versions() {
+    fn line_extends_beyond_retained_versions() {
         let mut history = History::released(30);
         assert_eq!(history.line().len(), LINE_MAX);
         history.set(8, BRIDGE);

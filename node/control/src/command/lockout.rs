@@ -6,7 +6,7 @@ use cairn_types::failure::Failure;
 use cairn_types::status::{LockedOut, Status};
 use cairn_types::text::sanitize;
 
-use crate::report::names;
+use crate::report::name_list;
 
 /// Checks that a change to `channel` can reach a game.
 ///
@@ -23,17 +23,17 @@ pub fn check(status: &Status, channel: &str) -> Result<(), Failure> {
 
 /// Returns the warning for a change to `channel`, if some of its game hosts are locked out.
 pub fn warning(status: &Status, channel: &str) -> Option<String> {
-    let hosts = hosts(&status.locked_out, channel)?;
+    let hosts = host_list(&status.locked_out, channel)?;
     Some(format!("the change does not reach hosts that are locked out as another fleet: {hosts}"))
 }
 
 /// Lists the names and fleets of the locked-out hosts that may have games on `channel`.
-pub(crate) fn hosts(all: &[LockedOut], channel: &str) -> Option<String> {
+pub(crate) fn host_list(all: &[LockedOut], channel: &str) -> Option<String> {
     let serving = all.iter().filter(|one| {
         one.game_channels.as_ref().is_none_or(|served| served.iter().any(|name| name == channel))
     });
     let labels: Vec<_> = serving.map(|one| format!("{} (fleet {})", one.name, one.fleet)).collect();
-    (!labels.is_empty()).then(|| sanitize(&names(&labels)).into_owned())
+    (!labels.is_empty()).then(|| sanitize(&name_list(&labels)).into_owned())
 }
 
 #[cfg(test)]
@@ -49,7 +49,7 @@ mod tests {
             game_channels,
         };
         let all = [host("a", Some(vec!["h/p".into()])), host("b", Some(vec![])), host("old", None)];
-        assert_eq!(hosts(&all, "h/p").as_deref(), Some("a (fleet f), old (fleet f)"));
-        assert_eq!(hosts(&all[..2], "h/q"), None);
+        assert_eq!(host_list(&all, "h/p").as_deref(), Some("a (fleet f), old (fleet f)"));
+        assert_eq!(host_list(&all[..2], "h/q"), None);
     }
 }

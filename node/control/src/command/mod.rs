@@ -26,7 +26,9 @@ pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT, WITHDRAWN};
 pub use channels::fleet_channels;
 pub use outcome::{Goal, NodeProgress, State, Tally};
 pub use release::{Planner, delete, freeze, pause, promote, release, rollback};
-pub use rollback::{Caller, abandoned, abort, previous, receipt, rollback_target};
+pub use rollback::{
+    Caller, abort, previous, receipt, reverted_without_quarantine, rollback_target,
+};
 
 // Former names.
 #[doc(hidden)]

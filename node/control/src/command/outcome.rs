@@ -58,12 +58,11 @@ pub struct Tally {
     pub down: Vec<String>,
     /// Whether the agent has just started, and may not know all nodes yet.
     is_joining: bool,
-    /// Whether no node needs to serve the version: at a controller without a channel, a release may precede them all.
+    /// Whether the goal can be met with no nodes: a dedicated controller may release before any agent joins.
     may_be_empty: bool,
 }
 
 impl Tally {
-    /// Returns the number of nodes that serve the version.
     pub fn active_count(&self) -> usize {
         self.nodes.iter().filter(|node| node.state == State::Active).count()
     }
@@ -82,7 +81,7 @@ impl Tally {
     }
 
     /// Returns the first node that rejected the version.
-    pub fn rejected(&self) -> Option<(&str, &Rejection)> {
+    pub fn first_rejection(&self) -> Option<(&str, &Rejection)> {
         self.nodes.iter().find_map(|node| match &node.state {
             State::Rejected(rejection) => Some((node.name.as_str(), rejection)),
             _ => None,
@@ -159,8 +158,8 @@ impl Goal {
             .hint("check `cairn history`, then retry if necessary"))
     }
 
-    /// For a repeated command: checks that the rollout that it found has not failed. It may be waiting for its
-    /// rollback, on a frozen channel or without a leader.
+    /// Checks that the rollout that a retried command found has not failed. On a frozen channel or without a
+    /// leader, a failed rollout is still awaiting its rollback.
     ///
     /// # Errors
     /// Exit code 4 if the rollout has failed.
@@ -191,7 +190,9 @@ impl Goal {
         self.check_record(current)?;
         lockout::check(status, &self.channel)?;
         let tally = self.tally(status);
-        let Some((name, Rejection { code, reason })) = tally.rejected() else { return Ok(tally) };
+        let Some((name, Rejection { code, reason })) = tally.first_rejection() else {
+            return Ok(tally);
+        };
         if is_reload_fault(code) {
             let message =
                 format!("{name} failed to reload {}: {} ({code})", self.version, sanitize(reason));
@@ -203,12 +204,12 @@ impl Goal {
             .hint("its last good version stays live; `cairn rollback --reason TEXT` rolls back everywhere"))
     }
 
-    /// Returns the state of the agent and of each live member that serves the channel, or may.
+    /// Returns the state of this agent and of each live member that may serve the channel.
     pub fn tally(&self, status: &Status) -> Tally {
         let may_be_empty = !self.is_staged && status.controller && status.channels.is_empty();
         let mut tally = Tally { is_joining: status.joining, may_be_empty, ..Tally::default() };
         let mut count = |node: &str, name: String, rollouts: &[NodeRollout], state: State| {
-            if rollouts.iter().any(|rollout| self.is_outside(rollout)) {
+            if rollouts.iter().any(|rollout| self.is_excluded(rollout)) {
                 tally.is_partial = true;
             } else {
                 tally.nodes.push(NodeProgress { node: node.to_owned(), name, state });
@@ -223,11 +224,11 @@ impl Goal {
             };
             count(&status.node, status.name.clone(), &status.trials, state);
         }
-        let served = |member: &'_ MemberStatus| {
-            member.channels.iter().position(|served| served.channel == self.channel)
+        let channel_index = |member: &'_ MemberStatus| {
+            member.channels.iter().position(|channel_index| channel_index.channel == self.channel)
         };
         for member in status.members.iter().filter(|member| member.alive) {
-            let state = match served(member) {
+            let state = match channel_index(member) {
                 Some(index) => self.state(&member.channels[index]),
                 None if member.channels_truncated => State::Waiting(
                     "cannot report all its channels until every agent is upgraded".to_owned(),
@@ -240,11 +241,11 @@ impl Goal {
         let down = status
             .members
             .iter()
-            .filter(|member| member.down_ms.is_some() && served(member).is_some());
+            .filter(|member| member.down_ms.is_some() && channel_index(member).is_some());
         Tally { down: down.map(name).collect(), ..tally }
     }
 
-    fn is_outside(&self, rollout: &NodeRollout) -> bool {
+    fn is_excluded(&self, rollout: &NodeRollout) -> bool {
         self.is_staged
             && rollout.channel == self.channel
             && rollout.generation >= self.generation
@@ -389,7 +390,7 @@ mod tests {
             let rejected = Some(Rejection { code: code.to_owned(), reason: "r".to_owned() });
             let tally =
                 tally(false, member(MemberChannel { rejected, ..served(generation, 2, NEW) }));
-            assert_eq!(tally.rejected().is_some(), is_rejected, "{code} at {generation}");
+            assert_eq!(tally.first_rejection().is_some(), is_rejected, "{code} at {generation}");
         }
     }
 }

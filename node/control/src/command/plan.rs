@@ -13,8 +13,7 @@ use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 use cairn_types::suggest;
 
-/// The default steps.
-const STEPS: [Step; 4] = [
+const DEFAULT_STEPS: [Step; 4] = [
     Step::BasisPoints(100),
     Step::BasisPoints(1_000),
     Step::BasisPoints(5_000),
@@ -30,14 +29,13 @@ pub const NO_GAME_GATES: &str = "warning: a controller runs a release before 0.6
 /// Maximum number of hashes computed to choose the canaries: about 0.1 s.
 const HASHES_MAX: usize = 1_000_000;
 
-/// Returns a rollout strategy with the default gates. It ends at 100 %; without steps it has the default
-/// ones.
+/// Returns a strategy with the default gates that ends at 100 %. Empty `steps` select the defaults.
 ///
 /// # Errors
 /// Exit code 2 for a bake time that is too long.
 pub fn strategy(mut steps: Vec<Step>, bake: Duration) -> Result<RolloutStrategy, Failure> {
     if steps.is_empty() {
-        steps.extend(STEPS);
+        steps.extend(DEFAULT_STEPS);
     }
     if steps.last() != Some(&Step::BasisPoints(FULL_SHARE)) {
         steps.push(Step::BasisPoints(FULL_SHARE));
@@ -90,7 +88,7 @@ pub fn rollout(
     let nodes: Vec<NodeId> = candidates.iter().filter_map(|one| one.node.parse().ok()).collect();
     // Salts stay below 2^53, which JSON can carry.
     let salts = (u64::from(seed)..).take(HASHES_MAX / nodes.len().max(1));
-    let salt = salt(&nodes, &steps, salts);
+    let salt = choose_salt(&nodes, &steps, salts);
     Ok(Rollout { baseline, steps, step: 0, salt, bake_ms, gates, paused, limits, widened: 0 })
 }
 
@@ -146,7 +144,7 @@ fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Resul
 
 /// Returns the salt that gives every percentage step its share of the nodes, rounded up so that the first
 /// step is never empty. If none does, returns the closest one, with priority for earlier steps.
-fn salt(nodes: &[NodeId], steps: &[Step], salts: impl Iterator<Item = u64>) -> u64 {
+fn choose_salt(nodes: &[NodeId], steps: &[Step], salts: impl Iterator<Item = u64>) -> u64 {
     let part = |step: &Step| match step {
         Step::BasisPoints(part) => Some(*part),
         Step::Zone(_) | Step::Label(_) => None,
@@ -185,10 +183,10 @@ mod tests {
                 Step::BasisPoints(part),
                 Step::BasisPoints(FULL_SHARE),
             ];
-            let salt = salt(&nodes, &steps, 0..20_000);
+            let salt = choose_salt(&nodes, &steps, 0..20_000);
             let first = nodes.iter().filter(|node| rank(salt, node) < part).count();
             assert_eq!(first, expected, "{part} of {count}");
         }
-        assert_eq!(salt(&[], &[Step::BasisPoints(FULL_SHARE)], 7..9), 7);
+        assert_eq!(choose_salt(&[], &[Step::BasisPoints(FULL_SHARE)], 7..9), 7);
     }
 }

@@ -10,11 +10,11 @@ use cairn_types::preview::{DROPS_MIN, Factor, Preview, percent};
 pub struct Thresholds {
     /// Minimum number of inputs; by default 1.
     pub min_inputs: Option<u64>,
-    /// The largest share of inputs with another decision.
+    /// Maximum share of inputs whose decision differs.
     pub max_differing: Option<Share>,
-    /// The largest share of inputs that the candidate refuses; by default none.
+    /// Maximum share of inputs that the candidate refuses; by default 0.
     pub max_refused: Option<Share>,
-    /// The largest change of how often an item drops.
+    /// Maximum change in an item's drop rate.
     pub max_odds_change: Option<Factor>,
 }
 

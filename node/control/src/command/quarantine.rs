@@ -8,7 +8,7 @@ use cairn_types::versions::Version;
 
 /// Describes each rollback of `target` on another channel, and of its content under another version number.
 ///
-/// A bundle's digest covers its number, so the second needs [`Version::content`] in `published`.
+/// A digest covers the version number, so renumbered content is matched by [`Version::content`].
 pub fn warnings(
     channel: &str,
     target: &BundleRef,

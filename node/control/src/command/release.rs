@@ -14,7 +14,6 @@ use super::plan;
 /// A requested rollout strategy, with the inputs for choosing its canaries.
 #[derive(Clone, Debug)]
 pub struct Planner<'a> {
-    /// The steps and gates.
     pub strategy: RolloutStrategy,
     pub status: &'a Status,
     /// Random seed for the choice of canaries.
@@ -70,7 +69,7 @@ pub fn rollback(
         return Err(Failure::usage(format!("{} is being rolled out on {}", target.version, current.channel))
             .hint("`cairn rollout abort` returns to its baseline, `cairn rollout promote --all` completes it"));
     }
-    // The pipeline that released the bad version is unaware of this rollback, and must not release it again.
+    // Freeze the channel, or the pipeline that released the bad version could release it again.
     let freeze = (break_glass && planner.is_none()).then_some(true);
     change(current, Change { freeze, break_glass, ..Change::to(target, ROLLBACK) }, planner)
 }
@@ -84,10 +83,10 @@ fn change(
         let rollout = planner.map(|planner| planner.plan(current, &change.target)).transpose()?;
         return Ok(Some(Change { rollout, ..change }));
     }
-    let rollout = match (planned(current)?, planner) {
+    let rollout = match (decode_rollout(current)?, planner) {
         (None, _) => None,
         (Some(_), None) => return Ok(Some(change)),
-        (Some(running), Some(Planner { strategy, .. })) if is_same(&running, &strategy) => {
+        (Some(running), Some(Planner { strategy, .. })) if has_strategy(&running, &strategy) => {
             Some(running)
         }
         (Some(running), Some(_)) => {
@@ -108,7 +107,7 @@ fn change(
 }
 
 /// Returns whether a running rollout has the requested strategy. It may have been paused or resumed since.
-fn is_same(running: &Rollout, strategy: &RolloutStrategy) -> bool {
+fn has_strategy(running: &Rollout, strategy: &RolloutStrategy) -> bool {
     (&running.steps, running.bake_ms, running.gates, running.limits)
         == (&strategy.steps, strategy.bake_ms, strategy.gates, strategy.limits)
 }
@@ -130,24 +129,24 @@ pub(super) fn is_rolling_back(current: &Channel) -> bool {
         || current.rollbacks.iter().any(|one| Some(one.directive) == plan)
 }
 
-fn planned(current: &Channel) -> Result<Option<Rollout>, Failure> {
+fn decode_rollout(current: &Channel) -> Result<Option<Rollout>, Failure> {
     current.rollout.as_ref().map(|rollout| rollout.to_plan()).transpose().map_err(Failure::internal)
 }
 
 /// Returns the running rollout and its version.
-pub(super) fn running(current: &Channel) -> Result<(Rollout, BundleRef), Failure> {
-    planned(current)?.zip(current.versions.first().cloned()).ok_or_else(|| {
+pub(super) fn running_rollout(current: &Channel) -> Result<(Rollout, BundleRef), Failure> {
+    decode_rollout(current)?.zip(current.versions.first().cloned()).ok_or_else(|| {
         Failure::usage(format!("no staged rollout is running on {}", current.channel))
             .hint("start one with `cairn rollout VERSION --steps 1%,10%,100% --reason TEXT`")
     })
 }
 
-/// `cairn rollout promote`: the next step, or with `all` the end.
+/// `cairn rollout promote`: advances one step, or completes the rollout if `all` is set.
 ///
 /// # Errors
 /// Exit code 2 without a running rollout.
 pub fn promote(current: &Channel, all: bool) -> Result<Change, Failure> {
-    let (rollout, target) = running(current)?;
+    let (rollout, target) = running_rollout(current)?;
     let rollout = (!all && rollout.remaining_steps() > 0)
         .then(|| Rollout { step: rollout.step + 1, ..rollout });
     Ok(Change { rollout, ..Change::to(target, "cli promote") })
@@ -158,7 +157,7 @@ pub fn promote(current: &Channel, all: bool) -> Result<Change, Failure> {
 /// # Errors
 /// Exit code 2 without a running rollout, or if it is already in the requested state.
 pub fn pause(current: &Channel, paused: bool) -> Result<Change, Failure> {
-    let (rollout, target) = running(current)?;
+    let (rollout, target) = running_rollout(current)?;
     if rollout.paused == paused {
         let state = if paused { "paused" } else { "not paused" };
         return Err(Failure::usage(format!("the rollout on {} is {state}", current.channel)));
@@ -167,7 +166,7 @@ pub fn pause(current: &Channel, paused: bool) -> Result<Change, Failure> {
     Ok(Change { rollout: Some(Rollout { paused, ..rollout }), ..Change::to(target, writer) })
 }
 
-pub(super) fn live(current: &Channel) -> Result<BundleRef, Failure> {
+pub(super) fn live_version(current: &Channel) -> Result<BundleRef, Failure> {
     current
         .versions
         .first()
@@ -180,13 +179,17 @@ pub(super) fn live(current: &Channel) -> Result<BundleRef, Failure> {
 /// # Errors
 /// Exit code 2 for a channel without a version, or if it is already in the requested state.
 pub fn freeze(current: &Channel, frozen: bool) -> Result<Change, Failure> {
-    let target = live(current)?;
+    let target = live_version(current)?;
     if current.frozen == frozen {
         let state = if frozen { "already frozen" } else { "not frozen" };
         return Err(Failure::usage(format!("{} is {state}", current.channel)));
     }
     let writer = if frozen { "cli freeze" } else { "cli unfreeze" };
-    Ok(Change { rollout: planned(current)?, freeze: Some(frozen), ..Change::to(target, writer) })
+    Ok(Change {
+        rollout: decode_rollout(current)?,
+        freeze: Some(frozen),
+        ..Change::to(target, writer)
+    })
 }
 
 /// `cairn channels delete`.
@@ -194,5 +197,5 @@ pub fn freeze(current: &Channel, frozen: bool) -> Result<Change, Failure> {
 /// # Errors
 /// Exit code 2 for a channel that never had a version.
 pub fn delete(current: &Channel) -> Result<Option<Change>, Failure> {
-    (!current.deleted).then(|| Ok(Change::to(live(current)?, DELETE))).transpose()
+    (!current.deleted).then(|| Ok(Change::to(live_version(current)?, DELETE))).transpose()
 }

@@ -9,13 +9,13 @@ use cairn_types::text::sanitize;
 
 use super::change::{BRIDGE, WITHDRAWN};
 use super::line;
-use super::release::{is_rolling_back, live, running, started_by};
+use super::release::{is_rolling_back, live_version, running_rollout, started_by};
 use crate::receipt::Receipt;
 
 /// The properties that a retry shares with the first attempt.
 #[derive(Clone, Copy, Debug)]
 pub struct Caller<'a> {
-    /// The public key that signs.
+    /// The signer's public key.
     pub key: [u8; 32],
     pub actor: &'a str,
     pub reason: &'a str,
@@ -28,10 +28,10 @@ impl Caller<'_> {
             && current
                 .rollbacks
                 .iter()
-                .any(|one| self.authored(one) && one.in_effect && !one.reported)
+                .any(|one| self.is_author_of(one) && one.in_effect && !one.reported)
     }
 
-    fn authored(&self, rollback: &Rollback) -> bool {
+    fn is_author_of(&self, rollback: &Rollback) -> bool {
         (rollback.key.0, &*rollback.actor, &*rollback.reason) == (self.key, self.actor, self.reason)
     }
 }
@@ -40,17 +40,17 @@ fn is_quarantined(current: &Channel, version: &str) -> bool {
     current.quarantined.iter().any(|one| one.version == version)
 }
 
-/// Returns the version named `from`, if a rollback has left it without quarantine, as Helm's does. `cairn
-/// rollback --from` then only quarantines it.
-pub fn abandoned(current: &Channel, from: &str) -> Option<BundleRef> {
-    let named = current
+/// Returns version `from` if it was rolled back but not quarantined, as by `helm rollback`. In that case
+/// `cairn rollback --from` only quarantines it.
+pub fn reverted_without_quarantine(current: &Channel, from: &str) -> Option<BundleRef> {
+    let version = current
         .versions
         .iter()
         .skip(1)
         .chain(&current.withdrawn)
         .find(|one| one.version == from)?;
-    (!line::is_earlier(current, &named.digest) && !is_quarantined(current, from))
-        .then(|| named.clone())
+    (!line::is_earlier(current, &version.digest) && !is_quarantined(current, from))
+        .then(|| version.clone())
 }
 
 /// Returns the directive with which the leader or a bridge has just returned a rollout to its baseline.
@@ -83,11 +83,11 @@ pub fn rollback_target(
     let Some(from) = from else {
         return match to {
             Some(target) => Ok(target),
-            None if caller.is_retry(current) => live(current),
+            None if caller.is_retry(current) => live_version(current),
             None => previous(current),
         };
     };
-    let live = live(current)?;
+    let live = live_version(current)?;
     if live.version == from && is_quarantined(current, from) {
         let message =
             format!("{from} was already rolled back, to other content with the same number");
@@ -96,16 +96,18 @@ pub fn rollback_target(
         );
     }
     if live.version == from {
-        return to.map_or_else(|| earlier(current, &live), Ok);
+        return to.map_or_else(|| earlier_version(current, &live), Ok);
     }
-    let is_gone = is_quarantined(current, from) || abandoned(current, from).is_some();
-    if is_gone && !is_releasing(current) && to.is_none_or(|target| target.digest == live.digest) {
+    let is_reverted =
+        is_quarantined(current, from) || reverted_without_quarantine(current, from).is_some();
+    if is_reverted && !is_releasing(current) && to.is_none_or(|target| target.digest == live.digest)
+    {
         return Ok(live);
     }
     let state = if current.rollout.is_some() { "is rolling out" } else { "is at" };
-    let gone = if is_gone { ", which was already rolled back" } else { "" };
+    let note = if is_reverted { ", which was already rolled back" } else { "" };
     let message =
-        format!("{} {state} {}, not {}{gone}", current.channel, live.version, sanitize(from));
+        format!("{} {state} {}, not {}{note}", current.channel, live.version, sanitize(from));
     Err(Failure::new(Exit::Conflict, message).hint(format!(
         "nothing was changed; check `cairn history`, then use --from {} if necessary",
         live.version
@@ -118,20 +120,19 @@ pub fn rollback_target(
 /// Exit code 2 without a running rollout, unless it is a retry.
 pub fn abort(current: &Channel, caller: &Caller<'_>) -> Result<BundleRef, Failure> {
     match current.rollout.is_none() && caller.is_retry(current) {
-        true => live(current),
-        false => Ok(running(current)?.0.baseline),
+        true => live_version(current),
+        false => Ok(running_rollout(current)?.0.baseline),
     }
 }
 
-/// Returns the receipt that a command sends after it has reported success, if one is due. `current` must include
-/// its rollback.
+/// Returns the receipt to send after reporting success, if one is due. `current` must include the rollback.
 pub fn receipt(current: &Channel, caller: &Caller<'_>, time_ms: u64) -> Option<Receipt> {
-    let due = current.rollbacks.iter().find(|one| caller.authored(one) && !one.reported)?;
+    let due = current.rollbacks.iter().find(|one| caller.is_author_of(one) && !one.reported)?;
     let own = current.rollbacks.iter().filter(|one| one.key.0 == caller.key);
-    let reported = own.filter(|one| one.reported || caller.authored(one));
+    let reported = own.filter(|one| one.reported || caller.is_author_of(one));
     Some(Receipt {
         channel: current.channel.clone(),
-        // The time also outranks an older receipt that this agent has not received.
+        // The timestamp makes this receipt outrank older ones that this agent has not received.
         order: due.receipt_order.saturating_add(1).max(time_ms),
         directives: reported.map(|one| one.directive).collect(),
     })
@@ -140,8 +141,8 @@ pub fn receipt(current: &Channel, caller: &Caller<'_>, time_ms: u64) -> Option<R
 /// Returns the target of `cairn rollback` without `--to` and `--from`, if it is not a retry.
 ///
 /// # Errors
-/// Exit code 2 if there is none. Exit code 7 after an automatic rollback: the caller most likely means the
-/// version that has just been rolled back, and would leave the good one.
+/// Exit code 2 if there is no earlier version. Exit code 7 after an automatic rollback: the caller most
+/// likely means the version that was just rolled back, and would revert the good version by mistake.
 pub fn previous(current: &Channel) -> Result<BundleRef, Failure> {
     let Some(live) = current.versions.first() else {
         return Err(Failure::usage(format!(
@@ -180,10 +181,10 @@ pub fn previous(current: &Channel) -> Result<BundleRef, Failure> {
             further.unwrap_or_default()
         )));
     }
-    earlier(current, live)
+    earlier_version(current, live)
 }
 
-fn earlier(current: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
+fn earlier_version(current: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
     current.previous().cloned().ok_or_else(|| match current.quarantined.first() {
         Some(one) => Failure::usage(format!(
             "every version before {} was rolled back itself; the last one was {} ({})",
@@ -212,11 +213,11 @@ mod tests {
     use super::super::{Author, Change, ROLLBACK, ROLLOUT, freeze, rollback};
     use super::*;
 
-    fn plain(history: &History, caller: Caller<'_>) -> u8 {
+    fn default_target(history: &History, caller: Caller<'_>) -> u8 {
         rollback_target(&history.current(), &caller, None, None).unwrap().digest.0[0]
     }
 
-    fn from(history: &History, from: &str, to: Option<u8>) -> Result<u8, Exit> {
+    fn target_from(history: &History, from: &str, to: Option<u8>) -> Result<u8, Exit> {
         let target = rollback_target(&history.current(), &CALLER, Some(from), to.map(version));
         target.map(|target| target.digest.0[0]).map_err(|failure| failure.exit)
     }
@@ -226,16 +227,19 @@ mod tests {
         let mut history = History::released(3);
         history.set(2, ROLLBACK);
         history.apply(&freeze(&history.current(), true).unwrap()).unwrap();
-        assert_eq!(plain(&history, CALLER), 2);
+        assert_eq!(default_target(&history, CALLER), 2);
         for other in [
             Caller { key: [2; 32], ..CALLER },
             Caller { actor: "ops", ..CALLER },
             Caller { reason: "job 42", ..CALLER },
         ] {
-            assert_eq!((plain(&history, other), receipt(&history.current(), &other, 0)), (1, None));
+            assert_eq!(
+                (default_target(&history, other), receipt(&history.current(), &other, 0)),
+                (1, None)
+            );
         }
         history.receipt = receipt(&history.current(), &CALLER, 0);
-        assert_eq!(plain(&history, CALLER), 1);
+        assert_eq!(default_target(&history, CALLER), 1);
     }
 
     #[test]
@@ -245,9 +249,9 @@ mod tests {
         for frozen in [true, false].repeat(4) {
             history.apply(&freeze(&history.current(), frozen).unwrap()).unwrap();
         }
-        assert_eq!(plain(&history, CALLER), 2);
+        assert_eq!(default_target(&history, CALLER), 2);
         history.receipt = receipt(&history.current(), &CALLER, 0);
-        assert_eq!(plain(&history, CALLER), 1);
+        assert_eq!(default_target(&history, CALLER), 1);
     }
 
     #[test]
@@ -256,7 +260,7 @@ mod tests {
             let mut history = History::released(4);
             history.set(3, ROLLBACK);
             history.set(next, writer);
-            assert_eq!(plain(&history, CALLER), expected, "{next} by {writer}");
+            assert_eq!(default_target(&history, CALLER), expected, "{next} by {writer}");
         }
     }
 
@@ -272,7 +276,10 @@ mod tests {
         history.stage(2, ROLLBACK);
         for _ in 0..2 {
             history.leader_step(RolloutAction::Advance);
-            assert_eq!((plain(&history, CALLER), from(&history, "3", None)), (2, Ok(2)));
+            assert_eq!(
+                (default_target(&history, CALLER), target_from(&history, "3", None)),
+                (2, Ok(2))
+            );
         }
     }
 
@@ -282,7 +289,7 @@ mod tests {
         here.apply(&rollback(&here.current(), version(2), None, true).unwrap().unwrap()).unwrap();
         let again = elsewhere.record.as_ref().unwrap().reapply(&here.record.unwrap().chain[0]);
         elsewhere.push(&again.unwrap());
-        assert_eq!((elsewhere.line(), plain(&elsewhere, CALLER)), (vec![1], 2));
+        assert_eq!((elsewhere.line(), default_target(&elsewhere, CALLER)), (vec![1], 2));
     }
 
     #[test]
@@ -296,32 +303,39 @@ mod tests {
         );
         history.apply(&freeze(&history.current(), true).unwrap()).unwrap();
         assert_eq!(previous(&history.current()).unwrap_err().exit, Exit::Conflict);
-        assert_eq!(from(&history, "3", None), Ok(2));
+        assert_eq!(target_from(&history, "3", None), Ok(2));
 
-        let quarantines = abandoned(&history.current(), "3");
+        let quarantines = reverted_without_quarantine(&history.current(), "3");
         history.apply(&Change { quarantines, ..Change::to(version(2), ROLLBACK) }).unwrap();
         assert!(
-            is_quarantined(&history.current(), "3") && abandoned(&history.current(), "3").is_none()
+            is_quarantined(&history.current(), "3")
+                && reverted_without_quarantine(&history.current(), "3").is_none()
         );
     }
 
     #[test]
     fn from_flag_rolls_back_only_named_version() {
         let mut history = History::released(4);
-        assert_eq!([from(&history, "4", None), from(&history, "4", Some(1))], [Ok(3), Ok(1)]);
         assert_eq!(
-            [from(&history, "3", None), from(&history, "9", None)],
+            [target_from(&history, "4", None), target_from(&history, "4", Some(1))],
+            [Ok(3), Ok(1)]
+        );
+        assert_eq!(
+            [target_from(&history, "3", None), target_from(&history, "9", None)],
             [Err(Exit::Conflict); 2]
         );
         history.set(2, ROLLBACK);
-        assert_eq!([from(&history, "4", Some(2)), from(&history, "3", None)], [Ok(2); 2]);
         assert_eq!(
-            [from(&history, "4", Some(3)), from(&history, "2", None)],
+            [target_from(&history, "4", Some(2)), target_from(&history, "3", None)],
+            [Ok(2); 2]
+        );
+        assert_eq!(
+            [target_from(&history, "4", Some(3)), target_from(&history, "2", None)],
             [Err(Exit::Conflict), Ok(1)]
         );
         history.stage(5, ROLLOUT);
         assert_eq!(
-            [from(&history, "4", None), from(&history, "5", None)],
+            [target_from(&history, "4", None), target_from(&history, "5", None)],
             [Err(Exit::Conflict), Ok(2)]
         );
     }

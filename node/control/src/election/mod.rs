@@ -67,7 +67,7 @@ pub struct Election {
     /// Whether neither this node nor any live member is a controller.
     has_no_controller: bool,
     /// Deadline for discovering other members.
-    joining: Option<Time>,
+    join_deadline: Option<Time>,
     watch: Option<Watch>,
     leader: Option<String>,
     /// Whether other members report that they reach the coordinator.
@@ -76,7 +76,7 @@ pub struct Election {
     others_fail: bool,
     /// The write error that watching members report.
     others_read_only: Option<String>,
-    /// Whether a live member, this one included, has a usable `controller.key` or may have one.
+    /// Whether any live node, including this one, may have a usable `controller.key`.
     has_key: bool,
 }
 
@@ -89,7 +89,7 @@ impl Election {
             other_archiver: false,
             has_no_controller: false,
             watchers: Watchers::new(node, false),
-            joining: Some(now.plus(JOIN_TIMEOUT)),
+            join_deadline: Some(now.plus(JOIN_TIMEOUT)),
             watch: None,
             leader: None,
             others_reach: false,
@@ -101,7 +101,7 @@ impl Election {
 
     pub(crate) fn handle(&mut self, event: Event) {
         match (event, &mut self.watch) {
-            (Event::Alone, _) => self.joining = None,
+            (Event::Alone, _) => self.join_deadline = None,
             (Event::Leader(leader), _) => self.leader = leader,
             (Event::Foreign(reason), watch) => {
                 if let Some(watch) = watch.as_mut().filter(|_| reason.is_some()) {
@@ -119,14 +119,14 @@ impl Election {
 
     /// Decides whether this node watches and runs for leader. `None` while it is still joining.
     pub(crate) fn decide(&mut self, fleet: &Fleet, has_key: bool, now: Time) -> Option<Candidacy> {
-        let all_reported = fleet.notable().all(|member| member.report.is_some());
+        let all_reported = fleet.priority_members().all(|member| member.report.is_some());
         let has_joined = all_reported && fleet.live().next().is_some();
-        if self.joining.is_some_and(|until| !has_joined && now < until) {
+        if self.join_deadline.is_some_and(|until| !has_joined && now < until) {
             return None;
         }
-        self.joining = None;
+        self.join_deadline = None;
         // A stopped member stays live until it is declared down, but no longer watches or leads.
-        let reports = || fleet.notable_reports().map(|(member, report)| (member.node, report));
+        let reports = || fleet.priority_reports().map(|(member, report)| (member.node, report));
         let reachability = |level: u8| -> Vec<(NodeId, Reachability)> {
             let reports = reports().filter(|(_, report)| report.level >= level);
             reports
@@ -162,10 +162,9 @@ impl Election {
 
     /// Returns whether this node has just started and may not know all members yet.
     pub fn is_joining(&self) -> bool {
-        self.joining.is_some()
+        self.join_deadline.is_some()
     }
 
-    /// Returns whether this node watches the coordinator.
     pub fn watches(&self) -> bool {
         self.watch.is_some()
     }
@@ -175,7 +174,6 @@ impl Election {
         self.watch.as_ref().is_some_and(|watch| watch.synced && watch.unreachable.is_none())
     }
 
-    /// Returns whether other members report that they reach the coordinator.
     pub(crate) fn others_reach(&self) -> bool {
         self.others_reach
     }
@@ -201,7 +199,6 @@ impl Election {
         self.foreign.as_ref()
     }
 
-    /// Returns whether this node knows no live controller.
     pub(crate) fn has_no_controller(&self) -> bool {
         self.has_no_controller
     }
@@ -228,7 +225,7 @@ impl Election {
             _ if self.foreign.is_some() => "it belongs to another fleet".to_owned(),
             _ if self.has_no_controller => "no live member is a controller".to_owned(),
             Some(Watch { unreachable: Some(reason), .. }) => reason.clone(),
-            // Members take turns during an outage, and a new turn must not hide it.
+            // Watchers rotate during an outage, and a new watcher must keep reporting the outage.
             watch if self.others_fail || (watch.is_none() && !self.is_joining()) => {
                 "it is unreachable from every member that watches it".to_owned()
             }

@@ -48,7 +48,6 @@ impl Watchers {
         }
     }
 
-    /// Records whether this node has no usable `controller.key`.
     pub(super) fn set_keyless(&mut self, keyless: bool) {
         self.keyless = keyless;
     }
@@ -120,11 +119,11 @@ impl Watchers {
 
     fn is_top_ranked(&self, others: &[(NodeId, Reachability)]) -> bool {
         let own = (self.failures, self.keyless, rank(&self.node));
-        let before = others.iter().filter(|(node, reach)| match self.reaches {
+        let higher_ranked = others.iter().filter(|(node, reach)| match self.reaches {
             true => reach.reaches && (reach.keyless, rank(node)) < (own.1, own.2),
             false => (reach.failures, reach.keyless, rank(node)) < own,
         });
-        before.count() < WATCHERS
+        higher_ranked.count() < WATCHERS
     }
 }
 
@@ -148,8 +147,7 @@ mod tests {
         alive: bool,
         /// Whether the node can reach the coordinator.
         can_reach: bool,
-        /// The node's side of a network partition.
-        side: bool,
+        partition: bool,
         /// Number of steps for which the node's watch has been open.
         open: u32,
     }
@@ -163,7 +161,7 @@ mod tests {
             ids.sort_unstable_by_key(rank);
             let node = |id| {
                 let watchers = Watchers::new(id, false);
-                Node { watchers, alive: true, can_reach: true, side: true, open: 0 }
+                Node { watchers, alive: true, can_reach: true, partition: true, open: 0 }
             };
             Fleet { nodes: ids.into_iter().map(node).collect(), now: Time::ZERO }
         }
@@ -174,11 +172,11 @@ mod tests {
             for _ in 0..steps {
                 self.now = self.now.plus(STEP);
                 for index in 0..self.nodes.len() {
-                    let side = self.nodes[index].side;
+                    let side = self.nodes[index].partition;
                     let others: Vec<_> = (0..self.nodes.len())
                         .filter(|other| *other != index)
                         .map(|other| &self.nodes[other])
-                        .filter(|other| other.alive && other.side == side)
+                        .filter(|other| other.alive && other.partition == side)
                         .map(|other| (other.watchers.node, other.watchers.reachability(false)))
                         .collect();
                     let (now, node) = (self.now, &mut self.nodes[index]);
@@ -288,10 +286,10 @@ mod tests {
     fn each_side_of_partition_has_watchers() {
         let mut fleet = Fleet::new(20);
         fleet.advance(10);
-        fleet.nodes.iter_mut().skip(10).for_each(|node| node.side = false);
+        fleet.nodes.iter_mut().skip(10).for_each(|node| node.partition = false);
         fleet.advance(10);
         assert_eq!(fleet.watching(), [0, 1, 2, 3, 4, 10, 11, 12, 13, 14]);
-        fleet.nodes.iter_mut().for_each(|node| node.side = true);
+        fleet.nodes.iter_mut().for_each(|node| node.partition = true);
         fleet.advance(10);
         assert_eq!(fleet.watching(), [0, 1, 2, 3, 4]);
     }

@@ -24,7 +24,7 @@ const REPORTS_GRACE: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(crate) struct Discovery {
-    /// The part of the last census that is not accounted for; `None` until one has been read.
+    /// The members of the last census that have not reconnected; `None` until a census is loaded.
     absent: Option<Census>,
     /// Whether the last census had any members.
     had_members: bool,
@@ -57,7 +57,6 @@ impl Discovery {
         }
     }
 
-    /// Returns whether this node has the fleet's membership.
     pub(crate) fn knows_members(&self) -> bool {
         self.knows_members
     }
@@ -67,7 +66,6 @@ impl Discovery {
         now.since(self.since) >= REDIAL_PERIOD
     }
 
-    /// Returns whether a controller still waits for its members.
     pub(crate) fn is_waiting(&self, now: Time) -> bool {
         let may_have_members = self.had_members || self.may_be_lost || self.absent.is_none();
         !self.knows_members && may_have_members && !self.is_overdue(now)
@@ -75,11 +73,11 @@ impl Discovery {
 
     /// Updates an agent's state. An agent receives the member list when it joins.
     pub(crate) fn follow_controllers(&mut self, fleet: &Fleet) {
-        self.knows_members = self.knows_members || fleet.notable().any(Member::knows_members);
+        self.knows_members =
+            self.knows_members || fleet.priority_members().any(Member::knows_members);
     }
 
-    /// Updates a controller's state. `has_unlisted` means that peers report nodes that are not members here
-    /// yet.
+    /// Updates a controller's state. `has_unlisted` means that peers report nodes that are not members yet.
     pub(crate) fn check(
         &mut self,
         fleet: &Fleet,
@@ -103,7 +101,8 @@ impl Discovery {
         let is_supplied = self.supplied_since.is_some_and(|at| now.since(at) >= REPORTS_GRACE);
         let is_complete = self.absent.as_ref().is_some_and(Census::is_empty)
             && (self.had_members || !self.may_be_lost || is_overdue);
-        let is_settled = !has_unlisted && fleet.notable().all(|member| member.report.is_some());
+        let is_settled =
+            !has_unlisted && fleet.priority_members().all(|member| member.report.is_some());
         if (is_supplied || is_complete) && (is_settled || is_overdue) {
             (self.knows_members, self.absent) = (true, Some(Census::default()));
         }
@@ -141,7 +140,7 @@ impl Discovery {
         named.chain(unnamed).collect()
     }
 
-    /// Returns the census that follows `last`; `None` while this node knows less than the stored one may.
+    /// Returns the census that follows `last`; `None` while the stored census may be more complete.
     pub(crate) fn census(
         &self,
         fleet: &Fleet,
@@ -155,7 +154,8 @@ impl Discovery {
         let (live_nodes, mut has_others) = (LiveNodes::of(fleet, own), !named.is_empty());
         for member in fleet.all() {
             match member.report.as_deref() {
-                // Stopped ones count for as long as they are listed, which bridges the gaps between matches.
+                // Stopped sidecars count while they are listed, so a channel stays in the census between
+                // matches.
                 Some(report) if member.is_ephemeral => {
                     unnamed.extend(report.channels.iter().map(|one| one.channel.as_str()));
                 }
@@ -203,7 +203,7 @@ mod tests {
     use cairn_gossip::Peer;
 
     use super::*;
-    use crate::report::{Reachability, Served};
+    use crate::report::{ChannelReport, Reachability};
 
     const OWN: NodeId = NodeId([0; 16]);
 
@@ -213,7 +213,7 @@ mod tests {
 
     fn agent(number: u8) -> Report {
         let (name, addr) = (format!("n{number}"), format!("n{number}:1"));
-        Report { name, addr, channels: vec![Served::idle("h/p")], ..Report::default() }
+        Report { name, addr, channels: vec![ChannelReport::idle("h/p")], ..Report::default() }
     }
 
     fn controller(number: u8) -> Report {

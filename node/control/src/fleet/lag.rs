@@ -7,7 +7,7 @@ use cairn_gossip::Time;
 
 /// Time for a node to serve a new generation before it counts as lagging. A release to distant hosts, with a
 /// download, takes a few seconds.
-const LAGS_AFTER: Duration = Duration::from_secs(10);
+const LAG_GRACE: Duration = Duration::from_secs(10);
 
 /// The newest generation of every channel, and the time of its arrival.
 #[derive(Debug, Default)]
@@ -29,15 +29,16 @@ impl Lag {
             return;
         };
         if self.0.get(channel).is_none_or(|newest| newest.generation != generation) {
-            let newest = Newest { generation, since: now, due: self.due(channel, now) };
+            let newest =
+                Newest { generation, since: now, due: self.expected_generation(channel, now) };
             self.0.insert(channel.to_owned(), newest);
         }
     }
 
     /// Returns the generation that every node of a channel should serve by now.
-    pub(crate) fn due(&self, channel: &str, now: Time) -> u64 {
+    pub(crate) fn expected_generation(&self, channel: &str, now: Time) -> u64 {
         let due = |newest: &Newest| {
-            if now.since(newest.since) >= LAGS_AFTER { newest.generation } else { newest.due }
+            if now.since(newest.since) >= LAG_GRACE { newest.generation } else { newest.due }
         };
         self.0.get(channel).map_or(0, due)
     }
@@ -54,13 +55,25 @@ mod tests {
     #[test]
     fn a_generation_is_due_some_time_after_it_was_received() {
         let mut lag = Lag::default();
-        assert_eq!(lag.due("hunt/prod", at(0)), 0);
+        assert_eq!(lag.expected_generation("hunt/prod", at(0)), 0);
         lag.record("hunt/prod", Some(4), at(100));
-        assert_eq!((lag.due("hunt/prod", at(109)), lag.due("hunt/prod", at(110))), (0, 4));
+        assert_eq!(
+            (
+                lag.expected_generation("hunt/prod", at(109)),
+                lag.expected_generation("hunt/prod", at(110))
+            ),
+            (0, 4)
+        );
         // Back-to-back releases do not hide a node that has activated none of them.
         lag.record("hunt/prod", Some(5), at(120));
         lag.record("hunt/prod", Some(5), at(121));
         lag.record("hunt/prod", Some(6), at(125));
-        assert_eq!((lag.due("hunt/prod", at(126)), lag.due("hunt/prod", at(135))), (4, 6));
+        assert_eq!(
+            (
+                lag.expected_generation("hunt/prod", at(126)),
+                lag.expected_generation("hunt/prod", at(135))
+            ),
+            (4, 6)
+        );
     }
 }

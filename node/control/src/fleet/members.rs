@@ -11,7 +11,7 @@ use cairn_types::status::{
 use super::{Fleet, Lag, Member};
 use crate::archive::identity;
 use crate::channel::version_name;
-use crate::report::{Report, Served};
+use crate::report::{ChannelReport, Report};
 
 /// The status detail of a node with a full disk.
 const DISK_FULL: &str = "it rejects events and versions until disk space is freed";
@@ -27,12 +27,11 @@ pub(crate) fn statuses(
     let live_nodes = LiveNodes::of(fleet, own);
     let view = replica.view();
     let status = |member: &Member| {
-        let mut status = reported(replica, member);
+        let mut status = status_from_report(replica, member);
         if let Some((peer, addr)) = &member.live {
-            let health = member
-                .report
-                .as_ref()
-                .map(|report| node_health(report, &own.root, |channel| lag.due(channel, now)));
+            let health = member.report.as_ref().map(|report| {
+                node_health(report, &own.root, |channel| lag.expected_generation(channel, now))
+            });
             (status.state, status.detail) = health.unwrap_or_default();
             status.addr = addr.to_string();
             status.alive = !member.is_leaving();
@@ -57,11 +56,11 @@ pub(crate) fn statuses(
 }
 
 /// Returns the part of a member's status that comes from its report.
-fn reported(replica: &Replica, member: &Member) -> MemberStatus {
+fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
     let unknown =
         MemberStatus { node: member.node.to_string(), has_games: true, ..MemberStatus::default() };
     let Some(report) = &member.report else { return unknown };
-    let channel = |served: &Served| MemberChannel {
+    let channel = |served: &ChannelReport| MemberChannel {
         active: served
             .active_digest
             .and_then(|digest| version_name(replica, &served.channel, &digest)),
@@ -107,7 +106,7 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
     );
     all.extend(status.channels.iter().filter_map(|own| {
         let own = MemberChannel::from(own);
-        let (state, detail) = channel_health(&own, lag.due(&own.channel, now))?;
+        let (state, detail) = channel_health(&own, lag.expected_generation(&own.channel, now))?;
         Some(format!("this node {}: {detail}", state_label(state, &[own])))
     }));
     let is_unhealthy = |member: &&MemberStatus| member.state > MemberState::Stopped;
@@ -169,8 +168,7 @@ impl LiveNodes {
     }
 }
 
-/// Returns a node's health from its report. `due` gives the generation that it should have reached on a
-/// channel.
+/// Returns a node's health from its report. `due` returns a channel's expected generation.
 fn node_health(
     report: &Report,
     root: &str,
@@ -234,7 +232,7 @@ mod tests {
 
     use super::*;
 
-    fn named(name: &str, addr: &str) -> Report {
+    fn report_of(name: &str, addr: &str) -> Report {
         Report { name: name.to_owned(), addr: addr.to_owned(), ..Report::default() }
     }
 
@@ -243,13 +241,18 @@ mod tests {
         let mut live_nodes = LiveNodes::default();
         live_nodes.add("vm", "vm:1".to_owned());
         live_nodes.add("vm", "vm:2".to_owned());
-        let lost = named("vm", "vm:3");
+        let lost = report_of("vm", "vm:3");
         assert!(!live_nodes.has_successor(&lost), "three agents of one host");
         assert!(live_nodes.has_successor(&Report { is_leaving: true, ..lost }));
-        assert!(live_nodes.has_successor(&named("vm", "vm:2")));
-        assert!(live_nodes.has_successor(&named("before", "vm:2")), "renamed");
-        assert!(!live_nodes.has_successor(&named("vm", "")), "older releases report no address");
-        assert!(!live_nodes.has_successor(&Report { is_leaving: true, ..named("other", "vm:3") }));
+        assert!(live_nodes.has_successor(&report_of("vm", "vm:2")));
+        assert!(live_nodes.has_successor(&report_of("before", "vm:2")), "renamed");
+        assert!(
+            !live_nodes.has_successor(&report_of("vm", "")),
+            "older releases report no address"
+        );
+        assert!(
+            !live_nodes.has_successor(&Report { is_leaving: true, ..report_of("other", "vm:3") })
+        );
     }
 
     #[test]
@@ -262,12 +265,12 @@ mod tests {
 
     #[test]
     fn full_disk_is_reported_with_resulting_lag() {
-        let mut report = named("game-4", "game-4:1");
+        let mut report = report_of("game-4", "game-4:1");
         let health = |report: &Report| node_health(report, "root", |_| 4);
         assert_eq!(health(&report), (MemberState::Up, None));
         report.disk_full = true;
         assert_eq!(health(&report), (MemberState::DiskFull, Some(DISK_FULL.to_owned())));
-        report.channels = vec![Served {
+        report.channels = vec![ChannelReport {
             channel: "hunt/prod".to_owned(),
             generation: 4,
             active_generation: 3,

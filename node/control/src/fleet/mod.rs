@@ -58,8 +58,8 @@ impl Member {
     }
 
     /// Returns the version that the member serves on a channel.
-    pub(crate) fn active(&self, channel: &str) -> Option<Digest> {
-        self.report.as_ref()?.served(channel)?.active_digest
+    pub(crate) fn active_digest(&self, channel: &str) -> Option<Digest> {
+        self.report.as_ref()?.channel(channel)?.active_digest
     }
 
     /// Returns the input that queries the member for a version, if the member is live.
@@ -68,8 +68,8 @@ impl Member {
         Some(Input::Locate { digest, peer, addr })
     }
 
-    /// Returns whether steady-state decisions depend on the member: see [`Fleet::notable`].
-    fn is_notable(&self) -> bool {
+    /// Returns whether steady-state decisions depend on the member: see [`Fleet::priority_members`].
+    fn is_priority(&self) -> bool {
         self.live.is_some()
             && self.report.as_ref().is_none_or(|report| {
                 report.reachability.is_some() || !report.keyless || report.level < LEVEL_EXTENDED
@@ -77,7 +77,7 @@ impl Member {
     }
 
     /// Returns the highest generation that the member has used on each of its channels.
-    fn used(&self) -> impl Iterator<Item = (&str, u64)> {
+    fn used_generations(&self) -> impl Iterator<Item = (&str, u64)> {
         let channels = self.report.iter().flat_map(|report| &report.channels);
         channels.map(|served| {
             (served.channel.as_str(), served.generation.max(served.active_generation))
@@ -95,16 +95,14 @@ impl Member {
     }
 }
 
-/// The replica's membership. It follows the replica's changes, and indexes what is read every second, so that
-/// an idle node does no work per member.
+/// The replica's membership, updated incrementally and indexed so that an idle node does no work per member.
 #[derive(Debug, Default)]
 pub(crate) struct Fleet {
     members: BTreeMap<NodeId, Member>,
-    notable: BTreeSet<NodeId>,
-    /// The members that run a release before 0.5.
-    older: BTreeSet<NodeId>,
+    priority: BTreeSet<NodeId>,
+    before_0_5: BTreeSet<NodeId>,
     /// For each channel, the number of members at each generation.
-    used: BTreeMap<String, BTreeMap<u64, usize>>,
+    generation_counts: BTreeMap<String, BTreeMap<u64, usize>>,
     /// For each channel, the game statistics of earlier boots and departed members. If each match has its own
     /// agent, only these show how matches end.
     departed: BTreeMap<String, History>,
@@ -134,11 +132,11 @@ impl Fleet {
         if std::mem::take(&mut self.is_partial) {
             self.update_all(replica);
         }
-        self.follow(replica);
+        self.apply_changes(replica);
     }
 
     /// Applies the replica's membership changes. Only changed reports are decoded.
-    pub(crate) fn follow(&mut self, replica: &Replica) {
+    pub(crate) fn apply_changes(&mut self, replica: &Replica) {
         let (count, changed) = replica.changes(self.changes_count);
         self.changes_count = count;
         match changed {
@@ -176,12 +174,17 @@ impl Fleet {
         };
         let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
         let member = Member { node, live, down, report, is_ephemeral, version };
-        self.notable.extend(member.is_notable().then_some(node));
-        self.older.extend(
+        self.priority.extend(member.is_priority().then_some(node));
+        self.before_0_5.extend(
             member.report.as_ref().filter(|report| report.level < LEVEL_CONTENT).map(|_| node),
         );
-        for (channel, generation) in member.used() {
-            *self.used.entry(channel.to_owned()).or_default().entry(generation).or_default() += 1;
+        for (channel, generation) in member.used_generations() {
+            *self
+                .generation_counts
+                .entry(channel.to_owned())
+                .or_default()
+                .entry(generation)
+                .or_default() += 1;
         }
         self.members.insert(node, member);
     }
@@ -201,20 +204,20 @@ impl Fleet {
 
     /// Returns the leader's challenge to the canaries of a channel. During a failover there may be several.
     pub(crate) fn challenges(&self, channel: &str) -> impl Iterator<Item = u64> {
-        let all = self.notable_reports().flat_map(|(_, report)| &report.challenges);
+        let all = self.priority_reports().flat_map(|(_, report)| &report.challenges);
         all.filter(move |(of, _)| of == channel).map(|(_, nonce)| *nonce)
     }
 
     fn remove(&mut self, node: &NodeId) -> Option<Member> {
         let member = self.members.remove(node)?;
-        self.notable.remove(node);
-        self.older.remove(node);
-        for (channel, generation) in member.used() {
-            let Some(counts) = self.used.get_mut(channel) else { continue };
+        self.priority.remove(node);
+        self.before_0_5.remove(node);
+        for (channel, generation) in member.used_generations() {
+            let Some(counts) = self.generation_counts.get_mut(channel) else { continue };
             counts.entry(generation).and_modify(|count| *count -= 1);
             counts.retain(|_, count| *count > 0);
             if counts.is_empty() {
-                self.used.remove(channel);
+                self.generation_counts.remove(channel);
             }
         }
         Some(member)
@@ -234,20 +237,20 @@ impl Fleet {
     }
 
     /// Returns the few live members that are controllers, have not reported, or run a release before 0.2.
-    pub(crate) fn notable(&self) -> impl Iterator<Item = &Member> {
-        self.notable.iter().filter_map(|node| self.members.get(node))
+    pub(crate) fn priority_members(&self) -> impl Iterator<Item = &Member> {
+        self.priority.iter().filter_map(|node| self.members.get(node))
     }
 
-    /// Returns the reports of the [`Fleet::notable`] members that are not shutting down.
-    pub(crate) fn notable_reports(&self) -> impl Iterator<Item = (&Member, &Report)> {
-        self.notable()
+    /// Returns the reports of the [`Fleet::priority_members`] members that are not shutting down.
+    pub(crate) fn priority_reports(&self) -> impl Iterator<Item = (&Member, &Report)> {
+        self.priority_members()
             .filter(|member| !member.is_leaving())
             .filter_map(|member| Some((member, member.report.as_deref()?)))
     }
 
     /// Returns the controllers that accept the events of ephemeral nodes; see [`Input::Hosts`].
-    pub(crate) fn hosts(&self) -> Option<Vec<cairn_gossip::Member>> {
-        let controllers = || self.notable_reports().filter(|(member, _)| member.is_controller());
+    pub(crate) fn event_hosts(&self) -> Option<Vec<cairn_gossip::Member>> {
+        let controllers = || self.priority_reports().filter(|(member, _)| member.is_controller());
         let current = || controllers().filter(|(_, report)| report.level >= LEVEL_CONTENT);
         let available = current()
             .filter(|(_, report)| !report.disk_full)
@@ -257,9 +260,8 @@ impl Fleet {
             .then(|| available.map(|(peer, addr)| cairn_gossip::Member { peer, addr }).collect())
     }
 
-    /// Returns whether some member has used a higher generation of a channel.
-    pub(crate) fn has_used_above(&self, channel: &str, generation: u64) -> bool {
-        self.used
+    pub(crate) fn has_generation_above(&self, channel: &str, generation: u64) -> bool {
+        self.generation_counts
             .get(channel)
             .and_then(BTreeMap::last_key_value)
             .is_some_and(|(highest, _)| *highest > generation)
@@ -279,14 +281,14 @@ impl Fleet {
 
     /// Returns the active members that run a release before 0.2.
     pub(crate) fn outdated(&self) -> impl Iterator<Item = &Member> {
-        self.notable_reports()
+        self.priority_reports()
             .filter(|(_, report)| report.level < LEVEL_EXTENDED)
             .map(|(member, _)| member)
     }
 
     /// Returns the active members that run a release before 0.5.
     pub(crate) fn before_0_5(&self) -> impl Iterator<Item = &Member> {
-        let older = self.older.iter().filter_map(|node| self.members.get(node));
+        let older = self.before_0_5.iter().filter_map(|node| self.members.get(node));
         older.filter(|member| member.live.is_some() && !member.is_leaving())
     }
 
@@ -295,8 +297,8 @@ impl Fleet {
         self.active().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_GAMES))
     }
 
-    /// Returns the members that serve a channel, or may, and run a release before 0.5.
-    pub(crate) fn without_content(&self, channel: &str) -> impl Iterator<Item = &Member> {
+    /// Returns the members that may serve a channel and run a release before 0.5.
+    pub(crate) fn without_content_support(&self, channel: &str) -> impl Iterator<Item = &Member> {
         self.serving(channel).filter(|member| {
             member.report.as_ref().is_some_and(|report| report.level < LEVEL_CONTENT)
         })
@@ -311,7 +313,7 @@ impl Fleet {
     ) -> impl Iterator<Item = (&Member, u64)> {
         let generation_max = valid.map_or(u64::MAX, |valid| valid.saturating_add(FLOOR_LEAD_MAX));
         self.all().filter_map(move |member| {
-            let served = member.report.as_ref()?.served(channel)?;
+            let served = member.report.as_ref()?.channel(channel)?;
             let generation = served.generation.max(served.active_generation);
             (generation <= generation_max).then_some((member, generation))
         })

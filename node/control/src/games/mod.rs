@@ -11,8 +11,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::monitor::{Monitor, Observation};
 pub(crate) use self::tally::{Comparison, Tally};
 
-/// Maximum number of versions in a [`History`]: the live one, a baseline, and a superseded canary between
-/// them.
+/// Maximum number of versions in a [`History`]: the live version, a baseline and a superseded canary.
 const VERSIONS_MAX: usize = 3;
 
 /// The current state of a channel's games on one node.
@@ -52,7 +51,7 @@ impl Adoption {
         }
     }
 
-    pub(crate) fn then(self, later: Adoption) -> Adoption {
+    pub(crate) fn merge(self, later: Adoption) -> Adoption {
         if self == Adoption::Loaded { self } else { later }
     }
 }
@@ -99,7 +98,7 @@ pub(crate) struct Measurements {
     pub(crate) probe_error: Option<String>,
     /// The latest evaluations on the baseline, including those before the rollout.
     pub(crate) baseline_errors: ErrorSample,
-    /// Errors that fail the gate unless other nodes have them on the baseline, and the reason in that case.
+    /// Errors that fail the gate unless the baseline has them too, with the failure reason to report.
     pub(crate) errors: Option<(ErrorSample, String)>,
     /// The challenge nonces after which all the node's games have made progress.
     pub(crate) confirmed: Vec<u64>,

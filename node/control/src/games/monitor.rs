@@ -10,9 +10,9 @@ use super::tally::{Comparison, LOOP_UPTIME_MS, Tally};
 use super::{GameHealth, GameState, History};
 
 /// A game without progress for this long is silent.
-const SILENCE: Duration = Duration::from_secs(10);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Exits within this time count as one: they have one cause, such as the restart of a service.
-const BURST: Duration = Duration::from_secs(1);
+const BURST_WINDOW: Duration = Duration::from_secs(1);
 /// Maximum time that one observation adds. A suspended agent has no data for the gap.
 const OBSERVATION_MAX: Duration = Duration::from_secs(2);
 /// A crash loop is over after this time without an exit: twice the longest restart backoff of Kubernetes.
@@ -25,7 +25,8 @@ pub(crate) struct Observation {
     pub(crate) delta: Tally,
     /// The version that was served since the previous snapshot.
     pub(crate) version: Option<Digest>,
-    /// The games have not made progress since a rollback or a hang on an earlier version, so `delta` is no baseline.
+    /// Games are still recovering from a rollback or an earlier hang, so `delta` is excluded from the
+    /// baseline.
     pub(crate) is_recovering: bool,
     pub(crate) state: GameState,
     pub(crate) liveness: Liveness,
@@ -52,7 +53,7 @@ struct Streak {
 /// The games of one channel on this node.
 #[derive(Debug, Default)]
 pub(crate) struct Monitor {
-    observed: Option<Time>,
+    observed_at: Option<Time>,
     last: Liveness,
     state: GameState,
     version: Option<Digest>,
@@ -60,24 +61,24 @@ pub(crate) struct Monitor {
     history: History,
     reported: History,
     streak: Option<Streak>,
-    /// Everything outside crash loops and the current streak, on any version.
-    usual: Tally,
+    /// Totals over all versions, excluding crash loops and the current streak.
+    baseline: Tally,
 }
 
 impl Monitor {
-    /// Takes a snapshot while the node serves `version`. `is_withdrawn` returns whether a version is
-    /// quarantined. Games that end while the agent `is_leaving` are being stopped with their host.
+    /// Takes a snapshot while the node serves `version`. Exits are ignored while the agent `is_leaving`,
+    /// because the whole host is shutting down.
     pub(crate) fn observe(
         &mut self,
         liveness: Liveness,
         version: Option<Digest>,
-        is_withdrawn: impl Fn(Digest) -> bool,
+        is_quarantined: impl Fn(Digest) -> bool,
         is_leaving: bool,
         now: Time,
     ) -> Observation {
         let state = self.next_state(&liveness);
         let delta = if is_leaving { Tally::default() } else { self.delta(&liveness, state, now) };
-        (self.observed, self.state, self.last) = (Some(now), state, liveness.clone());
+        (self.observed_at, self.state, self.last) = (Some(now), state, liveness.clone());
         let previous = std::mem::replace(&mut self.version, version).or(version);
         let is_recovering = self.recovering_since.is_some();
         if let Some(previous) = previous.filter(|_| !is_recovering && delta != Tally::default()) {
@@ -87,9 +88,10 @@ impl Monitor {
         if previous != version {
             let is_return = version.is_some_and(|one| self.history.of(one) != Tally::default());
             // A process that has never made progress is not hung: it is silent on every version.
-            let has_worked = self.usual.game_ms > self.usual.silent_ms + SILENCE.as_millis() as u64;
+            let has_worked = self.baseline.game_ms
+                > self.baseline.silent_ms + SILENCE_TIMEOUT.as_millis() as u64;
             let is_inherited = is_recovering || (state == GameState::Silent && has_worked);
-            let is_rollback = is_return || previous.is_some_and(is_withdrawn);
+            let is_rollback = is_return || previous.is_some_and(is_quarantined);
             self.recovering_since = (is_rollback || is_inherited).then_some(now);
         }
         self.recovering_since
@@ -104,7 +106,7 @@ impl Monitor {
             0 => GameState::Absent,
             _ if liveness.probe_error.is_some() => GameState::Silent,
             _ if liveness.is_starting => GameState::Starting,
-            _ if liveness.quiet_for >= SILENCE => GameState::Silent,
+            _ if liveness.quiet_for >= SILENCE_TIMEOUT => GameState::Silent,
             _ => GameState::Running,
         }
     }
@@ -112,17 +114,18 @@ impl Monitor {
     fn delta(&self, liveness: &Liveness, state: GameState, now: Time) -> Tally {
         // Both ends are rounded, so that frequent snapshots lose no time.
         let millis = |at: Time| at.since(Time::ZERO).as_millis();
-        let elapsed = millis(now).saturating_sub(millis(self.observed.unwrap_or(now)));
+        let elapsed = millis(now).saturating_sub(millis(self.observed_at.unwrap_or(now)));
         let game_ms =
             elapsed.min(OBSERVATION_MAX.as_millis()) as u64 * u64::from(self.last.running);
         let (silent_ms, fell_silent) = match (self.state, state) {
             (GameState::Silent, _) => (game_ms, false),
             (_, GameState::Silent) => {
-                (SILENCE.as_millis() as u64 * u64::from(liveness.running), true)
+                (SILENCE_TIMEOUT.as_millis() as u64 * u64::from(liveness.running), true)
             }
             _ => (0, false),
         };
-        let is_burst = self.streak.as_ref().is_some_and(|one| now.since(one.last_exit) < BURST);
+        let is_burst =
+            self.streak.as_ref().is_some_and(|one| now.since(one.last_exit) < BURST_WINDOW);
         Tally {
             game_ms,
             silent_ms,
@@ -136,14 +139,14 @@ impl Monitor {
             streak if delta.exits > 0 => {
                 let tally = streak.as_ref().map_or(delta, |streak| streak.tally + delta);
                 let is_loop = streak.as_ref().is_some_and(|streak| streak.is_loop)
-                    || tally.compare_exits(self.usual) == Comparison::CrashLoop;
+                    || tally.compare_exits(self.baseline) == Comparison::CrashLoop;
                 *streak = Some(Streak { tally, last_exit: now, stable_ms: 0, is_loop });
             }
             Some(streak) => {
                 streak.tally = streak.tally + delta;
                 streak.stable_ms += delta.game_ms;
             }
-            None => self.usual = self.usual + delta,
+            None => self.baseline = self.baseline + delta,
         }
         let ended = self.streak.take_if(|streak| {
             is_new_version
@@ -151,7 +154,7 @@ impl Monitor {
                 || now.since(streak.last_exit) >= LOOP_EXPIRY
         });
         if let Some(streak) = ended.filter(|streak| !streak.is_loop) {
-            self.usual = self.usual + streak.tally;
+            self.baseline = self.baseline + streak.tally;
         }
     }
 
@@ -161,10 +164,10 @@ impl Monitor {
 
     /// Brings the reported history up to date, if it is outdated or this is the node's last report.
     pub(crate) fn refresh(&mut self, is_in_rollout: bool, is_leaving: bool) {
-        let outdates = |(version, tally): &(Digest, Tally)| {
-            tally.outdates(self.reported.of(*version), is_in_rollout)
+        let needs_report = |(version, tally): &(Digest, Tally)| {
+            tally.needs_report(self.reported.of(*version), is_in_rollout)
         };
-        if is_leaving || self.history.0.iter().any(outdates) {
+        if is_leaving || self.history.0.iter().any(needs_report) {
             self.reported.clone_from(&self.history);
         }
     }

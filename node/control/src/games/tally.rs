@@ -5,7 +5,7 @@ use std::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
-/// Fewer exits are never a crash loop.
+/// Minimum number of exits in a crash loop.
 const LOOP_EXITS_MIN: u64 = 3;
 /// Games in a crash loop live for less than this on average.
 pub(super) const LOOP_UPTIME_MS: u64 = 60_000;
@@ -28,7 +28,7 @@ pub(crate) struct Tally {
     pub(crate) silent_ms: u64,
     /// Exits that were not orderly.
     pub(crate) exits: u64,
-    /// The times that a game fell silent, or a probe began to fail.
+    /// Number of times that a game stopped making progress, or a probe began to fail.
     pub(crate) stalls: u64,
 }
 
@@ -55,18 +55,17 @@ impl Tally {
     }
 
     /// Merges two readings of the same counters.
-    pub(crate) fn latest(self, other: Tally) -> Tally {
+    pub(crate) fn merge_max(self, other: Tally) -> Tally {
         self.combine(other, u64::max)
     }
 
-    /// Returns whether there are more incidents than in `earlier`.
     pub(crate) fn has_incidents_since(self, earlier: Tally) -> bool {
         self.exits > earlier.exits || self.stalls > earlier.stalls
     }
 
-    /// Returns whether the change since `reported` warrants a new report. Times must grow by a share, so a
-    /// steady node reports ever more rarely.
-    pub(crate) fn outdates(self, reported: Tally, is_in_rollout: bool) -> bool {
+    /// Returns whether the change since `reported` warrants a new report. Time thresholds are proportional,
+    /// so a stable node reports less and less often.
+    pub(crate) fn needs_report(self, reported: Tally, is_in_rollout: bool) -> bool {
         let step = |ms: u64| if is_in_rollout { (ms / 4).max(1_000) } else { ms.max(60_000) };
         let has_grown = |now: u64, then: u64| now.saturating_sub(then) >= step(then);
         self.has_incidents_since(reported)
@@ -77,7 +76,7 @@ impl Tally {
     pub(crate) fn compare_exits(self, baseline: Tally) -> Comparison {
         let p = p_value((self.exits, self.game_ms), (baseline.exits, baseline.game_ms));
         let is_new = self.exits > 0 && baseline.exits == 0;
-        // Against a short baseline, a few matches may happen to end soon after the switch.
+        // With little baseline data, a few matches that end soon after activation may be a coincidence.
         let is_clear = p < P_HOLD || self.exits >= 2 * LOOP_EXITS_MIN;
         let uptime_ms = if is_clear { LOOP_UPTIME_MS } else { LOOP_UPTIME_MS / 10 };
         let is_short_lived = self.game_ms < uptime_ms.saturating_mul(self.exits);
@@ -111,13 +110,13 @@ impl Tally {
     }
 
     /// Returns whether the baseline stalls about as often.
-    pub(crate) fn stalls_like(self, baseline: Tally) -> bool {
+    pub(crate) fn has_similar_stalls(self, baseline: Tally) -> bool {
         baseline.stalls > 0
             && p_value((self.stalls, self.game_ms), (baseline.stalls, baseline.game_ms)) >= P_HOLD
     }
 
     /// Returns whether the baseline is silent for about the same share of its time.
-    pub(crate) fn is_silent_like(self, baseline: Tally) -> bool {
+    pub(crate) fn has_similar_silence(self, baseline: Tally) -> bool {
         self.silent_ms > 0 && baseline.allows_silence(self.silent_share())
     }
 
@@ -207,7 +206,13 @@ mod tests {
     #[test]
     fn silence_is_usual_only_at_a_similar_share() {
         let silent = |silent_ms| Tally { game_ms: 100, silent_ms, ..Tally::default() };
-        assert!(silent(30).is_silent_like(silent(20)) && silent(100).is_silent_like(silent(90)));
-        assert!(!silent(1).is_silent_like(silent(0)) && !silent(90).is_silent_like(silent(50)));
+        assert!(
+            silent(30).has_similar_silence(silent(20))
+                && silent(100).has_similar_silence(silent(90))
+        );
+        assert!(
+            !silent(1).has_similar_silence(silent(0))
+                && !silent(90).has_similar_silence(silent(50))
+        );
     }
 }

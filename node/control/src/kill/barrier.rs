@@ -27,8 +27,7 @@ impl<T> Default for Barrier<T> {
 }
 
 impl<T> Barrier<T> {
-    /// Returns `item` if it may pass now, and holds it otherwise. `knows_others` is false for a node that has
-    /// no peer to wait for.
+    /// Returns `item` if it may pass now, and holds it otherwise. A node that knows no peers does not wait.
     pub fn pass(&mut self, item: T, knows_others: bool, now: Time) -> Option<T> {
         if !self.synced.is_empty() || !knows_others {
             return Some(item);
@@ -39,7 +38,7 @@ impl<T> Barrier<T> {
     }
 
     /// Records that a peer has sent its kill switches, and returns the held items.
-    pub fn synced(&mut self, peer: Peer) -> Vec<T> {
+    pub fn mark_synced(&mut self, peer: Peer) -> Vec<T> {
         self.synced.insert(peer);
         self.release()
     }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub(super) const DOCUMENT: &str = "kill";
 /// The format that this release writes, and the only one it reads.
 const FORMAT: u8 = 1;
-/// Maximum size of an encoded record, without the record that it ends. A longer one is refused.
+/// Maximum size of an encoded record, excluding the embedded record in `ends`.
 pub const KILL_BYTES_MAX: usize = 4 * 1024;
 /// Maximum size of channel and name together.
 const NAME_BYTES_MAX: usize = 255;
@@ -35,7 +35,7 @@ pub struct Kill {
     pub time_ms: u64,
     /// Time until the leader enables the rule again, by a monotonic clock.
     pub duration_ms: Option<u64>,
-    /// The operator's signed record that the leader ends with this one.
+    /// For an expiry, the operator's signed kill that has expired.
     pub ends: Option<Bytes>,
     /// The kills that this record supersedes. Records of releases before 0.2 have none, and supersede all
     /// kills with a lower counter. Appended to the encoding, where those releases skip it.
@@ -84,10 +84,10 @@ impl Kill {
 
     fn check(&self, encoded_bytes: usize) -> Result<(), Fault> {
         let own = encoded_bytes.saturating_sub(self.ends.as_ref().map_or(0, Bytes::len));
-        let named = self.channel.len() + self.rule.len();
+        let name_bytes = self.channel.len() + self.rule.len();
         for (subject, actual, max) in [
             ("kill bytes", own, KILL_BYTES_MAX),
-            ("bytes of the names in a kill", named, NAME_BYTES_MAX),
+            ("bytes of the names in a kill", name_bytes, NAME_BYTES_MAX),
         ] {
             if actual > max {
                 return Err(Fault::OverLimit { subject, actual: actual as u64, max: max as u64 });
@@ -97,7 +97,7 @@ impl Kill {
     }
 
     /// Returns the name of the record's register. Channel names contain no space.
-    pub fn register(&self) -> String {
+    pub fn register_name(&self) -> String {
         format!("{} {}", self.channel, self.rule)
     }
 
@@ -118,7 +118,6 @@ impl Kill {
 /// A [`Kill`] with its signature, not yet verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The decoded body.
     pub kill: Kill,
     pub signed: Signed,
 }
@@ -153,8 +152,8 @@ impl Record {
         }
     }
 
-    /// Returns the record that this one ends, if it is an expiry.
-    pub(crate) fn expired(&self) -> Result<Option<Record>, Fault> {
+    /// Returns the embedded kill, if this record is an expiry.
+    pub(crate) fn expired_kill(&self) -> Result<Option<Record>, Fault> {
         let decode = |bytes: &Bytes| match postcard::take_from_bytes(bytes) {
             Ok((signed, [])) => Record::new(signed),
             Ok((_, rest)) => Err(Fault::Trailing { subject: DOCUMENT, extra_bytes: rest.len() }),
@@ -179,7 +178,7 @@ impl Record {
         let own = |kill: &Kill| {
             kill.seen.clone().unwrap_or(Seen { below: kill.counter, kills: Vec::new() })
         };
-        let Ok(Some(expired)) = self.expired() else { return own(&self.kill) };
+        let Ok(Some(expired)) = self.expired_kill() else { return own(&self.kill) };
         let mut seen = own(&expired.kill);
         seen.kills.push(expired.id());
         seen

@@ -44,8 +44,8 @@ impl Register {
         let concurrent = concurrent.into_iter().map(Record::new).collect::<Result<_, _>>()?;
         let register = Register { latest: Record::new(latest)?, concurrent };
         // Any peer can combine signed records, so only the result of a merge is accepted.
-        let name = register.latest.kill.register();
-        let is_merged = register.records().all(|record| record.kill.register() == name)
+        let name = register.latest.kill.register_name();
+        let is_merged = register.records().all(|record| record.kill.register_name() == name)
             && register.merge(&register).notice() == *notice;
         match rest.is_empty() || is_merged {
             true => Ok(register),
@@ -53,7 +53,6 @@ impl Register {
         }
     }
 
-    /// Encodes the register.
     pub fn notice(&self) -> Notice {
         let concurrent: Vec<&Signed> =
             self.concurrent.iter().map(|record| &record.signed).collect();
@@ -129,15 +128,19 @@ impl Register {
     }
 
     /// Returns the digests of all signed records, which `cairn keys revoke --keep-live` keeps valid.
-    pub fn signed(&self) -> Vec<Digest> {
-        let expired = self.latest.expired().ok().flatten();
+    pub fn signed_digests(&self) -> Vec<Digest> {
+        let expired = self.latest.expired_kill().ok().flatten();
         self.records().chain(&expired).map(Record::digest).collect()
     }
 }
 
 impl From<&Register> for NoticeInfo {
     fn from(register: &Register) -> NoticeInfo {
-        NoticeInfo { name: register.latest.kill.register(), order: register.order(), epoch: None }
+        NoticeInfo {
+            name: register.latest.kill.register_name(),
+            order: register.order(),
+            epoch: None,
+        }
     }
 }
 
@@ -154,7 +157,7 @@ mod tests {
     }
 
     /// Returns the record of an operator who sees `before`.
-    fn after(before: Option<&Register>, off: bool, reason: &str) -> Register {
+    fn successor(before: Option<&Register>, off: bool, reason: &str) -> Register {
         signed(&Kill {
             channel: "hunt/prod".to_owned(),
             rule: "pay".to_owned(),
@@ -175,16 +178,16 @@ mod tests {
 
     #[test]
     fn kill_wins_over_concurrent_unkill() {
-        let first = after(None, true, "first");
-        let unkill = after(Some(&first), false, "false alarm");
+        let first = successor(None, true, "first");
+        let unkill = successor(Some(&first), false, "false alarm");
         assert_eq!(merged(&first, &unkill), unkill);
 
-        let unseen = after(None, true, "unseen");
+        let unseen = successor(None, true, "unseen");
         let both = merged(&unkill, &unseen);
         assert_eq!((both.effective().off, both.effective().reason.as_str()), (true, "unseen"));
         assert_eq!(merged(&both, &first), both);
 
-        let fixed = after(Some(&both), false, "fixed");
+        let fixed = successor(Some(&both), false, "fixed");
         for older in [&first, &unkill, &unseen, &both] {
             assert_eq!(merged(&fixed, older), fixed);
         }
@@ -192,8 +195,8 @@ mod tests {
 
     #[test]
     fn a_kill_survives_being_merged_with_another_kill() {
-        let (a, b) = (after(None, true, "a"), after(None, true, "b"));
-        let unkill = after(Some(&a), false, "only a");
+        let (a, b) = (successor(None, true, "a"), successor(None, true, "b"));
+        let unkill = successor(Some(&a), false, "only a");
         assert_eq!(merged(&merged(&a, &b), &unkill).effective().reason, "b");
         let expiry = signed(&a.latest.expiry("leader", 0));
         assert!(!merged(&a, &expiry).effective().off);
@@ -202,9 +205,9 @@ mod tests {
 
     #[test]
     fn superseded_kill_is_not_resurrected_by_long_history() {
-        let mut history = vec![after(None, true, "first")];
+        let mut history = vec![successor(None, true, "first")];
         for count in 1..200 {
-            history.push(after(history.last(), count % 2 == 0, "again"));
+            history.push(successor(history.last(), count % 2 == 0, "again"));
         }
         let last = history.last().unwrap();
         assert!(last.seen().kills.len() <= SEEN_MAX);
@@ -213,26 +216,27 @@ mod tests {
 
     #[test]
     fn an_unkill_of_an_older_release_supersedes_all_lower_counters() {
-        let kill = after(None, true, "first");
-        let unkill = signed(&Kill { seen: None, ..after(Some(&kill), false, "old").latest.kill });
-        assert_eq!(merged(&after(None, true, "other"), &unkill), unkill);
+        let kill = successor(None, true, "first");
+        let unkill =
+            signed(&Kill { seen: None, ..successor(Some(&kill), false, "old").latest.kill });
+        assert_eq!(merged(&successor(None, true, "other"), &unkill), unkill);
     }
 
     #[test]
     fn a_superseded_kill_cannot_be_attached_to_its_unkill() {
-        let kill = after(None, true, "first");
-        let latest = after(Some(&kill), false, "fixed").latest;
+        let kill = successor(None, true, "first");
+        let latest = successor(Some(&kill), false, "fixed").latest;
         let forged = Register { latest, concurrent: vec![kill.latest] };
         assert!(Register::decode(&forged.notice()).is_err());
     }
 
     #[test]
     fn a_kill_after_a_restore_survives_the_higher_counters_of_the_lost_history() {
-        let backup = after(Some(&after(None, true, "old")), false, "old");
+        let backup = successor(Some(&successor(None, true, "old")), false, "old");
         let mut lost = backup.clone();
         for off in [true, false, true, false] {
-            lost = after(Some(&lost), off, "lost");
+            lost = successor(Some(&lost), off, "lost");
         }
-        assert_eq!(merged(&after(Some(&backup), true, "new"), &lost).effective().reason, "new");
+        assert_eq!(merged(&successor(Some(&backup), true, "new"), &lost).effective().reason, "new");
     }
 }

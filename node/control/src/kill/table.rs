@@ -36,13 +36,13 @@ struct Entry {
 pub struct Disabled {
     /// Each killed rule or fragment, with the rules that a fragment had when it was killed.
     kills: Vec<(String, Vec<String>)>,
-    /// Differs after every change.
+    /// A change token, which differs after every change.
     pub changes: u64,
 }
 
 impl Disabled {
-    /// Returns the names to disable in a version: those that were killed, and the rules that have left a
-    /// killed fragment. `is_in` returns whether the version has a rule in a fragment.
+    /// Returns the names to disable in a version: the killed names, and rules that have moved out of a killed
+    /// fragment. `is_in(rule, fragment)` tests membership in that version.
     pub fn names(&self, is_in: impl Fn(&str, &str) -> bool) -> Vec<String> {
         let names = self.kills.iter().flat_map(|(name, rules)| {
             std::iter::once(name).chain(rules.iter().filter(|rule| !is_in(rule, name)))
@@ -54,14 +54,14 @@ impl Disabled {
 impl Kills {
     /// Stores a register that the replica has merged and made durable.
     pub fn insert(&mut self, register: Register, now: Time) {
-        let name = register.latest().kill.register();
+        let name = register.latest().kill.register_name();
         self.revoked.remove(&name);
         self.entries.insert(name, Entry { register, since: now, is_expiring: false });
     }
 
     /// Removes a register whose signer was revoked. Its rules stay disabled for a grace period.
     pub fn remove(&mut self, register: &Register, now: Time) {
-        let removed = self.entries.remove_entry(&register.latest().kill.register());
+        let removed = self.entries.remove_entry(&register.latest().kill.register_name());
         if let Some((name, entry)) = removed.filter(|(_, entry)| entry.register.effective().off) {
             self.revoked.insert(name, (entry.register, now.plus(REVOCATION_GRACE)));
         }
@@ -76,7 +76,7 @@ impl Kills {
     /// Returns the result of submitting `record`: `Ok` once it is stored, the kill or unkill in effect if
     /// another record superseded it, and `None` while neither is the case.
     pub fn outcome(&self, record: &Record) -> Option<Result<(), &Kill>> {
-        let register = &self.entries.get(&record.kill.register())?.register;
+        let register = &self.entries.get(&record.kill.register_name())?.register;
         if register.records().any(|stored| stored == record) {
             return Some(Ok(()));
         }
@@ -131,7 +131,6 @@ impl Kills {
         expired.collect()
     }
 
-    /// Returns the time at which the next kill expires.
     pub(crate) fn next_expiry(&self, now: Time) -> Option<Time> {
         let lapses = self.revoked.values().map(|(_, until)| *until);
         self.entries
@@ -159,7 +158,7 @@ impl Kills {
                 confirmed: 0,
                 nodes: 0,
                 behind: Vec::new(),
-                signed: register.signed(),
+                signed: register.signed_digests(),
                 seen: Some(register.seen()),
                 rules: kill.rules.clone(),
             }

@@ -14,23 +14,21 @@ use crate::host::Host;
 use crate::recovery::Start;
 use crate::report::{Report, report_interval};
 
-/// The longest time by which the census of a large fleet lags.
+/// Maximum interval between census updates in a large fleet.
 const CENSUS_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
 /// A controller's latest census.
 #[derive(Debug)]
 pub(super) struct CachedCensus {
     pub(super) census: Census,
-    /// The number of membership changes included; `None` if the census has missing members, which expire by
-    /// time.
+    /// Number of membership changes included; `None` while the census has missing members, which time out.
     changes_count: Option<u64>,
     at: Time,
     is_saved: bool,
 }
 
 impl Control {
-    /// Loads the census from this node's disk, or from the archive. `value` is empty if there is known to be
-    /// none.
+    /// Loads the census from disk or from the archive. An empty `value` means that no census exists.
     pub fn load_census(&mut self, value: &[u8], now: Time) {
         let value = if self.profile.defects.members_forgotten.is_on() { &[] } else { value };
         self.discovery.may_be_lost = self.profile.start == Start::Rebuilt && value.is_empty();
@@ -42,8 +40,8 @@ impl Control {
         self.election.is_joining() || self.awaits_members
     }
 
-    /// Returns whether peers may rely on this node's members. After the loss of etcd, a controller that is
-    /// alone cannot tell at first that its fleet is not new.
+    /// Returns whether peers may rely on this node's member list. After etcd is lost, a lone controller
+    /// cannot at first distinguish its fleet from a new one.
     pub(super) fn supplies_members(&self, now: Time) -> bool {
         self.discovery.knows_members()
             && (self.own.knows_members
@@ -83,7 +81,7 @@ impl Control {
         });
     }
 
-    /// Saves a changed census. A node that `is_leaving` has no later chance.
+    /// Saves a changed census. The rate limit does not apply during shutdown.
     pub(super) fn save_census(
         &mut self,
         replica: &Replica,
@@ -114,7 +112,7 @@ impl Control {
         }
         let all = self.locked_out(host);
         let blocker = |channel: &str| {
-            let hosts = lockout::hosts(&all, channel)?;
+            let hosts = lockout::host_list(&all, channel)?;
             let is_served = self.reports().any(|one| !one.no_games && one.may_serve(channel));
             (!is_served).then(|| blockers::locked_out(channel, &hosts))
         };

@@ -24,10 +24,10 @@ use crate::games::Monitor;
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::recovery::{Recovery, Start};
-use crate::report::{LEVEL, Report, Served, report_interval};
+use crate::report::{ChannelReport, LEVEL, Report, report_interval};
 use crate::rollout::{Gatekeeper, Leader, Rollouts};
 use crate::supply::Supply;
-use crate::survey::{Panel, SurveyRequest, Topic};
+use crate::survey::{Respondents, SurveyRequest, Topic};
 use crate::{channel, durability, epoch};
 
 /// The period of [`Control::poll`] when nothing happens.
@@ -53,7 +53,6 @@ pub enum NodeRole {
 #[derive(Clone, Debug)]
 pub struct Profile {
     pub node: NodeId,
-    /// The display name.
     pub name: String,
     pub channels: Vec<String>,
     pub role: NodeRole,
@@ -61,7 +60,6 @@ pub struct Profile {
     pub api: Option<String>,
     /// Whether the previous process ended without a graceful stop.
     pub follows_crash: bool,
-    /// The origin of the node's state.
     pub start: Start,
     /// Seeded defects, for the simulation.
     #[doc(hidden)]
@@ -131,7 +129,7 @@ pub struct Control {
     /// For each channel, the time since which some node has been ahead of its record.
     ahead_since: BTreeMap<String, Time>,
     /// The last [`Input::Hosts`].
-    hosts: Option<Vec<Member>>,
+    event_hosts: Option<Vec<Member>>,
     next_poll: Time,
 }
 
@@ -162,18 +160,17 @@ impl Control {
             games_due: Time::ZERO,
             anonymous_since: None,
             ahead_since: BTreeMap::new(),
-            hosts: Some(Vec::new()),
+            event_hosts: Some(Vec::new()),
             next_poll: now,
         }
     }
 
-    /// Returns this node's relation to the coordinator.
     pub fn election(&self) -> &Election {
         &self.election
     }
 
     /// Records an update about the coordinator, and makes the next poll due immediately.
-    pub fn coordinator(&mut self, event: election::Event) {
+    pub fn on_coordinator_event(&mut self, event: election::Event) {
         if matches!(event, election::Event::Foreign(Some(_))) {
             self.durability.end_watch();
         }
@@ -191,7 +188,6 @@ impl Control {
         &mut self.kills
     }
 
-    /// Returns the time at which [`Control::poll`] is due.
     pub fn next_poll(&self) -> Time {
         self.next_poll
     }
@@ -200,7 +196,7 @@ impl Control {
     pub fn poll(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
         let (mut effects, facts, replica) = (Vec::new(), host.facts(), core.replica());
         match replica.config().is_ephemeral && !self.supply.needs_more_suppliers() {
-            true => self.fleet.follow(replica),
+            true => self.fleet.apply_changes(replica),
             false => self.fleet.refresh(replica),
         }
         let watched = self.election.watches();
@@ -218,10 +214,10 @@ impl Control {
         if let Some(hosts) = replica
             .config()
             .is_ephemeral
-            .then(|| self.fleet.hosts())
-            .filter(|hosts| *hosts != self.hosts)
+            .then(|| self.fleet.event_hosts())
+            .filter(|hosts| *hosts != self.event_hosts)
         {
-            self.hosts.clone_from(&hosts);
+            self.event_hosts.clone_from(&hosts);
             effects.push(Effect::Gossip(Input::Hosts(hosts)));
         }
         if !self.fleet.is_partial() {
@@ -232,7 +228,7 @@ impl Control {
             effects.extend(self.recovery.take_unsaved().map(Effect::SaveFloor));
         }
         effects.extend(self.kills.take_lapsed(now).into_iter().map(Effect::KillLapsed));
-        effects.extend(self.search(core, host, now));
+        effects.extend(self.find_missing_versions(core, host, now));
         effects.extend(self.create_fleet_id(replica, &facts, now));
         if facts.has_controller_key {
             let revoked = replica.channels().filter(|name| replica.revoked(name).is_some());
@@ -247,7 +243,7 @@ impl Control {
                     .map(|kill| Effect::SignKill(kill.expiry(&self.profile.name, facts.time_ms))),
             );
             let (current, age) = replica.epoch(now);
-            let due = epoch::due(current, age, facts.epoch_age);
+            let due = epoch::next_if_due(current, age, facts.epoch_age);
             let revoked_by = facts.epoch_revoked_by.filter(|_| current.number > 0 || due.is_some());
             let replacement = revoked_by.map(|serial| epoch::replacement(current, serial));
             effects.extend(replacement.or(due).map(Effect::SignEpoch));
@@ -284,7 +280,7 @@ impl Control {
         let channels = channel::statuses(core, host, &self.profile.channels);
         // An agent's neighbours may not hold its new version, and then the search must begin at once.
         let is_new = |one: &ChannelStatus| {
-            self.own.served(&one.channel).is_some_and(|known| known.generation < one.generation)
+            self.own.channel(&one.channel).is_some_and(|known| known.generation < one.generation)
         };
         if self.profile.role == NodeRole::Agent && channels.iter().any(is_new) {
             self.next_poll = self.next_poll.min(now.plus(JOINING_PERIOD));
@@ -294,7 +290,7 @@ impl Control {
         let census = self.save_census(replica, facts.leaving, now);
         let report = Report {
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
-            channels: channels.into_iter().map(Served::from).collect(),
+            channels: channels.into_iter().map(ChannelReport::from).collect(),
             reachability: self.election.reachability(),
             api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
             stored: self.durability.report(),
@@ -318,13 +314,13 @@ impl Control {
             labels: Some(selector.labels.to_vec()),
             read_only: self.election.own_read_only().cloned(),
             relayed: match self.profile.defects.forget_failures.is_on() {
-                false => self.rollouts.relayed(self.election.watches()),
+                false => self.rollouts.failures_to_relay(self.election.watches()),
                 true => Vec::new(),
             },
         };
         let becomes_canary = report.rollouts.iter().filter(|part| part.included).any(|part| {
             let known = self.own.rollout(&part.channel).map(|known| known.generation);
-            let active = self.own.served(&part.channel).and_then(|served| served.active_digest);
+            let active = self.own.channel(&part.channel).and_then(|served| served.active_digest);
             let target = replica.directive(&part.channel).map(|one| one.target.digest);
             known != Some(part.generation) && active != target
         });
@@ -356,17 +352,17 @@ impl Control {
         all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
     }
 
-    /// Chooses the nodes to query about the games of a channel. During a staged rollout a preview compares
-    /// with the baseline, so it leaves out the canaries.
-    pub fn panel(&mut self, core: &Agent, question: &SurveyRequest) -> Panel {
+    /// Chooses the nodes to survey about a channel's games. Previews exclude canaries, to compare with the
+    /// baseline.
+    pub fn respondents(&mut self, core: &Agent, request: &SurveyRequest) -> Respondents {
         self.fleet.refresh(core.replica());
-        let is_preview = matches!(question.topic, Topic::Preview(_));
+        let is_preview = matches!(request.topic, Topic::Preview(_));
         let staged = core
             .replica()
-            .directive(&question.channel)
+            .directive(&request.channel)
             .filter(|one| is_preview && one.rollout.is_some());
         let excluded = staged.map(|directive| directive.target.digest);
-        Panel::choose(&self.fleet, (self.profile.node, &self.own), &question.channel, excluded)
+        Respondents::choose(&self.fleet, (self.profile.node, &self.own), &request.channel, excluded)
     }
 
     /// Replaces this node's report, and returns its encoding.
@@ -387,11 +383,10 @@ impl Control {
         bytes
     }
 
-    /// Returns the names of the members that ignore the channels of events, as of the last poll, if there are
-    /// any.
-    pub fn ignoring_channels(&self) -> Option<String> {
+    /// Returns the names of any members too old to support per-channel events, as of the last poll.
+    pub fn without_event_channels(&self) -> Option<String> {
         let older: Vec<String> = self.fleet.before_0_5().map(|member| member.name()).collect();
-        (!older.is_empty()).then(|| crate::report::names(&older))
+        (!older.is_empty()).then(|| crate::report::name_list(&older))
     }
 
     /// Returns whether this node fires the timers while no leader is elected, as of the last poll: the
@@ -399,7 +394,7 @@ impl Control {
     /// lowest long-lived agent; an ephemeral one could not publish.
     pub fn is_fallback_leader(&self, core: &Agent) -> bool {
         let own = core.replica().stream().origin;
-        let controller = self.fleet.notable().find(|member| member.is_controller());
+        let controller = self.fleet.priority_members().find(|member| member.is_controller());
         if self.profile.role != NodeRole::Agent {
             return controller.is_none_or(|lowest| own < lowest.node);
         }
@@ -410,7 +405,7 @@ impl Control {
     }
 
     /// Returns whether other nodes are known, and all have announced their shutdown.
-    pub fn all_others_leave(&mut self, core: &Agent) -> bool {
+    pub fn are_all_peers_leaving(&mut self, core: &Agent) -> bool {
         self.fleet.refresh(core.replica());
         self.fleet.all().next().is_some() && self.fleet.all().all(|member| member.is_leaving())
     }

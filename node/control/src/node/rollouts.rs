@@ -25,12 +25,12 @@ impl Control {
                 liveness.unclean_exits = 0;
             }
             let version = host.serving(channel).map(|serving| serving.digest);
-            let is_withdrawn = |digest| {
+            let is_quarantined = |digest| {
                 let directive = core.replica().directive(channel).into_iter();
                 directive.flat_map(|one| &one.quarantined).any(|one| one.version.digest == digest)
             };
             let monitor = self.monitors.entry(channel.clone()).or_default();
-            let games = monitor.observe(liveness, version, is_withdrawn, is_leaving, now);
+            let games = monitor.observe(liveness, version, is_quarantined, is_leaving, now);
             let challenge =
                 self.rollouts.challenges().find(|one| one.0 == channel).map(|one| one.1);
             let part = self.gatekeeper.check(&context, channel, &games, challenge);
@@ -52,8 +52,8 @@ impl Control {
         self.rollouts.restore(channel, evidence);
     }
 
-    /// [`Control::decide`], with the evidence to load and store. Until a rollout's stored evidence is restored, only
-    /// a failure that needs no baseline moves it.
+    /// Like [`Control::decide`], and also returns the evidence to load and store. Until its stored evidence
+    /// is loaded, a rollout cannot advance, and rolls back only on a failure that needs no baseline.
     pub fn agenda(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Agenda {
         let mut agenda = Agenda { decisions: self.decide(core, host, now), ..Agenda::default() };
         if !self.election.is_leader() || !host.facts().has_controller_key {

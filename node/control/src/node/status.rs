@@ -78,13 +78,13 @@ impl Control {
             replica.channels().filter_map(|name| blockers::channel(replica, &self.rollouts, name));
         let ahead = self.ahead_since.iter().filter(|(_, since)| now.since(**since) >= AHEAD_GRACE);
         let ahead = ahead.filter_map(|(name, _)| {
-            let nodes = Some(self.ahead(core, name)).filter(|nodes| !nodes.is_empty())?;
+            let nodes = Some(self.nodes_ahead(core, name)).filter(|nodes| !nodes.is_empty())?;
             Some(blockers::generation_ahead(name, replica.generation(name), &nodes))
         });
         let certificate =
             facts.certificate.and_then(|own| blockers::certificate(own, facts.time_ms));
         // When many nodes fail at once, SWIM needs several rounds to declare all of them down.
-        let holders = self.fleet.notable_reports().filter(|(_, report)| !report.keyless);
+        let holders = self.fleet.priority_reports().filter(|(_, report)| !report.keyless);
         let mut holders = holders.filter_map(|(member, _)| member.live.as_ref()).peekable();
         let is_losing_key = !facts.has_controller_key
             && holders.peek().is_some()
@@ -107,18 +107,17 @@ impl Control {
         // A controller without a channel watches them all.
         let all = core.replica().channels().filter(|_| own.is_empty());
         let watched = own.iter().map(String::as_str).chain(all);
-        let ahead = watched.filter(|name| !self.ahead(core, name).is_empty());
+        let ahead = watched.filter(|name| !self.nodes_ahead(core, name).is_empty());
         let since =
             |name: &str| (name.to_owned(), self.ahead_since.get(name).copied().unwrap_or(now));
         self.ahead_since = ahead.map(since).collect();
     }
 
-    /// Returns the live nodes, this one included, that have used a higher generation than this node's record
-    /// has.
-    fn ahead(&self, core: &Agent, channel: &str) -> Vec<String> {
+    /// Returns the live nodes, including this one, whose generation is ahead of this node's record.
+    fn nodes_ahead(&self, core: &Agent, channel: &str) -> Vec<String> {
         let generation = core.replica().generation(channel);
         let own = (self.active_generation(channel) > generation).then(|| self.own.name.clone());
-        if !self.fleet.has_used_above(channel, generation) {
+        if !self.fleet.has_generation_above(channel, generation) {
             return own.into_iter().collect();
         }
         let others = self
@@ -128,7 +127,7 @@ impl Control {
     }
 
     fn active_generation(&self, channel: &str) -> u64 {
-        self.own.served(channel).map_or(0, |served| served.active_generation)
+        self.own.channel(channel).map_or(0, |served| served.active_generation)
     }
 
     fn generations<'a>(
@@ -159,20 +158,24 @@ impl Control {
                 .copied()
                 .collect()
         };
-        let held = versions(&|_, bundle| bundle.complete);
+        let stored = versions(&|_, bundle| bundle.complete);
         let fetching = versions(&|digest, bundle| {
             bundle.wanted && !bundle.complete && !self.supply.is_missing(replica, digest)
         });
         let view = |channel: &str| {
             let recorded = replica.directive(channel).map_or(0, |directive| directive.generation);
             let used = self.generations(core, channel).map(|(_, generation)| generation);
-            let own = self.own.served(channel).map(|_| self.own.name.clone());
+            let own = self.own.channel(channel).map(|_| self.own.name.clone());
             let used = used.fold(recorded.max(self.active_generation(channel)), u64::max);
-            let named = replica.channel(channel).map(|one| one.versions()).unwrap_or_default();
+            let referenced = replica.channel(channel).map(|one| one.versions()).unwrap_or_default();
             let served = self.fleet.active().filter_map(|member| {
-                supply::offered(member.report.as_ref()?.served(channel)?, recorded, &named)
+                supply::available_version(
+                    member.report.as_ref()?.channel(channel)?,
+                    recorded,
+                    &referenced,
+                )
             });
-            // The report may be that of a dead node, and no source has answered.
+            // Skip versions for which no source has responded: the reporting node may be dead.
             let served = served.filter(|digest| {
                 replica.bundle(digest).is_none_or(|one| !(one.wanted && one.lacks_source))
             });
@@ -188,11 +191,15 @@ impl Control {
                     .into_iter()
                     .chain(self.fleet.serving(channel).map(Member::name))
                     .collect(),
-                outdated: self.fleet.outdated().map(Member::name).collect(),
+                before_0_2: self.fleet.outdated().map(Member::name).collect(),
                 before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
                 before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
-                without_content: self.fleet.without_content(channel).map(Member::name).collect(),
-                available: held.iter().copied().chain(served).collect(),
+                without_content_support: self
+                    .fleet
+                    .without_content_support(channel)
+                    .map(Member::name)
+                    .collect(),
+                available: stored.iter().copied().chain(served).collect(),
                 fetching: fetching.clone(),
                 rollbacks: crate::receipt::rollbacks(replica, channel),
             }
@@ -232,7 +239,7 @@ impl Control {
     fn kill_progress(&self, host: &dyn Host, channel: Option<&str>) -> Vec<KillStatus> {
         let (digest, is_written) = (self.kills.digest(), !host.facts().kills_unwritten);
         let progress = |kill: KillStatus| {
-            let own = self.own.served(&kill.channel).map(|_| (self.own.name.clone(), is_written));
+            let own = self.own.channel(&kill.channel).map(|_| (self.own.name.clone(), is_written));
             let others = self.fleet.serving(&kill.channel).map(|member| {
                 (member.name(), member.report.as_ref().is_some_and(|report| report.kills == digest))
             });

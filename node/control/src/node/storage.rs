@@ -26,7 +26,7 @@ const FLEET_ID_DELAY: Duration = Duration::from_secs(2);
 pub struct Snapshot {
     /// The notices that belong in the archive.
     pub notices: Vec<Notice>,
-    /// The channels that have a record. With one, the fleet needs an id.
+    /// The channels that have a record. The fleet needs an id as soon as there is one.
     pub channels: Vec<String>,
     /// The retained versions, in the order of [`content::retained`].
     pub retained: Vec<Retained>,
@@ -40,7 +40,7 @@ pub struct Snapshot {
 
 impl Control {
     /// Records what this node's watch has found in the coordinator. The next poll is due at once.
-    pub fn stored(&mut self, event: durability::Event) {
+    pub fn on_storage_event(&mut self, event: durability::Event) {
         self.durability.handle(event);
         self.next_poll = Time::ZERO;
     }
@@ -58,7 +58,7 @@ impl Control {
         let cached = self.census.as_ref().filter(|_| self.election.is_archiver());
         Snapshot {
             census: cached.map(|cached| cached.census.encode()),
-            notices: durability::archived(replica, host.key_list()),
+            notices: durability::notices_to_archive(replica, host.key_list()),
             channels: replica.channels().map(str::to_owned).collect(),
             retained: content::retained(replica),
             may_evict: self.durability.knows_all_records(replica),
@@ -70,8 +70,8 @@ impl Control {
     /// is complete here and not in etcd. Two copies are required, unless the fleet has only one controller.
     ///
     /// # Errors
-    /// While no other controller has confirmed its copy: the effects that query the live ones.
-    pub fn copies(
+    /// Until another controller confirms its copy, returns the effects that query the live controllers.
+    pub fn durable_copies(
         &mut self,
         core: &Agent,
         digest: &Digest,
@@ -113,9 +113,9 @@ impl Control {
         self.durability.observe(replica, host.key_list(), &self.fleet, context, now);
     }
 
-    /// Records that this node has admitted a record. A new fleet's first one may precede the watch's first answer,
-    /// and must not be taken for a restored one.
-    pub fn proposed(&mut self, record: &ChannelRecord) {
+    /// Notes that this node has admitted a record. A new fleet's first record may arrive before the watch has
+    /// synchronized, and must not be mistaken for a restored record.
+    pub fn on_proposed(&mut self, record: &ChannelRecord) {
         if order(Some(record)).0 == 1 {
             self.recovery.settle(0);
             self.next_poll = Time::ZERO;
@@ -132,7 +132,7 @@ impl Control {
         };
         // Only the search for a settled floor reads every member's report.
         if is_agent || self.recovery.is_settled() {
-            let reports = self.fleet.notable_reports().map(|(_, report)| report);
+            let reports = self.fleet.priority_reports().map(|(_, report)| report);
             self.recovery.observe(reports, records, now);
         } else {
             let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
@@ -153,7 +153,12 @@ impl Control {
     }
 
     /// Searches for the versions that neighbours do not supply, and falls back where that fails.
-    pub(super) fn search(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
+    pub(super) fn find_missing_versions(
+        &mut self,
+        core: &Agent,
+        host: &dyn Host,
+        now: Time,
+    ) -> Vec<Effect> {
         let replica = core.replica();
         let may_restore = self.profile.role == NodeRole::Controller && self.election.is_synced();
         let steps =
@@ -174,7 +179,8 @@ impl Control {
             .collect()
     }
 
-    /// Gives a fleet that was upgraded its id. With etcd, [`crate::archive::identity::claim`] does.
+    /// Creates the id of an upgraded embedded fleet. With etcd, [`crate::archive::identity::claim`] creates
+    /// it.
     pub(super) fn create_fleet_id(
         &mut self,
         replica: &Replica,
@@ -188,8 +194,8 @@ impl Control {
         self.anonymous_since = needs_id.then(|| self.anonymous_since.unwrap_or(now));
         self.anonymous_since.filter(|since| now.since(*since) >= FLEET_ID_DELAY)?;
         // Several embedded controllers have no common store, so the one with the lowest id decides.
-        let mut before = self.fleet.active().filter(|member| member.node < self.profile.node);
-        let is_first = !before.any(|member| {
+        let mut lower_ids = self.fleet.active().filter(|member| member.node < self.profile.node);
+        let is_first = !lower_ids.any(|member| {
             member.is_controller()
                 && member.report.as_ref().is_some_and(|report| report.level >= LEVEL_ARCHIVE)
         });

@@ -4,7 +4,7 @@ use cairn_gossip::rollout::{FULL_SHARE, rank};
 use cairn_gossip::{NodeId, Rollout, Step};
 use cairn_types::channels::Node;
 
-use crate::report::names;
+use crate::report::name_list;
 
 /// A node in a rollout.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,8 +15,7 @@ pub(super) struct Participant {
     /// The challenges that the node has confirmed. `None` if it cannot confirm: its release is before 0.6, or
     /// its game is silent, which either blocks the step or is normal on the baseline.
     pub(super) confirmed: Option<Vec<u64>>,
-    /// The reason why the node's games block the step.
-    pub(super) hold: Option<&'static str>,
+    pub(super) block_reason: Option<&'static str>,
     /// The node's health probe has not succeeded yet.
     pub(super) is_starting: bool,
     pub(super) stage: Stage,
@@ -26,9 +25,9 @@ pub(super) struct Participant {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Stage {
     /// Has not reported on the current generation.
-    Silent,
+    Unreported,
     /// Stays on the baseline.
-    Outside,
+    Baseline,
     /// A canary that does not serve the version yet.
     Pending,
     /// A canary that serves the version.
@@ -40,17 +39,16 @@ pub(super) enum Stage {
 impl From<&Participant> for Node {
     fn from(participant: &Participant) -> Node {
         let (stage, reason) = match &participant.stage {
-            Stage::Outside => ("outside", None),
-            Stage::Silent => ("silent", None),
+            Stage::Baseline => ("outside", None),
+            Stage::Unreported => ("silent", None),
             Stage::Pending => ("coming", None),
-            Stage::Active => ("active", participant.hold.map(str::to_owned)),
+            Stage::Active => ("active", participant.block_reason.map(str::to_owned)),
             Stage::Failed(reason) => ("failed", Some(reason.clone())),
         };
         Node { name: participant.name.clone(), stage: stage.to_owned(), reason }
     }
 }
 
-/// The health of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Health {
     /// All canaries serve the version.
@@ -61,8 +59,7 @@ pub(super) enum Health {
     Failing,
 }
 
-/// Returns the nodes at a stage.
-pub(super) fn at<'a>(
+pub(super) fn at_stage<'a>(
     nodes: &'a [Participant],
     stage: &'a Stage,
 ) -> impl Iterator<Item = &'a Participant> {
@@ -71,12 +68,12 @@ pub(super) fn at<'a>(
 
 /// Returns the number of canaries that serve the version or are about to.
 pub(super) fn canaries_count(nodes: &[Participant]) -> usize {
-    at(nodes, &Stage::Active).count() + at(nodes, &Stage::Pending).count()
+    at_stage(nodes, &Stage::Active).count() + at_stage(nodes, &Stage::Pending).count()
 }
 
 /// Returns whether some canary serves the version, and is past its start-up.
 pub(super) fn is_served(nodes: &[Participant]) -> bool {
-    at(nodes, &Stage::Active).any(|node| !node.is_starting)
+    at_stage(nodes, &Stage::Active).any(|node| !node.is_starting)
 }
 
 /// Returns the health of the current step, and an explanation.
@@ -101,9 +98,9 @@ pub(super) fn assess(
             format!("{} of {included} nodes failed, {first}{frozen}", failures.len()),
         );
     }
-    let held = nodes.iter().find_map(|node| node.hold).map(|reason| {
-        let same = nodes.iter().filter(|node| node.hold == Some(reason));
-        format!("{}: {reason}", names(&same.map(|node| &node.name).collect::<Vec<_>>()))
+    let held = nodes.iter().find_map(|node| node.block_reason).map(|reason| {
+        let same = nodes.iter().filter(|node| node.block_reason == Some(reason));
+        format!("{}: {reason}", name_list(&same.map(|node| &node.name).collect::<Vec<_>>()))
     });
     let stopped = match (is_frozen, rollout.paused) {
         (true, _) => Some("the channel is frozen"),
@@ -114,36 +111,36 @@ pub(super) fn assess(
         return waiting(&reasons.join("; "));
     }
     for (stage, problem) in
-        [(Stage::Silent, "no report yet from"), (Stage::Pending, "not active yet:")]
+        [(Stage::Unreported, "no report yet from"), (Stage::Pending, "not active yet:")]
     {
-        let late: Vec<&str> = at(nodes, &stage).map(|node| node.name.as_str()).collect();
+        let late: Vec<&str> = at_stage(nodes, &stage).map(|node| node.name.as_str()).collect();
         if !late.is_empty() {
-            return waiting(&format!("{problem} {}", names(&late)));
+            return waiting(&format!("{problem} {}", name_list(&late)));
         }
     }
     let tolerated = match failures.len() {
         0 => String::new(),
         count => format!(", {count} failed within the limit"),
     };
-    match at(nodes, &Stage::Active).count() {
+    match at_stage(nodes, &Stage::Active).count() {
         0 => waiting("no live node takes part in this step"),
         _ if !is_served(nodes) => waiting("no health probe of a canary has succeeded yet"),
         active => (Health::Healthy, format!("{active} of {included} nodes are active{tolerated}")),
     }
 }
 
-/// Returns the [`Rollout::widened`] that replaces lost canaries, if some are missing. `peak` is the most that
-/// the step has had. Only percentage steps are refilled, and only up to their share: a zone or a label is the
-/// operator's choice of nodes.
+/// Returns the [`Rollout::widened`] that replaces any lost canaries. `peak` is the step's highest canary
+/// count. Only percentage steps are refilled, up to their share: zones and labels are the operator's choice
+/// of nodes.
 pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize) -> Option<u16> {
-    if rollout.paused || at(nodes, &Stage::Silent).next().is_some() {
+    if rollout.paused || at_stage(nodes, &Stage::Unreported).next().is_some() {
         return None;
     }
     let begun = rollout.steps.iter().take(usize::from(rollout.step) + 1);
     let part = begun
         .filter_map(|step| if let Step::BasisPoints(part) = step { Some(*part) } else { None })
         .max()?;
-    let spare = at(nodes, &Stage::Outside).filter(|node| node.has_games);
+    let spare = at_stage(nodes, &Stage::Baseline).filter(|node| node.has_games);
     let mut ranks: Vec<u16> = spare.map(|node| rank(rollout.salt, &node.node)).collect();
     ranks.sort_unstable();
     let canaries = canaries_count(nodes);
@@ -157,7 +154,7 @@ pub(super) mod tests {
     use cairn_gossip::{BundleRef, Gates, Limits, Selector};
     use cairn_merkle::Digest;
 
-    use super::Stage::{Active, Outside, Pending, Silent};
+    use super::Stage::{Active, Baseline, Pending, Unreported};
     use super::*;
 
     pub(in crate::rollout) fn rollout(first: Step) -> Rollout {
@@ -184,7 +181,7 @@ pub(super) mod tests {
             name: format!("n{index}"),
             has_games: true,
             confirmed: None,
-            hold: None,
+            block_reason: None,
             is_starting: false,
             stage: stage.clone(),
         };
@@ -201,11 +198,11 @@ pub(super) mod tests {
             let assessed = assess(&rollout(Step::BasisPoints(100)), false, &nodes(stages));
             assert_eq!(assessed, (health, reason.to_owned()));
         };
-        check(&[Active, Outside], Health::Healthy, "1 of 1 nodes are active");
-        check(&[Active, Silent], Health::Waiting, "no report yet from n1");
+        check(&[Active, Baseline], Health::Healthy, "1 of 1 nodes are active");
+        check(&[Active, Unreported], Health::Waiting, "no report yet from n1");
         check(&[Active, Pending], Health::Waiting, "not active yet: n1");
-        check(&[Outside], Health::Waiting, "no live node takes part in this step");
-        check(&[Silent, Active, failed()], Health::Failing, "1 of 2 nodes failed, n2: slow");
+        check(&[Baseline], Health::Waiting, "no live node takes part in this step");
+        check(&[Unreported, Active, failed()], Health::Failing, "1 of 2 nodes failed, n2: slow");
     }
 
     #[test]
@@ -227,7 +224,7 @@ pub(super) mod tests {
         assert_eq!(check(1, None, &[Active, failed()]), Health::Healthy);
         assert_eq!(check(1, None, &[Active, failed(), failed()]), Health::Failing);
         assert_eq!(check(0, Some(2_500), &[Active, Active, Active, failed()]), Health::Healthy);
-        assert_eq!(check(0, Some(2_500), &[Active, Active, Outside, failed()]), Health::Failing);
+        assert_eq!(check(0, Some(2_500), &[Active, Active, Baseline, failed()]), Health::Failing);
     }
 
     #[test]
@@ -235,7 +232,7 @@ pub(super) mod tests {
         let added = |rollout: Rollout, nodes: &[Participant], peak| {
             let Some(widened) = replacement(&rollout, nodes, peak) else { return 0 };
             let rollout = Rollout { steps: vec![Step::BasisPoints(0)], widened, ..rollout };
-            let outside = at(nodes, &Outside).map(|one| Selector {
+            let outside = at_stage(nodes, &Baseline).map(|one| Selector {
                 node: &one.node,
                 zone: None,
                 labels: &[],
@@ -245,7 +242,7 @@ pub(super) mod tests {
         };
         let (half, mut fleet) = (
             rollout(Step::BasisPoints(5_000)),
-            nodes(&[Active, Outside, Outside, Outside, Outside, Outside]),
+            nodes(&[Active, Baseline, Baseline, Baseline, Baseline, Baseline]),
         );
         assert_eq!(added(half.clone(), &fleet, 1), 0, "the fleet grew, and no canary left");
         assert_eq!(added(half.clone(), &fleet, 2), 1);

@@ -15,8 +15,8 @@ const OBSERVATION_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(super) struct StepClock {
     pub(super) index: u8,
-    pub(super) began: Time,
-    observed: Time,
+    pub(super) started_at: Time,
+    observed_at: Time,
     /// Set once all canaries have been active together, so that a slow one also gets the full bake time.
     has_started: bool,
     /// Whether a canary served at the last observation.
@@ -35,8 +35,8 @@ impl StepClock {
     pub(super) fn new(index: u8, now: Time) -> StepClock {
         StepClock {
             index,
-            began: now,
-            observed: now,
+            started_at: now,
+            observed_at: now,
             has_started: false,
             is_baking: false,
             baked: Duration::ZERO,
@@ -50,18 +50,18 @@ impl StepClock {
     pub(super) fn advance(
         &mut self,
         rollout: &Rollout,
-        is_held: bool,
+        is_paused: bool,
         health: Health,
         nodes: &[Participant],
         now: Time,
     ) {
-        let elapsed = now.since(std::mem::replace(&mut self.observed, now)).min(OBSERVATION_MAX);
+        let elapsed = now.since(std::mem::replace(&mut self.observed_at, now)).min(OBSERVATION_MAX);
         self.has_started |= health == Health::Healthy;
         self.canaries_peak = self.canaries_peak.max(canaries_count(nodes));
-        let is_served = is_served(nodes) && nodes.iter().all(|node| node.hold.is_none());
-        let is_baking = self.has_started && is_served && !is_held && health != Health::Failing;
+        let is_served = is_served(nodes) && nodes.iter().all(|node| node.block_reason.is_none());
+        let is_baking = self.has_started && is_served && !is_paused && health != Health::Failing;
         let was_baking = std::mem::replace(&mut self.is_baking, is_baking);
-        if is_held {
+        if is_paused {
             (self.waited, self.discarded) = (Duration::ZERO, Duration::ZERO);
         } else if was_baking && is_baking && !self.is_baked(rollout) {
             self.baked += elapsed;
@@ -85,8 +85,8 @@ impl StepClock {
         self.baked >= Duration::from_millis(rollout.bake_ms.into())
     }
 
-    /// Returns whether the step is past its deadline. A step that has restarted is stalled at the latest when
-    /// it has taken its bake time and its deadline.
+    /// Returns whether the step is past its deadline. Even with restarts, a step stalls after at most its
+    /// bake time plus its deadline.
     pub(super) fn is_stalled(&self, rollout: &Rollout) -> bool {
         let left = Duration::from_millis(rollout.bake_ms.into()).saturating_sub(self.baked);
         self.waited + self.discarded.saturating_sub(left) > deadline(rollout)
@@ -104,13 +104,13 @@ pub(super) fn deadline(rollout: &Rollout) -> Duration {
 mod tests {
     use cairn_gossip::Step;
 
-    use super::super::assessment::Stage::{self, Active, Outside, Pending, Silent};
+    use super::super::assessment::Stage::{self, Active, Baseline, Pending, Unreported};
     use super::super::assessment::assess;
     use super::super::assessment::tests::{nodes, rollout};
     use super::*;
 
     /// Returns the seconds baked and waited after observing these stages, one a second.
-    fn after(rollout: &Rollout, observations: &[&[Stage]]) -> (u64, u64) {
+    fn simulate(rollout: &Rollout, observations: &[&[Stage]]) -> (u64, u64) {
         let mut clock = StepClock::new(0, Time::ZERO);
         for (second, stages) in (0..).zip(observations) {
             let nodes = nodes(stages);
@@ -129,18 +129,21 @@ mod tests {
     #[test]
     fn bake_time_counts_only_while_a_canary_serves() {
         let rollout = rollout(Step::BasisPoints(100));
-        assert_eq!(after(&rollout, &[&[Active], &[Active], &[Active]]), (2, 0));
+        assert_eq!(simulate(&rollout, &[&[Active], &[Active], &[Active]]), (2, 0));
         assert_eq!(
-            after(&rollout, &[&[Active], &[Active], &[Outside], &[Pending], &[Active]]),
+            simulate(&rollout, &[&[Active], &[Active], &[Baseline], &[Pending], &[Active]]),
             (1, 3)
         );
         // Baking starts when the slowest canary of the step is active.
         assert_eq!(
-            after(&rollout, &[&[Active, Pending], &[Active, Pending], &[Active, Active]]),
+            simulate(&rollout, &[&[Active, Pending], &[Active, Pending], &[Active, Active]]),
             (0, 2)
         );
         // A node that joins later does not stop the clock.
-        assert_eq!(after(&rollout, &[&[Active], &[Active, Silent], &[Active, Pending]]), (2, 0));
+        assert_eq!(
+            simulate(&rollout, &[&[Active], &[Active, Unreported], &[Active, Pending]]),
+            (2, 0)
+        );
     }
 
     #[test]
@@ -160,7 +163,7 @@ mod tests {
     #[test]
     fn the_deadline_runs_after_the_bake_time_and_not_while_paused() {
         let (rollout, observations) = (rollout(Step::BasisPoints(100)), [&[Active][..]; 6]);
-        assert_eq!(after(&rollout, &observations), (3, 2));
-        assert_eq!(after(&Rollout { paused: true, ..rollout }, &observations), (0, 0));
+        assert_eq!(simulate(&rollout, &observations), (3, 2));
+        assert_eq!(simulate(&Rollout { paused: true, ..rollout }, &observations), (0, 0));
     }
 }

@@ -10,29 +10,28 @@ use std::time::Duration;
 
 use cairn_gossip::{NodeId, Time};
 
-use super::assessment::{Participant, Stage, at};
+use super::assessment::{Participant, Stage, at_stage};
 
 /// Shorter waits for confirmation are normal, and are not reported.
-const DELAY_USUAL: Duration = Duration::from_secs(5);
+const OVERDUE_AFTER: Duration = Duration::from_secs(5);
 
 /// A request for confirmation.
 #[derive(Debug)]
 pub(super) struct Challenge {
     pub(super) nonce: u64,
     issued: Time,
-    /// The canaries at the time of issue. Later ones are exempt, or a fleet with steady churn would never
-    /// finish.
+    /// The canaries at the time of issue. Later canaries are exempt, or constant churn would block the step.
     canaries: BTreeSet<NodeId>,
 }
 
 impl Challenge {
     pub(super) fn new(nonce: u64, nodes: &[Participant], now: Time) -> Challenge {
-        let canaries = at(nodes, &Stage::Active).map(|one| one.node).collect();
+        let canaries = at_stage(nodes, &Stage::Active).map(|one| one.node).collect();
         Challenge { nonce, issued: now, canaries }
     }
 
     fn remaining<'a>(&self, nodes: &'a [Participant]) -> impl Iterator<Item = &'a Participant> {
-        at(nodes, &Stage::Active).filter(|one| self.canaries.contains(&one.node))
+        at_stage(nodes, &Stage::Active).filter(|one| self.canaries.contains(&one.node))
     }
 
     /// Returns whether all challenged canaries are gone.
@@ -49,6 +48,6 @@ impl Challenge {
     }
 
     pub(super) fn is_overdue(&self, now: Time) -> bool {
-        now.since(self.issued) > DELAY_USUAL
+        now.since(self.issued) > OVERDUE_AFTER
     }
 }

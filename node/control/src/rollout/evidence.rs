@@ -14,8 +14,8 @@ use crate::games::{Adoption, GameState, Tally};
 use crate::report::{Participation, Report};
 
 const FORMAT: u8 = 1;
-/// Maximum number of boots that are stored, and that are kept for departed nodes. Node ids are random, so the
-/// remainder is a fair sample; only the count of evaluations comes out too low.
+/// Maximum number of boots to store, and to keep for departed nodes. Node ids are random, so the kept boots
+/// are a fair sample; only evaluations are undercounted.
 const BOOTS_MAX: usize = 4_096;
 /// Maximum number of failures that are stored.
 const FAILURES_MAX: usize = 1_024;
@@ -61,7 +61,6 @@ pub(super) enum Incident {
     AgentCrash,
 }
 
-/// The failures and totals of one rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     pub(super) identity: Identity,
@@ -70,7 +69,8 @@ pub struct Evidence {
     /// Name and failure reason of every node that has failed.
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
     pub(super) boots: BTreeMap<BootId, BootStats>,
-    /// The fleet's games on the baseline, also before the rollout. In the last step no node serves it any more.
+    /// The fleet's game statistics on the baseline version. Stored because no node serves it in the last
+    /// step.
     pub(super) baseline: Tally,
     /// The fleet's evaluation errors on the baseline.
     pub(super) baseline_errors: ErrorSample,
@@ -116,8 +116,8 @@ impl Evidence {
         !self.failures.is_empty()
     }
 
-    /// Returns whether there is a failure that is not in `stored`. Failures are written immediately; totals
-    /// can wait.
+    /// Returns whether there is a failure that is not in `stored`. Unlike totals, failures are written at
+    /// once.
     pub fn has_failures_since(&self, stored: &Evidence) -> bool {
         self.failures != stored.failures
     }
@@ -133,12 +133,12 @@ impl Evidence {
         incidents.extend((stats.games.exits > known.games.exits).then_some((id.0, Incident::Exit)));
         incidents
             .extend((stats.games.stalls > known.games.stalls).then_some((id.0, Incident::Stall)));
-        let games = known.games.latest(stats.games);
+        let games = known.games.merge_max(stats.games);
         *known = BootStats {
             name: stats.name,
             evaluations: known.evaluations.max(stats.evaluations),
             state: if games == stats.games { stats.state } else { known.state },
-            adoption: known.adoption.then(stats.adoption),
+            adoption: known.adoption.merge(stats.adoption),
             games,
             probe_error: known.probe_error.take().or(stats.probe_error),
         };

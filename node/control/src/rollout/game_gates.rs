@@ -1,7 +1,8 @@
 //! Compares the health of the canaries' games with the baseline's.
 //!
-//! There are two baselines: the version's whole history, and its nodes during the rollout. The second one covers an
-//! outage that hits every version at once. Behaviour that resembles either is excused.
+//! There are two baselines: the baseline version's whole history, and its nodes during the rollout. The
+//! second covers an outage that hits every version at once. Behavior that resembles either does not fail a
+//! gate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +16,8 @@ use crate::games::{Adoption, Comparison, GameState, Tally};
 pub(super) struct Baselines {
     pub(super) history: Tally,
     pub(super) concurrent: Tally,
-    /// The history of each node that had far more exits than the rest. It is in neither sum, so a broken host
-    /// excuses only itself.
+    /// The history of each node with far more exits than the rest. Both totals exclude these nodes, so that a
+    /// broken host cannot mask crashes on other canaries.
     pub(super) outliers: BTreeMap<NodeId, Tally>,
 }
 
@@ -26,7 +27,7 @@ pub(super) struct GateResult {
     /// Name and reason of each canary that fails.
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
     /// The outliers that are no worse than before.
-    excused: BTreeSet<NodeId>,
+    exempt: BTreeSet<NodeId>,
     /// The remaining canaries, taken together, resemble the baseline in these respects.
     usual_exits: bool,
     usual_stalls: bool,
@@ -40,7 +41,7 @@ impl GateResult {
     /// The result while the game gates are disabled.
     pub(super) const IGNORED: GateResult = GateResult {
         failures: BTreeMap::new(),
-        excused: BTreeSet::new(),
+        exempt: BTreeSet::new(),
         usual_exits: true,
         usual_stalls: true,
         usual_silence: true,
@@ -48,8 +49,8 @@ impl GateResult {
         is_adopted: true,
     };
 
-    /// `silent_now` is the share of the live canaries with games that is silent. A hang of all of them near the end of
-    /// a long bake would hardly show in the totals.
+    /// `silent_now` is the fraction of live canaries whose games are making no progress. The totals would
+    /// barely show a hang of all canaries near the end of a long bake.
     pub(super) fn new(evidence: &Evidence, baselines: &Baselines, silent_now: f64) -> GateResult {
         let Baselines { history, concurrent, ref outliers } = *baselines;
         let compare = |tally: Tally| match concurrent.exits {
@@ -64,7 +65,7 @@ impl GateResult {
         let is_as_before = |node: &NodeId, tally: &mut Tally| {
             outliers.get(node).is_some_and(|own| tally.compare_exits(*own) == Comparison::Similar)
         };
-        let excused: BTreeSet<NodeId> =
+        let exempt: BTreeSet<NodeId> =
             nodes.extract_if(.., is_as_before).map(|one| one.0).collect();
         let mut reasons = BTreeMap::new();
         for (node, tally) in nodes.extract_if(.., |_, one| compare(*one) == Comparison::CrashLoop) {
@@ -78,7 +79,7 @@ impl GateResult {
             let stays_down =
                 [history, concurrent].iter().all(|one| stats.games.has_longer_outages(*one));
             let reason = match &stats.probe_error {
-                _ if excused.contains(&node) => continue,
+                _ if exempt.contains(&node) => continue,
                 Some(error) if stays_down || comparison >= Comparison::MuchHigher => {
                     format!("its health probe failed: {error} (gate.probe)")
                 }
@@ -91,25 +92,25 @@ impl GateResult {
             nodes.remove(&node);
         }
         let pool: Tally = nodes.into_values().sum();
-        let named =
+        let with_name =
             |(node, reason)| Some((node, (evidence.boots_of(node).next()?.name.clone(), reason)));
         GateResult {
-            failures: reasons.into_iter().filter_map(named).collect(),
-            excused,
+            failures: reasons.into_iter().filter_map(with_name).collect(),
+            exempt,
             usual_exits: compare(pool) == Comparison::Similar,
             has_baseline_exits: history.exits > 0 || concurrent.exits > 0,
             is_adopted: evidence.is_adopted(),
-            usual_stalls: pool.stalls_like(history) || pool.stalls_like(concurrent),
+            usual_stalls: pool.has_similar_stalls(history) || pool.has_similar_stalls(concurrent),
             usual_silence: [history, concurrent]
                 .iter()
-                .any(|one| pool.is_silent_like(*one) && one.allows_silence(silent_now)),
+                .any(|one| pool.has_similar_silence(*one) && one.allows_silence(silent_now)),
         }
     }
 
     /// Describes an incident, if it restarts the bake time.
     pub(super) fn restart_cause(&self, node: NodeId, incident: Incident) -> Option<&'static str> {
         match incident {
-            Incident::Exit | Incident::Stall if self.excused.contains(&node) => None,
+            Incident::Exit | Incident::Stall if self.exempt.contains(&node) => None,
             Incident::Exit => (!self.usual_exits).then_some("a game crashed"),
             Incident::Stall => {
                 (!self.usual_stalls && !self.usual_silence).then_some("a game stopped responding")
@@ -119,13 +120,13 @@ impl GateResult {
     }
 
     /// Returns the reason why a live canary blocks the step.
-    pub(super) fn hold(&self, evidence: &Evidence, node: NodeId) -> Option<&'static str> {
+    pub(super) fn block_reason(&self, evidence: &Evidence, node: NodeId) -> Option<&'static str> {
         let boots = evidence.boots_of(node).rev().enumerate();
         let mut with_games =
             boots.filter(|(_, stats)| stats.has_seen_game() || stats.state == GameState::Missing);
         let (restarts, stats) = with_games.next()?;
         match stats.state {
-            _ if self.excused.contains(&node) => None,
+            _ if self.exempt.contains(&node) => None,
             GameState::Missing if stats.games.exits > 0 && !self.usual_exits => {
                 Some("a game crashed and has not restarted")
             }
@@ -193,14 +194,14 @@ mod tests {
                 .values_mut()
                 .zip(adoptions)
                 .for_each(|(stats, one)| stats.adoption = one);
-            evaluate(&evidence, [CLEAN; 2], 0.0).hold(&evidence, NodeId([0; 16])).is_some()
+            evaluate(&evidence, [CLEAN; 2], 0.0).block_reason(&evidence, NodeId([0; 16])).is_some()
         };
         assert!(holds([Adoption::Pending, Adoption::Unknown]));
         assert!(!holds([Adoption::Pending, Adoption::Loaded]) && !holds([Adoption::Unknown; 2]));
     }
 
     #[test]
-    fn a_broken_host_excuses_only_itself() {
+    fn broken_host_does_not_mask_crashes_on_other_canaries() {
         let broken = Tally { game_ms: 200_000, exits: 100, ..CLEAN };
         assert!(broken.is_outlier_of(CLEAN + broken) && !broken.is_outlier_of(broken + broken));
         let outliers = [(NodeId([0; 16]), broken)].into();
@@ -213,7 +214,8 @@ mod tests {
     fn occasional_silence_on_the_baseline_does_not_excuse_a_late_hang_of_all_canaries() {
         let usual = Tally { game_ms: 300_000, silent_ms: 30_000, ..CLEAN };
         let evidence = silent_canary(usual, None);
-        let holds = |share| evaluate(&evidence, [usual; 2], share).hold(&evidence, NodeId([0; 16]));
+        let holds =
+            |share| evaluate(&evidence, [usual; 2], share).block_reason(&evidence, NodeId([0; 16]));
         assert!(holds(1.0).is_some() && holds(0.1).is_none());
     }
 
@@ -238,7 +240,7 @@ mod tests {
         let (evidence, outage) = (canaries(&[5]), Tally { game_ms: 30_000, exits: 12, ..CLEAN });
         let result = evaluate(&evidence, [CLEAN + outage, outage], 0.0);
         assert!(result.failures.is_empty());
-        assert_eq!(result.hold(&evidence, NodeId([0; 16])), None);
+        assert_eq!(result.block_reason(&evidence, NodeId([0; 16])), None);
     }
 
     #[test]
@@ -246,7 +248,7 @@ mod tests {
         let (mut evidence, node) = (canaries(&[1]), NodeId([0; 16]));
         let mut hold = |state| {
             evidence.boots.insert((node, 2), BootStats { state, ..BootStats::default() });
-            evaluate(&evidence, [CLEAN; 2], 0.0).hold(&evidence, node)
+            evaluate(&evidence, [CLEAN; 2], 0.0).block_reason(&evidence, node)
         };
         assert_eq!(hold(GameState::Absent), Some("a game crashed and has not restarted"));
         assert_eq!(hold(GameState::Running), None);

@@ -8,10 +8,9 @@ use cairn_gossip::{Directive, Replica, Time};
 use super::evidence::Evidence;
 use super::tracker::Rollouts;
 
-/// Delay before a follower reapplies a superseded break-glass rollback, which the leader may not have
-/// received.
+/// Delay before a follower reapplies a superseded break-glass rollback that the leader may have missed.
 const FOLLOWER_DELAY_MIN: Duration = Duration::from_secs(2);
-/// Jitter range of the followers' delay. All write the same directive, and once is enough.
+/// Jitter range of that delay. All followers would write the same directive, so one write is enough.
 const FOLLOWER_DELAY_SPREAD: Duration = Duration::from_secs(8);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +49,7 @@ pub struct Agenda {
     pub to_store: Vec<(String, Evidence)>,
 }
 
-/// Decides the controller's directives. The same one is returned until the channel has changed.
+/// Decides the controller's directives. A decision is repeated until the channel's record changes.
 #[derive(Debug, Default)]
 pub(crate) struct Leader {
     /// The time since which some break-glass rollback has been superseded concurrently.
@@ -65,7 +64,7 @@ impl Leader {
         is_leader: bool,
         now: Time,
     ) -> Vec<Decision> {
-        let superseded = valid(replica).filter_map(|current| {
+        let superseded = valid_directives(replica).filter_map(|current| {
             let break_glass = replica.superseded(&current.channel)?;
             let directive = replica.channel(&current.channel)?.reapply(break_glass)?;
             Some(Decision {
@@ -91,7 +90,7 @@ impl Leader {
     ) -> Vec<Decision> {
         let decide = |current: &Directive| {
             let record = replica.channel(&current.channel)?;
-            let (action, directive) = match rollouts.next_move(current, may_widen) {
+            let (action, directive) = match rollouts.next_action(current, may_widen) {
                 None => (Action::Confirm, current.confirmation(record.unconfirmed()?, time_ms)?),
                 Some((transition, reason)) => {
                     let next = current.successor(record.newest()?, transition, reason, time_ms)?;
@@ -106,7 +105,7 @@ impl Leader {
             };
             Some(Decision { action, directive, expected: current.generation })
         };
-        valid(replica)
+        valid_directives(replica)
             .filter(|current| replica.superseded(&current.channel).is_none())
             .filter_map(decide)
             .collect()
@@ -114,7 +113,7 @@ impl Leader {
 }
 
 /// Returns the current directives that can be extended. Only an operator can replace a revoked record.
-fn valid(replica: &Replica) -> impl Iterator<Item = &Directive> {
+fn valid_directives(replica: &Replica) -> impl Iterator<Item = &Directive> {
     let valid = replica.channels().filter(|channel| replica.revoked(channel).is_none());
     valid.filter_map(|channel| replica.directive(channel))
 }

@@ -15,12 +15,10 @@ use crate::games::{Adoption, GameState, Measurements, Observation, Tally};
 use crate::host::Host;
 use crate::report::{LEVEL_GAMES, Participation, report_interval};
 
-/// The code of the error rate's gate.
 pub(super) const ERROR_GATE: &str = "gate.refused";
 /// A canary with fewer evaluations on the baseline is compared with the other nodes instead.
 const OWN_BASELINE_MIN: u64 = 1_000;
 
-/// The inputs of one check.
 pub(crate) struct GateContext<'a> {
     pub(crate) core: &'a Agent,
     pub(crate) host: &'a dyn Host,
@@ -43,7 +41,7 @@ struct LocalState {
     challenges: BTreeMap<u64, Time>,
     reported: Measurements,
     reported_evaluations: u32,
-    refreshed: Option<Time>,
+    refreshed_at: Option<Time>,
 }
 
 /// Checks this node's gates.
@@ -51,8 +49,7 @@ struct LocalState {
 pub(crate) struct Gatekeeper(BTreeMap<String, (Identity, LocalState)>);
 
 impl Gatekeeper {
-    /// Returns this node's part in the rollout on a channel, if there is one. `own_challenge` is set while it
-    /// leads.
+    /// Returns this node's participation in a channel's rollout. `own_challenge` is set only on the leader.
     pub(crate) fn check(
         &mut self,
         context: &GateContext<'_>,
@@ -72,13 +69,13 @@ impl Gatekeeper {
         let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| is_canary);
         let is_final = part.confirm(challenges, rollout, games, now) || is_leaving;
         let is_due = is_final
-            || part.refreshed.is_none_or(|at| now.since(at) >= report_interval(core.replica()));
+            || part.refreshed_at.is_none_or(|at| now.since(at) >= report_interval(core.replica()));
         // Read before the gates, so that they cover every evaluation that is reported.
         let total = if is_canary { host.evaluations(channel) } else { 0 };
         part.count_evaluations(rollout, total, is_due);
         part.count_games(directive, games, is_due, is_final);
         if is_due {
-            part.refreshed = Some(now);
+            part.refreshed_at = Some(now);
             let sample = host.error_rates(channel).of(rollout.baseline.digest);
             if sample.attempts() > part.reported.baseline_errors.attempts().saturating_mul(2) {
                 part.reported.baseline_errors = sample;
@@ -161,16 +158,17 @@ impl LocalState {
                 state => state,
             };
             is_urgent |= std::mem::replace(&mut reported.state, state) != state;
-            reported.adoption = reported.adoption.then(Adoption::of(&games.liveness));
+            reported.adoption = reported.adoption.merge(Adoption::of(&games.liveness));
         } else if games.version == baseline && !games.is_recovering {
             self.baseline = self.baseline + games.delta;
         }
-        // The first incident on the baseline must arrive as fast as a canary's, because it may excuse that one.
+        // Report the first baseline incident as fast as a canary's: it may show that the new version is not
+        // at fault.
         let none = Tally::default();
         is_urgent |=
             self.baseline.has_incidents_since(none) && !reported.baseline.has_incidents_since(none);
-        let is_outdated = self.canary.outdates(reported.canary, true)
-            || self.baseline.outdates(reported.baseline, true);
+        let is_outdated = self.canary.needs_report(reported.canary, true)
+            || self.baseline.needs_report(reported.baseline, true);
         if is_urgent || (is_due && is_outdated) {
             (reported.canary, reported.baseline) = (self.canary, self.baseline);
         }
@@ -187,7 +185,7 @@ impl LocalState {
     ) -> Option<Rejection> {
         let reported = self.reported.errors.take().filter(|_| !is_due);
         let failed = context.host.failed_gate(channel, rollout)?;
-        let mut controllers = context.fleet.notable_reports().filter(|one| one.0.is_controller());
+        let mut controllers = context.fleet.priority_reports().filter(|one| one.0.is_controller());
         if failed.code != ERROR_GATE || controllers.any(|(_, report)| report.level < LEVEL_GAMES) {
             return Some(failed);
         }
@@ -201,7 +199,7 @@ impl LocalState {
     }
 }
 
-/// Returns the reload failure, if any. It counts like a failed gate, even if it succeeds at a later step.
+/// Returns the reload failure, if any. It counts as a failed gate, even if a later reload succeeds.
 fn failed_reload(host: &dyn Host, channel: &str) -> Option<Rejection> {
     let StageFault { code, detail } = host.files(channel)?.failure()?.clone();
     Some(Rejection { code, reason: detail })

@@ -1,4 +1,4 @@
-//! Detects the crashes of canaries that have restarted since.
+//! Detects crashes of canaries that have since restarted.
 //!
 //! A canary that is down fails only while it stays down, because the observer may be the one that is
 //! partitioned. The crash is certain once the canary's next boot reports it.
@@ -8,7 +8,7 @@ use std::mem::replace;
 
 use cairn_gossip::NodeId;
 
-/// Whether the end of a node's process would count against the version.
+/// Whether a crash of a node's agent would count against the new version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Exposure {
     /// The current step did not add the node, or it is stopping gracefully.
@@ -50,7 +50,6 @@ impl Restarts {
         }
     }
 
-    /// Drops the nodes that are no longer known.
     pub(super) fn retain(&mut self, is_known: impl Fn(&NodeId) -> bool) {
         self.0.retain(|node, _| is_known(node));
     }

@@ -54,8 +54,8 @@ pub(super) struct Roster {
     pub(super) evidence: Evidence,
     /// Whether this node leads, and has merged the stored evidence since it was elected.
     pub(super) is_restored: bool,
-    /// The failures that nodes have reported themselves, and whether that node or a watcher still reports each.
-    pub(super) announced: BTreeMap<NodeId, bool>,
+    /// The nodes that reported their own failure, and whether the node or a watcher still reports it.
+    pub(super) self_reported: BTreeMap<NodeId, bool>,
     restarts: Restarts,
     pub(super) nodes: Vec<Participant>,
 }
@@ -72,7 +72,7 @@ impl Roster {
             first_generation: generations.min().unwrap_or_default(),
             evidence: Evidence::new(identity),
             is_restored: false,
-            announced: BTreeMap::new(),
+            self_reported: BTreeMap::new(),
             restarts: Restarts::default(),
             nodes: Vec::new(),
         }
@@ -111,9 +111,9 @@ impl Roster {
         let mut failures = std::mem::take(&mut gates.failures);
         // The reports with the baseline's errors may be slower than a canary's. The step waits for them in any case.
         let is_unreported = |one: &Member| {
-            one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Silent)
+            one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Unreported)
         };
-        let is_early = view.now.since(step.began) < BASELINE_WAIT;
+        let is_early = view.now.since(step.started_at) < BASELINE_WAIT;
         if !(is_early && view.fleet.serving(&directive.channel).any(is_unreported)) {
             failures.extend(self.error_failures(directive, rollout, view));
         }
@@ -187,7 +187,7 @@ impl Roster {
         Baselines { history: self.evidence.baseline, concurrent, outliers }
     }
 
-    /// Returns the silent share of the live canaries that have games.
+    /// Returns the fraction of live canaries with games whose games are making no progress.
     fn silent_share(&self, directive: &Directive, view: &View<'_>) -> f64 {
         let count = |state| {
             let reports = view.fleet.active().filter_map(|one| one.report.as_deref());
@@ -218,14 +218,15 @@ impl Roster {
     fn apply_game_states(&mut self, gates: &GateResult, defects: Defects) {
         for one in self.nodes.iter_mut().filter(|one| one.stage == Stage::Active) {
             let state = self.evidence.boots_of(one.node).next_back().map(|stats| stats.state);
-            one.hold =
-                gates.hold(&self.evidence, one.node).filter(|_| !defects.silence_passes.is_on());
+            one.block_reason = gates
+                .block_reason(&self.evidence, one.node)
+                .filter(|_| !defects.silence_passes.is_on());
             one.is_starting = state == Some(GameState::Starting);
             one.confirmed.take_if(|_| state == Some(GameState::Silent));
         }
     }
 
-    /// Returns every node that takes part, or may.
+    /// Returns every node that may take part in the rollout.
     fn participants(
         &self,
         directive: &Directive,
@@ -242,7 +243,7 @@ impl Roster {
                 .filter(|report| report.level >= LEVEL_GAMES)
                 .and_then(|report| report.rollout(&directive.channel))
                 .map(|part| part.measured.confirmed.clone()),
-            hold: None,
+            block_reason: None,
             is_starting: false,
             stage,
         };
@@ -251,11 +252,11 @@ impl Roster {
                 node,
                 name,
                 report,
-                report.map_or(Stage::Silent, |report| stage(directive, report)),
+                report.map_or(Stage::Unreported, |report| stage(directive, report)),
             )
         };
         let own =
-            own.served(&directive.channel).map(|_| live(view.boot.0, own.name.clone(), Some(own)));
+            own.channel(&directive.channel).map(|_| live(view.boot.0, own.name.clone(), Some(own)));
         let others = fleet
             .serving(&directive.channel)
             .map(|member| live(member.node, member.name(), member.report.as_deref()));
@@ -284,15 +285,16 @@ impl Roster {
 
     fn failure<'a>(&self, directive: &Directive, report: &'a Report) -> Option<&'a Rejection> {
         let part = self.canary(directive, report)?;
-        let served =
-            report.served(&directive.channel).filter(|served| served.generation == part.generation);
+        let served = report
+            .channel(&directive.channel)
+            .filter(|served| served.generation == part.generation);
         let rejected = served.and_then(|served| served.rejected.as_ref());
         part.failed.as_ref().or(rejected.filter(|rejected| !is_transient(&rejected.code)))
     }
 
     /// Adds the failures in the current reports.
     fn record_failures(&mut self, directive: &Directive, view: &View<'_>) {
-        self.announced.values_mut().for_each(|is_reported| *is_reported = false);
+        self.self_reported.values_mut().for_each(|is_reported| *is_reported = false);
         let reports = view.fleet.all().filter_map(|member| {
             Some((member.node, member.report.as_deref()?, member.live.is_some()))
         });
@@ -302,16 +304,16 @@ impl Roster {
                     .failures
                     .entry(node)
                     .or_insert_with(|| (report.name.clone(), format!("{reason} ({code})")));
-                *self.announced.entry(node).or_default() |= is_live;
+                *self.self_reported.entry(node).or_default() |= is_live;
             }
-            let is_watcher = is_live && report.reachability.is_some_and(|sight| sight.reaches);
+            let is_watcher = is_live && report.reachability.is_some_and(|reach| reach.reaches);
             for one in &report.relayed {
                 if (&one.channel, one.salt) == (&directive.channel, self.evidence.identity.2)
                     && (self.first_generation..=directive.generation).contains(&one.generation)
                 {
                     let failure = || (one.name.clone(), one.reason.clone());
                     self.evidence.failures.entry(one.node).or_insert_with(failure);
-                    self.announced
+                    self.self_reported
                         .entry(one.node)
                         .and_modify(|is_reported| *is_reported |= is_watcher);
                 }
@@ -319,7 +321,7 @@ impl Roster {
         }
     }
 
-    /// Adds the crashes that the members' current states will soon stop showing.
+    /// Records crashes now, because a member's state stops showing them once it restarts or expires.
     fn record_crashes(&mut self, directive: &Directive, step: &StepClock, view: &View<'_>) {
         let View { fleet, now, .. } = *view;
         for member in fleet.all().filter(|member| member.report.is_some()) {
@@ -335,9 +337,8 @@ impl Roster {
         self.restarts.retain(|node| fleet.contains(node));
     }
 
-    /// Returns whether a member's crash counts against the version. It counts during the step that added the
-    /// node, when the version may be the cause. It does not count after that: hosts come and go during a long
-    /// rollout.
+    /// Returns whether a member's crash counts against the version. It counts only during the step that added
+    /// the node, because hosts come and go during a long rollout.
     fn exposure(
         &self,
         directive: &Directive,
@@ -352,8 +353,9 @@ impl Roster {
         let added_by = part.added_by.unwrap_or(0);
         let is_own_step = added_by == step.index;
         // Failure detection takes some seconds, in which the next step may have begun.
-        let was_noticed_late =
-            |down: Down| part.step == Some(added_by) && down.downtime(now) <= now.since(step.began);
+        let was_noticed_late = |down: Down| {
+            part.step == Some(added_by) && down.downtime(now) <= now.since(step.started_at)
+        };
         match member.down {
             None if is_own_step => Exposure::Live,
             // Ignore second-hand reports about nodes that were never members here.
@@ -369,12 +371,12 @@ impl Roster {
 fn stage(directive: &Directive, report: &Report) -> Stage {
     let part =
         report.rollout(&directive.channel).filter(|part| part.generation == directive.generation);
-    let (Some(part), Some(served)) = (part, report.served(&directive.channel)) else {
-        return Stage::Silent;
+    let (Some(part), Some(served)) = (part, report.channel(&directive.channel)) else {
+        return Stage::Unreported;
     };
     let active = (served.active_generation, served.active_digest);
     match part.included {
-        false => Stage::Outside,
+        false => Stage::Baseline,
         true if active == (directive.generation, Some(directive.target.digest)) => Stage::Active,
         true => Stage::Pending,
     }

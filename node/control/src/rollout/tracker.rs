@@ -15,7 +15,7 @@ use super::confirmation::Challenge;
 use super::evidence::Evidence;
 use super::identity;
 use super::roster::{Roster, View};
-use crate::report::{RelayedFailure, names};
+use crate::report::{RelayedFailure, name_list};
 
 /// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and
 /// the coordinator.
@@ -24,7 +24,7 @@ const RELAYED_MAX: usize = 64;
 /// The running rollouts of all channels, served here or not.
 #[derive(Debug, Default)]
 pub(crate) struct Rollouts {
-    running: BTreeMap<String, Tracked>,
+    running: BTreeMap<String, RolloutState>,
     /// Stored evidence for the next observation.
     loaded: BTreeMap<String, Evidence>,
     /// Whether this node was the leader at the last observation.
@@ -32,7 +32,7 @@ pub(crate) struct Rollouts {
 }
 
 #[derive(Debug)]
-struct Tracked {
+struct RolloutState {
     roster: Roster,
     step: StepClock,
     health: Health,
@@ -45,7 +45,6 @@ struct Tracked {
 }
 
 impl Rollouts {
-    /// Returns whether no rollout is running.
     pub(crate) fn is_empty(&self) -> bool {
         self.running.is_empty()
     }
@@ -66,7 +65,7 @@ impl Rollouts {
             let known =
                 earlier.remove(channel).filter(|one| one.roster.evidence.identity == identity);
             let mut tracked =
-                known.unwrap_or_else(|| Tracked::new(Roster::new(identity, record), view.now));
+                known.unwrap_or_else(|| RolloutState::new(Roster::new(identity, record), view.now));
             if is_new_role || tracked.roster.evidence.generation != directive.generation {
                 tracked.challenge = None;
             }
@@ -93,15 +92,13 @@ impl Rollouts {
         led.filter_map(|(channel, tracked)| Some((channel, tracked.challenge.as_ref()?.nonce)))
     }
 
-    /// Returns the failures to relay in this node's report. Watchers relay all, because leaders come from
-    /// them. A failure must not change every node's report, so the others relay only those that would
-    /// otherwise be lost.
-    pub(crate) fn relayed(&self, is_watcher: bool) -> Vec<RelayedFailure> {
-        let all = self.running.iter().flat_map(|(channel, Tracked { roster, .. })| {
-            let repeated =
-                roster.evidence.failures.iter().filter(move |(node, _)| {
-                    is_watcher || roster.announced.get(node) == Some(&false)
-                });
+    /// Returns the failures to relay in this node's report. Watchers relay all, since any watcher may become
+    /// leader. To limit gossip, other nodes relay only failures that would otherwise be lost.
+    pub(crate) fn failures_to_relay(&self, is_watcher: bool) -> Vec<RelayedFailure> {
+        let all = self.running.iter().flat_map(|(channel, RolloutState { roster, .. })| {
+            let repeated = roster.evidence.failures.iter().filter(move |(node, _)| {
+                is_watcher || roster.self_reported.get(node) == Some(&false)
+            });
             repeated.map(|(node, (name, reason))| RelayedFailure {
                 channel: channel.clone(),
                 generation: roster.evidence.generation,
@@ -114,8 +111,8 @@ impl Rollouts {
         all.take(RELAYED_MAX).collect()
     }
 
-    /// Returns the leader's next move on a channel, and its reason. `may_widen` allows replacing canaries.
-    pub(super) fn next_move(
+    /// Returns the leader's next action on a channel, and its reason. `may_widen` allows replacing canaries.
+    pub(super) fn next_action(
         &self,
         directive: &Directive,
         may_widen: bool,
@@ -156,13 +153,12 @@ impl Rollouts {
             rollout: Some(rollout.into()),
             state: state.to_owned(),
             detail: tracked.detail.clone(),
-            stalled: self.stall(directive).is_some(),
+            stalled: self.stall_reason(directive).is_some(),
             nodes: tracked.roster.nodes.iter().map(Into::into).collect(),
         })
     }
 
-    /// Returns the reason why the rollout on a channel is stalled, if it is.
-    pub(crate) fn stall(&self, directive: &Directive) -> Option<String> {
+    pub(crate) fn stall_reason(&self, directive: &Directive) -> Option<String> {
         let (tracked, rollout) =
             (self.running.get(&directive.channel)?, directive.rollout.as_ref()?);
         if directive.freeze && tracked.health == Health::Failing {
@@ -182,9 +178,9 @@ impl Rollouts {
     }
 }
 
-impl Tracked {
-    fn new(roster: Roster, now: Time) -> Tracked {
-        Tracked {
+impl RolloutState {
+    fn new(roster: Roster, now: Time) -> RolloutState {
+        RolloutState {
             roster,
             step: StepClock::new(0, now),
             health: Health::Waiting,
@@ -215,26 +211,26 @@ impl Tracked {
             self.challenge = None;
         }
         if defects.bake_without_canary.is_on() {
-            self.step.baked = now.since(self.step.began);
+            self.step.baked = now.since(self.step.started_at);
         }
         if defects.wait_forever.is_on() {
             self.step.waited = Duration::ZERO;
         }
         if let Some(cause) = &self.step.restart_cause {
-            self.remark(&format!("the bake time restarted after {cause}"));
+            self.add_detail(&format!("the bake time restarted after {cause}"));
         }
         self.count_traffic(rollout);
         self.has_traffic |= defects.pass_without_traffic.is_on();
         self.confirm(directive, rollout, view);
         if rollout.limits.ignores_games {
-            self.remark("game gates are off");
+            self.add_detail("game gates are off");
         } else if !self.roster.evidence.is_adopted() && self.has_traffic {
-            self.remark("no game was observed");
+            self.add_detail("no game was observed");
         }
     }
 
     /// Extends the explanation of a healthy step.
-    fn remark(&mut self, remark: &str) {
+    fn add_detail(&mut self, remark: &str) {
         if self.health == Health::Healthy {
             self.detail += &format!("; {remark}");
         }
@@ -251,23 +247,23 @@ impl Tracked {
         let unmet = rollout.limits.evaluations_min.filter(|min| seen < u64::from(*min));
         self.has_traffic = unmet.is_none();
         if let Some(min) = unmet {
-            self.remark(&format!("waiting for traffic: {seen} of {min} evaluations"));
+            self.add_detail(&format!("waiting for traffic: {seen} of {min} evaluations"));
         }
     }
 
     /// Issues or follows the challenge of a step that is ready, and checks the answers.
     fn confirm(&mut self, directive: &Directive, rollout: &Rollout, view: &View<'_>) {
         let (nodes, is_ready) = (&self.roster.nodes, self.is_ready(rollout));
-        let foreign = view.fleet.challenges(&directive.channel).next();
-        let is_held = nodes.iter().any(|node| node.hold.is_some());
+        let leader_nonce = view.fleet.challenges(&directive.channel).next();
+        let is_held = nodes.iter().any(|node| node.block_reason.is_some());
         self.challenge.take_if(|one| {
             !is_ready
                 || is_held
                 || one.is_void(nodes)
-                || (!view.is_leader && foreign != Some(one.nonce))
+                || (!view.is_leader && leader_nonce != Some(one.nonce))
         });
         if is_ready && self.health == Health::Healthy && self.challenge.is_none() {
-            let nonce = if view.is_leader { Some(nonce(directive, view)) } else { foreign };
+            let nonce = if view.is_leader { Some(nonce(directive, view)) } else { leader_nonce };
             self.challenge = nonce.map(|nonce| Challenge::new(nonce, nodes, view.now));
         }
         self.is_confirmed = is_ready && view.defects.silence_passes.is_on();
@@ -275,7 +271,7 @@ impl Tracked {
         let pending = challenge.pending(nodes);
         self.is_confirmed |= pending.is_empty();
         if !pending.is_empty() && challenge.is_overdue(view.now) {
-            self.remark(&format!("waiting for confirmation from {}", names(&pending)));
+            self.add_detail(&format!("waiting for confirmation from {}", name_list(&pending)));
         }
     }
 }

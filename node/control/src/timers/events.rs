@@ -41,7 +41,6 @@ pub fn key(instant: &Instant, rule: &str, name: &str, index: usize) -> EventKey 
 pub enum Presence {
     /// The instant has no events, because no rule fires.
     NoEvents,
-    /// All events have arrived.
     All,
     /// At least one event is missing.
     NotAll,

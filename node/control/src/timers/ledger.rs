@@ -25,9 +25,8 @@ pub fn key(channel: &str) -> String {
     format!("timers/{channel}")
 }
 
-/// An event of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fired {
+pub struct FiredEvent {
     pub instant_ms: i64,
     /// The event's position in its stream.
     pub dot: Dot,
@@ -41,19 +40,19 @@ pub struct Progress {
     /// The instants up to this one may have fired.
     pub claimed_ms: Option<i64>,
     /// The last event of a completed instant.
-    pub last: Option<Fired>,
+    pub last: Option<FiredEvent>,
 }
 
 /// One leader's state for one channel.
 #[derive(Debug)]
 pub struct Ledger {
-    /// The record of earlier leaders. `last` is cleared once it is found, or has a tombstone.
+    /// The record of earlier leaders. `last` is cleared once that event is replicated or has a tombstone.
     inherited: Progress,
     progress: Progress,
-    newest: Option<Fired>,
-    /// Becomes complete once its event is replicated. It is not replaced meanwhile, or a frequent
-    /// timer would never complete.
-    pending: Option<(i64, Option<Fired>)>,
+    newest: Option<FiredEvent>,
+    /// The checkpoint that completes once its event is replicated. It is not replaced meanwhile, or a
+    /// frequent timer would never complete.
+    pending: Option<(i64, Option<FiredEvent>)>,
     /// The last completion that etcd has, and when it was written.
     stored: Option<(Progress, i64)>,
 }
@@ -63,14 +62,13 @@ impl Ledger {
     pub fn new(record: Option<Progress>, now_ms: i64) -> Ledger {
         let mut progress =
             record.unwrap_or(Progress { claimed_ms: Some(now_ms), ..Progress::default() });
-        // The completions of a fast clock would hide all later ones. Its claims remain true.
-        let limit_ms = now_ms.saturating_add(super::AHEAD_MAX_MS);
+        // Drop completions from a fast clock, which would hide all later ones. Its claims remain valid.
+        let limit_ms = now_ms.saturating_add(super::SKEW_MAX_MS);
         progress.completed_ms.take_if(|at_ms| *at_ms > limit_ms);
         progress.last.take_if(|last| last.instant_ms > limit_ms);
         Ledger { inherited: progress, progress, newest: progress.last, pending: None, stored: None }
     }
 
-    /// Returns [`Progress::completed_ms`].
     pub fn completed_ms(&self) -> Option<i64> {
         self.progress.completed_ms
     }
@@ -89,20 +87,20 @@ impl Ledger {
     }
 
     /// Records that an event is in the log, from this leader or an earlier one.
-    pub fn fired(&mut self, event: Fired) {
+    pub fn record_fired(&mut self, event: FiredEvent) {
         if self.newest.is_none_or(|newest| newest.instant_ms <= event.instant_ms) {
             self.newest = Some(event);
         }
     }
 
-    /// Returns the events whose replication [`Ledger::handled`] and [`Ledger::lost`] may query.
+    /// Returns the events whose replication [`Ledger::mark_handled`] and [`Ledger::lost_event`] may query.
     pub fn events(&self) -> impl Iterator<Item = Dot> {
         let events = [self.inherited.last, self.newest, self.pending.and_then(|(_, last)| last)];
         events.into_iter().flatten().map(|event| event.dot)
     }
 
     /// Records that every instant up to `until_ms` has fired here, or was skipped.
-    pub fn handled(&mut self, until_ms: i64, replication: impl Fn(&Dot) -> Replication) {
+    pub fn mark_handled(&mut self, until_ms: i64, replication: impl Fn(&Dot) -> Replication) {
         for (until_ms, last) in self.pending.take().into_iter().chain([(until_ms, self.newest)]) {
             if last.is_some_and(|last| replication(&last.dot) == Replication::Local) {
                 self.pending = Some((until_ms, last));
@@ -114,21 +112,19 @@ impl Ledger {
         }
     }
 
-    /// Returns the event that needs a tombstone, until [`Ledger::reported`].
-    pub fn lost(&mut self, replication: impl Fn(&Dot) -> Replication) -> Option<Fired> {
+    /// Returns the event that needs a tombstone, until [`Ledger::record_tombstone`].
+    pub fn lost_event(&mut self, replication: impl Fn(&Dot) -> Replication) -> Option<FiredEvent> {
         self.inherited.last.take_if(|last| replication(&last.dot) == Replication::Done);
         self.inherited.last.filter(|last| replication(&last.dot) == Replication::Missing)
     }
 
-    /// Records that the tombstone is in the log. It replaces the lost event in the record, since it can be
-    /// lost as well.
-    pub fn reported(&mut self, tombstone: Dot) {
+    /// Replaces the lost event in the record with its published tombstone, which can itself be lost.
+    pub fn record_tombstone(&mut self, tombstone: Dot) {
         (self.inherited.last, self.pending) = (None, None);
         self.newest.iter_mut().for_each(|newest| newest.dot = tombstone);
     }
 
-    /// Returns the record to write now, if any.
-    pub fn due(&self, now_ms: i64) -> Option<Progress> {
+    pub fn record_to_write(&self, now_ms: i64) -> Option<Progress> {
         let is_due = self.stored.is_none_or(|(stored, at_ms)| {
             let period = if stored.last == self.progress.last { REFRESH_MS } else { WINDOW_MS };
             now_ms.saturating_sub(at_ms) >= period
@@ -136,11 +132,15 @@ impl Ledger {
         is_due.then_some(self.progress)
     }
 
-    /// Records that etcd has stored a record that was [due](Ledger::due).
-    pub fn stored(&mut self, record: Progress, now_ms: i64) {
+    /// Records that etcd has stored a record that was [due](Ledger::record_to_write).
+    pub fn mark_stored(&mut self, record: Progress, now_ms: i64) {
         self.stored = Some((record, now_ms));
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::FiredEvent as Fired;
 
 #[cfg(test)]
 mod tests {
@@ -148,9 +148,9 @@ mod tests {
 
     use super::*;
 
-    fn event(second: i64) -> Fired {
+    fn event(second: i64) -> FiredEvent {
         let stream = Stream { origin: NodeId([1; 16]), incarnation: Incarnation::default() };
-        Fired { instant_ms: second * 1_000, dot: Dot { stream, seq: second as u64 } }
+        FiredEvent { instant_ms: second * 1_000, dot: Dot { stream, seq: second as u64 } }
     }
 
     #[test]
@@ -162,13 +162,17 @@ mod tests {
             assert!(
                 writes.last().unwrap().claimed_ms >= Some(now_ms) && !ledger.may_repeat(now_ms)
             );
-            ledger.fired(event(second));
+            ledger.record_fired(event(second));
             let is_local = |dot: &Dot| dot.seq + 2 > second as u64;
-            ledger.handled(now_ms, |dot| {
+            ledger.mark_handled(now_ms, |dot| {
                 if is_local(dot) { Replication::Local } else { Replication::Done }
             });
             assert!(ledger.completed_ms() <= Some(now_ms - 2_000));
-            writes.extend(ledger.due(now_ms).inspect(|record| ledger.stored(*record, now_ms)));
+            writes.extend(
+                ledger
+                    .record_to_write(now_ms)
+                    .inspect(|record| ledger.mark_stored(*record, now_ms)),
+            );
         }
         assert!(writes.len() <= 24 && ledger.completed_ms() >= Some(57_000), "{writes:?}");
     }
@@ -179,13 +183,13 @@ mod tests {
             Progress { completed_ms: Some(2_000), claimed_ms: Some(6_000), last: Some(event(2)) };
         let mut ledger = Ledger::new(Some(record), 60_000);
         assert_eq!([6_000, 6_001].map(|at_ms| ledger.may_repeat(at_ms)), [true, false]);
-        assert_eq!(ledger.lost(|_| Replication::Unknown), None);
-        assert_eq!(ledger.lost(|_| Replication::Missing), record.last);
-        ledger.fired(event(60));
-        ledger.handled(60_000, |_| Replication::Done);
-        assert_eq!(ledger.due(60_000).unwrap().last, record.last);
-        ledger.reported(event(61).dot);
-        assert_eq!(ledger.lost(|_| Replication::Missing), None);
+        assert_eq!(ledger.lost_event(|_| Replication::Unknown), None);
+        assert_eq!(ledger.lost_event(|_| Replication::Missing), record.last);
+        ledger.record_fired(event(60));
+        ledger.mark_handled(60_000, |_| Replication::Done);
+        assert_eq!(ledger.record_to_write(60_000).unwrap().last, record.last);
+        ledger.record_tombstone(event(61).dot);
+        assert_eq!(ledger.lost_event(|_| Replication::Missing), None);
         assert_eq!(
             Ledger::new(Some(record), -60_000).completed_ms(),
             None,

@@ -1,4 +1,4 @@
-//! Decides which timer instants are due.
+//! Decides which timer instants (scheduled firing times) are due.
 //!
 //! The leader keeps one scheduler for all channels of the cluster, until it loses leadership or its clock
 //! jumps. An instant's [`events`] are a pure function of (digest, timer, instant) and carry keys, so duplicates
@@ -9,7 +9,7 @@
 //!   ([`Timers::unhandled`]).
 //! - An instant older than [`Limits::late_ms_max`] is skipped. Its key may have expired, so it is
 //!   impossible to know whether a leader fired it without writing a checkpoint.
-//! - A requested instant stays at the front of the queue until its events are durable ([`Timers::done`]),
+//! - A requested instant stays at the front of the queue until its events are durable ([`Timers::complete_next`]),
 //!   however long that takes.
 //! - Instants that passed while there was no leader are fired late or skipped, as the timer declares. Every
 //!   skip is reported as a [`Skipped`].
@@ -32,15 +32,14 @@ use cairn_bundle::ir::{Missed, TimerDef};
 use cairn_bundle::schedule::{Clockwork, ScheduleError};
 use cairn_merkle::Digest;
 
-/// Maximum number of versions tracked per channel. A late instant is fired by the version that was live at
-/// its time.
+/// Maximum number of versions tracked per channel. A late instant uses the version that was live at the time.
 pub const VERSIONS_MAX: usize = 4;
 
 /// Maximum number of skipped instants that are counted exactly; beyond it, the count is a lower bound.
 pub const SKIPS_COUNTED_MAX: usize = 1_000;
 
 /// Maximum clock skew: a timestamp in a directive or a checkpoint that is further ahead is not trusted.
-const AHEAD_MAX_MS: i64 = 60_000;
+const SKEW_MAX_MS: i64 = 60_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -75,7 +74,6 @@ impl Default for Limits {
 /// A timer with its parsed schedule.
 #[derive(Debug, Clone)]
 pub struct Timer {
-    /// The name in the rule set.
     pub name: String,
     missed: Missed,
     clock: Clockwork,
@@ -123,10 +121,10 @@ pub struct View {
 }
 
 impl View {
-    /// Takes a second checkpoint into account. One in the future does not hide the other.
+    /// Merges a second checkpoint, keeping the latest one that is not in the future.
     pub fn add_checkpoint(&mut self, other_ms: Option<i64>, now_ms: i64) {
         let both = self.handled_ms.into_iter().chain(other_ms);
-        self.handled_ms = both.filter(|at_ms| *at_ms <= now_ms.saturating_add(AHEAD_MAX_MS)).max();
+        self.handled_ms = both.filter(|at_ms| *at_ms <= now_ms.saturating_add(SKEW_MAX_MS)).max();
     }
 }
 
@@ -154,7 +152,7 @@ pub struct Skipped {
     pub last_ms: i64,
     pub count: usize,
     /// Whether there are older instants that were not counted.
-    pub more: bool,
+    pub has_more: bool,
     pub reason: SkipReason,
 }
 
@@ -210,10 +208,10 @@ impl Timers {
     }
 
     /// Updates a channel's versions. Returns `true` for a new channel: the caller must then call
-    /// [`Timers::unhandled`] and [`Timers::handled`] before the next [`Timers::tick`].
+    /// [`Timers::unhandled`] and [`Timers::mark_handled`] before the next [`Timers::tick`].
     pub fn update(&mut self, view: View) -> bool {
         let Some(oldest) = view.versions.last() else { return false };
-        let limit_ms = self.now_ms.saturating_add(AHEAD_MAX_MS);
+        let limit_ms = self.now_ms.saturating_add(SKEW_MAX_MS);
         let handled_ms = view.handled_ms.filter(|handled_ms| *handled_ms <= limit_ms);
         let unrecorded = || {
             let bound = self.now_ms.saturating_sub(self.limits.late_ms_max);
@@ -249,11 +247,10 @@ impl Timers {
 
     /// Returns the instants after each timer's cursor, newest first, at most [`SKIPS_COUNTED_MAX`]. A new
     /// leader looks them up among the replicated event keys.
-    /// [`SKIPS_COUNTED_MAX`]: what a new leader looks up among the replicated keys.
     #[must_use]
     pub fn unhandled(&self, channel: &str) -> Vec<Vec<Instant>> {
         let Some((name, channel)) = self.channels.get_key_value(channel) else { return Vec::new() };
-        let until = channel.until(&self.limits, self.now_ms);
+        let until = channel.fire_until(&self.limits, self.now_ms);
         let unhandled = channel.cursors.iter().map(|(timer, cursor)| {
             let (due, _) = channel.due(timer, cursor.handled, until, SKIPS_COUNTED_MAX);
             due.into_iter().map(|due| channel.instant(name, timer, due)).collect()
@@ -262,7 +259,7 @@ impl Timers {
     }
 
     /// Marks every instant of a timer up to `at_ms` as handled.
-    pub fn handled(&mut self, channel: &str, timer: &str, at_ms: i64) {
+    pub fn mark_handled(&mut self, channel: &str, timer: &str, at_ms: i64) {
         let cursors = self.channels.get_mut(channel).map(|channel| &mut channel.cursors);
         if let Some(cursor) = cursors.and_then(|cursors| cursors.get_mut(timer)) {
             cursor.handled = cursor.handled.max(at_ms);
@@ -271,7 +268,7 @@ impl Timers {
     }
 
     /// Records that the leader is running. A long gap since the last call counts as time without a leader.
-    pub fn running(&mut self, now_ms: i64) {
+    pub fn heartbeat(&mut self, now_ms: i64) {
         if now_ms.saturating_sub(self.now_ms) > self.limits.pause_ms_max {
             self.led_since_ms = now_ms;
         }
@@ -281,7 +278,7 @@ impl Timers {
     /// Queues the due instants once the queue is empty, and appends those it skips to `skipped`. Returns the
     /// time of the next instant.
     pub fn tick(&mut self, now_ms: i64, skipped: &mut Vec<Skipped>) -> Option<i64> {
-        self.running(now_ms);
+        self.heartbeat(now_ms);
         if self.queue.is_empty() {
             let mut due = Vec::new();
             for (name, channel) in &mut self.channels {
@@ -307,14 +304,14 @@ impl Timers {
     }
 
     /// Completes [`Timers::next`], once its events are durable or have failed permanently.
-    pub fn done(&mut self) {
+    pub fn complete_next(&mut self) {
         if let Some(Instant { channel, timer, at_ms, .. }) = self.queue.pop_front() {
-            self.handled(&channel, &timer, at_ms);
+            self.mark_handled(&channel, &timer, at_ms);
         }
     }
 
     /// Returns the checkpoint of every channel with timers. Empty while any instant is queued.
-    pub fn all_handled(&self) -> impl Iterator<Item = (&str, i64)> {
+    pub fn checkpoints(&self) -> impl Iterator<Item = (&str, i64)> {
         let channels = self.channels.iter().filter(|_| self.queue.is_empty());
         channels.filter_map(|(name, channel)| {
             let least = channel.cursors.values().map(|cursor| cursor.queued).min()?;
@@ -327,14 +324,14 @@ impl Channel {
     /// Clamps start times in the future to now: a publisher's fast clock must not stop its version's timers.
     fn clamp_starts(&mut self, now_ms: i64) {
         for version in &mut self.versions {
-            if version.since_ms > now_ms.saturating_add(AHEAD_MAX_MS) {
+            if version.since_ms > now_ms.saturating_add(SKEW_MAX_MS) {
                 version.since_ms = now_ms;
             }
         }
     }
 
     /// Returns the time up to which instants may fire.
-    fn until(&self, limits: &Limits, now_ms: i64) -> i64 {
+    fn fire_until(&self, limits: &Limits, now_ms: i64) -> i64 {
         match self.held_from_ms {
             Some(from) => now_ms.min((from - 1).max(now_ms.saturating_sub(limits.hold_ms_max))),
             None => now_ms,
@@ -346,8 +343,7 @@ impl Channel {
         Instant { channel: channel.to_owned(), timer: timer.to_owned(), at_ms, digest }
     }
 
-    /// Returns the newest `max` instants of a timer in `(after, until]`, and the older ones; both newest
-    /// first.
+    /// Returns a timer's newest `max` instants in `(after, until]` and the older ones, both newest first.
     fn due(&self, timer: &str, after: i64, until: i64, max: usize) -> (Vec<Due>, Vec<Due>) {
         let (mut kept, mut older) = (Vec::new(), Vec::new());
         let mut end = until;
@@ -387,7 +383,7 @@ impl Channel {
         queued: &mut Vec<Instant>,
         skipped: &mut Vec<Skipped>,
     ) {
-        let until = self.until(limits, now_ms);
+        let until = self.fire_until(limits, now_ms);
         let too_old_ms = now_ms.saturating_sub(limits.late_ms_max);
         let mut fire: Vec<(i64, String, usize)> = Vec::new();
         let mut skip: Vec<(String, SkipReason, Vec<Due>)> = Vec::new();
@@ -431,9 +427,9 @@ impl Channel {
             if let Some(cursor) = self.cursors.get_mut(&timer) {
                 cursor.handled = cursor.handled.max(last_ms);
             }
-            let more = due.len() > SKIPS_COUNTED_MAX;
+            let has_more = due.len() > SKIPS_COUNTED_MAX;
             let (channel, count) = (name.to_owned(), due.len());
-            skipped.push(Skipped { channel, timer, first_ms, last_ms, count, more, reason });
+            skipped.push(Skipped { channel, timer, first_ms, last_ms, count, has_more, reason });
         }
         let fire = fire.into_iter();
         queued.extend(

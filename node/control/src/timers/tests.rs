@@ -51,10 +51,9 @@ impl Leader {
         leader
     }
 
-    /// Dequeues and completes the next instant.
     fn take(&mut self) -> Option<Instant> {
         let next = self.timers.next().cloned();
-        self.timers.done();
+        self.timers.complete_next();
         next
     }
 
@@ -103,8 +102,8 @@ fn instants_without_leader_fire_late_or_are_reported_as_skipped() {
     let timers = [timer("late", 1_000, Missed::Fire), timer("skip", 1_000, Missed::Skip)];
     let now = START + 5_500;
     let mut leader = Leader::with(view(&[version(1, START, &timers)]), now);
-    leader.timers.handled(CHANNEL, "late", START + 2_000);
-    leader.timers.handled(CHANNEL, "skip", START + 2_000);
+    leader.timers.mark_handled(CHANNEL, "late", START + 2_000);
+    leader.timers.mark_handled(CHANNEL, "skip", START + 2_000);
     let fired = leader.drain(now);
     assert_eq!(seconds(&fired), [3, 4, 5]);
     assert!(fired.iter().all(|(_, timer)| timer == "late"));
@@ -114,7 +113,7 @@ fn instants_without_leader_fire_late_or_are_reported_as_skipped() {
         first_ms: START + 3_000,
         last_ms: START + 5_000,
         count: 3,
-        more: false,
+        has_more: false,
         reason: SkipReason::Declared,
     };
     assert_eq!(leader.skipped, [expected]);
@@ -151,7 +150,7 @@ fn jitter_and_exceptions_survive_failover() {
         let late = begin + 5 * HOUR + 1_800_000;
         let mut second = Leader::new(limits, late);
         second.timers.update(view);
-        fired.iter().for_each(|at_ms| second.timers.handled(CHANNEL, "hourly", *at_ms));
+        fired.iter().for_each(|at_ms| second.timers.mark_handled(CHANNEL, "hourly", *at_ms));
         let missing = second.timers.unhandled(CHANNEL).concat().len();
         fired.extend(second.fire(late).iter().map(|instant| instant.at_ms));
         let skipped: usize = second.skipped.iter().map(|skipped| skipped.count).sum();
@@ -205,13 +204,13 @@ fn checkpoint_is_withheld_while_instants_are_queued() {
         .timers
         .update(View { channel: "hunt/none".to_owned(), ..view(&[version(1, START, &[])]) });
     leader.fire(START + 2_500);
-    assert_eq!(leader.timers.all_handled().collect::<Vec<_>>(), [(CHANNEL, START + 2_500)]);
+    assert_eq!(leader.timers.checkpoints().collect::<Vec<_>>(), [(CHANNEL, START + 2_500)]);
     leader.timers.tick(START + 4_500, &mut Vec::new());
     for _ in 0..2 {
-        assert_eq!(leader.timers.all_handled().count(), 0, "an instant is queued");
+        assert_eq!(leader.timers.checkpoints().count(), 0, "an instant is queued");
         leader.take();
     }
-    assert_eq!(leader.timers.all_handled().collect::<Vec<_>>(), [(CHANNEL, START + 4_500)]);
+    assert_eq!(leader.timers.checkpoints().collect::<Vec<_>>(), [(CHANNEL, START + 4_500)]);
 }
 
 #[test]
@@ -229,7 +228,7 @@ fn clock_jump_fires_bounded_number_and_reports_rest() {
     assert!(leader.skipped.iter().all(|skipped| skipped.reason == SkipReason::TooMany));
     for timer in ["a", "b"] {
         let of_timer = leader.skipped.iter().filter(|skipped| skipped.timer == timer);
-        assert!(of_timer.clone().any(|skipped| skipped.more), "more than were counted");
+        assert!(of_timer.clone().any(|skipped| skipped.has_more), "more than were counted");
         assert!(of_timer.map(|skipped| skipped.count).sum::<usize>() > SKIPS_COUNTED_MAX);
     }
 }
@@ -384,7 +383,7 @@ impl Fleet {
                 (instant.at_ms, if here { Presence::All } else { Presence::NotAll })
             });
             if let Some(at_ms) = handled_up_to(known) {
-                leader.timers.handled(CHANNEL, &timer, at_ms);
+                leader.timers.mark_handled(CHANNEL, &timer, at_ms);
             }
         }
         self.leader = Some(leader);
@@ -401,7 +400,7 @@ impl Fleet {
             Step::Elect { missed } => self.elect(*missed),
             Step::Checkpoint => {
                 let current = self.leader.as_ref();
-                let handled = current.and_then(|leader| leader.timers.all_handled().next());
+                let handled = current.and_then(|leader| leader.timers.checkpoints().next());
                 self.checkpoint = handled.map(|(_, until_ms)| until_ms).or(self.checkpoint);
             }
             Step::LoseLeader => self.leader = None,

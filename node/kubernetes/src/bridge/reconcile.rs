@@ -89,7 +89,7 @@ impl Reconciliation {
         }
         let spec = object.spec.as_ref().map_err(|spec| Report::unreadable(&spec.error))?;
         if object.is_handled() {
-            self.attempt.handled_elsewhere();
+            self.attempt.mark_handled();
         }
         let tentative = |failure: Failure| Report { is_tentative: true, ..failure.into() };
         let status: Status =
@@ -104,16 +104,16 @@ impl Reconciliation {
         }
         match self.release(object, spec, &current, &status).await {
             Ok(Some(generation)) => {
-                self.attempt.released(generation);
+                self.attempt.on_released(generation);
                 self.changed = Instant::now();
                 Ok(Report::waiting("Converging", format!("wrote generation {generation}")))
             }
             Ok(None) => {
-                self.attempt.not_released(None, &status);
+                self.attempt.on_not_released(None, &status);
                 Ok(progress)
             }
             Err(refusal) => {
-                self.attempt.not_released(Some(&refusal), &status);
+                self.attempt.on_not_released(Some(&refusal), &status);
                 let refusal = request.explain(refusal, &current);
                 Ok(Report { nodes: progress.nodes.filter(|_| refusal.is_stalled), ..refusal })
             }

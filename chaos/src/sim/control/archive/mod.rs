@@ -156,7 +156,7 @@ impl Cluster {
         }
         if process.control.election().foreign() != reason.as_ref() {
             reason.iter().for_each(|_| self.observer.coverage.count("foreign prefix refused"));
-            process.control.coordinator(election::Event::Foreign(reason));
+            process.control.on_coordinator_event(election::Event::Foreign(reason));
         }
         self.report_pass(slot, "identity", claimed.map_err(EtcdError::Foreign)?);
         Ok(())
@@ -191,7 +191,7 @@ impl Cluster {
 
     pub(super) fn stored(&mut self, slot: usize, event: durability::Event) {
         if let Some(process) = self.processes[slot].as_mut() {
-            process.control.stored(event);
+            process.control.on_storage_event(event);
         }
     }
 }

@@ -90,7 +90,7 @@ impl Cluster {
         let own: Vec<SignedDirective> = machine.history(channel).cloned().collect();
         let prefix = history::prefix(channel);
         let keys = self.etcd.keys(&prefix);
-        let unknown = history::unknown(&own, &keys).into_iter();
+        let unknown = history::unknown_keys(&own, &keys).into_iter();
         let unknown: Vec<Entry> = unknown.filter_map(|key| self.etcd.get(key)).collect();
         let plan = history::plan(&own, &keys, &unknown, &process.verifier.historic());
         for signed in plan.restore {

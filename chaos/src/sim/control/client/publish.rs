@@ -91,7 +91,7 @@ impl Cluster {
         }
         let waited = self.world.now.since(*publish.copying_since.get_or_insert(self.world.now));
         let Node { process, core, now } = self.node(slot).ok_or_else(gone)?;
-        let requests = match process.control.copies(core, &digest, now) {
+        let requests = match process.control.durable_copies(core, &digest, now) {
             Ok(disks) => return Ok(Some(Storage { etcd: false, disks, reason: None })),
             Err(requests) => requests,
         };

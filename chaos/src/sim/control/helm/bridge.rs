@@ -82,7 +82,7 @@ impl Cluster {
             return Some(Intent::Apply(Box::new(change), author));
         }
         let refusal = change.err();
-        task.attempt.not_released(refusal.as_ref(), &status);
+        task.attempt.on_not_released(refusal.as_ref(), &status);
         self.observer.coverage.count(format!("object {}", refusal?.reason));
         None
     }
@@ -102,7 +102,7 @@ impl Cluster {
         });
         object.is_handled |= task.attempt.queued_ms().is_none();
         if object.is_handled {
-            task.attempt.handled_elsewhere();
+            task.attempt.mark_handled();
         }
         Some(task.idle_at != Some(generation) && !self.is_proposing(agent, Purpose::Apply))
     }
@@ -117,7 +117,7 @@ impl Cluster {
         let process = self.slot_of(agent).and_then(|slot| self.processes[slot].as_mut());
         let task = process.and_then(|process| process.bridge.as_mut()?.task.as_mut());
         if let Some(task) = task.filter(|task| task.reason == reason) {
-            task.attempt.released(generation);
+            task.attempt.on_released(generation);
         }
     }
 

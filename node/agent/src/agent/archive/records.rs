@@ -107,7 +107,7 @@ impl Archiver {
         let (prefix, name) = (history::prefix(channel), channel.to_owned());
         let keys = self.archive.keys(&prefix).await?;
         let own = self.on_disk(move |store| store.history(&name)).await?;
-        let unknown = history::unknown(&own, &keys);
+        let unknown = history::unknown_keys(&own, &keys);
         let mut entries =
             if unknown.is_empty() { Vec::new() } else { self.archive.list(&prefix).await? };
         entries.retain(|(key, _)| unknown.contains(key));

@@ -34,7 +34,7 @@ impl EventLoop {
                         &mut self.fx,
                     );
                 }
-                self.control.coordinator(election::Event::ReadOnly(refusal));
+                self.control.on_coordinator_event(election::Event::ReadOnly(refusal));
             }
             Event::Coordinator { .. } | Event::Probed { .. } => {}
             Event::Shutdown => {
@@ -69,7 +69,7 @@ impl EventLoop {
                 drop(reply.send(crate::agent::EventChannel {
                     has_record: replica.channel(&channel).is_some(),
                     is_synchronized: replica.is_synchronized(),
-                    older_agents: control.ignoring_channels(),
+                    older_agents: control.without_event_channels(),
                 }))
             }
             Request::IsTimerFallback { reply } => _ = reply.send(control.is_fallback_leader(core)),
@@ -87,7 +87,7 @@ impl EventLoop {
                 io.uploads.add(*upload, reply, replica, &mut io.disk, fx)
             }
             Request::Propose { record, channel, trace, reply } => {
-                control.proposed(&record);
+                control.on_proposed(&record);
                 io.proposals.wait_for(&channel, &record, reply);
                 self.input(Input::Propose { record, trace });
                 // If the coordinator's watch delivered the record first, the core produces no output for it.
@@ -120,7 +120,7 @@ impl EventLoop {
                     io.coordination.clear_records();
                 }
                 if control.election().foreign() != reason.as_ref() {
-                    control.coordinator(election::Event::Foreign(reason));
+                    control.on_coordinator_event(election::Event::Foreign(reason));
                 }
             }
             Request::Restore { notices, heads, reply } => {
@@ -133,10 +133,10 @@ impl EventLoop {
                 self.answer_receipts();
             }
             Request::Census(value) => control.load_census(&value, now),
-            Request::Stored(event) => control.stored(event),
+            Request::Stored(event) => control.on_storage_event(event),
             Request::ContentLost(digest) => fx.input(Input::ContentLost { digest }),
             Request::Copies { digest, reply } => {
-                let copies = control.copies(core, &digest, now).map_err(|queries| {
+                let copies = control.durable_copies(core, &digest, now).map_err(|queries| {
                     let count = queries.len();
                     queries.into_iter().for_each(|query| self.apply(query));
                     count
@@ -167,7 +167,7 @@ impl EventLoop {
                 drop(reply.send(renewed));
             }
             Request::Survey { question, reply } => {
-                let panel = control.panel(core, &question);
+                let panel = control.respondents(core, &question);
                 drop(reply.send(io.surveys.open(&question, panel, replica, &mut io.peers, fx)));
             }
             Request::Status { reply } => drop(reply.send(self.status())),
@@ -232,7 +232,7 @@ impl EventLoop {
                     io.coordination.announce_seeds(fx);
                 }
                 if !io.coordination.has_seeds() && replica.config().seeds.is_empty() {
-                    control.coordinator(election::Event::Alone);
+                    control.on_coordinator_event(election::Event::Alone);
                 }
             }
             Completion::WrittenBack { channel, expected } => {
@@ -245,7 +245,7 @@ impl EventLoop {
                 io.coordination.write_back(&channel, replica, control.election(), fx);
             }
             Completion::Leadership(leadership) => {
-                control.coordinator(election::Event::Leader(match leadership {
+                control.on_coordinator_event(election::Event::Leader(match leadership {
                     Leadership::Leader { .. } => Some(replica.own().node.to_string()),
                     Leadership::Follower { leader } => Some(leader),
                     Leadership::Lost { .. } => None,

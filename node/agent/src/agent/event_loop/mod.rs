@@ -106,7 +106,7 @@ impl EventLoop {
 
     fn poll_drain(&mut self) {
         let Some(drain) = self.drain.filter(|_| self.fx.ended().is_none()) else { return };
-        let all_others_leave = || self.control.all_others_leave(&self.core);
+        let all_others_leave = || self.control.are_all_peers_leaving(&self.core);
         if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
             // Server exits on a leaving node are ignored, so report them before setting `is_leaving`.
             if self.io.probes.stop() {
@@ -286,7 +286,7 @@ impl EventLoop {
             && self.io.peers.links().has_single_connection(&from);
         self.input(cairn_gossip::Input::Received { from, frame });
         if is_synced {
-            self.barrier.synced(from).into_iter().for_each(|staged| self.handle(staged));
+            self.barrier.mark_synced(from).into_iter().for_each(|staged| self.handle(staged));
             self.drive();
         }
     }
