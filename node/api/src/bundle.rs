@@ -156,7 +156,7 @@ fn open(
 
 fn read_chunk(store: &Store, next: Unsent) -> io::Result<(Bytes, Option<Unsent>)> {
     let Unsent { digest, offset, length } = next;
-    let read = store.piece(&digest, offset, CHUNK_BYTES).map_err(io::Error::other)?;
+    let read = store.read_range(&digest, offset, CHUNK_BYTES).map_err(io::Error::other)?;
     let Some((total, bytes)) = read.filter(|(total, _)| *total == length) else {
         return Err(io::Error::other(format!("fragment {digest} is missing or corrupt")));
     };

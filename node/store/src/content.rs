@@ -18,7 +18,6 @@ use crate::error::StoreError;
 /// verified when they are loaded.
 const CHECKED_BYTES_MAX: u64 = 192 << 20;
 
-/// The folder of a kind of content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Bundle,
@@ -40,25 +39,24 @@ pub type OpenEnvelope<'a> = &'a dyn Fn(&Digest, &[u8]) -> Result<Vec<BlobRef>, S
 impl StateDir {
     /// Returns the path of a fragment, which may not exist.
     pub fn fragment_path(&self, digest: &Digest) -> PathBuf {
-        self.content(Kind::Fragment, digest)
+        self.content_path(Kind::Fragment, digest)
     }
 
-    pub(super) fn content(&self, kind: Kind, digest: &Digest) -> PathBuf {
+    pub(super) fn content_path(&self, kind: Kind, digest: &Digest) -> PathBuf {
         self.root().join(kind.folder()).join(digest.to_string())
     }
 
     /// Writes content under its digest. The directory entry is durable once the folder is synced.
     pub(super) fn put(&self, kind: Kind, digest: &Digest, bytes: &[u8]) -> Result<(), StoreError> {
-        self.write_atomic(&self.content(kind, digest), bytes)
+        self.write_atomic(&self.content_path(kind, digest), bytes)
     }
 
     pub(super) fn sync(&self, kind: Kind) -> Result<(), StoreError> {
         sync_dir(&self.root().join(kind.folder()))
     }
 
-    /// Removes content, if it exists.
     pub(super) fn remove(&self, kind: Kind, digest: &Digest) -> Result<(), StoreError> {
-        remove_if_exists(self.content(kind, digest))
+        remove_if_exists(self.content_path(kind, digest))
     }
 
     /// Removes the machine code of a deleted fragment. A cache shared between agents is left alone.
@@ -72,12 +70,12 @@ impl StateDir {
 
     /// Reads an envelope; `None` if it is not stored. The caller must verify its digest.
     pub(super) fn envelope(&self, digest: &Digest) -> Result<Option<Bytes>, StoreError> {
-        read(self.content(Kind::Bundle, digest))
+        read(self.content_path(Kind::Bundle, digest))
     }
 
     /// Reads a fragment and verifies its digest. A corrupt one is removed, so that the next start fetches it.
     pub(super) fn fragment(&self, digest: &Digest) -> Result<Option<Bytes>, StoreError> {
-        let Some(bytes) = read(self.content(Kind::Fragment, digest))? else { return Ok(None) };
+        let Some(bytes) = read(self.content_path(Kind::Fragment, digest))? else { return Ok(None) };
         let actual = Digest::of(&bytes);
         if actual == *digest {
             return Ok(Some(bytes));
@@ -86,16 +84,15 @@ impl StateDir {
         Err(StoreError::BlobDamaged { expected: *digest, actual })
     }
 
-    /// Reads a byte range of an envelope or fragment, with the total length. The receiver verifies the
-    /// content.
-    pub(super) fn piece(
+    /// Reads an unverified byte range of an envelope or fragment, and returns it with the total length.
+    pub(super) fn read_range(
         &self,
         digest: &Digest,
         offset: u32,
         length: u32,
     ) -> Result<Option<(u32, Bytes)>, StoreError> {
         for kind in [Kind::Bundle, Kind::Fragment] {
-            let path = self.content(kind, digest);
+            let path = self.content_path(kind, digest);
             let file = match File::open(&path) {
                 Ok(file) => file,
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,

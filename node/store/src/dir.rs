@@ -12,9 +12,7 @@ use crate::error::StoreError;
 /// The file in the state directory with the last key list accepted at run time.
 pub const KEYS_LIST: &str = "keys.list";
 
-/// Mode of the state directory and of every directory in it.
 const DIR_MODE: u32 = 0o700;
-/// Mode of every file in the state directory.
 const FILE_MODE: u32 = 0o600;
 /// Subdirectories that every agent needs.
 const DIRS: [&str; 5] = ["bundles", "fragments", "images", "live", "tmp"];
@@ -30,7 +28,7 @@ const RUNNING: &str = "running";
 /// STATE/keys.list                   the last key list accepted at run time
 /// STATE/rollout-<hash>              the evidence of a channel's latest rollout, with an embedded coordinator
 /// STATE/fleet                       the id of the fleet that this directory belongs to
-/// STATE/floor                       a controller's recovery floor, and the directory's stamp
+/// STATE/floor                       a controller's recovery floor, and the directory's fingerprint
 /// STATE/restored                    empty; an operator creates it to declare a restore
 /// STATE/peers                       peers that a controller dials after a restart, a cache
 /// STATE/cairn.redb                  journal, cursors, directives
@@ -48,7 +46,7 @@ pub struct StateDir {
     root: PathBuf,
     /// Keeps the lock; closing the file releases it, also when the process is killed.
     lock: File,
-    temp: AtomicU64,
+    next_temp_id: AtomicU64,
 }
 
 impl StateDir {
@@ -62,7 +60,7 @@ impl StateDir {
             create_dir(&root.join(name))?;
         }
         check_modes(root)?;
-        let dir = StateDir { root: root.to_owned(), lock, temp: AtomicU64::new(0) };
+        let dir = StateDir { root: root.to_owned(), lock, next_temp_id: AtomicU64::new(0) };
         dir.clear_temp()?;
         sync_dir(root)?;
         Ok(dir)
@@ -95,7 +93,7 @@ impl StateDir {
 
     /// Returns a fingerprint that differs in a copy of this directory: the lock file's inode number and
     /// creation time. A restart, a rename and a block-level snapshot keep it.
-    pub fn stamp(&self) -> String {
+    pub fn fingerprint(&self) -> String {
         let inode = self.lock.metadata().map_or(0, |metadata| metadata.ino());
         format!("{inode}-{}", created(&self.lock).unwrap_or_default().as_nanos())
     }
@@ -138,7 +136,7 @@ impl StateDir {
 
     /// Returns a new name in `tmp/`.
     pub(super) fn temp_path(&self) -> PathBuf {
-        self.root.join("tmp").join(self.temp.fetch_add(1, Ordering::Relaxed).to_string())
+        self.root.join("tmp").join(self.next_temp_id.fetch_add(1, Ordering::Relaxed).to_string())
     }
 
     fn replace(
@@ -178,8 +176,7 @@ impl StateDir {
     }
 }
 
-/// Returns a file's creation time since the Unix epoch, if its filesystem has one. With musl, `std` does not
-/// read it.
+/// Returns a file's creation time since the Unix epoch, if available. With musl, `std` does not read it.
 #[cfg(target_os = "linux")]
 fn created(file: &File) -> Option<Duration> {
     use rustix::fs::{AtFlags, StatxFlags, statx};
@@ -242,8 +239,8 @@ fn undo_fs_group(root: &Path) -> Result<(), StoreError> {
     );
     let mut pending = vec![root.to_owned()];
     while let Some(path) = pending.pop() {
-        let own = mode(&path)? & !FS_GROUP_BITS;
-        fs::set_permissions(&path, fs::Permissions::from_mode(own))
+        let private_mode = mode(&path)? & !FS_GROUP_BITS;
+        fs::set_permissions(&path, fs::Permissions::from_mode(private_mode))
             .map_err(StoreError::io("change the mode of", &path))?;
         if path.is_dir() {
             for entry in fs::read_dir(&path).map_err(StoreError::io("list", &path))? {

@@ -80,8 +80,7 @@ impl StateDir {
         Ok(())
     }
 
-    /// Runs a write that cannot wait for free space. If the disk is full, shrinks the reserve and retries
-    /// once.
+    /// Runs a write that cannot wait. If the disk is full, shrinks the reserve and retries once.
     pub fn write_urgent(
         &self,
         write: impl Fn() -> Result<(), StoreError>,
@@ -102,18 +101,13 @@ impl StateDir {
 }
 
 impl Store {
-    /// Checks that there is space for a client's event or version.
-    ///
-    /// # Errors
-    /// [`StoreError::Full`].
+    /// Fails with [`StoreError::Full`] unless there is space for a client's event or version.
     pub fn check_space(&self, bytes: usize) -> Result<(), StoreError> {
         self.inner.dir.require_free(CLIENT_HEADROOM_BYTES + bytes as u64)
     }
 
-    /// Checks that there is space for a small record, such as a directive, kill switch or cursor.
-    ///
-    /// # Errors
-    /// [`StoreError::Full`].
+    /// Fails with [`StoreError::Full`] unless there is space for a small record, such as a directive or
+    /// cursor.
     pub fn check_record_space(&self) -> Result<(), StoreError> {
         self.inner.dir.check_write_space(0)
     }

@@ -51,7 +51,7 @@ pub use error::StoreError;
 pub use free_space::release_reserve;
 pub use spool::Spool;
 pub use write::{Persist, TicketId};
-pub use writer::{Done, Writer};
+pub use writer::{CommitResult, Writer};
 
 /// Renames the node key, so that the next start generates a new one. This is the last step of retiring a key:
 /// the database must record the retirement first, so that the key is not reused after a crash.
@@ -76,7 +76,7 @@ struct Inner {
 }
 
 impl Store {
-    /// Durably counts this start, then recovers the stored state. `node` is the id of the node key.
+    /// Durably increments the start count, then recovers the stored state. `node` is the id of the node key.
     ///
     /// Envelopes are verified again with `open`, and fragments are rehashed. Invalid files and corrupt
     /// records are removed, and fetched again from peers. Worse database corruption is an error: see
@@ -102,7 +102,7 @@ impl Store {
         let (bundles, blobs) = dir.recover(open)?;
         let replica = cairn_gossip::Recovered {
             node,
-            former_ids: recorded.meta.former,
+            former_ids: recorded.meta.former_ids,
             boot: cairn_gossip::id::boot(recorded.meta.starts, rand::random()),
             epoch_age: recorded.meta.epoch_age,
             log_first: recorded.meta.log_first,
@@ -114,7 +114,7 @@ impl Store {
             forwarded: recorded.meta.forwarded,
             lamport: recorded.meta.lamport,
             log_ages: recorded.meta.log_ages,
-            replicated_before: recorded.meta.replicated,
+            replicated_before: recorded.meta.replicated_before,
             channels: recorded.channels,
             notices: recorded.notices,
             heads: recorded.heads,
@@ -148,8 +148,7 @@ impl Store {
         let new = dir.path("tmp");
         Journal::open_unchecked(&new)?.commit(|tx| tx.retire_node(Some(node)))?;
         remove_if_exists(quarantine.clone())?;
-        // Link before replacing, so that a crash always leaves a database. Some file systems have no hard
-        // links.
+        // Link first, so that a crash always leaves a database. Some file systems have no hard links.
         std::fs::hard_link(&path, &quarantine)
             .or_else(|_| std::fs::copy(&path, &quarantine).map(drop))
             .map_err(StoreError::io("link", &path))?;
@@ -176,7 +175,10 @@ impl Store {
     }
 
     /// Starts the single writer. `done` is called on its thread.
-    pub fn writer(&self, done: impl FnMut(Done) + Send + 'static) -> Result<Writer, StoreError> {
+    pub fn writer(
+        &self,
+        done: impl FnMut(CommitResult) + Send + 'static,
+    ) -> Result<Writer, StoreError> {
         Writer::start(self.inner.clone(), done)
     }
 
@@ -187,15 +189,13 @@ impl Store {
         quarantine_key(&self.inner.dir, "origin.key.retired")
     }
 
-    /// Pins the files of these digests (bundles, fragments, images, machine code), which still serve reads
-    /// here, against the removal of their bundle. Applies until the next call; leftover files are removed at
-    /// a later start.
+    /// Keeps the files of these digests (bundles, fragments, images, machine code) even if their bundle is
+    /// removed, because they still serve reads. Applies until the next call; a later start removes leftovers.
     pub fn pin(&self, digests: BTreeSet<Digest>) {
         *self.inner.pinned.lock().unwrap_or_else(PoisonError::into_inner) = digests;
     }
 
-    /// Returns the error if a page of the log's indexes could not be read. The core's outputs are invalid
-    /// after that.
+    /// Returns the error if an index page could not be read, which invalidates the core's later outputs.
     pub fn index_failure(&self) -> Option<&StoreError> {
         self.inner.swap.failure()
     }
@@ -205,8 +205,8 @@ impl Store {
     }
 
     /// Reads the batch at an offset of the local log.
-    pub fn batch(&self, local: u64) -> Result<Option<SignedBatch>, StoreError> {
-        self.inner.journal.batch(local)
+    pub fn batch(&self, position: u64) -> Result<Option<SignedBatch>, StoreError> {
+        self.inner.journal.batch(position)
     }
 
     /// Reads the batches at these offsets in one transaction, omitting any that were dropped meanwhile.
@@ -214,8 +214,8 @@ impl Store {
         self.inner.journal.batches(offsets)
     }
 
-    /// Returns the dead-lettered batches, oldest first: this node's events that were unreplicated when their
-    /// epoch expired.
+    /// Returns the dead-lettered batches, oldest first: local events still unreplicated when their epoch
+    /// expired.
     pub fn dead_letters(&self) -> Result<Vec<(DeadLetterKey, SignedBatch)>, StoreError> {
         self.inner.journal.dead_letters()
     }
@@ -255,7 +255,7 @@ impl Store {
     }
 
     /// Records versions learned from another source. Blocks until durable.
-    pub fn keep_versions(&self, heads: &[BundleHead]) -> Result<(), StoreError> {
+    pub fn insert_versions(&self, heads: &[BundleHead]) -> Result<(), StoreError> {
         self.inner.journal.insert_versions(heads)
     }
 
@@ -270,16 +270,20 @@ impl Store {
     }
 
     /// Reads a byte range of an envelope or fragment, and returns it with the total length.
-    pub fn piece(
+    pub fn read_range(
         &self,
         digest: &Digest,
         offset: u32,
         length: u32,
     ) -> Result<Option<(u32, Bytes)>, StoreError> {
-        self.inner.dir.piece(digest, offset, length)
+        self.inner.dir.read_range(digest, offset, length)
     }
 }
 
 // Former names.
 #[doc(hidden)]
 pub use self::DeadLetterKey as AsideKey;
+
+// Former names.
+#[doc(hidden)]
+pub use self::CommitResult as Done;

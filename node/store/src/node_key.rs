@@ -14,7 +14,6 @@ use crate::{StateDir, StoreError};
 /// An error loading the node key. The state directory is unchanged.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    /// The key file could not be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("{} is not a valid node key: {reason}", path.display())]

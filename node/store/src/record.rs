@@ -21,8 +21,7 @@ pub(super) enum DecodeError {
     Damaged(String),
 }
 
-/// Encodes a record. Fails only if memory runs out or a map's length is unknown, which holds for no stored
-/// type.
+/// Encodes a record. Fails only if memory runs out: no stored type has a map of unknown length.
 pub(super) fn encode<T: Serialize>(format: u8, record: &T) -> Result<Vec<u8>, String> {
     let mut bytes =
         postcard::to_extend(record, vec![0; HEADER_BYTES]).map_err(|e| e.to_string())?;

@@ -42,7 +42,7 @@ impl Spool {
     /// Renames the files to their final paths. The renames are durable once the directory is fsynced.
     pub(super) fn install(&self) -> Result<(), StoreError> {
         self.files.iter().try_for_each(|(digest, path)| {
-            let target = self.dir.content(Kind::Fragment, digest);
+            let target = self.dir.content_path(Kind::Fragment, digest);
             fs::rename(path, &target).map_err(StoreError::io("rename into", &target))
         })
     }

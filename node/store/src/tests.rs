@@ -27,7 +27,7 @@ fn decode_envelope(_: &Digest, envelope: &[u8]) -> Result<Vec<BlobRef>, String> 
 struct Fixture {
     store: Store,
     writer: Writer,
-    done: mpsc::Receiver<Done>,
+    done: mpsc::Receiver<CommitResult>,
     recovered: Recovered,
     identity: Identity,
 }
@@ -46,8 +46,8 @@ impl Fixture {
     fn write(&self, replica: Vec<Write>, core: Vec<cairn_core::Write>) {
         self.writer.persist(vec![Persist::new(TicketId::Shell(1), replica, core)]).unwrap();
         match self.done.recv().unwrap() {
-            Done::Durable(tickets) => assert_eq!(tickets, [TicketId::Shell(1)]),
-            Done::Full(error) | Done::Failed(error) => panic!("{error}"),
+            CommitResult::Durable(tickets) => assert_eq!(tickets, [TicketId::Shell(1)]),
+            CommitResult::Full(error) | CommitResult::Failed(error) => panic!("{error}"),
         }
     }
 
@@ -375,7 +375,7 @@ fn eviction_records_persist_until_their_epoch_expires() {
         SignedBatch { body: batch.encode().unwrap(), ..signed }
     };
     let batches =
-        [0, 1, 2].map(|local| Write::Batch { position: local, batch: batch(local * 2 + 1) });
+        [0, 1, 2].map(|index| Write::Batch { position: index, batch: batch(index * 2 + 1) });
     fixture.write(batches.into(), vec![]);
     let node = fixture.identity.node();
     let stream = Stream { origin: node, incarnation: Incarnation::default() };
@@ -441,7 +441,7 @@ fn failed_write_stops_the_writer_permanently() {
     let blob = Write::Blob { digest: Digest::of(b"x"), bytes: Bytes::from_static(b"x") };
     let persist = |write| vec![Persist::new(TicketId::Shell(1), vec![write], vec![])];
     fixture.writer.persist(persist(blob)).unwrap();
-    assert!(matches!(fixture.done.recv().unwrap(), Done::Failed(_)));
+    assert!(matches!(fixture.done.recv().unwrap(), CommitResult::Failed(_)));
     // No further write is acknowledged.
     let _ = fixture
         .writer
@@ -463,11 +463,12 @@ fn range_reads_are_clamped_to_the_blob_length() {
     let fixture = open(&dir.path().join("state")).unwrap();
     let digest = Digest::of(b"fragment");
     fixture.write(vec![Write::Blob { digest, bytes: Bytes::from_static(b"fragment") }], vec![]);
-    let piece = |offset, length| fixture.store.piece(&digest, offset, length).unwrap().unwrap();
+    let piece =
+        |offset, length| fixture.store.read_range(&digest, offset, length).unwrap().unwrap();
     assert_eq!(piece(0, 4), (8, Bytes::from_static(b"frag")));
     assert_eq!(piece(4, 100), (8, Bytes::from_static(b"ment")));
     assert_eq!(piece(9, 100), (8, Bytes::new()));
-    assert_eq!(fixture.store.piece(&Digest::of(b"?"), 0, 1).unwrap(), None);
+    assert_eq!(fixture.store.read_range(&Digest::of(b"?"), 0, 1).unwrap(), None);
 }
 
 #[test]
@@ -488,8 +489,8 @@ fn content_rewritten_right_after_removal_is_kept() {
         let mut durable = 0;
         while durable < 3 {
             match fixture.done.recv().unwrap() {
-                Done::Durable(tickets) => durable += tickets.len(),
-                Done::Full(error) | Done::Failed(error) => panic!("{error}"),
+                CommitResult::Durable(tickets) => durable += tickets.len(),
+                CommitResult::Full(error) | CommitResult::Failed(error) => panic!("{error}"),
             }
         }
         let stored = fixture.store.fragment(&digest).unwrap();
@@ -508,7 +509,9 @@ fn writes_submitted_together_share_a_transaction() {
         });
         let tickets = persists.each_ref().map(|persist| persist.ticket);
         fixture.writer.persist(persists.into()).unwrap();
-        assert!(matches!(fixture.done.recv().unwrap(), Done::Durable(done) if done == tickets));
+        assert!(
+            matches!(fixture.done.recv().unwrap(), CommitResult::Durable(done) if done == tickets)
+        );
     }
 }
 

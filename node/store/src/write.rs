@@ -25,7 +25,6 @@ pub struct Persist {
 }
 
 impl Persist {
-    /// Creates a request without a spool.
     pub fn new(
         ticket: TicketId,
         replica: Vec<cairn_gossip::Write>,
@@ -52,7 +51,7 @@ impl Persist {
     }
 
     /// Returns the approximate size in memory.
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn size_bytes(&self) -> usize {
         let replica = self.replica.iter().map(|write| match write {
             cairn_gossip::Write::Batch { batch, .. } => batch_bytes(batch),
             cairn_gossip::Write::Envelope { bytes, .. }

@@ -21,9 +21,8 @@ const GROUP_BYTES_MAX: usize = 8 << 20;
 /// Interval between free-space checks while the disk is full.
 const DISK_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The outcome of a group commit.
 #[derive(Debug)]
-pub enum Done {
+pub enum CommitResult {
     /// The writes with these tickets are durable.
     Durable(Vec<TicketId>),
     /// The disk is full. Submitted writes stay queued until there is free space.
@@ -43,7 +42,7 @@ pub struct Writer {
 impl Writer {
     pub(super) fn start(
         inner: Arc<Inner>,
-        mut done: impl FnMut(Done) + Send + 'static,
+        mut done: impl FnMut(CommitResult) + Send + 'static,
     ) -> Result<Writer, StoreError> {
         let (queue, requests) = mpsc::channel();
         let mut pending = Pending { requests, next: VecDeque::new() };
@@ -59,16 +58,18 @@ impl Writer {
                             return;
                         }
                         if !std::mem::replace(&mut is_reported, true) {
-                            done(Done::Full(full));
+                            done(CommitResult::Full(full));
                         }
                         std::thread::park_timeout(DISK_POLL_INTERVAL);
                     }
                     match inner.write_group(&group) {
                         Ok(()) => {
-                            done(Done::Durable(group.into_iter().map(|one| one.ticket).collect()));
+                            done(CommitResult::Durable(
+                                group.into_iter().map(|one| one.ticket).collect(),
+                            ));
                         }
                         Err(error) => {
-                            done(Done::Failed(error));
+                            done(CommitResult::Failed(error));
                             return;
                         }
                     }
@@ -133,7 +134,7 @@ impl Pending {
                 self.next.extend(self.requests.try_recv().into_iter().flatten());
             }
             let Some(next) = self.next.pop_front() else { break };
-            bytes += next.bytes();
+            bytes += next.size_bytes();
             removes = next.removes_files();
             group.push(next);
         }
@@ -143,7 +144,7 @@ impl Pending {
 
 impl Inner {
     fn check_free_space(&self, group: &[Persist]) -> Result<(), StoreError> {
-        self.dir.check_write_space(group.iter().map(Persist::bytes).sum())
+        self.dir.check_write_space(group.iter().map(Persist::size_bytes).sum())
     }
 
     /// Fsyncs the new files and their directories, commits the transaction that refers to them, and then
@@ -204,35 +205,39 @@ impl Inner {
             for persist in group {
                 for write in &persist.replica {
                     match write {
-                        Write::Batch { position, batch } => tx.batch(*position, batch)?,
-                        Write::Channel { name, record } => tx.channel(name, record)?,
-                        Write::Head(head) => tx.head(head)?,
-                        Write::Notice { kind, name, notice } => tx.notice(*kind, name, notice)?,
+                        Write::Batch { position, batch } => tx.put_batch(*position, batch)?,
+                        Write::Channel { name, record } => tx.put_channel(name, record)?,
+                        Write::Head(head) => tx.put_head(head)?,
+                        Write::Notice { kind, name, notice } => {
+                            tx.put_notice(*kind, name, notice)?
+                        }
                         Write::Expire { first, horizon } => tx.expire(*first, *horizon)?,
                         Write::Drop { first, streams: incarnations, lamport, own, displaced } => {
                             tx.drop_events(*first, own, displaced)?;
-                            tx.displace_fetched(displaced)?;
+                            tx.remove_fetched_keys(displaced)?;
                             tx.skip_to(*first, incarnations, *lamport)?;
                         }
-                        Write::Evicted(stream, summary) => tx.evicted(stream, summary)?,
-                        Write::FetchedKeys(keys) => tx.fetched_keys(keys)?,
-                        Write::Forwarded(events) => tx.forwarded(events)?,
-                        Write::LogAges(ages) => tx.log_ages(ages)?,
-                        Write::Replicated { before } => tx.replicated(*before)?,
+                        Write::Evicted(stream, summary) => tx.put_evicted(stream, summary)?,
+                        Write::FetchedKeys(keys) => tx.put_fetched_keys(keys)?,
+                        Write::Forwarded(events) => tx.set_forwarded(events)?,
+                        Write::LogAges(ages) => tx.set_log_ages(ages)?,
+                        Write::Replicated { before } => tx.set_replicated(*before)?,
                         Write::DeadLetter { positions: offsets } => tx.dead_letter(offsets)?,
-                        Write::EpochAge(age) => tx.epoch_age(*age)?,
+                        Write::EpochAge(age) => tx.set_epoch_age(*age)?,
                         Write::RemoveBundle { digest, .. } => tx.remove_head(digest)?,
                         Write::Envelope { .. } | Write::Blob { .. } => {}
                     }
                 }
                 for write in &persist.core {
                     match write {
-                        cairn_core::Write::Cursor { name, cursor } => tx.cursor(name, cursor)?,
-                        cairn_core::Write::Idle { name, idle } => tx.idle(name, *idle)?,
-                        cairn_core::Write::Owner { name, owner } => tx.owner(name, owner)?,
+                        cairn_core::Write::Cursor { name, cursor } => {
+                            tx.put_cursor(name, cursor)?
+                        }
+                        cairn_core::Write::Idle { name, idle } => tx.set_idle(name, *idle)?,
+                        cairn_core::Write::Owner { name, owner } => tx.set_owner(name, owner)?,
                         cairn_core::Write::RemoveConsumer { name } => tx.remove_consumer(name)?,
                         cairn_core::Write::Activations { channel, records } => {
-                            tx.activations(channel, records)?;
+                            tx.put_activations(channel, records)?;
                         }
                     }
                 }

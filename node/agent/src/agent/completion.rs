@@ -9,13 +9,13 @@ use cairn_core::{SessionId, StageFault};
 use cairn_gossip::{BlobRef, Peer};
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
-use cairn_store::Done;
+use cairn_store::CommitResult;
 
 /// The result of background work. Completions are exempt from disk backpressure; their number is bounded by
 /// the work that the loop started.
 pub(crate) enum Completion {
     /// The writer finished a group of writes.
-    Disk(Done),
+    Disk(CommitResult),
     Staged {
         channel: String,
         generation: u64,

@@ -317,7 +317,7 @@ impl Coordination {
             };
             let new: Vec<_> = received.into_iter().filter(is_new).collect();
             if !new.is_empty()
-                && let Err(error) = store.keep_versions(&new)
+                && let Err(error) = store.insert_versions(&new)
             {
                 tracing::warn!(
                     %error,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cairn_gossip::frame::Record;
 use cairn_gossip::{Body, Notice};
-use cairn_store::{Done, Persist, Store, TicketId, Writer};
+use cairn_store::{CommitResult, Persist, Store, TicketId, Writer};
 use cairn_types::status::Check;
 
 use super::effects::Effects;
@@ -75,9 +75,9 @@ impl Disk {
     }
 
     /// Handles a result from the writer thread. Returns the completed writes.
-    pub(super) fn written(&mut self, done: Done, fx: &mut Effects) -> Vec<TicketId> {
+    pub(super) fn written(&mut self, done: CommitResult, fx: &mut Effects) -> Vec<TicketId> {
         match done {
-            Done::Full(error) => {
+            CommitResult::Full(error) => {
                 tracing::error!(
                     %error,
                     hint = error.hint(),
@@ -87,7 +87,7 @@ impl Disk {
                 self.full = Some(error.to_string());
                 std::mem::take(&mut self.recoverable)
             }
-            Done::Durable(tickets) => {
+            CommitResult::Durable(tickets) => {
                 if self.full.take().is_some() {
                     tracing::info!("disk space available again; writes resumed");
                 }
@@ -95,7 +95,7 @@ impl Disk {
                 self.recoverable.retain(|ticket| !tickets.contains(ticket));
                 tickets
             }
-            Done::Failed(error) => {
+            CommitResult::Failed(error) => {
                 // If the disk filled up during the write, the store is intact and the agent can restart.
                 fx.fail(&error, error.is_full());
                 Vec::new()

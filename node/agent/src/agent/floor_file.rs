@@ -1,6 +1,6 @@
 //! `STATE/floor`: a controller's [recovery floor](cairn_control::recovery), and the detection of a restored directory.
 //!
-//! The file has one line: the directory's [stamp](StateDir::stamp), then the floor, or `-` until it is
+//! The file has one line: the directory's [stamp](StateDir::fingerprint), then the floor, or `-` until it is
 //! settled. Further fields are ignored. Operators create `STATE/restored` to declare a restore that keeps the
 //! stamp.
 
@@ -20,7 +20,7 @@ pub(super) fn open(dir: &StateDir, role: NodeRole, has_records: bool) -> Start {
     let text = std::fs::read_to_string(dir.path(FILE)).unwrap_or_default();
     let mut fields = text.split_whitespace();
     let saved = fields.next().zip(fields.next());
-    let is_copy = saved.is_some_and(|(stamp, _)| stamp != dir.stamp());
+    let is_copy = saved.is_some_and(|(stamp, _)| stamp != dir.fingerprint());
     if (is_copy && has_records) || dir.path(MARKER).exists() {
         return Start::Restored;
     }
@@ -51,7 +51,7 @@ pub(super) fn save(dir: &StateDir, floor: u64) {
 }
 
 fn line(dir: &StateDir, floor: Option<u64>) -> String {
-    format!("{} {}\n", dir.stamp(), floor.map_or("-".to_owned(), |floor| floor.to_string()))
+    format!("{} {}\n", dir.fingerprint(), floor.map_or("-".to_owned(), |floor| floor.to_string()))
 }
 
 /// A failure is only logged, so that a controller can start on a full disk.
@@ -71,8 +71,9 @@ mod tests {
     fn restart_resumes_only_a_settled_floor() {
         let home = tempfile::tempdir().unwrap();
         let dir = StateDir::open(&home.path().join("state")).unwrap();
-        let text =
-            || std::fs::read_to_string(dir.path(FILE)).unwrap().replace(&dir.stamp(), "STAMP");
+        let text = || {
+            std::fs::read_to_string(dir.path(FILE)).unwrap().replace(&dir.fingerprint(), "STAMP")
+        };
         for has_records in [false, true] {
             assert_eq!(open(&dir, NodeRole::Controller, has_records), Start::Blank);
             assert_eq!(text(), "STAMP -\n");

@@ -143,7 +143,7 @@ impl Peers {
     ) {
         let store = self.store.clone();
         let read = move || {
-            let body = match store.piece(&digest, offset, length) {
+            let body = match store.read_range(&digest, offset, length) {
                 Ok(Some((total, bytes))) => Body::BlobChunk { digest, total, offset, bytes },
                 Ok(None) => Body::BlobNotFound { digest },
                 Err(error) => {

@@ -1,5 +1,4 @@
-//! Summaries of evicted events, and the keys that peers supplied. Releases before 0.6 ignore both
-//! tables.
+//! Summaries of evicted events, and deduplication keys fetched from peers. Releases before 0.6 ignore both.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +7,7 @@ use redb::{Key, ReadableDatabase, ReadableTable, TableDefinition, WriteTransacti
 use serde::de::DeserializeOwned;
 
 use crate::error::StoreError;
-use crate::journal::{Journal, WriteTx, decoded, encoded, skip_corrupt};
+use crate::journal::{Journal, WriteTx, decode_row, encode_row, skip_corrupt};
 
 /// Keyed by the stream's epoch and tag.
 const SUMMARIES: TableDefinition<'_, (u32, u64), &[u8]> = TableDefinition::new("evicted");
@@ -44,7 +43,7 @@ impl Journal {
         let mut values = Vec::new();
         for row in table.iter().map_err(StoreError::database("read a table"))? {
             let (key, value) = row.map_err(StoreError::database("read a table"))?;
-            values.extend(skip_corrupt(decoded::<T>(
+            values.extend(skip_corrupt(decode_row::<T>(
                 name,
                 &format!("{:?}", key.value()),
                 value.value(),
@@ -55,8 +54,12 @@ impl Journal {
 }
 
 impl WriteTx<'_> {
-    pub(crate) fn evicted(&mut self, stream: &Stream, summary: &Evicted) -> Result<(), StoreError> {
-        let value = encoded("evicted", &stream.to_string(), &(stream, summary))?;
+    pub(crate) fn put_evicted(
+        &mut self,
+        stream: &Stream,
+        summary: &Evicted,
+    ) -> Result<(), StoreError> {
+        let value = encode_row("evicted", &stream.to_string(), &(stream, summary))?;
         let mut table =
             self.tx.open_table(SUMMARIES).map_err(StoreError::database("open evicted"))?;
         table
@@ -65,8 +68,8 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    pub(crate) fn fetched_keys(&mut self, row: &FetchedKeys) -> Result<(), StoreError> {
-        let value = encoded("fetched_keys", &row.stream.to_string(), row)?;
+    pub(crate) fn put_fetched_keys(&mut self, row: &FetchedKeys) -> Result<(), StoreError> {
+        let value = encode_row("fetched_keys", &row.stream.to_string(), row)?;
         let ((epoch, tag), first) =
             (row.stream.slot(), row.keys.first().map_or(0, |(seq, _)| *seq));
         let mut table =
@@ -76,7 +79,7 @@ impl WriteTx<'_> {
         result.map(drop).map_err(StoreError::database("write fetched_keys"))
     }
 
-    pub(crate) fn displace_fetched(&mut self, displaced: &Displaced) -> Result<(), StoreError> {
+    pub(crate) fn remove_fetched_keys(&mut self, displaced: &Displaced) -> Result<(), StoreError> {
         let mut table =
             self.tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
         for (kind, positions) in (0_u8..).zip(&displaced.0).filter(|(_, range)| !range.is_empty()) {

@@ -8,7 +8,7 @@ use redb::{ReadableTable, Table, TableDefinition, TableHandle as _, WriteTransac
 use serde::de::DeserializeOwned;
 
 use crate::error::StoreError;
-use crate::journal::{decoded, encoded};
+use crate::journal::{decode_row, encode_row};
 
 /// Format version of the directory and its tables.
 ///
@@ -27,11 +27,10 @@ pub(crate) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("
 
 type Rows<'tx> = Table<'tx, &'static str, &'static [u8]>;
 
-/// The contents of the `meta` table.
 pub(crate) struct Meta {
     pub(crate) starts: u32,
     /// The node's ids under its earlier keys.
-    pub(crate) former: Vec<NodeId>,
+    pub(crate) former_ids: Vec<NodeId>,
     pub(crate) epoch_age: Duration,
     /// Offset of the first batch in the log.
     pub(crate) log_first: u64,
@@ -40,7 +39,7 @@ pub(crate) struct Meta {
     /// Last recorded ages of log entries, by offset.
     pub(crate) log_ages: Vec<(u64, Duration)>,
     /// The offset below which all of this node's own events are replicated to peers.
-    pub(crate) replicated: Option<u64>,
+    pub(crate) replicated_before: Option<u64>,
     /// See [`cairn_gossip::Write::Forwarded`].
     pub(crate) forwarded: VersionVector,
 }
@@ -63,8 +62,8 @@ pub(crate) fn init(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Me
         let (stored, key) = (stored.to_string(), node.to_string());
         return Err(StoreError::OtherKey { dir: dir.to_owned(), stored, key });
     }
-    let former: Vec<NodeId> = row(&rows, "former")?.unwrap_or_default();
-    if stored.is_none() && former.contains(&node) {
+    let former_ids: Vec<NodeId> = row(&rows, "former")?.unwrap_or_default();
+    if stored.is_none() && former_ids.contains(&node) {
         return Err(StoreError::Retired { dir: dir.to_owned(), key: node.to_string() });
     }
     let starts: u32 = row(&rows, "starts")?.unwrap_or(0);
@@ -75,7 +74,7 @@ pub(crate) fn init(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Me
     put(&mut rows, "starts", &starts)?;
     Ok(Meta {
         starts,
-        former,
+        former_ids,
         epoch_age: Duration::from_secs(row(&rows, "epoch_age_s")?.unwrap_or(0)),
         log_first: row(&rows, "log_first")?.unwrap_or(0),
         lamport: row(&rows, "lamport")?.unwrap_or(0),
@@ -84,7 +83,7 @@ pub(crate) fn init(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Me
             .into_iter()
             .map(|(offset, seconds)| (offset, Duration::from_secs(seconds)))
             .collect(),
-        replicated: row(&rows, "held")?,
+        replicated_before: row(&rows, "held")?,
         forwarded: row(&rows, "forwarded")?.unwrap_or_default(),
     })
 }
@@ -110,8 +109,7 @@ fn migrate(tx: &WriteTransaction, rows: &mut Rows<'_>) -> Result<(), StoreError>
     Ok(())
 }
 
-/// Retires the node's key, so that later starts reject it. `fallback` is the id to retire if the database has
-/// none.
+/// Retires the node's key, so that later starts reject it. `fallback` is used if no node id is stored.
 pub(crate) fn retire_node(
     tx: &WriteTransaction,
     fallback: Option<NodeId>,
@@ -164,12 +162,12 @@ fn set<T: serde::Serialize>(tx: &WriteTransaction, key: &str, value: &T) -> Resu
 }
 
 fn put<T: serde::Serialize>(rows: &mut Rows<'_>, key: &str, value: &T) -> Result<(), StoreError> {
-    let value = encoded("meta", key, value)?;
+    let value = encode_row("meta", key, value)?;
     rows.insert(key, value.as_slice()).map_err(StoreError::database("write meta"))?;
     Ok(())
 }
 
 fn row<T: DeserializeOwned>(rows: &Rows<'_>, key: &str) -> Result<Option<T>, StoreError> {
     let value = rows.get(key).map_err(StoreError::database("read meta"))?;
-    value.map(|value| decoded("meta", key, value.value())).transpose()
+    value.map(|value| decode_row("meta", key, value.value())).transpose()
 }

@@ -128,7 +128,7 @@ impl Journal {
             let (key, value) = row.map_err(StoreError::database("read log"))?;
             // A gap means a lost record, which would shift the offsets of all later batches.
             let header = match key.value() == expected {
-                true => header(expected, value.value()),
+                true => decode_header(expected, value.value()),
                 false => Err(damaged("log", expected, "the record is missing")),
             };
             match skip_corrupt(header)? {
@@ -143,15 +143,15 @@ impl Journal {
             tx.open_table::<&str, &[u8]>(table).map_err(StoreError::database(name))
         };
         let heads = tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
-        let heads = self::heads(&heads)?;
+        let heads = self::read_heads(&heads)?;
         let notices = tx.open_table(NOTICES).map_err(StoreError::database("open notices"))?;
         let notices = notices
             .iter()
             .map_err(StoreError::database("read notices"))?
             .filter_map(|row| {
                 let row = row.map_err(StoreError::database("read notices"));
-                let notice =
-                    row.and_then(|(key, value)| decoded("notices", key.value().1, value.value()));
+                let notice = row
+                    .and_then(|(key, value)| decode_row("notices", key.value().1, value.value()));
                 skip_corrupt(notice).transpose()
             })
             .collect::<Result<_, StoreError>>()?;
@@ -194,10 +194,13 @@ impl Journal {
             let offset = offset.value();
             let is_own = |header: BatchHeader| {
                 let origin = header.stream.origin;
-                origin == node || meta.former.contains(&origin)
+                origin == node || meta.former_ids.contains(&origin)
             };
-            let is_replicated = meta.replicated.is_some_and(|held| offset < held);
-            if !is_replicated && skip_corrupt(header(offset, value.value()))?.is_some_and(is_own) {
+            let is_replicated =
+                meta.replicated_before.is_some_and(|replicated_before| offset < replicated_before);
+            if !is_replicated
+                && skip_corrupt(decode_header(offset, value.value()))?.is_some_and(is_own)
+            {
                 unreplicated.push(offset);
             }
         }
@@ -234,7 +237,7 @@ impl Journal {
         rows.filter_map(|row| {
             let row = row.map_err(StoreError::database("read history"));
             let signed = row.and_then(|(key, value)| {
-                decoded("history", &format!("{channel} {}", key.value().1), value.value())
+                decode_row("history", &format!("{channel} {}", key.value().1), value.value())
             });
             skip_corrupt(signed).transpose()
         })
@@ -244,15 +247,14 @@ impl Journal {
     /// Returns the heads of the stored bundles.
     pub(crate) fn heads(&self) -> Result<Vec<BundleHead>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        heads(&tx.open_table(HEADS).map_err(StoreError::database("open heads"))?)
+        read_heads(&tx.open_table(HEADS).map_err(StoreError::database("open heads"))?)
     }
 
-    /// Returns the batch at log offset `local`.
-    pub(crate) fn batch(&self, local: u64) -> Result<Option<SignedBatch>, StoreError> {
+    pub(crate) fn batch(&self, position: u64) -> Result<Option<SignedBatch>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
-        let value = log.get(local).map_err(StoreError::database("read log"))?;
-        value.map(|value| batch(local, value.value())).transpose()
+        let value = log.get(position).map_err(StoreError::database("read log"))?;
+        value.map(|value| decode_batch(position, value.value())).transpose()
     }
 }
 
@@ -262,10 +264,14 @@ pub(crate) struct WriteTx<'a> {
 }
 
 impl WriteTx<'_> {
-    pub(crate) fn batch(&mut self, local: u64, batch: &SignedBatch) -> Result<(), StoreError> {
-        let value = record::encode(2, batch).map_err(|reason| damaged("log", local, reason))?;
+    pub(crate) fn put_batch(
+        &mut self,
+        position: u64,
+        batch: &SignedBatch,
+    ) -> Result<(), StoreError> {
+        let value = record::encode(2, batch).map_err(|reason| damaged("log", position, reason))?;
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
-        log.insert(local, value.as_slice()).map_err(StoreError::database("write log"))?;
+        log.insert(position, value.as_slice()).map_err(StoreError::database("write log"))?;
         Ok(())
     }
 
@@ -278,27 +284,27 @@ impl WriteTx<'_> {
         meta::set_log_first(self.tx, first)
     }
 
-    pub(crate) fn epoch_age(&mut self, age: Duration) -> Result<(), StoreError> {
+    pub(crate) fn set_epoch_age(&mut self, age: Duration) -> Result<(), StoreError> {
         meta::set_epoch_age(self.tx, age)
     }
 
     /// Stores lower bounds on the age of log entries, by offset.
-    pub(crate) fn log_ages(&mut self, ages: &[(u64, Duration)]) -> Result<(), StoreError> {
+    pub(crate) fn set_log_ages(&mut self, ages: &[(u64, Duration)]) -> Result<(), StoreError> {
         meta::set_log_ages(self.tx, ages)
     }
 
     /// Stores the offset below which all of this node's own events are replicated to peers.
-    pub(crate) fn replicated(&mut self, before: u64) -> Result<(), StoreError> {
+    pub(crate) fn set_replicated(&mut self, before: u64) -> Result<(), StoreError> {
         meta::set_replicated(self.tx, before)
     }
 
-    pub(crate) fn notice(
+    pub(crate) fn put_notice(
         &mut self,
         kind: u8,
         name: &str,
         notice: &Notice,
     ) -> Result<(), StoreError> {
-        let value = encoded("notices", name, notice)?;
+        let value = encode_row("notices", name, notice)?;
         let mut table =
             self.tx.open_table(NOTICES).map_err(StoreError::database("open notices"))?;
         let result = table.insert((kind, name), value.as_slice());
@@ -306,7 +312,11 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    pub(crate) fn channel(&mut self, name: &str, row: &ChannelRecord) -> Result<(), StoreError> {
+    pub(crate) fn put_channel(
+        &mut self,
+        name: &str,
+        row: &ChannelRecord,
+    ) -> Result<(), StoreError> {
         self.put(CHANNELS, "channels", name, row)?;
         self.append_history(name, row)
     }
@@ -318,7 +328,7 @@ impl WriteTx<'_> {
         let mut newest = 0;
         for signed in &row.chain {
             let Some((_, generation)) = Directive::peek(&signed.body) else { continue };
-            let value = encoded("history", &format!("{name} {generation}"), signed)?;
+            let value = encode_row("history", &format!("{name} {generation}"), signed)?;
             // Most of the chain was already stored with the previous record.
             let stored =
                 table.get((name, generation)).map_err(StoreError::database("read history"))?;
@@ -342,7 +352,7 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Adds directives to the history of a channel. The first directive of each generation stays.
+    /// Adds directives to a channel's history, without overwriting stored generations.
     pub(crate) fn restore_history(
         &mut self,
         name: &str,
@@ -357,7 +367,7 @@ impl WriteTx<'_> {
                 .map_err(StoreError::database("read history"))?
                 .is_none()
             {
-                let value = encoded("history", &format!("{name} {generation}"), signed)?;
+                let value = encode_row("history", &format!("{name} {generation}"), signed)?;
                 table
                     .insert((name, generation), value.as_slice())
                     .map_err(StoreError::database("write history"))?;
@@ -366,7 +376,7 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    pub(crate) fn cursor(&mut self, name: &str, row: &Cursor) -> Result<(), StoreError> {
+    pub(crate) fn put_cursor(&mut self, name: &str, row: &Cursor) -> Result<(), StoreError> {
         let value = record::encode(2, row).map_err(|reason| damaged("cursors", name, reason))?;
         let mut table =
             self.tx.open_table(CURSORS).map_err(StoreError::database("open cursors"))?;
@@ -374,18 +384,18 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    pub(crate) fn idle(&mut self, name: &str, idle: Duration) -> Result<(), StoreError> {
+    pub(crate) fn set_idle(&mut self, name: &str, idle: Duration) -> Result<(), StoreError> {
         match idle.as_secs() {
             0 => self.remove(IDLE, name),
             seconds => self.put(IDLE, "consumers_idle_s", name, &seconds),
         }
     }
 
-    pub(crate) fn owner(&mut self, name: &str, owner: &Owner) -> Result<(), StoreError> {
+    pub(crate) fn set_owner(&mut self, name: &str, owner: &Owner) -> Result<(), StoreError> {
         self.put(OWNERS, "consumer_owners", name, owner)
     }
 
-    pub(crate) fn forwarded(&mut self, events: &VersionVector) -> Result<(), StoreError> {
+    pub(crate) fn set_forwarded(&mut self, events: &VersionVector) -> Result<(), StoreError> {
         self.put(meta::META, "meta", "forwarded", events)
     }
 
@@ -405,7 +415,7 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    pub(crate) fn activations(
+    pub(crate) fn put_activations(
         &mut self,
         channel: &str,
         rows: &[ActivationRecord],
@@ -413,9 +423,9 @@ impl WriteTx<'_> {
         self.put(ACTIVATIONS, "activations", channel, &rows)
     }
 
-    pub(crate) fn head(&mut self, head: &BundleHead) -> Result<(), StoreError> {
+    pub(crate) fn put_head(&mut self, head: &BundleHead) -> Result<(), StoreError> {
         let digest = &head.bundle.digest;
-        let value = encoded("heads", &digest.to_string(), head)?;
+        let value = encode_row("heads", &digest.to_string(), head)?;
         let mut heads = self.tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
         heads.insert(&digest.0, value.as_slice()).map_err(StoreError::database("write heads"))?;
         versions::insert(self.tx, head)
@@ -438,7 +448,7 @@ impl WriteTx<'_> {
         key: &str,
         row: &T,
     ) -> Result<(), StoreError> {
-        let value = encoded(name, key, row)?;
+        let value = encode_row(name, key, row)?;
         let mut table = self.tx.open_table(table).map_err(StoreError::database("open a table"))?;
         table.insert(key, value.as_slice()).map_err(StoreError::database("write a table"))?;
         Ok(())
@@ -451,28 +461,28 @@ impl From<OldCursor> for Cursor {
     }
 }
 
-fn heads(
+fn read_heads(
     table: &impl ReadableTable<&'static [u8; 32], &'static [u8]>,
 ) -> Result<Vec<BundleHead>, StoreError> {
     let rows = table.iter().map_err(StoreError::database("read heads"))?;
     rows.filter_map(|row| {
         let row = row.map_err(StoreError::database("read heads"));
         let head = row.and_then(|(key, value)| {
-            decoded("heads", &cairn_merkle::Digest(*key.value()).to_string(), value.value())
+            decode_row("heads", &cairn_merkle::Digest(*key.value()).to_string(), value.value())
         });
         skip_corrupt(head).transpose()
     })
     .collect()
 }
 
-/// Decodes a row of the log.
-pub(crate) fn batch(local: u64, value: &[u8]) -> Result<SignedBatch, StoreError> {
+pub(crate) fn decode_batch(position: u64, value: &[u8]) -> Result<SignedBatch, StoreError> {
     let batch = record::decode_versioned::<OldSignedBatch, SignedBatch>(value);
-    batch.map_err(|fault| decode_error("log", local, fault))
+    batch.map_err(|fault| decode_error("log", position, fault))
 }
 
-pub(crate) fn header(local: u64, value: &[u8]) -> Result<BatchHeader, StoreError> {
-    BatchHeader::read(&batch(local, value)?).map_err(|fault| damaged("log", local, fault))
+pub(crate) fn decode_header(position: u64, value: &[u8]) -> Result<BatchHeader, StoreError> {
+    BatchHeader::read(&decode_batch(position, value)?)
+        .map_err(|fault| damaged("log", position, fault))
 }
 
 /// Logs a corrupt record and returns `None` for it. Peers that have the record will resend it.
@@ -493,13 +503,13 @@ fn read_all<T: DeserializeOwned>(
     let mut rows = BTreeMap::new();
     for row in table.iter().map_err(StoreError::database("read a table"))? {
         let (key, value) = row.map_err(StoreError::database("read a table"))?;
-        let record = skip_corrupt(decoded(name, key.value(), value.value()))?;
+        let record = skip_corrupt(decode_row(name, key.value(), value.value()))?;
         rows.extend(record.map(|record| (key.value().to_owned(), record)));
     }
     Ok(rows)
 }
 
-pub(crate) fn encoded<T: serde::Serialize>(
+pub(crate) fn encode_row<T: serde::Serialize>(
     table: &'static str,
     key: &str,
     row: &T,
@@ -507,7 +517,7 @@ pub(crate) fn encoded<T: serde::Serialize>(
     record::encode(record::FORMAT_V1, row).map_err(|reason| damaged(table, key, reason))
 }
 
-pub(crate) fn decoded<T: DeserializeOwned>(
+pub(crate) fn decode_row<T: DeserializeOwned>(
     table: &'static str,
     key: &str,
     value: &[u8],

@@ -1,5 +1,4 @@
-//! The state that outlives events evicted from the log (each stream incarnation's position, and event
-//! keys), and dead-lettered events.
+//! Dead-lettered events, and the state that outlives evicted events: stream positions and event keys.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +6,9 @@ use cairn_gossip::{BatchHeader, Displaced, Dropped, DroppedKeys, NodeId, SignedB
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
 use crate::error::StoreError;
-use crate::journal::{Journal, LOG, WriteTx, batch, decoded, encoded, header, meta, skip_corrupt};
+use crate::journal::{
+    Journal, LOG, WriteTx, decode_batch, decode_header, decode_row, encode_row, meta, skip_corrupt,
+};
 
 /// Keyed by the stream's display form.
 const DROPPED: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("dropped");
@@ -31,15 +32,14 @@ pub(crate) fn init(tx: &WriteTransaction) -> Result<(), StoreError> {
 }
 
 impl Journal {
-    /// Returns the positions of the stream incarnations with evicted events, and those events' keys in log
-    /// order.
+    /// Returns the positions of streams with evicted events, and those events' keys in log order.
     pub(crate) fn dropped(&self) -> Result<(Vec<Dropped>, Vec<KeysAt>), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let (incarnations, mut keys) = (self.values("dropped", DROPPED)?, Vec::new());
         let table = tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open keys"))?;
         for row in table.iter().map_err(StoreError::database("read dropped_keys"))? {
             let (offset, value) = row.map_err(StoreError::database("read dropped_keys"))?;
-            let entry = decoded::<DroppedKeys>("dropped_keys", "", value.value());
+            let entry = decode_row::<DroppedKeys>("dropped_keys", "", value.value());
             keys.extend(skip_corrupt(entry)?.map(|entry| (offset.value(), entry)));
         }
         Ok((incarnations, keys))
@@ -52,7 +52,7 @@ impl Journal {
         let mut found = Vec::with_capacity(offsets.len());
         for offset in offsets {
             let row = log.get(*offset).map_err(StoreError::database("read log"))?;
-            found.extend(row.map(|row| batch(*offset, row.value())).transpose()?);
+            found.extend(row.map(|row| decode_batch(*offset, row.value())).transpose()?);
         }
         Ok(found)
     }
@@ -65,7 +65,9 @@ impl Journal {
         for row in table.iter().map_err(StoreError::database("read aside"))? {
             let (key, value) = row.map_err(StoreError::database("read aside"))?;
             let key = key.value();
-            found.extend(skip_corrupt(batch(key.2, value.value()))?.map(|batch| (key, batch)));
+            found.extend(
+                skip_corrupt(decode_batch(key.2, value.value()))?.map(|batch| (key, batch)),
+            );
         }
         Ok(found)
     }
@@ -96,18 +98,19 @@ impl WriteTx<'_> {
             let rows = keys.extract_from_if(positions.clone(), |_, _| true);
             for row in rows.map_err(StoreError::database("write dropped_keys"))? {
                 let (offset, value) = row.map_err(StoreError::database("write dropped_keys"))?;
-                let row = skip_corrupt(decoded::<DroppedKeys>("dropped_keys", "", value.value()))?;
+                let row =
+                    skip_corrupt(decode_row::<DroppedKeys>("dropped_keys", "", value.value()))?;
                 kept.extend(row.and_then(|row| row.without_displaced(offset.value(), displaced)));
             }
         }
         for row in log.range(..first).map_err(StoreError::database("read log"))? {
             let (offset, value) = row.map_err(StoreError::database("read log"))?;
-            let header = skip_corrupt(header(offset.value(), value.value()))?;
+            let header = skip_corrupt(decode_header(offset.value(), value.value()))?;
             let row = header.and_then(|header| DroppedKeys::of(&header, own));
             kept.extend(row.and_then(|row| row.without_displaced(offset.value(), displaced)));
         }
         for (offset, row) in kept {
-            let value = encoded("dropped_keys", &offset.to_string(), &row)?;
+            let value = encode_row("dropped_keys", &offset.to_string(), &row)?;
             keys.insert(offset, value.as_slice())
                 .map_err(StoreError::database("write dropped_keys"))?;
         }
@@ -115,8 +118,8 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Sets the start of the log to `first`, and stores the positions of the stream incarnations whose first
-    /// events are not in the log.
+    /// Sets the log's start to `first`, and stores the positions of streams whose first events are not in the
+    /// log.
     pub(crate) fn skip_to(
         &mut self,
         first: u64,
@@ -127,7 +130,7 @@ impl WriteTx<'_> {
             self.tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
         for incarnation in incarnations {
             let name = incarnation.stream.to_string();
-            let value = encoded("dropped", &name, incarnation)?;
+            let value = encode_row("dropped", &name, incarnation)?;
             let result = table.insert(name.as_str(), value.as_slice());
             result.map_err(StoreError::database("write dropped"))?;
         }
@@ -139,7 +142,7 @@ impl WriteTx<'_> {
         let mut incarnations =
             self.tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
         let is_retained = |key: &str, value: &[u8]| {
-            decoded::<Dropped>("dropped", key, value)
+            decode_row::<Dropped>("dropped", key, value)
                 .is_ok_and(|incarnation| incarnation.stream.incarnation.epoch >= horizon)
         };
         incarnations.retain(is_retained).map_err(StoreError::database("write dropped"))?;
@@ -149,7 +152,7 @@ impl WriteTx<'_> {
         let mut last_expired = None;
         for row in keys.iter().map_err(StoreError::database("read dropped_keys"))? {
             let (offset, value) = row.map_err(StoreError::database("read dropped_keys"))?;
-            let entry = decoded::<DroppedKeys>("dropped_keys", "", value.value());
+            let entry = decode_row::<DroppedKeys>("dropped_keys", "", value.value());
             if entry.is_ok_and(|entry| entry.stream.incarnation.epoch >= horizon) {
                 break;
             }
@@ -171,7 +174,7 @@ impl WriteTx<'_> {
             let row = log.get(*offset).map_err(StoreError::database("read log"))?;
             let Some(row) = row else { continue };
             let Some(BatchHeader { stream, first_seq, .. }) =
-                skip_corrupt(header(*offset, row.value()))?
+                skip_corrupt(decode_header(*offset, row.value()))?
             else {
                 continue;
             };

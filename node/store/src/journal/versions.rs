@@ -7,7 +7,7 @@ use redb::{
 };
 
 use crate::error::StoreError;
-use crate::journal::{HEADS, Journal, decoded, encoded};
+use crate::journal::{HEADS, Journal, decode_row, encode_row};
 
 /// Keyed by rule set and version.
 const VERSIONS: TableDefinition<'_, (&str, &str), &[u8]> = TableDefinition::new("versions");
@@ -22,7 +22,7 @@ pub(crate) fn init(tx: &WriteTransaction) -> Result<(), StoreError> {
     for row in heads.iter().map_err(StoreError::database("read heads"))? {
         let (_, value) = row.map_err(StoreError::database("read heads"))?;
         // A corrupt head is reported when it is loaded for use.
-        if let Ok(head) = decoded("heads", "", value.value()) {
+        if let Ok(head) = decode_row("heads", "", value.value()) {
             insert(tx, &head)?;
         }
     }
@@ -38,7 +38,7 @@ pub(crate) fn insert(tx: &WriteTransaction, head: &BundleHead) -> Result<(), Sto
     if known || count >= VERSIONS_MAX {
         return Ok(());
     }
-    let value = encoded("versions", &format!("{} {}", key.0, key.1), head)?;
+    let value = encode_row("versions", &format!("{} {}", key.0, key.1), head)?;
     table.insert(key, value.as_slice()).map_err(StoreError::database("write versions"))?;
     Ok(())
 }
@@ -54,7 +54,7 @@ impl Journal {
         let table = tx.open_table(VERSIONS).map_err(StoreError::database("open versions"))?;
         let found = table.get((ruleset, version));
         let found = found.map_err(StoreError::database("read versions"))?;
-        found.map(|value| decoded("versions", version, value.value())).transpose()
+        found.map(|value| decode_row("versions", version, value.value())).transpose()
     }
 
     /// Returns all recorded versions, skipping corrupt rows.
@@ -64,7 +64,7 @@ impl Journal {
         let mut found = Vec::new();
         for row in table.iter().map_err(StoreError::database("read versions"))? {
             let (_, value) = row.map_err(StoreError::database("read versions"))?;
-            found.extend(decoded("versions", "", value.value()).ok());
+            found.extend(decode_row("versions", "", value.value()).ok());
         }
         Ok(found)
     }
@@ -101,7 +101,7 @@ mod tests {
         let node = NodeId([1; 16]);
         let (journal, _) = Journal::open(dir.path(), node, Paging::default()).unwrap();
         let (first, remote) = (head("1.0.0", b"first"), head("0.9.0", b"remote"));
-        journal.commit(|tx| tx.head(&first)).unwrap();
+        journal.commit(|tx| tx.put_head(&first)).unwrap();
         journal.commit(|tx| tx.remove_head(&first.bundle.digest)).unwrap();
         journal.insert_versions(&[head("1.0.0", b"second"), remote.clone()]).unwrap();
         drop(journal);
