@@ -17,7 +17,7 @@ pub const FORMAT: u8 = 1;
 /// [`CoordinatorError::TooLarge`] beyond [`RECORD_BYTES_MAX`].
 pub fn encode<T: Serialize>(label: &str, record: &T) -> Result<Vec<u8>, CoordinatorError> {
     let too_large = |actual_bytes| CoordinatorError::TooLarge {
-        what: label.to_owned(),
+        label: label.to_owned(),
         actual_bytes,
         limit_bytes: RECORD_BYTES_MAX,
     };
@@ -51,7 +51,7 @@ pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, String> {
 /// Validates one component of a key.
 pub fn check_name(kind: &'static str, value: &str) -> Result<(), CoordinatorError> {
     let invalid = |reason: String| CoordinatorError::Name {
-        what: kind,
+        kind: kind,
         value: value.chars().take(64).collect(),
         reason,
     };
@@ -68,7 +68,6 @@ pub fn check_name(kind: &'static str, value: &str) -> Result<(), CoordinatorErro
     }
 }
 
-/// Validates a channel name, `<ruleset>/<name>`.
 pub fn check_channel(channel: &str) -> Result<(), CoordinatorError> {
     match channel.split_once('/') {
         Some((ruleset, name)) => {
@@ -76,7 +75,7 @@ pub fn check_channel(channel: &str) -> Result<(), CoordinatorError> {
             check_name("channel", name)
         }
         None => Err(CoordinatorError::Name {
-            what: "channel",
+            kind: "channel",
             value: channel.chars().take(64).collect(),
             reason: "expected <ruleset>/<name>".to_owned(),
         }),

@@ -23,11 +23,11 @@ pub enum CoordinatorError {
     #[error("channel {channel} is at revision {}, expected {}", or_none(actual), or_none(expected))]
     Conflict { channel: String, expected: Option<Revision>, actual: Option<Revision> },
     /// The coordinator rejected the request because of credentials, permissions or quota. Nothing changed.
-    #[error("coordinator at {endpoint} refused to {what}: {reason}")]
+    #[error("coordinator at {endpoint} refused to {operation}: {reason}")]
     Refused {
         endpoint: String,
         /// The attempted operation.
-        what: String,
+        operation: String,
         reason: String,
     },
     /// A stored value does not decode. Cairn neither uses nor deletes it.
@@ -39,18 +39,18 @@ pub enum CoordinatorError {
         reason: String,
     },
     /// The record to be written is too large. Nothing was sent.
-    #[error("{what} is {actual_bytes} bytes, limit {limit_bytes}")]
+    #[error("{label} is {actual_bytes} bytes, limit {limit_bytes}")]
     TooLarge {
         /// The kind of record.
-        what: String,
+        label: String,
         actual_bytes: usize,
         limit_bytes: usize,
     },
     /// A name cannot be part of a key. Nothing was sent.
-    #[error("{what} {value:?} is not a valid name: {reason}")]
+    #[error("{kind} {value:?} is not a valid name: {reason}")]
     Name {
         /// The kind of name.
-        what: &'static str,
+        kind: &'static str,
         /// The rejected name, truncated to 64 characters.
         value: String,
         reason: String,

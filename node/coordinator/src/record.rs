@@ -71,7 +71,6 @@ impl fmt::Display for Revision {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
     pub id: NodeId,
-    /// The display name.
     pub name: String,
     /// The gossip address, `host:port`.
     pub addr: String,

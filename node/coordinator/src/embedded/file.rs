@@ -160,7 +160,7 @@ mod tests {
         let durable = decode(golden).unwrap();
         assert_eq!((durable.epoch, durable.versions.len(), durable.channels.len()), (2, 4, 4));
         assert!(durable.versions.contains_key(&("hunt".to_owned(), "1.0.0".to_owned())));
-        assert_eq!(durable.channels["hunt/prod"].number, durable.number);
+        assert_eq!(durable.channels["hunt/prod"].seq, durable.last_seq);
         assert_eq!(encode(&durable).unwrap(), golden);
     }
 

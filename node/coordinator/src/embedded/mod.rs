@@ -102,12 +102,10 @@ impl Embedded {
     }
 }
 
-/// The outcome of a write.
 enum Change<T> {
     /// The state was changed and has to be made durable.
-    Made(T),
-    /// Nothing was changed.
-    None(T),
+    Changed(T),
+    Unchanged(T),
 }
 
 impl Shared {
@@ -130,8 +128,8 @@ impl Shared {
         }
         let mut next = self.state().durable.clone();
         let output = match change(&mut next)? {
-            Change::None(output) => return Ok(output),
-            Change::Made(output) => output,
+            Change::Unchanged(output) => return Ok(output),
+            Change::Changed(output) => output,
         };
         // Persist before publishing, so that no reader acts on state that a power failure could lose.
         if let Some(file) = &writer.file
@@ -147,7 +145,11 @@ impl Shared {
 }
 
 fn refused(operation: &str, reason: String) -> CoordinatorError {
-    CoordinatorError::Refused { endpoint: ENDPOINT.to_owned(), what: operation.to_owned(), reason }
+    CoordinatorError::Refused {
+        endpoint: ENDPOINT.to_owned(),
+        operation: operation.to_owned(),
+        reason,
+    }
 }
 
 impl Coordinator for Embedded {
@@ -164,7 +166,7 @@ impl Coordinator for Embedded {
                 if let Some(existing) = durable.versions.get(&key) {
                     let existing: VersionRecord =
                         existing.decode(&format!("{}/{}", key.0, key.1))?;
-                    return Ok(Change::None(if existing.digest == record.digest {
+                    return Ok(Change::Unchanged(if existing.digest == record.digest {
                         Registered::AlreadySame
                     } else {
                         Registered::Conflict { existing: existing.digest }
@@ -176,7 +178,7 @@ impl Coordinator for Embedded {
                 }
                 let stored = durable.store(value);
                 durable.versions.insert(key, stored);
-                Ok(Change::Made(Registered::Created))
+                Ok(Change::Changed(Registered::Created))
             })
             .await
         }
@@ -233,7 +235,7 @@ impl Coordinator for Embedded {
                 if let (Some(actual), Some(revision)) = (actual, actual_revision)
                     && actual.value == value
                 {
-                    return Ok(Change::None(revision));
+                    return Ok(Change::Unchanged(revision));
                 }
                 if actual_revision != expected {
                     let actual = actual_revision;
@@ -246,7 +248,7 @@ impl Coordinator for Embedded {
                 let stored = durable.store(value);
                 let revision = stored.revision();
                 durable.channels.insert(channel, stored);
-                Ok(Change::Made(revision))
+                Ok(Change::Changed(revision))
             })
             .await
         }
@@ -262,7 +264,7 @@ impl Coordinator for Embedded {
     }
 
     fn probe_write(&self) -> BoxFuture<'_, Result<(), CoordinatorError>> {
-        self.write(|_| Ok(Change::None(()))).boxed()
+        self.write(|_| Ok(Change::Unchanged(()))).boxed()
     }
 
     fn watch(&self) -> BoxStream<'static, WatchEvent> {

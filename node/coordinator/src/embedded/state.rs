@@ -12,13 +12,13 @@ use crate::{CoordinatorError, NodeRecord, Revision};
 /// A value with the sequence number of the write that stored it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stored {
-    pub(super) number: u64,
+    pub(super) seq: u64,
     pub(super) value: Vec<u8>,
 }
 
 impl Stored {
     pub(super) fn revision(&self) -> Revision {
-        Revision::new(self.number, &self.value)
+        Revision::new(self.seq, &self.value)
     }
 
     pub(super) fn decode<T: DeserializeOwned>(&self, key: &str) -> Result<T, CoordinatorError> {
@@ -35,8 +35,7 @@ impl Stored {
 pub(super) struct Durable {
     /// Number of times that the directory has been opened.
     pub(super) epoch: u32,
-    /// Sequence number of the last write.
-    pub(super) number: u64,
+    pub(super) last_seq: u64,
     /// Keyed by rule set and version.
     pub(super) versions: BTreeMap<(String, String), Stored>,
     /// Keyed by `<ruleset>/<name>`.
@@ -46,8 +45,8 @@ pub(super) struct Durable {
 impl Durable {
     /// Assigns the next sequence number to `value`.
     pub(super) fn store(&mut self, value: Vec<u8>) -> Stored {
-        self.number += 1;
-        Stored { number: self.number, value }
+        self.last_seq += 1;
+        Stored { seq: self.last_seq, value }
     }
 }
 

@@ -1,8 +1,7 @@
 //! Watching the embedded coordinator.
 //!
-//! A watcher tracks the number of the last write that it reported. After a change it reports everything
-//! with a higher number, in order. A slow reader therefore skips intermediate states, and nothing is queued
-//! for it.
+//! A watcher tracks the sequence number of the last write that it reported, and reports later writes in
+//! order. A slow reader therefore skips intermediate states, and nothing is queued for it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -69,22 +68,22 @@ impl Watcher {
         let durable = &state.durable;
         let mut fresh: Vec<(u64, WatchEvent)> = Vec::new();
         for ((ruleset, version), stored) in &durable.versions {
-            if stored.number > self.reported {
+            if stored.seq > self.reported {
                 let key = format!("{ruleset}/{version}");
-                fresh.push((stored.number, event(&key, stored, WatchEvent::Version)));
+                fresh.push((stored.seq, event(&key, stored, WatchEvent::Version)));
             }
         }
         for (channel, stored) in &durable.channels {
-            if stored.number > self.reported {
+            if stored.seq > self.reported {
                 let revision = stored.revision();
                 let name = channel.clone();
                 let to_event = |record| WatchEvent::Channel { channel: name, record, revision };
-                fresh.push((stored.number, event(channel, stored, to_event)));
+                fresh.push((stored.seq, event(channel, stored, to_event)));
             }
         }
         fresh.sort_by_key(|(number, _)| *number);
         self.pending.extend(fresh.into_iter().map(|(_, event)| event));
-        self.reported = durable.number;
+        self.reported = durable.last_seq;
     }
 
     fn compare_nodes(&mut self, nodes: BTreeMap<NodeId, NodeRecord>) {

@@ -15,13 +15,12 @@ impl Backoff {
     }
 
     /// Returns the current delay and doubles the next one, up to `max`.
-    pub(super) fn take(&mut self) -> Duration {
+    pub(super) fn next_delay(&mut self) -> Duration {
         let delay = self.next;
         self.next = (delay * 2).min(self.max);
         delay
     }
 
-    /// Resets the delay to `min`, after a success.
     pub(super) fn reset(&mut self) {
         self.next = self.min;
     }
@@ -35,8 +34,8 @@ mod tests {
     fn delay_doubles_up_to_max_and_resets() {
         let seconds = Duration::from_secs;
         let mut backoff = Backoff::between(seconds(1), seconds(5));
-        assert_eq!([(); 5].map(|()| backoff.take()), [1, 2, 4, 5, 5].map(seconds));
+        assert_eq!([(); 5].map(|()| backoff.next_delay()), [1, 2, 4, 5, 5].map(seconds));
         backoff.reset();
-        assert_eq!(backoff.take(), seconds(1));
+        assert_eq!(backoff.next_delay(), seconds(1));
     }
 }

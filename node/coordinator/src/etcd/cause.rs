@@ -143,7 +143,6 @@ fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
     }
 }
 
-/// Truncates a server message to 200 characters.
 pub(super) fn truncated(text: &str) -> String {
     text.chars().take(200).collect()
 }

@@ -23,8 +23,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct EtcdConfig {
     /// `http://host:port` or `https://host:port`, at least one (`CAIRN_ETCD_ENDPOINTS`).
     pub endpoints: Vec<String>,
-    /// Prefix of every key, such as `/cairn` (`CAIRN_ETCD_PREFIX`). Fleets that share an etcd use different
-    /// prefixes.
+    /// Prefix of every key, such as `/cairn` (`CAIRN_ETCD_PREFIX`). Must be unique to the fleet.
     pub prefix: String,
     /// User for password authentication (`CAIRN_ETCD_USER`).
     pub user: Option<String>,
@@ -152,7 +151,7 @@ impl EtcdConfig {
     fn credentials(&self) -> Result<Option<(&str, Zeroizing<String>)>, CoordinatorError> {
         let empty = |name| Err(setting(name, "empty".to_owned()));
         let (name, password) = match &self.password_file {
-            Some(file) => ("CAIRN_ETCD_PASSWORD_FILE", Some(password(file)?)),
+            Some(file) => ("CAIRN_ETCD_PASSWORD_FILE", Some(read_password(file)?)),
             None => ("CAIRN_ETCD_PASSWORD", self.password.clone()),
         };
         match (&self.user, password) {
@@ -170,13 +169,13 @@ impl EtcdConfig {
             let reason = "required with https endpoints".to_owned();
             return Err(setting("CAIRN_ETCD_CA_FILE", reason));
         };
-        let ca = pem("CAIRN_ETCD_CA_FILE", ca_file)?;
+        let ca = read_pem("CAIRN_ETCD_CA_FILE", ca_file)?;
         let tls = TlsOptions::new().ca_certificate(Certificate::from_pem(ca));
         match (&self.cert_file, &self.key_file) {
             (None, None) => Ok(tls),
             (Some(cert), Some(key)) => {
-                let cert = pem("CAIRN_ETCD_CERT_FILE", cert)?;
-                let key = Zeroizing::new(pem("CAIRN_ETCD_KEY_FILE", key)?);
+                let cert = read_pem("CAIRN_ETCD_CERT_FILE", cert)?;
+                let key = Zeroizing::new(read_pem("CAIRN_ETCD_KEY_FILE", key)?);
                 Ok(tls.identity(Identity::from_pem(cert, key.as_slice())))
             }
             (Some(_), None) => {
@@ -204,7 +203,7 @@ const PEM_BYTES_MAX: u64 = 1 << 20;
 
 const PASSWORD_BYTES_MAX: u64 = 4_096;
 
-fn pem(name: &'static str, path: &Path) -> Result<Vec<u8>, CoordinatorError> {
+fn read_pem(name: &'static str, path: &Path) -> Result<Vec<u8>, CoordinatorError> {
     let bytes = read_bounded(name, path, PEM_BYTES_MAX)?;
     if !bytes.windows(11).any(|window| window == b"-----BEGIN ") {
         return Err(setting(name, format!("{}: no PEM block found", path.display())));
@@ -212,7 +211,7 @@ fn pem(name: &'static str, path: &Path) -> Result<Vec<u8>, CoordinatorError> {
     Ok(bytes)
 }
 
-fn password(path: &Path) -> Result<Zeroizing<String>, CoordinatorError> {
+fn read_password(path: &Path) -> Result<Zeroizing<String>, CoordinatorError> {
     const NAME: &str = "CAIRN_ETCD_PASSWORD_FILE";
     let bytes = Zeroizing::new(read_bounded(NAME, path, PASSWORD_BYTES_MAX)?);
     let text = std::str::from_utf8(&bytes)

@@ -80,7 +80,7 @@ pub(super) async fn run(link: Arc<Link>, node: String, tx: mpsc::Sender<Leadersh
         };
         notifier.notify(Leadership::Lost { reason }).await;
         tokio::select! {
-            () = sleep(backoff.take()) => {}
+            () = sleep(backoff.next_delay()) => {}
             () = subscriber.closed() => return,
         }
     }

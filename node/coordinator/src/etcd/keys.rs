@@ -31,7 +31,6 @@ impl Keys {
         Keys { root: format!("{prefix}/v1/") }
     }
 
-    /// Returns the common prefix of all keys.
     pub(super) fn root(&self) -> &str {
         &self.root
     }

@@ -34,8 +34,8 @@ impl Lease {
     pub(super) async fn keep_alive(mut self, link: &Link) -> String {
         loop {
             let reason = match self.renew(link).await {
-                RenewError::Gone => return "lease expired at the server".to_owned(),
-                RenewError::Broken(reason) => reason,
+                RenewError::NotFound => return "lease expired at the server".to_owned(),
+                RenewError::Transient(reason) => reason,
             };
             // The stream broke, but the lease may still be valid: retry until `valid_until`.
             let next = Instant::now() + self.ttl / 12;
@@ -49,15 +49,16 @@ impl Lease {
     /// Renews the lease until an error occurs. Never waits for a response beyond `valid_until`.
     async fn renew(&mut self, link: &Link) -> RenewError {
         let (sent_at, id) = (Instant::now(), self.id);
-        let opened = link.open(self.deadline(sent_at) - sent_at, |mut client| async move {
-            client.lease_keep_alive(id).await
-        });
+        let opened = link
+            .open(self.response_deadline(sent_at) - sent_at, |mut client| async move {
+                client.lease_keep_alive(id).await
+            });
         let ((mut keeper, mut responses), connection) = match opened.await {
             Ok(opened) => opened,
             Err(failure) if failure.cause.is_transient => {
-                return RenewError::Broken(failure.to_string());
+                return RenewError::Transient(failure.to_string());
             }
-            Err(_) => return RenewError::Gone,
+            Err(_) => return RenewError::NotFound,
         };
         self.valid_until = sent_at + self.ttl;
         loop {
@@ -69,9 +70,9 @@ impl Lease {
                 let _ = keeper.keep_alive().await;
                 responses.message().await
             };
-            let cause = match timeout_at(self.deadline(sent_at), response).await {
+            let cause = match timeout_at(self.response_deadline(sent_at), response).await {
                 // For an expired lease, etcd responds with success and a TTL of 0.
-                Ok(Ok(Some(response))) if response.ttl() <= 0 => return RenewError::Gone,
+                Ok(Ok(Some(response))) if response.ttl() <= 0 => return RenewError::NotFound,
                 Ok(Ok(Some(_))) => {
                     self.valid_until = sent_at + self.ttl;
                     continue;
@@ -80,12 +81,11 @@ impl Lease {
                 Ok(Err(error)) => Cause::of(&error, true),
                 Err(_) => Cause::transient("no response to a lease keep-alive"),
             };
-            return RenewError::Broken(link.failed(&connection, cause).to_string());
+            return RenewError::Transient(link.record_failure(&connection, cause).to_string());
         }
     }
 
-    /// Returns the deadline for the response to a renewal.
-    fn deadline(&self, sent_at: Instant) -> Instant {
+    fn response_deadline(&self, sent_at: Instant) -> Instant {
         (sent_at + self.ttl / 3).min(self.valid_until)
     }
 
@@ -99,8 +99,6 @@ impl Lease {
 }
 
 enum RenewError {
-    /// The server does not know the lease.
-    Gone,
-    /// The renewal failed with a transient error.
-    Broken(String),
+    NotFound,
+    Transient(String),
 }

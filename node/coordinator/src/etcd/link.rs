@@ -79,7 +79,7 @@ impl Link {
     }
 
     /// Records a failure on `connection`. A transient failure switches to the next endpoint.
-    pub(super) fn failed(&self, connection: &Arc<Connection>, cause: Cause) -> Failure {
+    pub(super) fn record_failure(&self, connection: &Arc<Connection>, cause: Cause) -> Failure {
         let endpoints = &self.config.endpoints;
         if cause.is_transient {
             let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
@@ -114,7 +114,7 @@ impl Link {
     }
 
     /// Makes one attempt, and returns the response and the connection used. A caller that opens a stream must
-    /// report its failure with [`Link::failed`].
+    /// report its failure with [`Link::record_failure`].
     pub(super) async fn open<T, F>(
         &self,
         within: Duration,
@@ -133,7 +133,7 @@ impl Link {
         let timed_out = |_| Err(Cause::transient(format!("no response within {within:?}")));
         match response.unwrap_or_else(timed_out) {
             Ok(response) => Ok((response, connection)),
-            Err(cause) => Err(self.failed(&connection, cause)),
+            Err(cause) => Err(self.record_failure(&connection, cause)),
         }
     }
 
@@ -145,8 +145,8 @@ impl Link {
         Ok(self.open(self.config.attempt_timeout, call).await?.0)
     }
 
-    /// Retries `call` until success, a permanent error or the request timeout. `action` completes the message
-    /// "refused to …".
+    /// Retries `call` until success, a permanent error or the request timeout. `action` describes it in
+    /// errors.
     pub(super) async fn request<T, F>(
         &self,
         action: &str,
@@ -167,11 +167,11 @@ impl Link {
             if !cause.is_transient {
                 return Err(CoordinatorError::Refused {
                     endpoint,
-                    what: action.to_owned(),
+                    operation: action.to_owned(),
                     reason,
                 });
             }
-            let delay = backoff.take();
+            let delay = backoff.next_delay();
             if Instant::now() + delay >= deadline {
                 let waited = started.elapsed();
                 return Err(CoordinatorError::Unreachable { endpoint, waited, reason });

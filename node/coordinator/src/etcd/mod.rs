@@ -158,7 +158,7 @@ impl Coordinator for Etcd {
             }
             Err(CoordinatorError::Refused {
                 endpoint: self.link.endpoint(),
-                what: ACTION.to_owned(),
+                operation: ACTION.to_owned(),
                 reason: format!("{key} is being created and deleted concurrently"),
             })
         }

@@ -67,7 +67,7 @@ async fn maintain(
             }
         }
         tokio::select! {
-            () = sleep(backoff.take()) => {}
+            () = sleep(backoff.next_delay()) => {}
             _ = &mut dropped => return,
         }
         // Not canceled by `dropped`, so that a newly granted lease is always revoked.

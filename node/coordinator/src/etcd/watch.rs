@@ -25,8 +25,7 @@ use super::link::{Connection, Link};
 use crate::codec::decode;
 use crate::{Revision, WatchEvent};
 
-/// Keys per range request. With values at etcd's own limit of 1.5 MB this stays below
-/// [`MESSAGE_BYTES_MAX`].
+/// Keys per range request. Even at etcd's 1.5 MB value limit, a page fits [`MESSAGE_BYTES_MAX`].
 const PAGE_KEYS: i64 = 32;
 
 /// Largest message accepted from etcd.
@@ -35,8 +34,7 @@ pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Backoff between reconnection attempts.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(2));
 
-/// A watch that lasted this long counts as stable: when it breaks, another member is tried before an outage
-/// is reported.
+/// If a watch breaks after lasting this long, another member is tried before an outage is reported.
 const STABLE_AFTER: Duration = Duration::from_secs(2);
 
 /// A position in etcd's history, from a response header.
@@ -117,26 +115,26 @@ impl Watch {
         loop {
             let began = Instant::now();
             let reason = match self.list_and_watch().await? {
-                Ended::Compacted => continue,
-                Ended::Broken(_) if began.elapsed() >= STABLE_AFTER => {
+                EndReason::Compacted => continue,
+                EndReason::Broken(_) if began.elapsed() >= STABLE_AFTER => {
                     backoff.reset();
                     continue;
                 }
-                Ended::Broken(reason) | Ended::Unavailable(reason) => reason,
+                EndReason::Broken(reason) | EndReason::Unavailable(reason) => reason,
             };
             if self.reachable {
                 self.reachable = false;
                 self.tx.send(WatchEvent::Unreachable { reason }).await?;
             }
-            sleep(backoff.take()).await;
+            sleep(backoff.next_delay()).await;
         }
     }
 
     /// Lists all keys and reports the differences, then streams changes until the watch breaks.
-    async fn list_and_watch(&mut self) -> Result<Ended, Closed> {
+    async fn list_and_watch(&mut self) -> Result<EndReason, Closed> {
         let (snapshot, history) = match self.list().await {
             Ok(listed) => listed,
-            Err(reason) => return Ok(Ended::Unavailable(reason)),
+            Err(reason) => return Ok(EndReason::Unavailable(reason)),
         };
         if !self.reachable {
             self.reachable = true;
@@ -150,14 +148,14 @@ impl Watch {
                 "etcd revision went backwards: etcd was restored or replaced"
             );
         }
-        self.compare(snapshot).await?;
+        self.report_differences(snapshot).await?;
         self.history = Some(history);
         self.tx.send(WatchEvent::Synced { restored }).await?;
         let link = self.link.clone();
         let options = WatchOptions::new().with_prefix();
         match MemberWatch::open(&link, link.keys.root(), options, history.revision + 1).await {
             Ok(watch) => self.follow(watch).await,
-            Err(reason) => Ok(Ended::Unavailable(reason)),
+            Err(reason) => Ok(EndReason::Unavailable(reason)),
         }
     }
 
@@ -193,7 +191,10 @@ impl Watch {
     }
 
     /// Reports the differences between `snapshot` and the last reported state.
-    async fn compare(&mut self, snapshot: BTreeMap<Vec<u8>, KeyValue>) -> Result<(), Closed> {
+    async fn report_differences(
+        &mut self,
+        snapshot: BTreeMap<Vec<u8>, KeyValue>,
+    ) -> Result<(), Closed> {
         let gone: Vec<_> =
             self.reported.keys().filter(|key| !snapshot.contains_key(*key)).cloned().collect();
         for key in gone {
@@ -207,7 +208,7 @@ impl Watch {
         Ok(())
     }
 
-    async fn follow(&mut self, mut watch: MemberWatch<'_>) -> Result<Ended, Closed> {
+    async fn follow(&mut self, mut watch: MemberWatch<'_>) -> Result<EndReason, Closed> {
         loop {
             let response = match watch.next().await {
                 Ok(response) => response,
@@ -244,7 +245,7 @@ impl Watch {
             KeyKind::Node(_) => decode(value).map(WatchEvent::Node),
         };
         match event {
-            Ok(_) => self.repaired(kv.key()).await?,
+            Ok(_) => self.report_repaired(kv.key()).await?,
             Err(_) => drop(self.corrupt.insert(kv.key().to_vec())),
         }
         let event = event.unwrap_or_else(|reason| {
@@ -255,7 +256,7 @@ impl Watch {
         Ok(self.tx.send(event).await?)
     }
 
-    async fn repaired(&mut self, key: &[u8]) -> Result<(), Closed> {
+    async fn report_repaired(&mut self, key: &[u8]) -> Result<(), Closed> {
         if self.corrupt.remove(key) {
             self.tx.send(WatchEvent::Repaired { key: display_key(key) }).await?;
         }
@@ -263,7 +264,7 @@ impl Watch {
     }
 
     async fn on_delete(&mut self, key: &[u8]) -> Result<(), Closed> {
-        self.repaired(key).await?;
+        self.report_repaired(key).await?;
         if self.reported.remove(key).is_none() {
             return Ok(());
         }
@@ -280,8 +281,7 @@ fn node_gone(id: NodeId) -> WatchEvent {
     WatchEvent::NodeGone { id }
 }
 
-/// The reason why a server-side watch ended.
-enum Ended {
+enum EndReason {
     /// The next revision was compacted, so a full list is needed.
     Compacted,
     /// An established watch failed.
@@ -313,9 +313,11 @@ impl MemberWatch<'_> {
         Ok(MemberWatch { link, connection, stream })
     }
 
-    async fn next(&mut self) -> Result<WatchResponse, Ended> {
+    async fn next(&mut self) -> Result<WatchResponse, EndReason> {
         let cause = match self.stream.message().await {
-            Ok(Some(response)) if response.compact_revision() > 0 => return Err(Ended::Compacted),
+            Ok(Some(response)) if response.compact_revision() > 0 => {
+                return Err(EndReason::Compacted);
+            }
             Ok(Some(response)) if response.canceled() => {
                 Cause::of_cancelled_watch(response.cancel_reason())
             }
@@ -323,7 +325,7 @@ impl MemberWatch<'_> {
             Ok(None) => Cause::transient("etcd closed the watch"),
             Err(error) => Cause::of(&error, true),
         };
-        Err(Ended::Broken(self.link.failed(&self.connection, cause).to_string()))
+        Err(EndReason::Broken(self.link.record_failure(&self.connection, cause).to_string()))
     }
 }
 
@@ -338,8 +340,8 @@ pub(super) async fn wait_for_change(link: &Link, key: &str, revision: i64) -> Re
         match watch.next().await {
             Ok(response) if response.events().is_empty() => {}
             // After a compaction, assume that the key changed.
-            Ok(_) | Err(Ended::Compacted) => return Ok(()),
-            Err(Ended::Broken(reason) | Ended::Unavailable(reason)) => return Err(reason),
+            Ok(_) | Err(EndReason::Compacted) => return Ok(()),
+            Err(EndReason::Broken(reason) | EndReason::Unavailable(reason)) => return Err(reason),
         }
     }
 }
