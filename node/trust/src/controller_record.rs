@@ -31,7 +31,7 @@ impl Kind {
     pub(crate) fn verify(&self, verifier: &Verifier, bytes: &[u8]) -> Result<Bytes, Fault> {
         let signed = self.open(bytes)?;
         let record = Signed {
-            what: self.label,
+            label: self.label,
             domain: self.domain,
             bytes: &signed.body,
             signer: &signed.key,

@@ -5,8 +5,7 @@
 //! whose clock was ahead may have written a checkpoint in the future. That checkpoint is ignored until its
 //! time, and until then only the events' keys show which timers have fired.
 //!
-//! The leader signs checkpoints with `controller.key`, as it does epochs, because a checkpoint suppresses
-//! timers.
+//! The leader signs checkpoints with `controller.key`, because a checkpoint suppresses timers.
 //!
 //! Checkpoints are sent on each new connection and repeated by the leader. They are outside the content
 //! root, which would otherwise change every few minutes and never match that of an older agent. The leader
@@ -69,7 +68,6 @@ impl TimerCheckpoint {
         Ok(checkpoint)
     }
 
-    /// Signs the checkpoint with the leader's controller key.
     pub fn sign(&self, controller: &SecretKey) -> Notice {
         Notice { kind: Notice::TIMERS, body: CHECKPOINT.sign(self.encode(), controller) }
     }

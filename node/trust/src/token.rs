@@ -45,7 +45,6 @@ impl fmt::Display for TokenRole {
     }
 }
 
-/// The reason why a token is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     #[error("it is not a token created by `cairn token`")]
@@ -110,7 +109,7 @@ pub fn issue(
 
 /// Returns a token's role, if a trusted operator signed it for this cluster and it has not expired.
 pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<TokenRole, TokenError> {
-    let (header, claims, signed, signature) = read(token).ok_or(TokenError::Malformed)?;
+    let (header, claims, signed, signature) = parse(token).ok_or(TokenError::Malformed)?;
     let cluster = verifier.cluster();
     if claims.aud != cluster.to_string() {
         let theirs = claims.aud.chars().take(12).collect();
@@ -133,7 +132,7 @@ pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<TokenR
     Ok(claims.role)
 }
 
-fn read(token: &str) -> Option<(Header, Claims, &str, [u8; 64])> {
+fn parse(token: &str) -> Option<(Header, Claims, &str, [u8; 64])> {
     if token.len() > CHARS_MAX {
         return None;
     }

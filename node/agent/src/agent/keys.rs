@@ -53,7 +53,7 @@ impl Keys {
     ) -> Keys {
         let of_kind = |kind| stored.iter().filter(move |notice| notice.kind == kind);
         let is_unsaved = of_kind(Notice::KEYS)
-            .any(|list| matches!(verifier.renew(&list.body), Ok(KeyListOutcome::Taken)));
+            .any(|list| matches!(verifier.install_list(&list.body), Ok(KeyListOutcome::Taken)));
         let mut keys = Keys {
             verifier,
             store,
@@ -95,7 +95,7 @@ impl Keys {
         list: &[u8],
         fx: &mut Effects,
     ) -> Result<KeysResponse, RenewKeysError> {
-        let result = self.verifier.renew(list)?;
+        let result = self.verifier.install_list(list)?;
         let serial = self.verifier.keyring().list().serial;
         if result == KeyListOutcome::Taken {
             tracing::info!(serial, "key list in effect");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_gossip::{Event, Input, Publish, Routing};
-use cairn_trust::identity::idempotency;
+use cairn_trust::identity::hash_idempotency_key;
 use cairn_types::clock::wall_ms;
 use tokio::sync::oneshot;
 
@@ -42,7 +42,7 @@ impl Publishers {
             .insert(first, Call { results: vec![None; count], missing_count: count, reply });
         let publish = |(request, item): (u64, PublishEvent)| {
             let PublishEvent { topic, channel, payload, key, context, level, timeout, .. } = item;
-            let idempotency = item.idempotency.as_deref().map(idempotency);
+            let idempotency = item.idempotency.as_deref().map(hash_idempotency_key);
             let routing = Routing { channel, is_forwarded: false, may_repeat: item.may_repeat };
             let event = Event { topic, payload, key, idempotency, time_ms, routing };
             Publish {

@@ -90,7 +90,7 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
 
 fn change(secrets: &mut ClusterSecrets, args: &SecretArgs) -> Result<(), Failure> {
     let changed = match &args.present {
-        Some(name) => match secrets.present(name) {
+        Some(name) => match secrets.make_primary(name) {
             Ok(false) => {
                 let names = secrets.fingerprints();
                 return Err(Failure::usage(format!("no secret is called `{name}`"))

@@ -32,7 +32,6 @@ impl Change {
         Ok(Change { dir: dir.to_owned(), keyring: open_with(dir, None)?, _lock: lock })
     }
 
-    /// Returns the current key list.
     pub fn keyring(&self) -> &Keyring {
         &self.keyring
     }

@@ -1,5 +1,4 @@
-//! File access in a trust directory: bounded reads, owner-only permissions for secrets, and atomic
-//! replacement.
+//! File access in a trust directory: bounded reads, owner-only secrets, and atomic replacement.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -71,11 +70,10 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
     }
     target.as_file().sync_all().map_err(failed)?;
     cairn_platform::rename_over(&target.into_temp_path(), &real).map_err(failed)?;
-    sync(folder)
+    sync_dir(folder)
 }
 
-/// Fsyncs a directory.
-pub(super) fn sync(dir: &Path) -> Result<(), TrustDirError> {
+pub(super) fn sync_dir(dir: &Path) -> Result<(), TrustDirError> {
     cairn_platform::sync_dir(dir).map_err(|error| file(dir, &error))
 }
 

@@ -14,14 +14,13 @@ use super::{CLUSTER_KEY, TrustDirError, files};
 /// First line of `cluster.key`.
 const HEADER: &str = "cairn cluster secret v1";
 
-/// Maximum number of secrets per file. A rotation needs two; more than eight suggests a tool that only
-/// appends.
+/// Maximum number of secrets per file. A rotation needs two; more suggests a tool that only appends.
 const SECRETS_MAX: usize = 8;
 
 /// Returns the text of a new `cluster.key` with one secret. The caller must write it with mode 0600.
 #[must_use]
 pub fn new_cluster_key() -> Zeroizing<String> {
-    text(&[generate()])
+    file_text(&[generate()])
 }
 
 /// The secrets of a `cluster.key`, in file order.
@@ -37,7 +36,7 @@ impl ClusterSecrets {
         let path = dir.join(CLUSTER_KEY);
         let contents = new_cluster_key();
         files::create(&path, contents.as_bytes())?;
-        files::sync(dir)?;
+        files::sync_dir(dir)?;
         ClusterSecrets::parse(path, &contents)
     }
 
@@ -80,7 +79,7 @@ impl ClusterSecrets {
 
     /// Makes the secret with this fingerprint the one presented to peers; the others are still accepted.
     /// Returns whether the secret exists.
-    pub fn present(&mut self, fingerprint: &str) -> Result<bool, TrustDirError> {
+    pub fn make_primary(&mut self, fingerprint: &str) -> Result<bool, TrustDirError> {
         let Some(at) = self.fingerprints().iter().position(|name| name == fingerprint) else {
             return Ok(false);
         };
@@ -95,7 +94,7 @@ impl ClusterSecrets {
     }
 
     fn write(&self) -> Result<(), TrustDirError> {
-        files::replace(&self.path, text(&self.secrets).as_bytes())
+        files::replace(&self.path, file_text(&self.secrets).as_bytes())
     }
 }
 
@@ -126,7 +125,7 @@ pub(crate) fn parse_secrets(text: &str) -> Result<Vec<Zeroizing<String>>, String
     }
 }
 
-fn text(secrets: &[Zeroizing<String>]) -> Zeroizing<String> {
+fn file_text(secrets: &[Zeroizing<String>]) -> Zeroizing<String> {
     // Allocate the final size up front: reallocation would leave copies of the secrets in memory.
     let length = HEADER.len() + 1 + secrets.len() * 65;
     let mut text = Zeroizing::new(String::with_capacity(length));

@@ -120,8 +120,7 @@ pub fn sign_epoch(epoch: Epoch, revoked: usize, controller: &SecretKey, now: Sys
     Notice { kind: Notice::EPOCH, body }
 }
 
-/// Returns the time since an epoch began. The result includes any clock skew between its signer and this
-/// host.
+/// Returns the time since an epoch began, including any clock skew between its signer and this host.
 pub fn epoch_age(notice: &Notice, now: SystemTime) -> Option<Duration> {
     let signed: notice::Signed = postcard::from_bytes(&notice.body).ok()?;
     let ((_, began_s), _) = postcard::take_from_bytes::<(Epoch, u64)>(&signed.body).ok()?;
@@ -200,7 +199,7 @@ pub fn sign_policy(policy: &Policy, operator: &SecretKey) -> Result<notice::Sign
 }
 
 /// Hashes a caller's idempotency key into the 16 bytes that an event carries.
-pub fn idempotency(key: &str) -> [u8; 16] {
+pub fn hash_idempotency_key(key: &str) -> [u8; 16] {
     let digest = Digest::derive("cairn 2026 idempotency key v1", &[key.as_bytes()]);
     let mut short = [0; 16];
     short.copy_from_slice(&digest.0[..16]);
@@ -410,16 +409,16 @@ mod tests {
         let mut draft = verifier.keyring().draft();
         draft.revoke(publisher.public().id(), &[live.bundle.digest]).unwrap();
         let (first, list) = (verifier.list_bytes(), draft.sign(&root).unwrap().encode());
-        assert_eq!(verifier.renew(&list), Ok(KeyListOutcome::Taken));
-        assert_eq!(verifier.renew(&list), Ok(KeyListOutcome::Known));
-        assert_eq!(verifier.renew(&first), Ok(KeyListOutcome::Older));
+        assert_eq!(verifier.install_list(&list), Ok(KeyListOutcome::Taken));
+        assert_eq!(verifier.install_list(&list), Ok(KeyListOutcome::Known));
+        assert_eq!(verifier.install_list(&first), Ok(KeyListOutcome::Older));
         assert_eq!(clone.list_bytes(), list);
         assert_eq!(clone.head(&live), Ok(()), "the list names it as valid");
         assert!(matches!(clone.head(&other), Err(Fault::KeyNotAllowed { .. })));
 
         let foreign = SignedKeyList::sign(&operator, &KeyList::new(9, Vec::new())).unwrap();
-        assert!(matches!(verifier.renew(&foreign.encode()), Err(Refusal::Untrusted(_))));
-        assert!(verifier.renew(b"torn").is_err());
+        assert!(matches!(verifier.install_list(&foreign.encode()), Err(Refusal::Untrusted(_))));
+        assert!(verifier.install_list(b"torn").is_err());
         assert_eq!(clone.keyring().list().serial, 2);
     }
 

@@ -23,8 +23,8 @@ impl Package {
         postcard::to_extend(self, vec![PACKAGE_FORMAT]).unwrap_or_default()
     }
 
-    /// Decodes a package without verifying signatures. The caller must bound the length of `bytes`. Never
-    /// panics.
+    /// Decodes a package without verifying signatures. Never panics; the caller must bound the input's
+    /// length.
     pub fn decode(bytes: &[u8]) -> Result<Package, Fault> {
         let subject = "bundle upload";
         let Some((&format, body)) = bytes.split_first() else {

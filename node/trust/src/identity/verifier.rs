@@ -31,11 +31,10 @@ use super::{
 #[derive(Clone)]
 pub struct Verifier {
     keyring: Arc<ArcSwap<Keyring>>,
-    /// The reason for the last rejection of a key list from another root. Cleared by a new or current valid
-    /// list.
+    /// The reason why a key list from another root was last rejected. Cleared by a new or current valid list.
     rejection: Arc<ArcSwapOption<String>>,
     cache: Arc<SignatureCache>,
-    /// Whether revoked keys are accepted: see [`Verifier::historic`].
+    /// Whether revoked keys are accepted: see [`Verifier::accepting_revoked`].
     accepts_revoked: bool,
 }
 
@@ -54,7 +53,7 @@ impl Verifier {
     /// Returns a view of the same key list that also accepts revoked keys. It distinguishes this cluster's
     /// records from foreign ones, and must never authorize a change.
     #[must_use]
-    pub fn historic(&self) -> Verifier {
+    pub fn accepting_revoked(&self) -> Verifier {
         let keyring = self.keyring.clone();
         Verifier {
             keyring,
@@ -103,7 +102,7 @@ impl Verifier {
 
     /// Installs `list` if it is a successor of the current key list. Verification takes at most a few
     /// milliseconds. On error, the current list stays in effect.
-    pub fn renew(&self, list: &[u8]) -> Result<KeyListOutcome, Refusal> {
+    pub fn install_list(&self, list: &[u8]) -> Result<KeyListOutcome, Refusal> {
         let list = SignedKeyList::decode(list)?;
         loop {
             let current = self.keyring.load();
@@ -137,7 +136,7 @@ impl Verifier {
         signed: &Signed<'_>,
         digest: &Digest,
     ) -> Result<(), Fault> {
-        let subject = signed.what;
+        let subject = signed.label;
         let denied = |reason: String| Fault::KeyNotAllowed { subject, reason };
         let keyring = self.keyring.load();
         let cache_key = signature_cache::cache_key(role, signed, digest);
@@ -171,7 +170,6 @@ impl Verifier {
         authority::kill(self, notice)
     }
 
-    /// Returns the id of this node's cluster.
     pub fn cluster(&self) -> Digest {
         self.keyring.load().cluster()
     }
@@ -205,7 +203,7 @@ impl Verifier {
 
 /// A signed record other than a bundle's manifest.
 pub(crate) struct Signed<'a> {
-    pub(crate) what: &'static str,
+    pub(crate) label: &'static str,
     pub(crate) domain: &'static str,
     pub(crate) bytes: &'a [u8],
     pub(crate) signer: &'a [u8; 32],
@@ -229,7 +227,7 @@ impl Keys for Verifier {
         let notice::Signed { body, key, signature } = signed;
         self.verify_role(
             role,
-            &Signed { what: document.name(), domain, bytes: body, signer: key, signature },
+            &Signed { label: document.name(), domain, bytes: body, signer: key, signature },
             digest,
         )
     }
@@ -256,7 +254,7 @@ impl Verify for Verifier {
 
     fn head(&self, head: &BundleHead) -> Result<(), Fault> {
         let signed = Signed {
-            what: "bundle head",
+            label: "bundle head",
             domain: HEAD_DOMAIN,
             bytes: &head.signed_bytes(),
             signer: &head.key,
@@ -296,7 +294,7 @@ impl Verify for Verifier {
                 let signed: notice::Signed =
                     postcard::from_bytes(&notice.body).map_err(malformed)?;
                 let epoch = Signed {
-                    what: "epoch",
+                    label: "epoch",
                     domain: EPOCH_DOMAIN,
                     bytes: &signed.body,
                     signer: &signed.key,

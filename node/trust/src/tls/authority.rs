@@ -5,9 +5,6 @@
 //!
 //! The key is ECDSA on P-256, because the TLS stacks of Windows, macOS and browsers do not support ed25519,
 //! and the API also presents these certificates.
-//!
-//! Certificates do not expire, so a host whose clock is wrong at boot is not locked out. A host is removed
-//! by rotating the secret.
 
 use cairn_merkle::Digest;
 use p256::ecdsa::signature::Signer as _;
@@ -28,8 +25,7 @@ const AUTHORITY_DOMAIN: &str = "cairn 2026 cluster authority v1";
 const ROOT_DOMAIN: &str = "cairn 2026 loopback secret v1";
 const CLUSTER_DOMAIN: &str = "cairn 2026 cluster secret name v1";
 
-/// Length of a secret's fingerprint.
-const CLUSTER_BYTES: usize = 6;
+const FINGERPRINT_BYTES: usize = 6;
 /// Start of the Unicode Braille block. The CA's name has one such character per fingerprint byte. A client
 /// sends its accepted CA names unencrypted, so the name is deliberately not readable text.
 const BRAILLE: u32 = 0x2800;
@@ -38,7 +34,7 @@ const BRAILLE: u32 = 0x2800;
 pub(super) struct Authority {
     key: Key,
     params: CertificateParams,
-    cluster: String,
+    fingerprint: String,
 }
 
 struct Key {
@@ -75,7 +71,7 @@ impl Authority {
         // The fingerprint covers the hex encoding, as in the file.
         let digits = Zeroizing::new(Digest(**secret).to_string());
         let cluster = Digest::derive(CLUSTER_DOMAIN, &[digits.as_bytes()]);
-        let name = cluster.0[..CLUSTER_BYTES].iter().map(|byte| BRAILLE + u32::from(*byte));
+        let name = cluster.0[..FINGERPRINT_BYTES].iter().map(|byte| BRAILLE + u32::from(*byte));
         let name: String = name.filter_map(char::from_u32).collect();
         // About one digest in 2³² is not a valid P-256 scalar; try the next one in that case.
         let secret = (0u8..=u8::MAX)
@@ -90,12 +86,12 @@ impl Authority {
         let mut params = params(&name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        Authority { key: Key { secret, public }, params, cluster: cluster.short() }
+        Authority { key: Key { secret, public }, params, fingerprint: cluster.short() }
     }
 
     /// Returns the secret's fingerprint: 12 hex digits.
-    pub(super) fn cluster(&self) -> &str {
-        &self.cluster
+    pub(super) fn fingerprint(&self) -> &str {
+        &self.fingerprint
     }
 
     /// Returns the CA's trust anchor, and a certificate for a newly generated key.
@@ -138,9 +134,9 @@ fn params(name: &str) -> CertificateParams {
 }
 
 /// Extracts the secret's fingerprint from a DER issuer name, if the issuer is a cluster CA.
-pub(super) fn cluster_of(issuer: &[u8]) -> Option<String> {
+pub(super) fn fingerprint_of(issuer: &[u8]) -> Option<String> {
     // The common name is at the end of the encoding.
-    let name = issuer.get(issuer.len().checked_sub(3 * CLUSTER_BYTES)?..)?;
+    let name = issuer.get(issuer.len().checked_sub(3 * FINGERPRINT_BYTES)?..)?;
     let byte = |character: char| u8::try_from(u32::from(character).checked_sub(BRAILLE)?).ok();
     std::str::from_utf8(name).ok()?.chars().map(|c| Some(format!("{:02x}", byte(c)?))).collect()
 }
@@ -153,15 +149,15 @@ mod tests {
     fn ca_derivation_is_stable() {
         let authority = Authority::of(&Zeroizing::new([7; 32]));
         let other = Authority::of(&Zeroizing::new([8; 32]));
-        assert_ne!(authority.cluster(), other.cluster());
+        assert_ne!(authority.fingerprint(), other.fingerprint());
         // Every release must derive these values.
-        assert_eq!(authority.cluster(), "ed0ccbca9525");
+        assert_eq!(authority.fingerprint(), "ed0ccbca9525");
         assert_eq!(Digest::of(&authority.key.public).short(), "a43120813475");
         let name = authority.params.self_signed(&authority.key).unwrap();
         let anchor = webpki::anchor_from_trusted_cert(name.der()).unwrap();
-        assert_eq!(cluster_of(&anchor.subject).as_deref(), Some(authority.cluster()));
+        assert_eq!(fingerprint_of(&anchor.subject).as_deref(), Some(authority.fingerprint()));
         assert!(!anchor.subject.windows(4).any(|part| part.iter().all(u8::is_ascii_graphic)));
-        assert_eq!(cluster_of("..Example Authority 1".as_bytes()), None);
-        assert_eq!(cluster_of(b"short"), None);
+        assert_eq!(fingerprint_of("..Example Authority 1".as_bytes()), None);
+        assert_eq!(fingerprint_of(b"short"), None);
     }
 }

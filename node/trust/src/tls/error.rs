@@ -27,8 +27,7 @@ pub enum CredentialError {
     /// Peers with the same settings would reject this node's certificate.
     #[error("the certificate in {}: {fault}", path.display())]
     Certificate { path: PathBuf, fault: CertificateFault },
-    /// No agent name patterns are configured. They are required, because the CA may also certify other
-    /// services.
+    /// No agent name patterns are configured. They are required, because the CA may certify other services.
     #[error("no agent name pattern is configured for the certificates of {}", authority.display())]
     NoNames {
         /// The CA file.

@@ -34,7 +34,6 @@ pub struct PkiFiles {
     pub names: Vec<NamePattern>,
 }
 
-/// The contents of the credential files.
 pub(super) struct Contents {
     pub(super) secrets: Option<Zeroizing<Vec<u8>>>,
     pub(super) pki: Option<PkiContents>,

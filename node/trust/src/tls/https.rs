@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::Credentials;
 use super::error::{CredentialError, HandshakeError};
 use super::handshake::CertResolver;
-use super::loaded::{certificates, certified};
+use super::loaded::{certificates, certified_key};
 use super::verify::PeerVerifier;
 use crate::directory;
 
@@ -72,8 +72,7 @@ impl CertificateFiles {
         Ok(CertificateFiles { certificate, key, cached: ArcSwap::from_pointee(cached) })
     }
 
-    /// Returns the current configuration. Rereads the files, which takes microseconds: far less than a
-    /// handshake.
+    /// Returns the current configuration. Rereading the files takes far less time than a handshake.
     fn config(&self) -> Arc<ServerConfig> {
         let cached = self.cached.load();
         let pem = PemContents::read(&self.certificate, &self.key);
@@ -115,7 +114,7 @@ impl PemContents<'_> {
 
     fn config(&self) -> Result<Arc<ServerConfig>, CredentialError> {
         let certificate = (self.certificate.0, &*self.certificate.1);
-        let key = certified(certificate, (self.key.0, &**self.key.1), &default_provider())?;
+        let key = certified_key(certificate, (self.key.0, &**self.key.1), &default_provider())?;
         server(Arc::new(CertResolver(vec![Arc::new(key)]))).map_err(|error| CredentialError::Pem {
             path: self.certificate.0.to_owned(),
             reason: error.to_string(),

@@ -16,7 +16,7 @@ use super::authority::{Authority, loopback_secret};
 use super::error::CredentialError;
 use super::files::{Contents, CredentialFiles, PkiFiles};
 use super::handshake::{self, CertResolver};
-use super::verify::{PeerVerifier, Pki, Side, unix};
+use super::verify::{PeerVerifier, Pki, Side, unix_time};
 use super::{https, secret};
 
 pub(super) struct Loaded {
@@ -59,12 +59,12 @@ impl Loaded {
             verifier.pki = Some(pki(&contents.authority, files)?);
             let certificate = (&*files.certificate, &*contents.certificate);
             let key = (&*files.key, &**contents.key);
-            certs.push(Arc::new(certified(certificate, key, &provider)?));
+            certs.push(Arc::new(certified_key(certificate, key, &provider)?));
         }
         for secret in &secrets {
             let authority = Authority::of(secret);
             let (anchor, key) = authority.issue(&provider).map_err(&invalid)?;
-            verifier.secrets.push((anchor, authority.cluster().to_owned()));
+            verifier.secrets.push((anchor, authority.fingerprint().to_owned()));
             certs.push(Arc::new(key));
         }
         let pki = verifier.pki.iter().flat_map(|pki| &pki.anchors);
@@ -90,8 +90,8 @@ impl Loaded {
         })
     }
 
-    /// Checks that a peer with the same settings would accept the external certificate, for both client and
-    /// server authentication.
+    /// Checks that a peer with the same settings would accept the external certificate, as client and as
+    /// server.
     pub(super) fn check(
         &self,
         files: &CredentialFiles,
@@ -101,7 +101,7 @@ impl Loaded {
         let invalid =
             |fault| CredentialError::Certificate { path: files.certificate.clone(), fault };
         for side in [Side::Client, Side::Server] {
-            self.verifier.verify(side, &own.cert, unix(now)).map_err(invalid)?;
+            self.verifier.verify(side, &own.cert, unix_time(now)).map_err(invalid)?;
         }
         Ok(())
     }
@@ -122,7 +122,7 @@ fn pki(pem: &[u8], files: &PkiFiles) -> Result<Pki, CredentialError> {
 }
 
 /// Parses a certificate chain and its matching private key. The paths are used only in errors.
-pub(super) fn certified(
+pub(super) fn certified_key(
     (certificate, chain): (&Path, &[u8]),
     (key, secret): (&Path, &[u8]),
     provider: &CryptoProvider,

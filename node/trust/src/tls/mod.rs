@@ -52,7 +52,7 @@ use loaded::Loaded;
 pub use name::{NamePattern, PatternError};
 pub use stream::{Proof, SecureStream};
 pub use verify::CertificateFault;
-use verify::{Side, unix};
+use verify::{Side, unix_time};
 
 /// TLS exporter label. RFC 5705 reserves the `EXPERIMENTAL` prefix for private use.
 const BINDING_LABEL: &[u8] = b"EXPERIMENTAL-cairn-node-key-v1";
@@ -113,11 +113,10 @@ impl Credentials {
         self.loaded.load().validity
     }
 
-    /// Returns whether a connected peer's certificate chain is still valid. If not, the caller should
-    /// reconnect.
+    /// Returns whether a connected peer's certificate chain is still valid. If not, the caller should redial.
     #[must_use]
     pub fn still_accepts(&self, proof: &Proof, now: SystemTime) -> bool {
-        self.loaded.load().verifier.verify(proof.side, &proof.chain, unix(now)).is_ok()
+        self.loaded.load().verifier.verify(proof.side, &proof.chain, unix_time(now)).is_ok()
     }
 
     /// Performs the server side of the TLS handshake. The caller must apply a timeout.

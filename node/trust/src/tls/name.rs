@@ -27,7 +27,7 @@ impl PatternError {
 }
 
 /// Returns whether `name` is a SPIFFE id, and its segments.
-fn parts(name: &str) -> (bool, impl Iterator<Item = &str>) {
+fn segments(name: &str) -> (bool, impl Iterator<Item = &str>) {
     let (spiffe, rest) = match name.strip_prefix(SPIFFE) {
         Some(rest) => (true, rest),
         None => (false, name.strip_suffix('.').unwrap_or(name)),
@@ -39,7 +39,7 @@ impl NamePattern {
     /// Returns whether a certificate's `name` matches. DNS names are case-insensitive; SPIFFE ids are not.
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
-        let ((spiffe, mut own), (other, mut theirs)) = (parts(&self.0), parts(name));
+        let ((spiffe, mut own), (other, mut theirs)) = (segments(&self.0), segments(name));
         spiffe == other
             && loop {
                 match (own.next(), theirs.next()) {
@@ -58,7 +58,7 @@ impl FromStr for NamePattern {
 
     fn from_str(text: &str) -> Result<NamePattern, PatternError> {
         let invalid = |reason| PatternError { text: text.chars().take(100).collect(), reason };
-        let (spiffe, all) = parts(text);
+        let (spiffe, all) = segments(text);
         if !spiffe && text.contains([':', '/', '@']) {
             return Err(invalid("it is neither a DNS name nor a SPIFFE id"));
         }

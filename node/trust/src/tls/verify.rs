@@ -10,7 +10,7 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
-use super::authority::cluster_of;
+use super::authority::fingerprint_of;
 use super::name::NamePattern;
 
 /// Maximum number of characters of a certificate's names in an error.
@@ -155,7 +155,7 @@ impl PeerVerifier {
         if self.secrets.iter().any(|(anchor, _)| is_issued_by(anchor)) {
             return Ok(());
         }
-        if let Some(cluster) = cluster_of(certificate.issuer()) {
+        if let Some(cluster) = fingerprint_of(certificate.issuer()) {
             return Err(CertificateFault::OtherCluster { cluster, accepted: self.to_string() });
         }
         let names: Vec<&str> =
@@ -178,8 +178,7 @@ impl PeerVerifier {
             webpki::Error::RequiredEkuNotFoundContext(_) => CertificateFault::Usage(usage_text),
             other => invalid(&other),
         })?;
-        // webpki can only check for one known name, whereas any name that matches a pattern is acceptable
-        // here.
+        // webpki checks only for one known name, but any name that matches a pattern is acceptable.
         if !names.iter().any(|name| pki.names.iter().any(|pattern| pattern.matches(name))) {
             return Err(CertificateFault::Name { names: name_list(), patterns: list(&pki.names) });
         }
@@ -196,7 +195,7 @@ impl fmt::Display for PeerVerifier {
 }
 
 /// Converts a system time. Times before 1970, from an unset clock, become 0.
-pub(super) fn unix(time: SystemTime) -> UnixTime {
+pub(super) fn unix_time(time: SystemTime) -> UnixTime {
     UnixTime::since_unix_epoch(time.duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 

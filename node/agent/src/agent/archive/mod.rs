@@ -90,7 +90,7 @@ impl Archiver {
             coordinator: coordinator.clone(),
             events,
             store,
-            historic: verifier.historic(),
+            historic: verifier.accepting_revoked(),
             verifier,
             budget_bytes,
             fleet_pin,
