@@ -95,7 +95,7 @@ impl Version {
     pub fn evaluator(&self, evaluates: bool) -> Result<Live, Failure> {
         let Contents { image, fragments, version, .. } = &self.contents;
         let code: Vec<_> = fragments.iter().map(|code| (code.digest, &code.wasm[..])).collect();
-        Live::of_image(image.clone(), evaluates.then_some(&code), version, self.digest)
+        Live::from_image(image.clone(), evaluates.then_some(&code), version, self.digest)
             .map_err(Failure::internal)
     }
 

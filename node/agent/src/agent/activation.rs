@@ -183,7 +183,7 @@ impl Activator {
     ) {
         self.staging_since.remove(&(channel, generation));
         self.evict_staged(core);
-        self.live.rejected();
+        self.live.notify_rejected();
         fx.report();
     }
 
@@ -420,14 +420,14 @@ impl Activator {
 
     /// Waits for in-flight staging. Aborting its task does not stop its thread, which may still write.
     pub(super) async fn finish(&self) {
-        self.stager.finished().await;
+        self.stager.wait_idle().await;
         self.files.finish().await;
     }
 }
 
 /// Requests missing or corrupt content from peers.
 fn refetch(error: &StageError, fx: &mut Effects) {
-    for digest in error.lost() {
+    for digest in error.lost_content() {
         fx.input(cairn_gossip::Input::ContentLost { digest });
     }
 }

@@ -260,7 +260,7 @@ impl<'a> Writer<'a> {
     /// Writes a count-prefixed list of drops.
     pub fn loot(&mut self, drops: &[Drop<'_>]) {
         self.drops_at = self.reserve_count();
-        drops.iter().for_each(|drop| self.dropped(*drop));
+        drops.iter().for_each(|drop| self.add_drop(*drop));
     }
 
     /// Writes a player's nonzero pity counters.
@@ -327,7 +327,7 @@ impl ResultSink for Writer<'_> {
     }
 
     #[inline(always)]
-    fn emitted(&mut self, emission: Emission<'_>) {
+    fn add_outcome(&mut self, emission: Emission<'_>) {
         let (index, payload) = (emission.place(), emission.payload());
         let index = u64::from(index.0) | u64::from(index.1) << 16 | u64::from(index.2) << 32;
         self.put_le::<10>(u128::from(index) | (payload.len() as u128) << 48);
@@ -337,7 +337,7 @@ impl ResultSink for Writer<'_> {
     }
 
     #[inline(always)]
-    fn dropped(&mut self, Drop { item, count, .. }: Drop<'_>) {
+    fn add_drop(&mut self, Drop { item, count, .. }: Drop<'_>) {
         // Names in a bundle are at most 128 bytes.
         self.put_le::<6>(u64::from(count) | (item.len() as u64) << 32);
         self.bytes(item.as_bytes());

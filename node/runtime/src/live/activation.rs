@@ -36,7 +36,7 @@ impl LiveTable {
             return Ok(result?);
         }
         let metrics = slot.load().as_ref().map_or_else(GateMetrics::default, |previous| {
-            GateMetrics::after(previous.gate_metrics(), previous.digest(), record.digest)
+            GateMetrics::carry_over(previous.gate_metrics(), previous.digest(), record.digest)
         });
         let live = Live {
             channel: channel.to_owned(),
@@ -106,15 +106,14 @@ fn write_kills(channel: &str, disabled: &KillState, dir: &StateDir) -> Result<()
 }
 
 /// Skips the write if the file is unchanged, as it is after a restart.
-fn write_changed(path: &Path, bytes: &[u8], dir: &StateDir) -> Result<(), StoreError> {
+fn write_if_changed(path: &Path, bytes: &[u8], dir: &StateDir) -> Result<(), StoreError> {
     if std::fs::read(path).is_ok_and(|found| found == bytes) {
         return Ok(());
     }
     dir.write_cached(path, bytes)
 }
 
-/// Updates the mapped 64-bit change marker that readers poll. Must be called after the other files are
-/// written.
+/// Updates the mapped 64-bit change marker that readers poll. Call it after writing the other files.
 fn write_marker(
     channel: &str,
     generation: u64,
@@ -132,8 +131,7 @@ fn write_marker(
     }
 }
 
-/// Writes the files for local readers, in order: the kill switches, the version that they apply to, and the
-/// change marker.
+/// Writes the files for local readers, in order: kill switches, version, change marker.
 fn write_files(
     channel: &str,
     record: &ActivationRecord,
@@ -150,7 +148,7 @@ fn write_files(
         image: format!("{}.img", record.digest),
     };
     // Each image format has its own record, so older games keep the last version that they can read.
-    write_changed(&format_record_path(dir.root(), channel, format), &live.encode(), dir)?;
+    write_if_changed(&format_record_path(dir.root(), channel, format), &live.encode(), dir)?;
     write_marker(channel, record.generation, disabled, dir)
 }
 

@@ -140,7 +140,6 @@ impl EvalError {
         error
     }
 
-    /// The request names neither a trigger nor a rule.
     pub(super) fn missing_trigger() -> EvalError {
         let message = "the request specifies neither a trigger nor a rule".to_owned();
         let mut error = EvalError::new("missing-trigger", message);
@@ -189,7 +188,6 @@ impl EvalError {
         converted
     }
 
-    /// Converts an error about invalid pity counters.
     pub fn from_pity(error: &PityError) -> EvalError {
         let mut converted = EvalError::new("out-of-range", error.to_string());
         match error {

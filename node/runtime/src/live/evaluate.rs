@@ -243,8 +243,7 @@ impl Live {
         Context::new(self.loaded.version(), on).map_err(|error| EvalError::from_sdk(&error))
     }
 
-    /// Builds a request's context. Fields for which `reads` is false may be omitted, and default to their
-    /// minimum.
+    /// Builds a request's context. Fields for which `reads` is false default to their minimum.
     pub fn partial_context(
         &self,
         on: On,
@@ -284,7 +283,7 @@ impl Live {
                 continue;
             };
             known_count += 1;
-            let set = self.raw(hints, name, &field.slot, input);
+            let set = self.to_raw(hints, name, &field.slot, input);
             let set = set.and_then(|raw| context.set(*index, raw).map(drop).map_err(from_sdk));
             errors.extend(set.err());
         }
@@ -328,7 +327,7 @@ impl Live {
     }
 
     /// Converts a caller's value to its field's raw representation, and checks its range.
-    fn raw(
+    fn to_raw(
         &self,
         hints: &Hints,
         name: &str,

@@ -20,8 +20,7 @@ const SAMPLES_MIN: u64 = 100;
 /// Four buckets per power of two, starting at one nanosecond.
 const BUCKET_COUNT: usize = 256;
 
-/// Maximum number of games whose alarms are tracked individually. Further alarms last until another version
-/// goes live.
+/// Maximum number of individually tracked alarms. Further ones last until another version goes live.
 const ALARMS_MAX: usize = 256;
 /// Maximum number of earlier versions whose error rates are kept. Any other baseline counts as error-free.
 const EARLIER_MAX: usize = 8;
@@ -61,7 +60,7 @@ pub enum SignalSource {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GateFailure {
-    /// `signal`, `check_errors` (error rate) or `check_latency` (p99 latency).
+    /// `signal`, `refused` (error rate) or `slow` (p99 latency).
     pub gate: &'static str,
     pub reason: String,
 }
@@ -77,10 +76,9 @@ impl Default for GateMetrics {
 }
 
 impl GateMetrics {
-    /// Returns the metrics for a new generation with version `new`, given the metrics `before` of version
-    /// `old`.
-    pub(super) fn after(before: &GateMetrics, old: Digest, new: Digest) -> GateMetrics {
-        let errors = before.errors().clone();
+    /// Returns the metrics for a new generation with version `new`, given those of version `old`.
+    pub(super) fn carry_over(previous: &GateMetrics, old: Digest, new: Digest) -> GateMetrics {
+        let errors = previous.errors().clone();
         if old != new {
             let earlier = std::iter::once((old, errors.recent)).chain(errors.earlier);
             let errors =
@@ -90,7 +88,7 @@ impl GateMetrics {
         let errors = Mutex::new(Errors { generation: ErrorRates::default(), ..errors });
         GateMetrics {
             errors,
-            alarms: Mutex::new(before.alarms().clone()),
+            alarms: Mutex::new(previous.alarms().clone()),
             ..GateMetrics::default()
         }
     }
@@ -247,7 +245,7 @@ mod tests {
         let old = GateMetrics::default();
         record(&old, 900, 100, quick);
         // The start of a rollout gives the old version a new generation, which does not reset the baseline.
-        let new = GateMetrics::after(&GateMetrics::after(&old, OLD, OLD), OLD, NEW);
+        let new = GateMetrics::carry_over(&GateMetrics::carry_over(&old, OLD, OLD), OLD, NEW);
         record(&new, 90, 10, quick);
         assert_eq!(failed(&new, &gates(100, None)), None);
         record(&new, 0, 100, quick);
@@ -257,7 +255,7 @@ mod tests {
             "why; 110 of 200 evaluations failed"
         );
         // The next rollout step resets the counts, and keeps the baseline.
-        let next = GateMetrics::after(&new, NEW, NEW);
+        let next = GateMetrics::carry_over(&new, NEW, NEW);
         record(&next, 90, 10, quick);
         assert_eq!(failed(&next, &gates(100, None)), None);
     }
@@ -266,9 +264,9 @@ mod tests {
     fn superseded_canary_is_not_the_baseline() {
         let (old, canary) = (GateMetrics::default(), Digest([3; 32]));
         record(&old, 900, 100, Duration::ZERO);
-        let superseded = GateMetrics::after(&old, OLD, canary);
+        let superseded = GateMetrics::carry_over(&old, OLD, canary);
         record(&superseded, 200, 800, Duration::ZERO);
-        let new = GateMetrics::after(&superseded, canary, NEW);
+        let new = GateMetrics::carry_over(&superseded, canary, NEW);
         record(&new, 90, 10, Duration::ZERO);
         assert_eq!(failed(&new, &gates(100, None)), None);
         record(&new, 20, 80, Duration::ZERO);
@@ -291,9 +289,9 @@ mod tests {
         let metrics = GateMetrics::default();
         metrics.signal(SignalSource::Reader(1), Some("players leave".to_owned()));
         metrics.signal(SignalSource::Reader(2), None);
-        let next = GateMetrics::after(&metrics, OLD, OLD);
+        let next = GateMetrics::carry_over(&metrics, OLD, OLD);
         assert_eq!(failed(&next, &gates(0, None)), Some("signal"));
-        assert_eq!(failed(&GateMetrics::after(&next, OLD, NEW), &gates(0, None)), None);
+        assert_eq!(failed(&GateMetrics::carry_over(&next, OLD, NEW), &gates(0, None)), None);
         next.signal(SignalSource::Reader(1), None);
         assert_eq!(failed(&next, &gates(0, None)), None);
     }

@@ -9,7 +9,6 @@ use super::Live;
 /// A channel's kill switches and their change count, as written to the files that games read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KillState {
-    /// The disabled rules and fragments.
     pub kills: Kills,
     /// Number of times that `kills` has changed.
     pub changes: u64,
@@ -75,8 +74,7 @@ impl Live {
             .collect()
     }
 
-    /// Returns the kill switches' contribution to entity tags. `None` without kill switches, so that those
-    /// tags stay unchanged.
+    /// Returns the kill switches' part of entity tags. `None` if there are none, so those tags stay the same.
     pub(super) fn kills_digest(&self) -> Option<Digest> {
         let names: Vec<&[u8]> = self.kills.names().iter().map(|name| name.as_bytes()).collect();
         (!names.is_empty()).then(|| Digest::derive("cairn 2026 kills v1", &names))

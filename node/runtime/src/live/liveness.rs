@@ -20,9 +20,8 @@ struct Reader {
     process: Option<u64>,
     /// `None` while the reader is idle.
     progressed_at: Option<Instant>,
-    /// Another reader of the same process has disconnected abruptly since this reader's last progress, so the
-    /// crash is already counted.
-    is_counted: bool,
+    /// Another reader of the same process has disconnected abruptly since this reader's last progress.
+    is_crash_counted: bool,
 }
 
 impl LivenessTracker {
@@ -33,11 +32,13 @@ impl LivenessTracker {
         activity: Activity,
         now: Instant,
     ) {
-        let new = Reader { process, progressed_at: Some(now), is_counted: false };
+        let new = Reader { process, progressed_at: Some(now), is_crash_counted: false };
         let reader = self.readers.entry(connection).or_insert(new);
         match activity {
             Activity::Quiet => reader.progressed_at = reader.progressed_at.or(Some(now)),
-            Activity::Active => (reader.progressed_at, reader.is_counted) = (Some(now), false),
+            Activity::Active => {
+                (reader.progressed_at, reader.is_crash_counted) = (Some(now), false)
+            }
             Activity::Idle => reader.progressed_at = None,
             Activity::Closed => {
                 self.readers.remove(&connection);
@@ -47,9 +48,9 @@ impl LivenessTracker {
 
     pub(super) fn disconnect(&mut self, connection: u64) {
         let Some(gone) = self.readers.remove(&connection) else { return };
-        self.crashes += u64::from(!gone.is_counted);
+        self.crashes += u64::from(!gone.is_crash_counted);
         for reader in self.readers.values_mut() {
-            reader.is_counted |= gone.process.is_some() && reader.process == gone.process;
+            reader.is_crash_counted |= gone.process.is_some() && reader.process == gone.process;
         }
     }
 
@@ -87,7 +88,8 @@ impl LiveTable {
         let live = self.load(channel);
         let signal = live.as_ref().and_then(|live| live.metrics.alarm());
         let state = usage.state();
-        let lag = live.and_then(|live| state.liveness.lag(|id| state.runs(id, live.digest())));
+        let lag =
+            live.and_then(|live| state.liveness.lag(|id| state.is_current(id, live.digest())));
         Liveness { signal, lag, ..state.liveness.snapshot(Instant::now()) }
     }
 }

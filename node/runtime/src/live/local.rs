@@ -33,11 +33,11 @@ impl Live {
         let code = code.filter(|entry| entry.kind == FragmentKind::Code);
         let wasm = |digest| blobs.get(digest).map_or(&[][..], Vec::as_slice);
         let code: Vec<_> = code.map(|e| (e.digest, wasm(&e.digest))).collect();
-        Live::of_image(bytes, compile.then_some(&code), &manifest.version, digest)
+        Live::from_image(bytes, compile.then_some(&code), &manifest.version, digest)
     }
 
     /// Loads an image, and compiles `code`, the WebAssembly of its fragments by digest, if given.
-    pub fn of_image(
+    pub fn from_image(
         image: Vec<u8>,
         code: Option<&[(Digest, &[u8])]>,
         version: &str,
@@ -48,7 +48,7 @@ impl Live {
             #[cfg(windows)]
             Some(_) => return Live::interpreted(image, version, digest),
             #[cfg(unix)]
-            Some(code) => compiled(code, &image, &engine)?,
+            Some(code) => compile_and_load(code, &image, &engine)?,
             None => {
                 let version = Version::open(0, image).map_err(|error| error.to_string())?;
                 Loaded::assemble(engine, version, Code::new())
@@ -64,7 +64,7 @@ impl Live {
         let opened = Version::open(0, image).map_err(failed)?;
         let code = Code::interpreted(&opened).map_err(failed)?;
         let loaded = Loaded::assemble(Engine::new().map_err(failed)?, opened, code);
-        loaded.smoke(None).map_err(|error| with_sources(&error))?;
+        loaded.smoke_test(None).map_err(|error| with_sources(&error))?;
         Ok(Live::detached(Arc::new(loaded), version, digest))
     }
 
@@ -94,7 +94,7 @@ impl Live {
         params: &[i64],
     ) -> Result<Vec<(String, Vec<i64>)>, String> {
         let version = self.loaded.version();
-        let result = self.loaded.with(self.default_scope(), &self.kills, |evaluator| {
+        let result = self.loaded.with_sandbox(self.default_scope(), &self.kills, |evaluator| {
             evaluator.set_params(params)?;
             let mut outputs = Vec::new();
             for fragment in version.fragments_on(on) {
@@ -137,7 +137,7 @@ impl Live {
 }
 
 #[cfg(unix)]
-fn compiled(
+fn compile_and_load(
     fragments: &[(Digest, &[u8])],
     image: &[u8],
     engine: &Engine,

@@ -86,8 +86,7 @@ impl Live {
         self.record.digest
     }
 
-    /// Hash of the schema that generated code relies on. The first call is linear in the size of the rule
-    /// set.
+    /// Hash of the schema that generated code relies on. The first call is linear in the rule set's size.
     pub fn schema_hash(&self) -> Digest {
         self.loaded.version().schema_hash()
     }
@@ -113,8 +112,7 @@ impl Live {
         self.loaded.version().image()
     }
 
-    /// Returns the unquoted entity tag. It changes with the content and the kill switches, but not with the
-    /// generation.
+    /// Returns the unquoted entity tag. It depends on the content and kill switches, not the generation.
     pub fn etag(&self) -> String {
         let (digest, disabled) = (self.digest(), self.kills_digest());
         let mut parts = vec![self.channel.as_bytes(), &digest.0];
@@ -138,8 +136,7 @@ impl Live {
         self.loaded.version().fragments()
     }
 
-    /// Milliseconds since the last contact with the coordinator or a peer; 0 while the coordinator is
-    /// watched.
+    /// See [`LastContact::staleness_ms`].
     pub fn staleness_ms(&self) -> u64 {
         self.contact.staleness_ms()
     }
@@ -220,7 +217,7 @@ impl LiveTable {
     }
 
     /// Wakes the tasks that wait for a version, after it was rejected. The live version is unchanged.
-    pub fn rejected(&self) {
+    pub fn notify_rejected(&self) {
         self.changes.send_modify(|count| *count += 1);
     }
 

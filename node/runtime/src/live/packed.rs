@@ -26,12 +26,10 @@ pub struct Packed<'a> {
 /// Receives a batch's results as they are produced, with items identified by their index in the version. Each
 /// result is [`ResultSink::begin`], its outcomes and [`ResultSink::end`], unless [`ResultSink::fail`] aborts it.
 pub trait ResultSink {
-    /// Starts a result.
     fn begin(&mut self, decision: &Decision<'_>);
-    /// Adds an outcome of a rule that fired.
-    fn emitted(&mut self, emission: Emission<'_>);
+    fn add_outcome(&mut self, emission: Emission<'_>);
     /// Adds a loot drop to the last outcome.
-    fn dropped(&mut self, drop: Drop<'_>);
+    fn add_drop(&mut self, drop: Drop<'_>);
     /// Ends the result with the updated pity counters, by slot. They are empty if none were supplied and
     /// nothing was rolled.
     fn end(&mut self, misses: &[u32]);
@@ -76,11 +74,11 @@ impl EvalSession {
                     decision.emit(
                         #[inline(always)]
                         |emission| {
-                            sink.emitted(emission);
+                            sink.add_outcome(emission);
                             *has_pity |= emission.has_loot();
                             emission.roll(version, pity, |drop| {
                                 live.count_drop(&drop);
-                                sink.dropped(drop);
+                                sink.add_drop(drop);
                             })
                         },
                     )
@@ -113,7 +111,7 @@ impl EvalSession {
     ) -> Result<T, EvalError> {
         let EvalSession { live, scope, contexts, pity, has_pity, .. } = self;
         let version = live.loaded.version();
-        let rolled = live.loaded.with(scope, live.kills(), |evaluator: &mut Evaluator| {
+        let rolled = live.loaded.with_sandbox(scope, live.kills(), |evaluator: &mut Evaluator| {
             restore_pity(pity, has_pity, version, input)?;
             *has_pity = true;
             let mut drops = Vec::new();

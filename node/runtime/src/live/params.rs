@@ -24,7 +24,7 @@ pub struct ParamInfo {
 }
 
 impl ParamInfo {
-    fn of_content(param: Param<'_>, scope: &Scope) -> ParamInfo {
+    fn from_content(param: Param<'_>, scope: &Scope) -> ParamInfo {
         let (def, (value, origin)) = (param.def(), param.at(scope));
         ParamInfo {
             name: def.name.clone(),
@@ -60,7 +60,7 @@ impl Live {
             }
         }
         let all = (0u16..).zip(overrides);
-        let others = self.content().params().map(|param| ParamInfo::of_content(param, scope));
+        let others = self.content().params().map(|param| ParamInfo::from_content(param, scope));
         all.filter_map(|(index, scoped)| self.param_at(index, &page, scoped))
             .chain(others)
             .collect()
@@ -68,7 +68,7 @@ impl Live {
 
     pub fn param(&self, name: &str, scope: &Scope) -> Option<ParamInfo> {
         if let Some(param) = self.content().param(name) {
-            return Some(ParamInfo::of_content(param, scope));
+            return Some(ParamInfo::from_content(param, scope));
         }
         let (image, page) = (self.image(), self.page(scope));
         let index = image.param_index(name)?;

@@ -59,11 +59,8 @@ impl Part {
         Bytes::from_owner(self.clone())
     }
 
-    /// Returns the part's BLAKE3 hash. It is computed once per activation, on a blocking thread for a large
-    /// part.
-    ///
-    /// # Errors
-    /// If the runtime is shutting down.
+    /// Returns the part's BLAKE3 hash, computed once per activation, on a blocking thread if the part is
+    /// large. Fails only if the runtime is shutting down.
     pub async fn digest(&self) -> Result<Digest, JoinError> {
         let cell = {
             let mut cells = self.live.digests.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -24,8 +24,7 @@ pub struct UnknownPity {
 }
 
 impl Live {
-    /// Loads the caller's counters, and lists the first few that this version does not define. Omitted
-    /// counters are 0.
+    /// Loads the caller's counters (omitted ones are 0), and lists the first few unknown ones.
     pub(super) fn load_pity(
         &self,
         hints: &Hints,

@@ -12,15 +12,11 @@ use cairn_types::traffic::add;
 use super::{EvalError, EvalRequest, Evaluated, InputValue, Live, Location};
 use crate::stage::{Loaded, Staged};
 
-/// Time after which a preview skips the rest of the sample. A full sample of typical rules takes a few
-/// percent of this.
+/// Time after which a preview skips the rest of the sample. Typical rules need a few percent of it.
 const BUDGET: Duration = Duration::from_secs(1);
 
 impl Live {
-    /// Whether a preview has inputs to work on.
-    ///
-    /// # Errors
-    /// Fails if sampling is disabled on this node.
+    /// Returns whether a preview has inputs to work on. Fails if sampling is disabled on this node.
     pub fn has_sample(&self) -> Result<bool, &'static str> {
         let usage = self.channel_usage().filter(|usage| usage.is_sampling);
         Ok(usage.ok_or("it runs with --no-sampling")?.state().has_sample())
@@ -52,8 +48,8 @@ fn shadow(loaded: &Arc<Loaded>) -> Live {
 }
 
 fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Result<Totals> {
-    live.loaded.with(live.default_scope(), live.kills(), |before| {
-        candidate.loaded.with(live.default_scope(), live.kills(), |after| {
+    live.loaded.with_sandbox(live.default_scope(), live.kills(), |live_evaluator| {
+        candidate.loaded.with_sandbox(live.default_scope(), live.kills(), |new_evaluator| {
             let started = Instant::now();
             let (mut on_live, mut on_candidate) = (Scratch::default(), Scratch::default());
             let mut totals = Totals::default();
@@ -61,8 +57,10 @@ fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Re
             for input in in_time.filter_map(|bytes| Input::decode(bytes)) {
                 let (trigger, request) = (input.trigger.clone(), request(input));
                 // Skip inputs from an earlier version that the live version rejects.
-                let Ok(old) = live.evaluate_one(&request, before, &mut on_live) else { continue };
-                let new = candidate.evaluate_one(&request, after, &mut on_candidate);
+                let Ok(old) = live.evaluate_one(&request, live_evaluator, &mut on_live) else {
+                    continue;
+                };
+                let new = candidate.evaluate_one(&request, new_evaluator, &mut on_candidate);
                 count(totals.triggers.entry(trigger).or_default(), old, new);
             }
             totals

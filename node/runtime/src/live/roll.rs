@@ -226,7 +226,7 @@ impl Live {
         let bytes = context.bytes().map_err(from_sdk)?;
         let scope = self.scope(&request.location)?;
         // Entry conditions do not depend on kill switches.
-        let evaluated = self.loaded.with(&scope, &Kills::default(), |evaluator| {
+        let evaluated = self.loaded.with_sandbox(&scope, &Kills::default(), |evaluator| {
             let mut masks = BTreeMap::new();
             for fragment in version.fragments_on(on) {
                 let out = evaluator.eval_raw(fragment, bytes)?;

@@ -45,7 +45,6 @@ impl Sample {
         self.trim(now);
     }
 
-    /// Applies the limits.
     pub(super) fn trim(&mut self, now: Instant) {
         for queue in self.triggers.values_mut() {
             while queue

@@ -81,7 +81,7 @@ impl Live {
         scope: &Scope,
         work: impl FnOnce(&mut Evaluator) -> T,
     ) -> cairn_sdk::Result<T> {
-        self.loaded.with(scope, self.kills(), |evaluator| {
+        self.loaded.with_sandbox(scope, self.kills(), |evaluator| {
             evaluator.set_recorder(self.meter().map(|meter| meter.recorder(scope)));
             let result = work(evaluator);
             evaluator.set_recorder(None);
@@ -181,8 +181,8 @@ impl Live {
             Some(live.image().fields(index).map(|field| field.name.to_owned()).collect())
         };
         let mut state = usage.state();
-        // Games that fail on a changed trigger must not keep the version that repairs it from being released.
-        state.used.retain(|name, _| fields(self, name) == fields(before, name));
+        // Expire the usage of changed triggers, so that games failing on them cannot block the fix.
+        state.used_triggers.retain(|name, _| fields(self, name) == fields(before, name));
         let rules: BTreeSet<&str> = self.kill_targets().collect();
         let Counts { evaluations, errors, fires, drops } = &mut state.totals;
         for tally in [evaluations, errors] {

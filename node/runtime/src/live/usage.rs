@@ -33,8 +33,8 @@ pub struct ChannelUsage {
 pub(super) struct State {
     /// Games by connection, each with the time since which it has lagged behind the live version.
     games: BTreeMap<u64, (Game, Option<Instant>)>,
-    connections: u64,
-    pub(super) used: BTreeMap<String, Instant>,
+    last_connection_id: u64,
+    pub(super) used_triggers: BTreeMap<String, Instant>,
     /// Totals since the agent started.
     pub(super) totals: Counts,
     pub(super) sample: Sample,
@@ -74,8 +74,7 @@ impl Presence {
         self.usage.state().games.entry(self.connection).or_default().0 = game;
     }
 
-    /// Records the game's activity. Unless the last activity is `Closed`, dropping the guard counts as a
-    /// crash.
+    /// Records the game's activity. Unless the last one is `Closed`, dropping the guard counts as a crash.
     pub fn report(&self, activity: Activity) {
         let mut state = self.usage.state();
         let process = state.games.get(&self.connection).and_then(|(game, _)| game.process);
@@ -108,8 +107,8 @@ impl ChannelUsage {
     /// Registers a connection. The listeners limit their number.
     pub fn connect(self: &Arc<ChannelUsage>) -> Presence {
         let mut state = self.state();
-        state.connections += 1;
-        Presence { usage: self.clone(), connection: state.connections }
+        state.last_connection_id += 1;
+        Presence { usage: self.clone(), connection: state.last_connection_id }
     }
 
     /// Returns the games' totals since the agent started.
@@ -120,14 +119,15 @@ impl ChannelUsage {
 
 impl State {
     /// Whether a connection's game runs the `live` version.
-    pub(super) fn runs(&self, connection: u64, live: Digest) -> bool {
+    pub(super) fn is_current(&self, connection: u64, live: Digest) -> bool {
         let version = self.games.get(&connection).and_then(|(game, _)| game.version.as_ref());
         version.is_none_or(|(digest, _)| *digest == live)
     }
 
     pub(super) fn mark_used(&mut self, trigger: &str, now: Instant) {
-        let has_capacity = self.used.len() < NAMES_MAX || self.used.contains_key(trigger);
-        self.used.insert(if has_capacity { trigger } else { ANY_TRIGGER }.to_owned(), now);
+        let has_capacity =
+            self.used_triggers.len() < NAMES_MAX || self.used_triggers.contains_key(trigger);
+        self.used_triggers.insert(if has_capacity { trigger } else { ANY_TRIGGER }.to_owned(), now);
     }
 
     /// The encoded inputs, newest first and alternating between the triggers.
@@ -142,8 +142,8 @@ impl State {
     /// Removes expired entries and summarizes the rest. Returns `None` if there are no games.
     pub(super) fn usage(&mut self, channel: &str, live: Digest, now: Instant) -> Option<Usage> {
         self.sample.trim(now);
-        self.used.retain(|_, at| now.duration_since(*at) < TRIGGER_TTL);
-        let mut triggers: Vec<String> = self.used.keys().cloned().collect();
+        self.used_triggers.retain(|_, at| now.duration_since(*at) < TRIGGER_TTL);
+        let mut triggers: Vec<String> = self.used_triggers.keys().cloned().collect();
         if triggers.iter().map(String::len).sum::<usize>() > TRIGGERS_BYTES_MAX {
             triggers = vec![ANY_TRIGGER.to_owned()];
         }
@@ -230,7 +230,10 @@ mod tests {
             state.mark_used(&format!("trigger_{index}"), start);
             state.sample.add(vec![vec![0; 10]], start);
         }
-        assert_eq!((state.used.len(), state.sample().len()), (NAMES_MAX + 1, SAMPLE_COUNT_MAX));
+        assert_eq!(
+            (state.used_triggers.len(), state.sample().len()),
+            (NAMES_MAX + 1, SAMPLE_COUNT_MAX)
+        );
         (0..100).for_each(|_| state.sample.add(vec![vec![0; INPUT_BYTES_MAX]], start));
         assert_eq!(state.sample().len(), SAMPLE_BYTES_MAX / INPUT_BYTES_MAX);
         let later = start + SAMPLE_AGE_MAX + Duration::from_secs(1);

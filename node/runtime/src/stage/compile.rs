@@ -38,8 +38,7 @@ impl Default for Compile {
 /// The hidden subcommand that the child runs.
 pub const COMPILE_COMMAND: &str = "__compile";
 
-/// Returns the running binary, even if its file has since been replaced. Machine code from another build may
-/// not load.
+/// Returns the running binary, even if its file was replaced: another build's machine code may not load.
 fn current_binary() -> PathBuf {
     match cfg!(target_os = "linux") {
         true => "/proc/self/exe".into(),
@@ -69,7 +68,7 @@ pub(super) async fn run(
     match mode {
         Compile::Child { program } => {
             for part in jobs.chunks(PER_CHILD_COUNT_MAX) {
-                child(program.as_deref(), part, limit).await?;
+                run_child(program.as_deref(), part, limit).await?;
             }
             Ok(())
         }
@@ -77,7 +76,11 @@ pub(super) async fn run(
     }
 }
 
-async fn child(program: Option<&Path>, jobs: &[Job], limit: Duration) -> Result<(), StageError> {
+async fn run_child(
+    program: Option<&Path>,
+    jobs: &[Job],
+    limit: Duration,
+) -> Result<(), StageError> {
     let program = program.map_or_else(current_binary, Path::to_owned);
     let mut args: Vec<OsString> = vec![COMPILE_COMMAND.into()];
     for (from, to) in jobs {

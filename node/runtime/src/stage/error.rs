@@ -1,5 +1,4 @@
-//! Staging errors: either a defect in the bundle's content, which rejects it, or a transient fault of this
-//! machine.
+//! Staging errors: a defect in the bundle, which rejects it, or a transient fault of this machine.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -33,7 +32,6 @@ pub enum StageError {
         /// The newest supported dialect.
         known: u32,
     },
-    /// The image cannot be built or opened.
     #[error("image cannot be built: {reason}")]
     Image { reason: String },
     #[error("image {} cannot be read: {reason}", path.display())]
@@ -113,7 +111,7 @@ impl StageError {
     }
 
     /// Returns the missing or corrupt content, which can be refetched from peers.
-    pub fn lost(&self) -> impl Iterator<Item = Digest> {
+    pub fn lost_content(&self) -> impl Iterator<Item = Digest> {
         let (first, more) = match self {
             StageError::NoEnvelope { digest } => (Some(*digest), &[][..]),
             StageError::Lost { first, more } => (Some(*first), &more[..]),

@@ -37,8 +37,8 @@ pub(crate) struct Loaded {
 
 impl Loaded {
     pub(crate) fn has_rule_in(&self, rule: &str, fragment: &str) -> bool {
-        let mut named = self.version().fragments().iter().filter(|one| one.name == fragment);
-        named.any(|fragment| fragment.rules.iter().any(|one| one.name == rule))
+        let mut matching = self.version().fragments().iter().filter(|one| one.name == fragment);
+        matching.any(|fragment| fragment.rules.iter().any(|one| one.name == rule))
     }
 
     /// Maps an image and loads its machine code from `code_dir`, except for the `checked` fragments, which
@@ -93,8 +93,7 @@ impl Loaded {
         self.version.image().fragments().map(|fragment| fragment.digest).collect()
     }
 
-    /// Returns the machine code, loading it on demand. Fragments whose code has disappeared since staging are
-    /// interpreted.
+    /// Returns the machine code, loaded on demand. Fragments whose code has disappeared are interpreted.
     pub(crate) fn code(&self) -> Result<Code, cairn_sdk::Error> {
         let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
         for fragment in self.version.image().fragments() {
@@ -114,7 +113,7 @@ impl Loaded {
     }
 
     /// Returns the machine code together with the [`chain`] module, if that was compiled.
-    fn chained(&self) -> Result<Code, cairn_sdk::Error> {
+    fn code_with_chain(&self) -> Result<Code, cairn_sdk::Error> {
         if let Some(dir) = &self.code_dir {
             let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
             // The next compilation rebuilds a corrupt file.
@@ -134,7 +133,7 @@ impl Loaded {
     }
 
     /// Runs `work` on a pooled sandbox, with the parameters of `scope` and with `kills` applied.
-    pub(crate) fn with<T>(
+    pub(crate) fn with_sandbox<T>(
         &self,
         scope: &Scope,
         kills: &Kills,
@@ -143,7 +142,7 @@ impl Loaded {
         let pooled = self.lock().pop();
         let mut evaluator = match pooled {
             Some(evaluator) => evaluator,
-            None => Evaluator::new(&self.engine, &self.version, &self.chained()?)?,
+            None => Evaluator::new(&self.engine, &self.version, &self.code_with_chain()?)?,
         };
         evaluator.relocate(scope);
         evaluator.set_kills(kills);
@@ -174,7 +173,7 @@ impl Loaded {
     /// Loads the code and a sandbox ahead of the first evaluation.
     pub(crate) fn warm_up(&self) {
         // The first evaluation reports any error.
-        let _ = self.with(self.version.scope(), &Kills::default(), |_| ());
+        let _ = self.with_sandbox(self.version.scope(), &Kills::default(), |_| ());
     }
 
     /// Returns the fragments that `before` has not smoke-tested with the same contexts and parameters.
@@ -189,9 +188,8 @@ impl Loaded {
         new.map(|fragment| fragment.index).collect()
     }
 
-    /// Runs every fragment once with all fields at their minimum. Skips fragments that already passed in
-    /// `before`.
-    pub(crate) fn smoke(&self, before: Option<&Loaded>) -> Result<(), StageError> {
+    /// Runs every fragment once with all fields at their minimum, unless it already passed in `before`.
+    pub(crate) fn smoke_test(&self, before: Option<&Loaded>) -> Result<(), StageError> {
         let untested = self.untested(before);
         if untested.is_empty() {
             return Ok(());

@@ -48,8 +48,7 @@ pub struct Staged {
 }
 
 impl Staged {
-    /// Returns whether every fragment runs as machine code. Interpreted fragments give the same results, but
-    /// are slower.
+    /// Returns whether every fragment runs as machine code. Interpreting gives the same results, slower.
     pub fn is_compiled(&self) -> bool {
         self.loaded.is_compiled()
     }
@@ -160,11 +159,10 @@ impl Stager {
         // Queue before notifying, so that the restarted preview queues behind this call.
         let notify = async { self.contended.notify_waiters() };
         let (permit, ()) = tokio::join!(biased; self.acquire(), notify);
-        self.stage_in(permit?, digest).await
+        self.stage_with_permit(permit?, digest).await
     }
 
-    /// As [`Stager::stage`], for a preview. It yields to any other staging, such as a rollback's, and starts again
-    /// afterwards.
+    /// Like [`Stager::stage`], for a preview. Yields to other staging, such as a rollback's, then restarts.
     pub async fn stage_when_idle(
         self: &Arc<Stager>,
         digest: &Digest,
@@ -172,7 +170,7 @@ impl Stager {
         loop {
             tokio::select! {
                 () = self.contended.notified() => {}
-                staged = async { self.stage_in(self.acquire().await?, digest).await } => return staged,
+                staged = async { self.stage_with_permit(self.acquire().await?, digest).await } => return staged,
             }
         }
     }
@@ -182,7 +180,7 @@ impl Stager {
         permit.map(Arc::new).map_err(|error| StageError::Interrupted { reason: error.to_string() })
     }
 
-    async fn stage_in(
+    async fn stage_with_permit(
         self: &Arc<Stager>,
         permit: Permit,
         digest: &Digest,
@@ -208,7 +206,7 @@ impl Stager {
         // An image that no longer loads is rebuilt, which reports any persistent fault.
         if is_ready && let Ok(staged) = self.load(digest, OnMissingCode::Fail) {
             staged.loaded.unload();
-            self.recent().opened(&staged);
+            self.recent().record_opened(&staged);
             return Ok(Prepared::Staged(staged));
         }
         let missing = self.build(digest)?;
@@ -218,12 +216,11 @@ impl Stager {
         }
     }
 
-    /// Loads the built image and smoke-tests it.
     fn load_and_test(&self, digest: &Digest) -> Result<Staged, StageError> {
         let staged = self.load(digest, OnMissingCode::Fail)?;
-        staged.loaded.smoke(self.last().as_ref().map(|last| &*last.loaded))?;
+        staged.loaded.smoke_test(self.last().as_ref().map(|last| &*last.loaded))?;
         staged.loaded.unload();
-        self.recent().validated(&staged);
+        self.recent().record_validated(&staged);
         Ok(staged)
     }
 
@@ -235,9 +232,8 @@ impl Stager {
         self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until all staging threads have finished. The blocking thread of an aborted task keeps running,
-    /// and may still write files.
-    pub async fn finished(&self) {
+    /// Waits for all staging threads. The thread of an aborted task keeps running, and may still write files.
+    pub async fn wait_idle(&self) {
         // The semaphore is never closed.
         let _ = self.semaphore.acquire().await;
     }
@@ -253,7 +249,7 @@ impl Stager {
             self.load(digest, OnMissingCode::Interpret)
         })?;
         restored.loaded.unload();
-        self.recent().opened(&restored);
+        self.recent().record_opened(&restored);
         Ok(restored)
     }
 
@@ -353,8 +349,7 @@ impl Stager {
         }
     }
 
-    /// Compiles into a temporary directory and then renames, so that agents sharing the cache never see a
-    /// partial file.
+    /// Compiles into a temporary directory, then renames: agents sharing the cache never see a partial file.
     async fn compile(
         &self,
         fragments: &BTreeSet<Digest>,

@@ -36,14 +36,14 @@ impl Recent {
     }
 
     /// Records that a version has passed all staging steps.
-    pub(super) fn validated(&mut self, staged: &Staged) {
+    pub(super) fn record_validated(&mut self, staged: &Staged) {
         self.last = Some((staged.loaded.version().digest, Weak::new()));
         self.pinned = (!staged.has_content()).then(|| staged.clone());
-        self.opened(staged);
+        self.record_opened(staged);
     }
 
     /// Records that a previously staged version is in memory again.
-    pub(super) fn opened(&mut self, staged: &Staged) {
+    pub(super) fn record_opened(&mut self, staged: &Staged) {
         let digest = staged.loaded.version().digest;
         if let Some((_, loaded)) = self.last.as_mut().filter(|(last, _)| *last == digest) {
             *loaded = Arc::downgrade(&staged.loaded);
