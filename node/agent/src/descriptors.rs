@@ -8,8 +8,7 @@ const SHARES: u64 = 6;
 /// macOS reports no hard limit, yet may refuse more than this. Its default is 256.
 const MACOS_OPEN_MAX: u64 = 10_240;
 
-/// Raises the soft limit to the hard limit. The usual soft limit of 1,024 exists for programs that use
-/// `select`.
+/// Raises the soft limit to the hard limit. The usual 1,024 exists only for programs that use `select`.
 pub fn raise_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     let ceiling = if cfg!(target_os = "macos") { MACOS_OPEN_MAX } else { u64::MAX };

@@ -109,8 +109,11 @@ pub async fn single(
         settings.event(BatchEvent { topic, channel, payload, key }, settings.idempotency.clone());
     let published = api.agent.publish_event(event.clone()).await.map_err(to_problem)?;
     check_retry(&api, &event, &published).await?;
-    let Published { id, level, repeated, .. } = published;
-    Ok(accepted(&Accepted { id: id.to_string(), level: show_level(level), repeated }, repeated))
+    let Published { id, level, is_retry, .. } = published;
+    Ok(accepted(
+        &Accepted { id: id.to_string(), level: show_level(level), repeated: is_retry },
+        is_retry,
+    ))
 }
 
 /// Publishes several events in order, with one write. An invalid event rejects the whole batch.
@@ -158,7 +161,7 @@ pub async fn batch(
             .await
             .map_err(|problem| problem.field(format!("events[{index}]")))?;
     }
-    let repeated = !published.is_empty() && published.iter().all(|one| one.repeated);
+    let repeated = !published.is_empty() && published.iter().all(|one| one.is_retry);
     let ids = published.iter().map(|one| one.id.to_string()).collect();
     Ok(accepted(&AcceptedBatch { ids, level: show_level(settings.level), repeated }, repeated))
 }
@@ -187,7 +190,7 @@ async fn check_retry(
     retry: &PublishEvent,
     published: &Published,
 ) -> Result<(), Problem> {
-    if !published.repeated {
+    if !published.is_retry {
         return Ok(());
     }
     let differs = |first: &Event| {

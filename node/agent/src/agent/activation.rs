@@ -125,7 +125,7 @@ impl Activator {
         span
     }
 
-    pub(super) fn staged(
+    pub(super) fn on_staged(
         &mut self,
         (channel, generation, digest): (String, u64, Digest),
         result: Result<Staged, StageError>,
@@ -134,7 +134,7 @@ impl Activator {
         fx: &mut Effects,
     ) {
         if let Some(since) = self.staging_since.get(&(channel.clone(), generation)) {
-            self.metrics.staged(since.elapsed());
+            self.metrics.record_staging(since.elapsed());
         }
         let goal = self.retries.goal(&channel, generation).unwrap_or(Goal::Stage(digest));
         let fault = match result {
@@ -174,7 +174,7 @@ impl Activator {
     }
 
     /// Handles the core's permanent rejection of a version.
-    pub(super) fn rejected(
+    pub(super) fn on_rejected(
         &mut self,
         channel: String,
         generation: u64,
@@ -184,7 +184,7 @@ impl Activator {
         self.staging_since.remove(&(channel, generation));
         self.evict_staged(core);
         self.live.notify_rejected();
-        fx.report();
+        fx.schedule_report();
     }
 
     /// Makes a staged version live. The record is already durable, so a restart resumes with this version. On
@@ -225,7 +225,7 @@ impl Activator {
                     );
                     refetch(&error, fx);
                     fx.input(Input::ActivationFailed { channel, generation, fault });
-                    return fx.report();
+                    return fx.schedule_report();
                 }
             },
         };
@@ -239,12 +239,12 @@ impl Activator {
         if live
             .is_some_and(|live| (live.generation(), live.digest()) == (generation, record.digest))
         {
-            self.files.activated(&channel, &record, &staged, fx);
+            self.files.on_activated(&channel, &record, &staged, fx);
         }
         if let Err(error) = activated {
             return self.retry_later(&channel, generation, Goal::Serve(record), &error, fx);
         }
-        self.metrics.activated(&channel, generation, began.elapsed());
+        self.metrics.record_activation(&channel, generation, began.elapsed());
         tracing::info!(
             channel, generation, version = record.version, digest = %record.digest, "active"
         );
@@ -253,10 +253,9 @@ impl Activator {
             self.retries.schedule(&channel, generation, Goal::Serve(record), fx.now());
         }
         self.evict_staged(core);
-        fx.report();
+        fx.schedule_report();
     }
 
-    /// Schedules a retry after a transient failure.
     fn retry_later(
         &mut self,
         channel: &str,
@@ -268,7 +267,7 @@ impl Activator {
         refetch(error, fx);
         let (fault, now) = (error.fault(), fx.now());
         tracing::debug!(channel, generation, %fault, "staging or activation attempt failed");
-        if self.retries.failed((channel, generation), goal, fault, now) {
+        if self.retries.record_failure((channel, generation), goal, fault, now) {
             let reason = with_sources(error);
             tracing::warn!(
                 channel,
@@ -277,14 +276,14 @@ impl Activator {
                 "activation failed because of a local fault, not the version; retrying until it \
                  is live"
             );
-            fx.report();
+            fx.schedule_report();
         }
     }
 
     /// Runs the retries that are due.
     pub(super) fn retry(&mut self, core: &Agent, kills: &Kills, fx: &mut Effects) {
         self.files.poll(fx);
-        for (channel, generation, goal) in self.retries.due(fx.now()) {
+        for (channel, generation, goal) in self.retries.take_due(fx.now()) {
             if !goal.is_current(core, &channel, generation) {
                 self.retries.clear_through(&channel, generation);
                 continue;
@@ -307,7 +306,7 @@ impl Activator {
     }
 
     /// Handles a fully stored bundle: prestages it, and expedites the retries that need it.
-    pub(super) fn stored(
+    pub(super) fn on_stored(
         &mut self,
         digest: Digest,
         trace: Option<String>,
@@ -323,7 +322,7 @@ impl Activator {
         while let Some((ruleset, digest, trace)) = self.prestaging.start() {
             if self.staged.contains_key(&digest) {
                 self.prestaging.finish();
-                self.prestaging.ready(ruleset, digest);
+                self.prestaging.mark_ready(ruleset, digest);
                 fx.input(Input::Prepared { digest });
                 continue;
             }
@@ -338,7 +337,7 @@ impl Activator {
         }
     }
 
-    pub(super) fn prestaged(
+    pub(super) fn on_prestaged(
         &mut self,
         ruleset: String,
         digest: Digest,
@@ -347,14 +346,14 @@ impl Activator {
         fx: &mut Effects,
     ) {
         if let Some(since) = self.prestaging.finish() {
-            self.metrics.staged(since.elapsed());
+            self.metrics.record_staging(since.elapsed());
         }
         match result {
             // The bundle was removed during staging.
             Ok(_) if core.replica().bundle(&digest).is_none() => {}
             Ok(staged) => {
                 self.staged.insert(digest, staged);
-                self.prestaging.ready(ruleset, digest);
+                self.prestaging.mark_ready(ruleset, digest);
                 fx.input(Input::Prepared { digest });
                 self.evict_staged(core);
             }
@@ -371,14 +370,14 @@ impl Activator {
     }
 
     /// Drops the staged images of bundles that are being removed from disk.
-    pub(super) fn removed(&mut self, bundles: &[Digest], core: &Agent) {
+    pub(super) fn on_removed(&mut self, bundles: &[Digest], core: &Agent) {
         self.prestaging.remove(bundles);
         self.evict_staged(core);
     }
 
-    /// Returns the content that garbage collection must keep although the replica no longer retains it: that
-    /// of the live and previous versions, and of versions that games with an older SDK read. If all recent
-    /// directives of a channel failed on this node, none of them names the live version.
+    /// Returns the content that garbage collection must keep even if the replica no longer retains it: the
+    /// live and previous versions, and versions that older SDKs read. If all of a channel's recent directives
+    /// failed on this node, none of them references the live version.
     pub(super) fn pinned_content(&self, core: &Agent, verifier: &Verifier) -> BTreeSet<Digest> {
         let mut content = BTreeSet::new();
         let channels = core.channels();

@@ -44,7 +44,8 @@ impl AgentHandle {
     ) -> Result<Stored, AddBundleError> {
         let mut intake = self.begin_bundle(head, envelope.into()).await?;
         let fill = move || blobs.into_iter().try_for_each(|one| intake.add(one)).map(|()| intake);
-        let intake = tokio::task::spawn_blocking(fill).await.map_err(|_| self.stopped())??;
+        let intake =
+            tokio::task::spawn_blocking(fill).await.map_err(|_| self.stopped_error())??;
         self.finish_bundle(intake).await
     }
 
@@ -57,7 +58,8 @@ impl AgentHandle {
         self.coordinator().await?;
         let (verifier, store) = (self.shared.verifier.clone(), self.store().clone());
         let open = move || Intake::open(&verifier, store, head, envelope);
-        let intake = tokio::task::spawn_blocking(open).await.map_err(|_| self.stopped())??;
+        let intake =
+            tokio::task::spawn_blocking(open).await.map_err(|_| self.stopped_error())??;
         if intake.is_large() {
             self.check_version(intake.head()).await?;
         }
@@ -116,7 +118,7 @@ impl AgentHandle {
         let (reply, response) = oneshot::channel();
         self.send(Request::AddBundle { upload, reply }).await?;
         match tokio::time::timeout(STORE_TIMEOUT, response).await {
-            Ok(response) => response.map_err(|_| self.stopped())??,
+            Ok(response) => response.map_err(|_| self.stopped_error())??,
             Err(_) => {
                 let reason = format!(
                     "the bundle was written to disk but not retained within {STORE_TIMEOUT:?}; it \

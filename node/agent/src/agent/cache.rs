@@ -16,13 +16,13 @@ pub(super) struct BatchCache {
 }
 
 impl BatchCache {
-    pub(super) fn get(&self, local: u64) -> Option<Arc<Batch>> {
-        self.entries.get(&local).map(|(batch, _)| batch.clone())
+    pub(super) fn get(&self, position: u64) -> Option<Arc<Batch>> {
+        self.entries.get(&position).map(|(batch, _)| batch.clone())
     }
 
     /// Inserts a batch and evicts the oldest ones, which a consumer that is catching up reads only once.
-    pub(super) fn insert(&mut self, local: u64, batch: Arc<Batch>, bytes: usize) {
-        if let Some((_, replaced)) = self.entries.insert(local, (batch, bytes)) {
+    pub(super) fn insert(&mut self, position: u64, batch: Arc<Batch>, bytes: usize) {
+        if let Some((_, replaced)) = self.entries.insert(position, (batch, bytes)) {
             self.bytes -= replaced;
         }
         self.bytes += bytes;
@@ -30,8 +30,11 @@ impl BatchCache {
             let Some((offset, _)) = self.entries.first_key_value() else { break };
             // A batch that was just read for a lagging consumer is itself the oldest. Keep it for its
             // remaining events, and evict the next one.
-            let victim =
-                if *offset == local { self.entries.keys().nth(1).copied() } else { Some(*offset) };
+            let victim = if *offset == position {
+                self.entries.keys().nth(1).copied()
+            } else {
+                Some(*offset)
+            };
             let Some((_, bytes)) = victim.and_then(|offset| self.entries.remove(&offset)) else {
                 break;
             };
@@ -53,8 +56,8 @@ mod tests {
         let batch = Batch { stream, first_seq, continues: None, lamport, deps, events };
         let batch = Arc::new(batch);
         let mut batches = BatchCache::default();
-        for local in 100..200 {
-            batches.insert(local, batch.clone(), 48 << 10);
+        for position in 100..200 {
+            batches.insert(position, batch.clone(), 48 << 10);
             assert!(batches.bytes <= BYTES_MAX);
         }
         assert!(batches.get(199).is_some() && batches.get(100).is_none());

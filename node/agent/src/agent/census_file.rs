@@ -11,6 +11,6 @@ pub(super) fn read(store: &Store) -> Option<Vec<u8>> {
 pub(super) fn save(store: &Store, census: &[u8]) {
     let dir = store.dir();
     if let Err(error) = dir.write_cached(&dir.path(FILE), census) {
-        tracing::debug!(%error, "the census is not saved");
+        tracing::debug!(%error, "cannot save the census");
     }
 }

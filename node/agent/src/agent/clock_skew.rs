@@ -16,8 +16,8 @@ const SKEW_MS_MAX: u64 = 3_600_000;
 #[derive(Debug, Default)]
 pub(super) struct Clocks {
     sent_at: Time,
-    /// This agent's start time by each peer's clock. In this form, a change of the local clock shows
-    /// immediately.
+    /// This agent's start time by each peer's clock. Unlike offsets, these reveal a local clock change at
+    /// once.
     started_ms: BTreeMap<NodeId, i64>,
 }
 
@@ -45,8 +45,7 @@ impl Clocks {
         differ * 2 <= self.started_ms.len()
     }
 
-    /// Records the time that a peer sent.
-    pub(super) fn received(&mut self, node: NodeId, time_ms: u64, now: Time) {
+    pub(super) fn record_peer_time(&mut self, node: NodeId, time_ms: u64, now: Time) {
         self.started_ms.insert(node, started_ms(time_ms, now));
     }
 

@@ -20,8 +20,7 @@ use crate::telemetry::Metrics;
 
 /// The settings that an agent starts with.
 ///
-/// Contains only plain values. The caller reads flags, environment and files, so that in-process and
-/// standalone agents share one entry point.
+/// Plain values only, so that in-process and standalone agents share one entry point.
 #[derive(Clone)]
 pub struct AgentConfig {
     /// Directory for this node's identity, journal, fragments and images. Created with mode 0700.
@@ -78,7 +77,6 @@ pub struct AgentConfig {
     ///
     /// It must be as private as the state directory, because cached code is executed without verification.
     pub code_cache: Option<PathBuf>,
-    /// The method for compiling fragments to machine code.
     pub compile: Compile,
     pub limits: Limits,
     /// Seeded defects for mutation tests. The shipped binary never sets any.
@@ -89,8 +87,7 @@ pub struct AgentConfig {
 }
 
 impl AgentConfig {
-    /// Returns the defaults: gossip on an ephemeral loopback port, no seeds, and compilation in a child
-    /// process.
+    /// Returns the defaults: gossip on an ephemeral loopback port, no seeds, out-of-process compilation.
     pub fn new(
         state_dir: PathBuf,
         name: String,
@@ -164,11 +161,9 @@ pub struct Limits {
     /// Maximum bytes queued for one peer across all traffic classes. A peer over the limit is disconnected
     /// and catches up by anti-entropy.
     pub peer_queue_bytes_max: usize,
-    /// Maximum bytes queued for all peers. Over the limit, peers with a backlog are disconnected and catch up
-    /// by anti-entropy.
+    /// Like `peer_queue_bytes_max`, but for all peers together; those with a backlog are disconnected.
     pub queue_bytes_max: usize,
-    /// Maximum peer links; further ones are rejected. A controller has one per ephemeral agent that
-    /// publishes.
+    /// Maximum peer links; more are rejected. A controller has one per publishing ephemeral agent.
     pub links_count_max: usize,
     /// Idle time after which a link is closed. Members probe every second or two, so a link that is idle this
     /// long leads to a dead peer or a non-member.

@@ -80,14 +80,14 @@ impl Consumers {
             deliveries: receiver,
             session,
             is_replaced: is_replaced.clone(),
-            dropped: fx.completions(),
+            completions: fx.completions(),
         };
         let opening = Some((reply, consumer));
         self.sessions.insert(session, Session { name, is_replaced, deliveries, opening });
         fx.input(Input::Open { session, subscription, wall_ms: cairn_types::clock::wall_ms() });
     }
 
-    pub(super) fn opened(&mut self, session: SessionId, cursor: Cursor, gap: Option<Gap>) {
+    pub(super) fn on_opened(&mut self, session: SessionId, cursor: Cursor, gap: Option<Gap>) {
         let opening = self.sessions.get_mut(&session).and_then(|open| open.opening.take());
         if let Some((reply, mut consumer)) = opening {
             (consumer.cursor, consumer.gap) = (cursor, gap);
@@ -96,7 +96,7 @@ impl Consumers {
         }
     }
 
-    pub(super) fn closed(&mut self, session: SessionId, reason: &ConsumerError) {
+    pub(super) fn on_closed(&mut self, session: SessionId, reason: &ConsumerError) {
         let Some(closed) = self.sessions.remove(&session) else { return };
         match closed.opening {
             Some((reply, _)) => {
@@ -137,16 +137,16 @@ impl Consumers {
         fx.input(Input::Delete { request, name });
     }
 
-    pub(super) fn acked(&mut self, request: u64, result: Result<(), ConsumerError>) {
+    pub(super) fn on_acked(&mut self, request: u64, result: Result<(), ConsumerError>) {
         if let Some((name, reply)) = self.acks.remove(&request) {
             let _ = reply.send(result.map_err(|reason| refused(&name, &reason)));
         }
     }
 
     /// Caches a batch that has just been appended to the log.
-    pub(super) fn appended(&mut self, local: u64, batch: Arc<Batch>) {
+    pub(super) fn on_appended(&mut self, position: u64, batch: Arc<Batch>) {
         let bytes = batch.events.iter().map(|event| event.payload.len() + 64).sum();
-        self.batches.insert(local, batch, bytes);
+        self.batches.insert(position, batch, bytes);
     }
 
     pub(super) fn deliver(
@@ -160,22 +160,21 @@ impl Consumers {
         let Some(open) = self.sessions.get(&session) else { return };
         let delivery =
             Delivery { dot: delivery.dot, event: event.clone(), cursor: delivery.cursor.clone() };
-        // The queue's capacity equals the core's limit on unacked deliveries, so a failure means that it is
-        // closed.
+        // The queue holds all unacked deliveries that the core allows, so it fails only when closed.
         if open.deliveries.try_send(delivery).is_err() {
             self.close(session, fx);
         }
     }
 
-    /// Returns the batch at log offset `local`, from the cache or the log. A read error stops the agent,
-    /// because skipping the batch would lose events silently.
-    fn batch(&mut self, local: u64, fx: &mut Effects) -> Option<Arc<Batch>> {
-        if let Some(batch) = self.batches.get(local) {
+    /// Returns the batch at a log position, from the cache or the log. A read error stops the agent, because
+    /// skipping the batch would lose events silently.
+    fn batch(&mut self, position: u64, fx: &mut Effects) -> Option<Arc<Batch>> {
+        if let Some(batch) = self.batches.get(position) {
             return Some(batch);
         }
-        match self.read_batch(local) {
+        match self.read_batch(position) {
             Ok((batch, bytes)) => {
-                self.batches.insert(local, batch.clone(), bytes);
+                self.batches.insert(position, batch.clone(), bytes);
                 Some(batch)
             }
             Err(error) => {
@@ -185,9 +184,9 @@ impl Consumers {
         }
     }
 
-    fn read_batch(&self, local: u64) -> Result<(Arc<Batch>, usize), StoreError> {
-        let (table, key) = ("log", local.to_string());
-        let Some(signed) = self.store.batch(local)? else {
+    fn read_batch(&self, position: u64) -> Result<(Arc<Batch>, usize), StoreError> {
+        let (table, key) = ("log", position.to_string());
+        let Some(signed) = self.store.batch(position)? else {
             return Err(StoreError::Damaged {
                 table,
                 key,

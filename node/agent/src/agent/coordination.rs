@@ -37,13 +37,13 @@ pub(super) struct Coordination {
     coordinator: Option<Arc<dyn Coordinator>>,
     archiver: Option<Arc<Archiver>>,
     /// This node's entry in the registry while it watches.
-    own: NodeRecord,
+    own_record: NodeRecord,
     /// Weak, so that the agent stops when its last handle is dropped.
     events: mpsc::WeakSender<Event>,
     store: Store,
     verifier: Arc<Verifier>,
     /// The id of the current watch. Events from earlier watches are ignored.
-    watch: u64,
+    watch_id: u64,
     watch_task: Option<AbortHandle>,
     /// The revision and order of each channel's record at the coordinator.
     stored: BTreeMap<String, (Revision, Order)>,
@@ -61,7 +61,7 @@ impl Coordination {
     pub(super) fn new(
         coordinator: Option<Arc<dyn Coordinator>>,
         archiver: Option<Arc<Archiver>>,
-        own: NodeRecord,
+        own_record: NodeRecord,
         events: mpsc::WeakSender<Event>,
         store: Store,
         verifier: Arc<Verifier>,
@@ -70,12 +70,12 @@ impl Coordination {
             coordinator,
             archiver,
             records: BTreeMap::new(),
-            own,
+            own_record,
             events,
             last_peers: LastPeers::new(store.clone()),
             store,
             verifier,
-            watch: 0,
+            watch_id: 0,
             watch_task: None,
             stored: BTreeMap::new(),
             writing_back: BTreeSet::new(),
@@ -95,11 +95,11 @@ impl Coordination {
         else {
             return;
         };
-        self.last_peers.read().iter().for_each(|peer| self.registered(peer, fx));
+        self.last_peers.read().iter().for_each(|peer| self.add_seed(peer, fx));
         fx.spawn(async move {
             let nodes = async {
                 if let Some(archiver) = archiver {
-                    archiver.identify(false).await?;
+                    archiver.verify_fleet(false).await?;
                 }
                 Ok::<_, ArchiveError>(coordinator.nodes().await?)
             };
@@ -110,10 +110,9 @@ impl Coordination {
         });
     }
 
-    /// Uses a node from the registry as a seed.
-    pub(super) fn registered(&mut self, node: &NodeRecord, fx: &mut Effects) {
+    pub(super) fn add_seed(&mut self, node: &NodeRecord, fx: &mut Effects) {
         match node.addr.parse::<Address>() {
-            _ if node.id == self.own.id => {}
+            _ if node.id == self.own_record.id => {}
             Ok(addr) => {
                 self.seeds.insert(node.id, addr);
                 self.announce_seeds(fx);
@@ -124,8 +123,7 @@ impl Coordination {
         }
     }
 
-    /// Sends the registered nodes to the core as seeds. An empty list signals that there is no peer to wait
-    /// for.
+    /// Sends the registered nodes to the core as seeds. An empty list means that no peer is expected.
     pub(super) fn announce_seeds(&self, fx: &mut Effects) {
         fx.input(Input::Seeds(self.seeds.values().cloned().collect()));
     }
@@ -145,15 +143,15 @@ impl Coordination {
     pub(super) fn start_watching(&mut self, fx: &mut Effects) {
         let Some(coordinator) = self.coordinator.clone() else { return };
         tracing::info!("started watching the coordinator");
-        self.watch += 1;
+        self.watch_id += 1;
         // The watch redelivers the registry, and the last known peers have already been tried.
         self.seeds.clear();
         if self.archiver.is_none() {
             fx.input(Input::Seeds(Vec::new()));
         }
         let (archiver, node, events) =
-            (self.archiver.clone(), self.own.clone(), self.events.clone());
-        let watcher = Watcher { coordinator, archiver, node, watch: self.watch, events };
+            (self.archiver.clone(), self.own_record.clone(), self.events.clone());
+        let watcher = Watcher { coordinator, archiver, node, watch_id: self.watch_id, events };
         self.watch_task = Some(fx.tasks().spawn(watcher.run()));
     }
 
@@ -175,12 +173,12 @@ impl Coordination {
     pub(super) fn keys_changed(&mut self, control: &mut Control, fx: &mut Effects) {
         for (channel, record) in std::mem::take(&mut self.records) {
             if let Some((revision, _)) = self.stored.get(&channel) {
-                self.received(channel, record, *revision, control, fx);
+                self.on_record(channel, record, *revision, control, fx);
             }
         }
     }
 
-    fn received(
+    fn on_record(
         &mut self,
         channel: String,
         record: ChannelRecord,
@@ -200,7 +198,7 @@ impl Coordination {
 
     /// Returns whether `watch` is the id of the running watch.
     pub(super) fn is_current(&self, watch: u64) -> bool {
-        self.watch_task.is_some() && self.watch == watch
+        self.watch_task.is_some() && self.watch_id == watch
     }
 
     pub(super) fn on_watch_event(
@@ -212,7 +210,7 @@ impl Coordination {
     ) {
         match event {
             WatchEvent::Channel { channel, record, revision } => {
-                self.received(channel.clone(), record, revision, control, fx);
+                self.on_record(channel.clone(), record, revision, control, fx);
                 self.write_back(&channel, replica, control.election(), fx);
             }
             WatchEvent::ChannelGone { channel } => {
@@ -256,7 +254,7 @@ impl Coordination {
             }
             WatchEvent::Repaired { key } => control
                 .on_storage_event(durability::Event::Checked { part: key, result: Ok(Vec::new()) }),
-            WatchEvent::Node(node) => self.registered(&node, fx),
+            WatchEvent::Node(node) => self.add_seed(&node, fx),
             WatchEvent::NodeGone { id } => {
                 self.seeds.remove(&id);
                 self.announce_seeds(fx);
@@ -273,7 +271,7 @@ impl Coordination {
     }
 
     fn forward(&self, record: ChannelRecord, fx: &mut Effects) {
-        let hop = tracing::info_span!("hop", node = self.own.name, addr = "coordinator");
+        let hop = tracing::info_span!("hop", node = self.own_record.name, addr = "coordinator");
         set_remote_parent(&hop, record.newest().map(release_context).as_deref());
         fx.input(Input::Watched { record, trace: traceparent(&hop) });
     }
@@ -293,7 +291,12 @@ impl Coordination {
         });
     }
 
-    pub(super) fn corrupt_at(&mut self, channel: &str, revision: Revision, control: &mut Control) {
+    pub(super) fn on_corrupt_record(
+        &mut self,
+        channel: &str,
+        revision: Revision,
+        control: &mut Control,
+    ) {
         self.stored.insert(channel.to_owned(), (revision, Order::default()));
         self.records.remove(channel);
         control.on_storage_event(durability::Event::Record {
@@ -404,7 +407,7 @@ impl Coordination {
 
     /// Completes a write-back. Returns whether the watch reported a change meanwhile, which was not compared
     /// because each channel has at most one write in flight.
-    pub(super) fn written_back(&mut self, channel: &str, expected: Option<Revision>) -> bool {
+    pub(super) fn finish_write_back(&mut self, channel: &str, expected: Option<Revision>) -> bool {
         self.writing_back.remove(channel);
         self.stored.get(channel).map(|(revision, _)| *revision) != expected
     }

@@ -13,7 +13,6 @@ use super::request::PublishEvent;
 /// Timeout for republishing one dead-lettered event.
 const REPUBLISH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A failed operation on dead-lettered events.
 #[derive(Debug, thiserror::Error)]
 pub enum DeadLetterError {
     /// An event could not be republished. All earlier events were.

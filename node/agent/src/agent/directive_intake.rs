@@ -46,7 +46,7 @@ impl AgentHandle {
             false => Some(self.coordinator().await?),
         };
         let directive = verifier.directive(&signed).map_err(|fault| refused(fault.to_string()))?;
-        let mut release = ReleaseSpan::submitted(self.name(), &signed, &directive);
+        let mut release = ReleaseSpan::start(self.name(), &signed, &directive);
         let Directive { channel, generation, reason, target, .. } = directive;
 
         let is_scoped = authority::is_scoped(verifier, &signed);
@@ -86,7 +86,7 @@ impl AgentHandle {
         };
         let span =
             tracing::info_span!("publish", channel, directive.generation = generation, reason);
-        set_remote_parent(&span, Some(release.accepted()));
+        set_remote_parent(&span, Some(release.mark_accepted()));
         let trace = traceparent(&span);
         self.request(|reply| Request::Propose { record, channel: channel.clone(), trace, reply })
             .await??;
@@ -148,7 +148,7 @@ impl AgentHandle {
             return Err(NoCoordinator::Unidentified(pin.clone()).into());
         }
         if let Some(archiver) = &self.shared.archiver {
-            return Ok(archiver.identify(true).await.map_err(NoCoordinator::from)?);
+            return Ok(archiver.verify_fleet(true).await.map_err(NoCoordinator::from)?);
         }
         // An id that was adopted from a peer meanwhile takes precedence.
         let _ = self.request(|reply| Request::JoinFleet { fleet, reply }).await?;

@@ -27,7 +27,7 @@ pub(super) struct Disk {
     in_flight_count: usize,
     in_flight_max: usize,
     /// The disk-full error, while writes are paused.
-    full: Option<String>,
+    full_error: Option<String>,
     /// Free space is low: new events and bundles are rejected.
     is_low: bool,
     /// Writes in flight that a full disk does not hold up: see [`Persist::is_recoverable`].
@@ -48,7 +48,7 @@ impl Disk {
             queued: Vec::new(),
             in_flight_count: 0,
             in_flight_max,
-            full: None,
+            full_error: None,
             is_low: false,
             recoverable: Vec::new(),
         }
@@ -71,11 +71,19 @@ impl Disk {
             }
             return None;
         }
-        Some(if self.full.is_some() { std::mem::take(&mut self.recoverable) } else { Vec::new() })
+        Some(if self.full_error.is_some() {
+            std::mem::take(&mut self.recoverable)
+        } else {
+            Vec::new()
+        })
     }
 
     /// Handles a result from the writer thread. Returns the completed writes.
-    pub(super) fn written(&mut self, done: CommitResult, fx: &mut Effects) -> Vec<TicketId> {
+    pub(super) fn on_write_result(
+        &mut self,
+        done: CommitResult,
+        fx: &mut Effects,
+    ) -> Vec<TicketId> {
         match done {
             CommitResult::Full(error) => {
                 tracing::error!(
@@ -84,11 +92,11 @@ impl Disk {
                     "disk full: writes are paused; reads continue"
                 );
                 self.metrics.alarm();
-                self.full = Some(error.to_string());
+                self.full_error = Some(error.to_string());
                 std::mem::take(&mut self.recoverable)
             }
             CommitResult::Durable(tickets) => {
-                if self.full.take().is_some() {
+                if self.full_error.take().is_some() {
                     tracing::info!("disk space available again; writes resumed");
                 }
                 self.in_flight_count = self.in_flight_count.saturating_sub(tickets.len());
@@ -106,7 +114,7 @@ impl Disk {
     /// Returns whether the loop may accept input from peers and callers. A slow disk applies backpressure. A
     /// full disk does not, because it may stay full for a long time.
     pub(super) fn accepts_input(&self) -> bool {
-        self.full.is_some() || self.in_flight_count < self.in_flight_max
+        self.full_error.is_some() || self.in_flight_count < self.in_flight_max
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -114,7 +122,7 @@ impl Disk {
     }
 
     pub(super) fn accepts_events(&self) -> bool {
-        self.full.is_none() && !self.is_low
+        self.full_error.is_none() && !self.is_low
     }
 
     pub(super) fn is_low(&self) -> bool {
@@ -128,7 +136,7 @@ impl Disk {
             return;
         }
         self.is_low = space.is_err();
-        self.metrics.disk_full(self.is_low);
+        self.metrics.set_disk_full(self.is_low);
         if let Err(error) = space {
             tracing::warn!(
                 %error,
@@ -136,11 +144,10 @@ impl Disk {
                 "disk space low: new events and versions are refused"
             );
         }
-        fx.report();
+        fx.schedule_report();
     }
 
-    /// Returns whether to drop a frame because it needs a write and the disk is full. Anti-entropy redelivers
-    /// it.
+    /// Returns whether to drop a frame that needs a write to a full disk. Anti-entropy redelivers it.
     pub(super) fn should_drop(&self, body: &Body) -> bool {
         let needs_write = matches!(
             body,
@@ -162,15 +169,15 @@ impl Disk {
                 }),
                 _ => false,
             };
-        needs_write && self.full.is_some()
+        needs_write && self.full_error.is_some()
     }
 
     pub(super) fn readiness(&self) -> Check {
         Check {
             name: "store".to_owned(),
-            ok: self.full.is_none() && !self.is_low,
+            ok: self.full_error.is_none() && !self.is_low,
             required: false,
-            detail: match &self.full {
+            detail: match &self.full_error {
                 Some(full) => format!("writes are paused, reads continue: {full}"),
                 None if self.is_low => {
                     "disk space low: new events and versions are refused".to_owned()

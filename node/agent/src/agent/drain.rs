@@ -28,8 +28,7 @@ impl Drain {
         self.deadline
     }
 
-    /// Returns the stop reason once the events are replicated, the deadline has passed, or all peers are
-    /// leaving.
+    /// Returns the stop reason once the events are replicated, time is up, or all peers are leaving.
     pub(super) fn finish(
         &self,
         replica: &Replica,

@@ -74,7 +74,7 @@ impl Effects {
     }
 
     /// Schedules an update of the status that this node reports to its peers.
-    pub(super) fn report(&mut self) {
+    pub(super) fn schedule_report(&mut self) {
         self.is_report_due = true;
     }
 

@@ -147,10 +147,10 @@ impl NoCoordinator {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PublishError {
     /// The event exceeds a size limit. Nothing was stored.
-    #[error("{what} is {actual}, limit {limit}")]
+    #[error("{subject} is {actual}, limit {limit}")]
     Limit {
         /// The oversized part, such as `payload` or `topic`.
-        what: &'static str,
+        subject: &'static str,
         actual: u64,
         limit: u64,
     },
@@ -183,7 +183,7 @@ impl From<cairn_gossip::PublishError> for PublishError {
         let (reason, hint) = (error.to_string(), error.hint());
         match error {
             Core::TooLarge { subject, actual_bytes, bytes_max } => PublishError::Limit {
-                what: subject,
+                subject: subject,
                 actual: actual_bytes as u64,
                 limit: bytes_max as u64,
             },
@@ -247,8 +247,7 @@ impl ConsumeError {
     }
 }
 
-/// A bundle was not accepted. Nothing is announced; the next garbage collection removes any written
-/// fragments.
+/// A rejected bundle. Nothing is announced, and garbage collection removes any written fragments.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AddBundleError {
     /// The envelope has an invalid signature or format, or exceeds a limit.

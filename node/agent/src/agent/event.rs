@@ -60,7 +60,7 @@ pub(crate) struct Upload {
 
 /// A survey whose query has been sent.
 pub(crate) struct OpenSurvey {
-    pub(crate) panel: Respondents,
+    pub(crate) respondents: Respondents,
     pub(crate) replies: mpsc::Receiver<(NodeId, Reply)>,
 }
 
@@ -122,20 +122,19 @@ pub(crate) enum Request {
         reply: oneshot::Sender<Result<Option<FleetId>, FleetMismatch>>,
     },
     /// Reports that the coordinator belongs to another fleet, with the reason. `None` clears the condition.
-    Foreign(Option<String>),
+    ForeignCoordinator(Option<String>),
     /// Applies verified records from the archive.
     Restore {
         notices: Vec<Notice>,
         heads: Vec<BundleHead>,
         reply: oneshot::Sender<Snapshot>,
     },
-    /// The result of a pass over the archive.
-    Stored(durability::Event),
-    /// The census from the archive; empty if it has none.
+    ArchiveResult(durability::Event),
+    /// The saved list of the fleet's hosts; empty if the archive has none.
     Census(bytes::Bytes),
     /// An envelope or a fragment is missing from the disk.
     ContentLost(Digest),
-    /// Returns the controllers that store a version if it is durable, or else the number being queried.
+    /// Returns the controllers that store a durable version, or else the number of queries sent to them.
     Copies {
         digest: Digest,
         reply: oneshot::Sender<Result<Vec<String>, usize>>,
@@ -187,7 +186,7 @@ pub(crate) enum Request {
     },
     /// Starts a survey. Returns `None` if too many are open.
     Survey {
-        question: SurveyRequest,
+        query: SurveyRequest,
         reply: oneshot::Sender<Option<OpenSurvey>>,
     },
     Status {

@@ -6,7 +6,6 @@ use cairn_types::text::with_sources;
 
 const FILE: &str = "fleet";
 
-/// The persisted fleet id.
 pub(super) struct FleetFile {
     store: Store,
     saved: Option<FleetId>,

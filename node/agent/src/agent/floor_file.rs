@@ -1,8 +1,7 @@
 //! `STATE/floor`: a controller's [recovery floor](cairn_control::recovery), and the detection of a restored directory.
 //!
-//! The file has one line: the directory's [stamp](StateDir::fingerprint), then the floor, or `-` until it is
-//! settled. Further fields are ignored. Operators create `STATE/restored` to declare a restore that keeps the
-//! stamp.
+//! The file has one line: the directory's [stamp](StateDir::fingerprint), then the floor, or `-` until it is known.
+//! Further fields are ignored. Operators create `STATE/restored` to declare a restore that keeps the stamp.
 
 use cairn_control::NodeRole;
 use cairn_control::recovery::Start;
@@ -36,7 +35,7 @@ pub(super) fn open(dir: &StateDir, role: NodeRole, has_records: bool) -> Start {
     floor.map_or(Start::Blank, |floor| Start::Resumed { floor })
 }
 
-/// Stores a settled floor. Blocks on the disk, once per state directory and restore.
+/// Stores the floor once it is known. Blocks on the disk, once per state directory and restore.
 pub(super) fn save(dir: &StateDir, floor: u64) {
     if floor > 0 {
         tracing::info!(

@@ -49,8 +49,7 @@ pub(super) fn prepare(games: &Path) -> Result<(), StartError> {
 /// The directories that local games read.
 #[derive(Clone)]
 pub(super) struct Games {
-    /// The state directory.
-    pub(super) state: PathBuf,
+    pub(super) state_dir: PathBuf,
     /// The world-readable directory for games that run as other users.
     pub(super) shared: Option<PathBuf>,
     pub(super) channels: Vec<String>,
@@ -102,7 +101,7 @@ impl Games {
     }
 
     fn write_heartbeat(&self, beat: &Beat) -> Result<(), StoreError> {
-        overwrite(&beat_path(&self.state), &beat.encode(), PRIVATE_MODE)?;
+        overwrite(&beat_path(&self.state_dir), &beat.encode(), PRIVATE_MODE)?;
         match &self.shared {
             Some(shared) => overwrite(&beat_path(shared), &beat.encode(), FILE_MODE),
             None => Ok(()),
@@ -114,11 +113,10 @@ impl Games {
         let mut images = BTreeSet::new();
         for channel in &self.channels {
             // Read the notification word first, so that a concurrent change makes readers check again.
-            if let Some(word) = read(&generation_path(&self.state, channel))? {
+            if let Some(word) = read(&generation_path(&self.state_dir, channel))? {
                 let is_new_history =
                     self.copy(shared, channel, copies)? && !copies.channels.contains(channel);
-                // Readers ignore a generation that does not increase, unless the notification file is
-                // replaced.
+                // Readers ignore a non-increasing generation unless the notification file is replaced.
                 let write = if is_new_history { replace } else { overwrite };
                 write(&generation_path(shared, channel), &word, FILE_MODE)?;
                 copies.channels.insert(channel.clone());
@@ -132,11 +130,12 @@ impl Games {
     /// Copies a channel's files in the order in which readers need them. Returns whether they changed
     /// without a higher generation.
     fn copy(&self, shared: &Path, channel: &str, copies: &mut Copies) -> Result<bool, StoreError> {
-        let (new, old) = (Records::read(&self.state, channel)?, Records::read(shared, channel)?);
+        let (new, old) =
+            (Records::read(&self.state_dir, channel)?, Records::read(shared, channel)?);
         for live in new.live() {
-            copies.copy_image(&self.state, shared, live.image)?;
+            copies.copy_image(&self.state_dir, shared, live.image)?;
         }
-        let kills = read(&kills_path(&self.state, channel))?;
+        let kills = read(&kills_path(&self.state_dir, channel))?;
         let mut is_changed = mirror(&kills_path(shared, channel), kills.as_deref())?;
         for (path, record) in record_paths(shared, channel).zip(&new.0) {
             is_changed |= mirror(&path, record.as_deref())?;

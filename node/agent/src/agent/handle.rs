@@ -130,7 +130,7 @@ impl AgentHandle {
         let Some(archiver) = &self.shared.archiver else { return };
         if self.status().await.is_ok_and(|status| status.coordinator.is_usable()) {
             let restored = async {
-                archiver.identify(false).await?;
+                archiver.verify_fleet(false).await?;
                 archiver.reconcile_history(channel).await
             };
             if let Ok(Err(error)) = tokio::time::timeout(HISTORY_TIMEOUT, restored).await {
@@ -171,7 +171,7 @@ impl AgentHandle {
     /// with the same idempotency key. After the others nothing was stored.
     pub async fn publish_event(&self, event: PublishEvent) -> Result<Published, PublishError> {
         let published = self.publish_events(vec![event]).await?.pop();
-        published.ok_or_else(|| self.stopped().into())
+        published.ok_or_else(|| self.stopped_error().into())
     }
 
     /// Publishes events in order, with one write. Returns once all are durable.
@@ -294,7 +294,6 @@ impl AgentHandle {
         self.send(Request::TimerCheckpoint { channel, until_ms }).await
     }
 
-    /// Returns the replication status of `events`.
     pub(crate) async fn replication(
         &self,
         events: Vec<Dot>,
@@ -400,15 +399,15 @@ impl AgentHandle {
     ) -> Result<T, Stopped> {
         let (reply, response) = oneshot::channel();
         self.send(request(reply)).await?;
-        response.await.map_err(|_| self.stopped())
+        response.await.map_err(|_| self.stopped_error())
     }
 
     /// Queues a request, waiting while the queue is full.
     pub(crate) async fn send(&self, request: Request) -> Result<(), Stopped> {
-        self.events.send(Event::Request(request)).await.map_err(|_| self.stopped())
+        self.events.send(Event::Request(request)).await.map_err(|_| self.stopped_error())
     }
 
-    pub(crate) fn stopped(&self) -> Stopped {
+    pub(crate) fn stopped_error(&self) -> Stopped {
         let ended = self.shared.stopped.borrow().clone();
         Stopped { reason: ended.map_or_else(|| "shutting down".to_owned(), |ended| ended.reason) }
     }

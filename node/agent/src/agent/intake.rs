@@ -78,8 +78,7 @@ impl Intake {
         self.accept(Digest::of(&bytes), bytes.into())
     }
 
-    /// Like [`Intake::add`], but reads the fragment from this node's store. Returns false if there is no
-    /// intact copy.
+    /// Like [`Intake::add`], but reads from this node's store. Returns false if it has no intact copy.
     pub fn reuse(&mut self, digest: Digest) -> Result<bool, AddBundleError> {
         // A spool forces a write even if the replica has the bundle, because the read below may remove a
         // corrupt file.
@@ -108,8 +107,8 @@ impl Intake {
                 return Err(rejected("bundle.length", reason));
             }
             if *kind == FragmentKind::Code {
-                let proved = whitelist::prove(&bytes);
-                proved.map_err(|e| rejected("bundle.code", format!("fragment {name:?}: {e}")))?;
+                let verified = whitelist::prove(&bytes);
+                verified.map_err(|e| rejected("bundle.code", format!("fragment {name:?}: {e}")))?;
             }
         }
         // Ignore a duplicate fragment.

@@ -25,12 +25,10 @@ use super::error::RenewKeysError;
 /// Reload interval for `controller.key`.
 const RELOAD_PERIOD: Duration = Duration::from_secs(2);
 
-/// This node's key list and controller keys.
 pub(super) struct Keys {
     verifier: Arc<Verifier>,
     store: Store,
-    /// The key in `controller.key`, then its predecessor, which signs until the key list includes the new
-    /// key.
+    /// The key in `controller.key`, then its predecessor, which signs until the new key is listed.
     controller: Vec<Arc<SecretKey>>,
     controller_file: Option<PathBuf>,
     reloaded_at: Time,
@@ -68,7 +66,6 @@ impl Keys {
         keys
     }
 
-    /// Reloads `controller.key` periodically.
     pub(super) fn poll(&mut self, fx: &mut Effects) {
         if fx.now().since(self.reloaded_at) >= RELOAD_PERIOD {
             self.reload(fx);
@@ -85,7 +82,7 @@ impl Keys {
             tracing::info!(key = %key.public().id(), "controller.key loaded");
             self.controller =
                 std::iter::once(Arc::new(key)).chain(self.controller().cloned()).collect();
-            fx.report();
+            fx.schedule_report();
         }
     }
 
@@ -104,7 +101,7 @@ impl Keys {
             self.check_epoch();
             self.gossip(fx);
             fx.input(Input::KeysChanged);
-            fx.report();
+            fx.schedule_report();
         }
         if self.is_unsaved {
             let dir = self.store.dir();
@@ -183,7 +180,7 @@ impl Keys {
         }
     }
 
-    pub(super) fn epoch_began(&mut self, notice: Notice) {
+    pub(super) fn on_new_epoch(&mut self, notice: Notice) {
         self.epoch = Some(notice);
         self.check_epoch();
     }

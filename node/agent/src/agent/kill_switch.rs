@@ -33,8 +33,7 @@ pub(super) struct KillSwitches {
     waiting: Vec<(Record, Reply)>,
 }
 
-/// Resolves the rules to disable in a version. `is_in(rule, fragment)` returns whether the fragment has the
-/// rule.
+/// Resolves the rules to disable in a version. `is_in` tests whether a rule is in a fragment.
 pub(super) fn resolve_disabled(
     disabled: &Disabled,
     is_in: impl Fn(&str, &str) -> bool,
@@ -81,14 +80,14 @@ impl KillSwitches {
     }
 
     /// Fails the latest submission after the replica has rejected it, for example at its record limit.
-    pub(super) fn refused(&mut self, reason: String) {
+    pub(super) fn on_refused(&mut self, reason: String) {
         if let Some((_, reply)) = self.waiting.pop() {
             let _ = reply.send(Err(KillError::Refused { reason }));
         }
     }
 
     /// Applies a kill switch register that has become durable.
-    pub(super) fn stored(&mut self, notice: &Notice, kills: &mut Kills, fx: &mut Effects) {
+    pub(super) fn on_stored(&mut self, notice: &Notice, kills: &mut Kills, fx: &mut Effects) {
         let register = match self.verifier.kill(notice) {
             Ok(register) => register,
             Err(error) => {
@@ -107,7 +106,7 @@ impl KillSwitches {
 
     /// Removes a register that the replica dropped because all its records are signed by revoked keys.
     /// Returns its latest record if that is an expiry.
-    pub(super) fn revoked(
+    pub(super) fn on_revoked(
         &mut self,
         notice: &Notice,
         kills: &mut Kills,
@@ -120,7 +119,7 @@ impl KillSwitches {
     }
 
     /// Enables a rule whose revoked kill switch was not replaced.
-    pub(super) fn lapsed(
+    pub(super) fn on_lapsed(
         &mut self,
         Kill { channel, rule, .. }: &Kill,
         kills: &Kills,
@@ -135,7 +134,7 @@ impl KillSwitches {
     }
 
     fn apply(&mut self, channel: &str, kills: &Kills, fx: &mut Effects) {
-        fx.report();
+        fx.schedule_report();
         // A later activation applies the kill switches itself.
         let Some(live) = self.live.load(channel) else { return };
         let disabled = resolve_disabled(&kills.disabled(channel), |rule, fragment| {

@@ -102,7 +102,6 @@ pub use request::{
 pub use survey_requests::SurveyError;
 pub(crate) use timer_channels::{TimerChannel, TimerChannels};
 
-/// Maximum number of channels that one agent may serve.
 const CHANNELS_MAX: usize = 64;
 
 /// Starts an agent. On return, it is listening and serves the last live versions, even if no peer or

@@ -178,11 +178,10 @@ impl Peers {
         self.send(to, None, Class::Member, &Frame::new(Body::Clock { time_ms: wall_ms() }), fx);
     }
 
-    pub(super) fn received_time(&mut self, from: &Peer, time_ms: u64, now: Time) {
-        self.clocks.received(from.node, time_ms, now);
+    pub(super) fn on_peer_time(&mut self, from: &Peer, time_ms: u64, now: Time) {
+        self.clocks.record_peer_time(from.node, time_ms, now);
     }
 
-    /// Runs the periodic work that is due.
     pub(super) fn poll(&mut self, replica: &Replica, fx: &mut Effects) {
         self.fleet.save(self.links.fleet());
         let now = fx.now();

@@ -1,5 +1,4 @@
-//! Stages versions as soon as they are stored, before a directive names them, so that activation is only a
-//! swap.
+//! Stages versions when they are stored, before a directive names them, so that activation is only a swap.
 //!
 //! Only the newest version of each served rule set is prestaged, one at a time. A failure is retried and
 //! reported only when a directive names the version.
@@ -51,7 +50,7 @@ impl Prestaging {
         self.busy_since.take()
     }
 
-    pub(super) fn ready(&mut self, ruleset: String, digest: Digest) {
+    pub(super) fn mark_ready(&mut self, ruleset: String, digest: Digest) {
         self.ready.insert(ruleset, digest);
     }
 

@@ -58,7 +58,7 @@ impl Publishers {
         fx.input(Input::PublishAll((first..).zip(events).map(publish).collect()));
     }
 
-    pub(super) fn published(
+    pub(super) fn on_published(
         &mut self,
         request: u64,
         result: Result<cairn_gossip::Published, cairn_gossip::PublishError>,
@@ -69,7 +69,7 @@ impl Publishers {
             dot: done.dot,
             id: done.id,
             level: done.level,
-            repeated: done.retry,
+            is_retry: done.retry,
         });
         *slot = Some(published.map_err(PublishError::from));
         call.missing_count -= 1;
@@ -82,7 +82,7 @@ impl Publishers {
     }
 
     /// Fails all waiting callers. A shutdown does not wait for their events, so none may be acknowledged.
-    pub(super) fn abandon(&mut self) {
+    pub(super) fn fail_all(&mut self) {
         self.waiting.clear();
     }
 }

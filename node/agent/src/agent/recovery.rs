@@ -1,5 +1,4 @@
-//! Opening the state directory at startup: node identity and stored state, including recovery from
-//! corruption.
+//! Startup recovery of the node identity and stored state, including from a corrupt state directory.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -44,8 +44,7 @@ impl Drop for Socket {
 }
 
 impl Socket {
-    /// Binds the socket of a state directory or a games directory. Games work without it, so a failure is
-    /// only logged.
+    /// Binds the socket of a state or games directory. Games work without it, so a failure is only logged.
     pub(super) fn bind(dir: &Path, mode: u32) -> Option<Socket> {
         let path = socket_path(dir);
         let bind = || -> io::Result<UnixListener> {

@@ -55,7 +55,7 @@ impl PublishEvent {
     /// Validates the size limits and the topic, independently of the agent's state.
     pub fn check(&self) -> Result<(), PublishError> {
         let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
-        for (what, actual, limit) in [
+        for (subject, actual, limit) in [
             (
                 "idempotency key bytes",
                 self.idempotency.as_ref().map_or(0, String::len),
@@ -67,7 +67,7 @@ impl PublishEvent {
         ] {
             if actual > limit {
                 return Err(PublishError::Limit {
-                    what,
+                    subject,
                     actual: actual as u64,
                     limit: limit as u64,
                 });
@@ -90,7 +90,7 @@ pub struct Published {
     /// The durability level reached, which is never weaker than requested.
     pub level: Level,
     /// Whether this was a retry, answered with the id of the first call.
-    pub repeated: bool,
+    pub is_retry: bool,
 }
 
 /// One event for one consumer.
@@ -113,7 +113,7 @@ pub struct Consumer {
     pub(crate) session: cairn_core::SessionId,
     /// Set before the session ends because another one took the name.
     pub(crate) is_replaced: Arc<AtomicBool>,
-    pub(crate) dropped: mpsc::UnboundedSender<Completion>,
+    pub(crate) completions: mpsc::UnboundedSender<Completion>,
 }
 
 impl Consumer {
@@ -157,7 +157,7 @@ impl Consumer {
 impl Drop for Consumer {
     fn drop(&mut self) {
         // Sending fails only after the agent has stopped.
-        let _ = self.dropped.send(Completion::SessionDropped(self.session));
+        let _ = self.completions.send(Completion::SessionDropped(self.session));
     }
 }
 
@@ -167,5 +167,4 @@ impl std::fmt::Debug for Consumer {
     }
 }
 
-/// The loop's response to a request to open a consumer.
 pub(crate) type ConsumeReply = Result<Consumer, ConsumeError>;

@@ -30,8 +30,8 @@ pub(super) enum LogProblem {
 }
 
 impl LogProblem {
-    /// Returns the most severe problem. Stream and consumer counts are reported from 75% of their limits.
-    fn of(log: &LogStatus) -> Option<LogProblem> {
+    /// Stream and consumer counts are reported from 75% of their limits.
+    fn most_severe(log: &LogStatus) -> Option<LogProblem> {
         if log.streams >= log.streams_max / 4 * 3 {
             return Some(LogProblem::Streams);
         }
@@ -109,7 +109,7 @@ pub(super) struct Retention {
     dead_letters: u64,
     /// Set when events are dead-lettered within the startup grace period.
     republish_due: bool,
-    warned: Option<LogProblem>,
+    last_warning: Option<LogProblem>,
 }
 
 impl Retention {
@@ -121,13 +121,13 @@ impl Retention {
             delivered_count: 0,
             dead_letters,
             republish_due: false,
-            warned: None,
+            last_warning: None,
         })
     }
 
     pub(super) fn record_delivered(&mut self, count: u64) {
         self.delivered_count += count;
-        self.metrics.delivered(count);
+        self.metrics.add_delivered(count);
     }
 
     /// Returns the number of events delivered on this node since startup.
@@ -152,7 +152,7 @@ impl Retention {
             short: replica.log_is_size_limited(),
             problem: None,
         };
-        status.problem = LogProblem::of(&status).map(|kind| kind.describe(&status));
+        status.problem = LogProblem::most_severe(&status).map(|kind| kind.describe(&status));
         status
     }
 
@@ -165,14 +165,14 @@ impl Retention {
         fx: &mut Effects,
     ) {
         let status = self.status(core, fx.now());
-        let kind = LogProblem::of(&status);
-        if kind != std::mem::replace(&mut self.warned, kind)
+        let kind = LogProblem::most_severe(&status);
+        if kind != std::mem::replace(&mut self.last_warning, kind)
             && let Some(problem) = &status.problem
         {
             tracing::warn!("{problem}");
         }
-        self.metrics.log((status.bytes, status.bytes_max), status.age_ms);
-        self.metrics.events(status.streams, status.consumers, status.set_aside);
+        self.metrics.set_event_log((status.bytes, status.bytes_max), status.age_ms);
+        self.metrics.set_event_counts(status.streams, status.consumers, status.set_aside);
         if disk.is_idle() && std::mem::take(&mut self.republish_due) {
             self.republish(core.replica().own().boot, publishers, fx);
         }
@@ -243,24 +243,35 @@ mod tests {
             streams_max: 16_384,
             ..LogStatus::default()
         };
-        assert_eq!(LogProblem::of(&healthy), None, "nearly full, but retention is nearly met");
+        assert_eq!(
+            LogProblem::most_severe(&healthy),
+            None,
+            "nearly full, but retention is nearly met"
+        );
         let young = LogStatus { age_ms: 7 * hour, ..healthy.clone() };
-        assert_eq!(LogProblem::of(&young), None, "earlier releases did not record the log's age");
+        assert_eq!(
+            LogProblem::most_severe(&young),
+            None,
+            "earlier releases did not record the log's age"
+        );
         let short = LogStatus { short: true, ..young };
-        assert_eq!(LogProblem::of(&short), Some(LogProblem::ShortRetention));
+        assert_eq!(LogProblem::most_severe(&short), Some(LogProblem::ShortRetention));
         assert!(
             LogProblem::ShortRetention.describe(&short).contains("only 420 min instead of 72 h")
         );
-        assert_eq!(LogProblem::of(&LogStatus { age_ms: 60 * hour, ..short.clone() }), None);
         assert_eq!(
-            LogProblem::of(&LogStatus { set_aside: 3, ..short.clone() }),
+            LogProblem::most_severe(&LogStatus { age_ms: 60 * hour, ..short.clone() }),
+            None
+        );
+        assert_eq!(
+            LogProblem::most_severe(&LogStatus { set_aside: 3, ..short.clone() }),
             Some(LogProblem::DeadLetters)
         );
         let with_consumers =
             |consumers| LogStatus { consumers, consumers_max: 4_096, ..healthy.clone() };
-        assert_eq!(LogProblem::of(&with_consumers(3_071)), None);
-        assert_eq!(LogProblem::of(&with_consumers(3_072)), Some(LogProblem::Consumers));
+        assert_eq!(LogProblem::most_severe(&with_consumers(3_071)), None);
+        assert_eq!(LogProblem::most_severe(&with_consumers(3_072)), Some(LogProblem::Consumers));
         let many = LogStatus { streams: 12_288, set_aside: 3, ..healthy };
-        assert_eq!(LogProblem::of(&many), Some(LogProblem::Streams));
+        assert_eq!(LogProblem::most_severe(&many), Some(LogProblem::Streams));
     }
 }

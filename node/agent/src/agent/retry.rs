@@ -72,7 +72,7 @@ impl Retries {
     }
 
     /// Records a failed attempt and schedules a retry. Returns whether the fault code changed.
-    pub(super) fn failed(
+    pub(super) fn record_failure(
         &mut self,
         (channel, generation): (&str, u64),
         goal: Goal,
@@ -109,7 +109,7 @@ impl Retries {
     }
 
     /// Returns the attempts that are due, and marks them as running.
-    pub(super) fn due(&mut self, now: Time) -> Vec<(String, u64, Goal)> {
+    pub(super) fn take_due(&mut self, now: Time) -> Vec<(String, u64, Goal)> {
         let due =
             self.attempts.iter_mut().filter(|(_, one)| one.due_at.is_some_and(|at| at <= now));
         due.map(|((channel, generation), attempt)| {
@@ -132,17 +132,20 @@ mod tests {
         let mut now = Time::ZERO;
         let mut backoffs = Vec::new();
         for failure in 0..9 {
-            let is_new = retries.failed(("a/b", 3), goal.clone(), fault("host.disk"), now);
+            let is_new = retries.record_failure(("a/b", 3), goal.clone(), fault("host.disk"), now);
             assert_eq!(is_new, failure == 0);
             let next = retries.next().unwrap();
-            assert!(retries.due(Time(next.0 - 1)).is_empty());
-            assert_eq!(retries.due(next), [("a/b".to_owned(), 3, goal.clone())]);
+            assert!(retries.take_due(Time(next.0 - 1)).is_empty());
+            assert_eq!(retries.take_due(next), [("a/b".to_owned(), 3, goal.clone())]);
             assert_eq!(retries.next(), None, "one attempt at a time");
             backoffs.push(next.since(now).as_millis());
             now = next;
         }
         assert_eq!(backoffs, [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
-        assert!(retries.failed(("a/b", 3), goal, fault("host.compiler"), now), "another fault");
+        assert!(
+            retries.record_failure(("a/b", 3), goal, fault("host.compiler"), now),
+            "another fault"
+        );
         assert_eq!(retries.fault("a/b", 3), Some(&fault("host.compiler")));
         assert_eq!((retries.fault("a/b", 4), retries.fault("a/c", 3)), (None, None));
         retries.clear_through("a/b", 2);

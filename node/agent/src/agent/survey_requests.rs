@@ -1,5 +1,4 @@
-//! The caller's side of a survey (a scatter-gather query): awaits and merges the replies outside the event
-//! loop.
+//! The caller's side of a survey (scatter-gather query): merges the replies outside the event loop.
 
 use std::time::Duration;
 
@@ -16,7 +15,6 @@ use super::surveys::TIMEOUT_MAX;
 /// Timeout for traffic reports. The console polls every few seconds and must not stall.
 const TRAFFIC_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// The survey could not be run.
 #[derive(Debug, thiserror::Error)]
 pub enum SurveyError {
     #[error("too many previews and traffic queries are running on this agent")]
@@ -66,18 +64,18 @@ impl AgentHandle {
     ) -> Result<Coverage, SurveyError> {
         let timeout = timeout.min(TIMEOUT_MAX);
         let deadline = tokio::time::Instant::now() + timeout;
-        let question = SurveyRequest {
+        let query = SurveyRequest {
             channel: channel.to_owned(),
             timeout_ms: timeout.as_millis() as u32,
             topic,
         };
-        let opened = self.request(|reply| Request::Survey { question, reply }).await?;
-        let OpenSurvey { mut panel, mut replies } = opened.ok_or(SurveyError::Busy)?;
-        while !panel.waiting.is_empty() {
+        let opened = self.request(|reply| Request::Survey { query, reply }).await?;
+        let OpenSurvey { mut respondents, mut replies } = opened.ok_or(SurveyError::Busy)?;
+        while !respondents.waiting.is_empty() {
             let Ok(next) = tokio::time::timeout_at(deadline, replies.recv()).await else { break };
-            let (node, reply) = next.ok_or_else(|| self.stopped())?;
-            panel.record_reply(&node, reply).into_iter().for_each(&mut add);
+            let (node, reply) = next.ok_or_else(|| self.stopped_error())?;
+            respondents.record_reply(&node, reply).into_iter().for_each(&mut add);
         }
-        Ok(panel.finish())
+        Ok(respondents.finish())
     }
 }

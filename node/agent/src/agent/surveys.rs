@@ -1,5 +1,4 @@
-//! Sends and serves surveys: scatter-gather queries about the games on each node. See
-//! [`cairn_control::survey`].
+//! Sends and serves [surveys](cairn_control::survey): scatter-gather queries about each node's games.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -37,7 +36,7 @@ pub(super) struct Surveys {
     /// The candidates that the replica was last asked to fetch.
     prefetched: Vec<Digest>,
     /// Earliest start of the next preview; `None` while a preview is running.
-    free_at: Option<Time>,
+    cooldown_end: Option<Time>,
 }
 
 struct QueuedPreview {
@@ -57,15 +56,15 @@ impl Surveys {
             next_id: 0,
             previews: VecDeque::new(),
             prefetched: Vec::new(),
-            free_at: Some(Time::ZERO),
+            cooldown_end: Some(Time::ZERO),
         }
     }
 
     /// Sends a query to the selected nodes. Returns `None` if too many surveys are open.
     pub(super) fn open(
         &mut self,
-        question: &SurveyRequest,
-        panel: Respondents,
+        query: &SurveyRequest,
+        respondents: Respondents,
         replica: &Replica,
         peers: &mut Peers,
         fx: &mut Effects,
@@ -75,22 +74,23 @@ impl Surveys {
             return None;
         }
         self.next_id += 1;
-        let (id, (sender, replies)) = (self.next_id, mpsc::channel(panel.waiting.len().max(1)));
+        let (id, (sender, replies)) =
+            (self.next_id, mpsc::channel(respondents.waiting.len().max(1)));
         self.open.insert(id, sender);
-        let frame = Frame::new(Body::Query { id, body: question.encode().into() });
-        for respondent in panel.waiting.values() {
+        let frame = Frame::new(Body::Query { id, body: query.encode().into() });
+        for respondent in respondents.waiting.values() {
             match &respondent.route {
                 Some((peer, addr)) => peers.send(*peer, Some(addr), Class::Event, &frame, fx),
                 None => self.on_query(
                     Requester { peer: replica.own(), id },
-                    Ok(question.clone()),
+                    Ok(query.clone()),
                     replica,
                     peers,
                     fx,
                 ),
             }
         }
-        Some(OpenSurvey { panel, replies })
+        Some(OpenSurvey { respondents, replies })
     }
 
     /// Forwards a reply to its survey. Late and unsolicited replies are dropped.
@@ -105,12 +105,12 @@ impl Surveys {
     pub(super) fn on_query(
         &mut self,
         requester: Requester,
-        question: Result<SurveyRequest, Reply>,
+        query: Result<SurveyRequest, Reply>,
         replica: &Replica,
         peers: &mut Peers,
         fx: &mut Effects,
     ) {
-        match question.and_then(|question| self.enqueue(requester, question, fx.now())) {
+        match query.and_then(|query| self.enqueue(requester, query, fx.now())) {
             Ok(()) => self.poll(replica, peers, fx),
             Err(reply) => self.reply(requester, reply, replica, peers, fx),
         }
@@ -120,10 +120,10 @@ impl Surveys {
     fn enqueue(
         &mut self,
         requester: Requester,
-        question: SurveyRequest,
+        query: SurveyRequest,
         now: Time,
     ) -> Result<(), Reply> {
-        let SurveyRequest { channel, timeout_ms, topic } = question;
+        let SurveyRequest { channel, timeout_ms, topic } = query;
         let live = self.live.load(&channel).ok_or_else(|| failed("it has no live version"))?;
         let Topic::Preview(candidate) = topic else {
             return Err(Reply::Traffic(live.traffic().into()));
@@ -159,9 +159,8 @@ impl Surveys {
         peers.send(peer, None, Class::Event, &frame, fx);
     }
 
-    /// Returns the time at which [`Surveys::poll`] is next due.
     pub(super) fn next_poll(&self, now: Time) -> Option<Time> {
-        let next_start = self.free_at.filter(|at| *at > now && !self.previews.is_empty());
+        let next_start = self.cooldown_end.filter(|at| *at > now && !self.previews.is_empty());
         self.previews.iter().map(|one| one.deadline).chain(next_start).min()
     }
 
@@ -173,10 +172,10 @@ impl Surveys {
             let is_stored = bundle.as_ref().is_some_and(|bundle| bundle.complete);
             let live = self.live.load(&queued.channel);
             if let Some(live) =
-                live.filter(|_| is_stored && self.free_at.is_some_and(|at| at <= now))
+                live.filter(|_| is_stored && self.cooldown_end.is_some_and(|at| at <= now))
             {
-                self.free_at = None;
-                let run = run(self.stager.clone(), live, queued.candidate);
+                self.cooldown_end = None;
+                let run = run_preview(self.stager.clone(), live, queued.candidate);
                 fx.spawn(async move {
                     let started = Instant::now();
                     let (reply, took) = (run.await, started.elapsed());
@@ -208,7 +207,7 @@ impl Surveys {
         peers: &mut Peers,
         fx: &mut Effects,
     ) {
-        self.free_at = Some(fx.now().plus(took * COOLDOWN_FACTOR));
+        self.cooldown_end = Some(fx.now().plus(took * COOLDOWN_FACTOR));
         self.reply(requester, reply, replica, peers, fx);
         self.poll(replica, peers, fx);
     }
@@ -219,7 +218,7 @@ fn failed(reason: &str) -> Reply {
 }
 
 /// Stages the candidate as a release would, and evaluates the sample.
-async fn run(stager: Arc<Stager>, live: Arc<Live>, candidate: Digest) -> Reply {
+async fn run_preview(stager: Arc<Stager>, live: Arc<Live>, candidate: Digest) -> Reply {
     let staged = match stager.stage_when_idle(&candidate).await {
         Ok(staged) => staged,
         Err(error) => {

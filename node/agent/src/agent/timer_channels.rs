@@ -13,7 +13,6 @@ pub(crate) struct TimerChannels {
     pub(crate) channels: Vec<TimerChannel>,
 }
 
-/// The state of a channel that its timers depend on.
 #[derive(Debug, Clone)]
 pub(crate) struct TimerChannel {
     /// `<ruleset>/<name>`.
@@ -27,7 +26,7 @@ pub(crate) struct TimerChannel {
 
 impl TimerChannels {
     /// Collects all channels that are not deleted. `now_ms` is the wall clock, if peers agree with it.
-    pub(super) fn of(
+    pub(super) fn collect(
         replica: &Replica,
         kills: &cairn_control::kill::Kills,
         now_ms: Option<u64>,

@@ -86,7 +86,6 @@ impl Uploads {
         }
     }
 
-    /// Sends the result to every caller that is waiting for the bundle.
     pub(super) fn finish(&mut self, digest: &Digest, result: &Result<(), AddBundleError>) {
         for waiting in self.waiting.remove(digest).unwrap_or_default() {
             let _ = waiting.reply.send(result.clone());
@@ -95,7 +94,7 @@ impl Uploads {
 
     /// Returns the digests used by uploads that are being written. The replica does not know these uploads
     /// yet, and may remove an older bundle that shares their fragments.
-    pub(super) fn content(&self) -> impl Iterator<Item = Digest> {
+    pub(super) fn pinned_content(&self) -> impl Iterator<Item = Digest> {
         let announced = self.waiting.values().flatten().filter_map(|one| match &one.announcement {
             Some(Input::BundleAdded { head, blobs, .. }) => Some((head, blobs)),
             _ => None,

@@ -78,7 +78,7 @@ pub(super) async fn ensure_registered(
     coordinator: &dyn Coordinator,
 ) -> Result<(), AddBundleError> {
     let newest = read(agent, Store::heads).await?;
-    if has_newest(coordinator, &newest).await? {
+    if wait_for_newest(coordinator, &newest).await? {
         return Ok(());
     }
     // No other controller restored the versions in time.
@@ -86,12 +86,11 @@ pub(super) async fn ensure_registered(
     Ok(register_missing(coordinator, versions).await?)
 }
 
-/// Waits until the coordinator has the fleet's newest versions, which every node knows. Returns false on
-/// timeout.
+/// Waits for the coordinator to have the newest versions, which every node knows. False on timeout.
 ///
 /// A missing version means data loss, which may include older versions unknown to this node. The watching
 /// controllers register all of them again, newest last.
-async fn has_newest(
+async fn wait_for_newest(
     coordinator: &dyn Coordinator,
     newest: &[BundleHead],
 ) -> Result<bool, CoordinatorError> {
@@ -168,7 +167,7 @@ async fn read<T: Send + 'static>(
             let (code, reason) = ("store".to_owned(), error.to_string());
             Err(AddBundleError::Rejected { code, reason })
         }
-        Err(_) => Err(AddBundleError::Stopped(agent.stopped())),
+        Err(_) => Err(AddBundleError::Stopped(agent.stopped_error())),
     }
 }
 
@@ -210,7 +209,7 @@ mod tests {
         let all: Vec<_> = (0..30).map(|minor| head(&format!("1.{minor}.0"), minor)).collect();
         let newest = &all[28..];
         let (found, registered) = tokio::join!(
-            has_newest(&*coordinator, newest),
+            wait_for_newest(&*coordinator, newest),
             register_missing(&*coordinator, all.clone())
         );
         assert_eq!((found, registered), (Ok(true), Ok(())));

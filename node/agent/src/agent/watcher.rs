@@ -1,7 +1,6 @@
 //! The task of a controller that watches the coordinator.
 //!
-//! The watcher probes etcd with a write every 5 s, because an etcd that is out of space still answers
-//! reads.
+//! It probes etcd with a write every 5 s, because an etcd that is out of space still answers reads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +13,6 @@ use tokio::sync::{Notify, mpsc};
 use super::archive::{ArchiveError, Archiver};
 use super::event::Event;
 
-/// Interval between checks that the coordinator accepts writes.
 const PROBE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Interval between rechecks of a prefix that belongs to another fleet.
@@ -29,7 +27,7 @@ pub(super) struct Watcher {
     /// This node's entry in the registry.
     pub(super) node: NodeRecord,
     /// Sequence number that distinguishes this watch from earlier watches.
-    pub(super) watch: u64,
+    pub(super) watch_id: u64,
     /// Bounded, so that a busy event loop applies backpressure to the watch.
     pub(super) events: mpsc::WeakSender<Event>,
 }
@@ -58,11 +56,10 @@ impl Watcher {
     }
 
     async fn report(&self, event: WatchEvent) -> Option<()> {
-        self.send(Event::Coordinator { watch: self.watch, event }).await
+        self.send(Event::Coordinator { watch: self.watch_id, event }).await
     }
 
-    /// Forwards watch events to the event loop until the prefix turns out to be foreign. Returns `None` once
-    /// the agent stops.
+    /// Forwards watch events until the prefix proves to be another fleet's. `None` once the agent stops.
     async fn forward(&self, identified: &Notify) -> Option<FleetMismatch> {
         let mut batches = self.coordinator.watch().ready_chunks(BATCH_MAX);
         let mut is_restored = false;
@@ -74,7 +71,7 @@ impl Watcher {
             is_restored &= !batch
                 .iter()
                 .any(|event| is_link(event) || matches!(event, WatchEvent::Synced { .. }));
-            // A record that does not verify would be replaced by ours. It may need a later key list instead.
+            // An unverifiable record may need a newer key list, so restore that before overwriting it.
             is_restored &= batch.iter().all(|event| match (event, &self.archiver) {
                 (WatchEvent::Channel { record, .. }, Some(archiver)) => archiver.accepts(record),
                 _ => true,
@@ -98,7 +95,7 @@ impl Watcher {
         let Some(archiver) = &self.archiver else { return Some(Ok(())) };
         let mut was_unreachable = false;
         loop {
-            let checked = match archiver.identify(false).await {
+            let checked = match archiver.verify_fleet(false).await {
                 Ok(()) if !is_restored => archiver.reconcile_notices().await,
                 identified => identified,
             };
@@ -137,7 +134,7 @@ impl Watcher {
                     Err(CoordinatorError::Unreachable { .. }) => continue,
                     probed => probed.err().map(|error| error.to_string()),
                 };
-                self.send(Event::Probed { watch: self.watch, refusal }).await;
+                self.send(Event::Probed { watch: self.watch_id, refusal }).await;
             }
         };
         match &self.archiver {

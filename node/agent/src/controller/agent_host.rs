@@ -50,7 +50,7 @@ impl AgentHost {
         let (mut versions, mut held_from_ms) = (Vec::new(), None);
         for directive in record.chain.iter().filter_map(|one| Directive::decode(&one.body).ok()) {
             let since_ms = i64::try_from(directive.time_ms).unwrap_or(i64::MAX);
-            let digest = served(&directive).digest;
+            let digest = majority_version(&directive).digest;
             used.insert(digest);
             match self.versions.get(&channel, &digest).await {
                 Version::Ready { timers, .. } => {
@@ -74,8 +74,8 @@ impl AgentHost {
     }
 }
 
-/// Returns the version that most nodes serve, which is the baseline during a staged rollout.
-fn served(directive: &Directive) -> &BundleRef {
+/// During a staged rollout, most nodes serve the baseline.
+fn majority_version(directive: &Directive) -> &BundleRef {
     directive.rollout.as_ref().map_or(&directive.target, |rollout| &rollout.baseline)
 }
 
@@ -212,7 +212,7 @@ impl Host for AgentHost {
             .boxed()
     }
 
-    fn is_lowest(&self) -> BoxFuture<'_, bool> {
+    fn is_fallback_leader(&self) -> BoxFuture<'_, bool> {
         async move { self.agent.is_timer_fallback().await.unwrap_or_default() }.boxed()
     }
 
@@ -296,14 +296,14 @@ impl Host for AgentHost {
         .boxed()
     }
 
-    fn fired(&self, instant: &Instant, count: usize) {
+    fn record_fired(&self, instant: &Instant, count: usize) {
         let Instant { channel, timer, at_ms, .. } = instant;
         let late_ms = now_ms().saturating_sub(*at_ms);
         tracing::info!(channel, timer, at_ms, late_ms, count, "timer fired");
         self.agent.metrics().timers_fired(1);
     }
 
-    fn skipped(&self, skipped: &Skipped) {
+    fn record_skipped(&self, skipped: &Skipped) {
         let Skipped { channel, timer, first_ms, last_ms, count, has_more, reason } = skipped;
         tracing::warn!(
             channel,
@@ -318,7 +318,7 @@ impl Host for AgentHost {
         self.agent.metrics().timers_skipped(u64::try_from(*count).unwrap_or(u64::MAX));
     }
 
-    fn failed(&self, instant: &Instant, reason: &str) {
+    fn record_failed(&self, instant: &Instant, reason: &str) {
         let Instant { channel, timer, at_ms, .. } = instant;
         tracing::error!(channel, timer, at_ms, reason, "cannot fire timer instant; skipped");
         self.agent.metrics().timers_skipped(1);
@@ -343,7 +343,7 @@ mod tests {
         for error in [full, log, late, unknown] {
             assert!(matches!(classify(&error), FireError::Transient(_)), "{error}");
         }
-        let large = PublishError::Limit { what: "payload bytes", actual: 2, limit: 1 };
+        let large = PublishError::Limit { subject: "payload bytes", actual: 2, limit: 1 };
         assert!(matches!(classify(&large), FireError::Permanent(_)));
     }
 }

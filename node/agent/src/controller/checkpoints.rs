@@ -11,8 +11,7 @@ use tokio::time::Instant as Monotonic;
 
 use super::host::{Broadcast, Host};
 
-/// Interval between gossiped checkpoints, which every node writes to disk. Event keys deduplicate the
-/// instants in between.
+/// Interval between gossiped checkpoints, which all nodes persist. Event keys deduplicate in between.
 const GOSSIP_PERIOD: Duration = Duration::from_secs(600);
 /// Backoff after a failed request, so that a slow etcd delays few instants.
 const BACKOFF: Duration = Duration::from_secs(3);
@@ -23,24 +22,25 @@ const FAILURES_MAX: u32 = 3;
 #[derive(Default)]
 pub(super) struct Checkpoints {
     ledgers: BTreeMap<String, Ledger>,
-    gossiped: BTreeMap<String, Monotonic>,
+    gossiped_at: BTreeMap<String, Monotonic>,
     /// Time of the last failed request, and the number of consecutive failures.
-    failed: Option<(Monotonic, u32)>,
+    last_failure: Option<(Monotonic, u32)>,
     /// False for a fallback leader, which does not write to etcd because etcd is unavailable.
     pub(super) is_elected: bool,
 }
 
 impl Checkpoints {
     async fn request<T>(&mut self, request: impl Future<Output = Result<T, String>>) -> Option<T> {
-        if self.failed.is_some_and(|(at, _)| at.elapsed() < BACKOFF) {
+        if self.last_failure.is_some_and(|(at, _)| at.elapsed() < BACKOFF) {
             return None;
         }
-        let (result, failures) = (request.await, self.failed.take().map_or(0, |(_, count)| count));
+        let (result, failures) =
+            (request.await, self.last_failure.take().map_or(0, |(_, count)| count));
         if let Err(error) = &result {
             if failures == 0 {
                 tracing::warn!(error, "cannot access the timer checkpoints in etcd; retrying");
             }
-            self.failed = Some((Monotonic::now(), failures.saturating_add(1)));
+            self.last_failure = Some((Monotonic::now(), failures.saturating_add(1)));
         }
         result.ok()
     }
@@ -51,7 +51,7 @@ impl Checkpoints {
 
     /// Adds etcd's checkpoint to the first view of a channel. Returns false if the channel has to wait.
     pub(super) async fn restore(&mut self, host: &impl Host, view: &mut View, now_ms: i64) -> bool {
-        let has_timers = view.versions.iter().any(|epoch| !epoch.timers.is_empty());
+        let has_timers = view.versions.iter().any(|version| !version.timers.is_empty());
         if !has_timers || self.ledgers.contains_key(&view.channel) {
             return true;
         }
@@ -59,7 +59,9 @@ impl Checkpoints {
             true => self.request(host.load_progress(&view.channel)).await,
             false => None,
         };
-        if view.handled_ms.is_none() && self.failed.is_some_and(|(_, count)| count < FAILURES_MAX) {
+        if view.handled_ms.is_none()
+            && self.last_failure.is_some_and(|(_, count)| count < FAILURES_MAX)
+        {
             return false;
         }
         let ledger = Ledger::new(read.flatten(), now_ms);
@@ -79,7 +81,7 @@ impl Checkpoints {
     }
 
     /// Records that an event of this instant is in the log.
-    pub(super) fn fired(&mut self, instant: &Instant, dot: Dot) {
+    pub(super) fn record_fired(&mut self, instant: &Instant, dot: Dot) {
         if let Some(ledger) = self.ledgers.get_mut(&instant.channel) {
             ledger.record_fired(FiredEvent { instant_ms: instant.at_ms, dot });
         }
@@ -111,10 +113,10 @@ impl Checkpoints {
             let Some(ledger) = self.ledgers.get_mut(channel) else { continue };
             ledger.mark_handled(until_ms, replication);
             if let Some(completed_ms) = ledger.completed_ms()
-                && self.gossiped.get(channel).is_none_or(|at| at.elapsed() >= GOSSIP_PERIOD)
+                && self.gossiped_at.get(channel).is_none_or(|at| at.elapsed() >= GOSSIP_PERIOD)
             {
                 host.gossip_checkpoint(channel.to_owned(), completed_ms).await;
-                self.gossiped.insert(channel.to_owned(), Monotonic::now());
+                self.gossiped_at.insert(channel.to_owned(), Monotonic::now());
             }
             if let Some(record) = ledger.record_to_write(now_ms)
                 && self.store(host, channel, record).await

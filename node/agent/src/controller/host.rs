@@ -1,4 +1,4 @@
-//! The interface that the controller needs from its node.
+//! The interface that the controller needs from its node. An *instant* is one occurrence of a timer.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,6 @@ pub enum FireError {
     Stopped,
 }
 
-/// A snapshot of the clock and all channels.
 #[derive(Debug)]
 pub struct Snapshot {
     /// Wall-clock time in milliseconds since the Unix epoch; `None` while it disagrees with most peers.
@@ -60,18 +59,13 @@ pub trait Host: Send + Sync + 'static {
     /// Frees the versions that [`Host::snapshot`] caches. Called when this node loses leadership.
     fn clear_cache(&self);
 
-    /// Gossips to future leaders that every instant of a channel up to `until_ms` is handled. Does not wait
-    /// for replication.
+    /// Gossips that all instants up to `until_ms` are handled. Does not wait for replication.
     fn gossip_checkpoint(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()>;
 
-    /// Returns whether this node is the live controller with the lowest id or, if there is no live
-    /// controller, the lowest long-lived agent.
-    fn is_lowest(&self) -> BoxFuture<'_, bool>;
+    /// Returns whether this node has the lowest id of the live controllers, or else of the long-lived agents.
+    fn is_fallback_leader(&self) -> BoxFuture<'_, bool>;
 
-    /// Evaluates the events of an instant.
-    ///
-    /// # Errors
-    /// Returns a message if the version is no longer stored or the evaluation fails.
+    /// Evaluates the events of an instant. Fails if the version is gone or the evaluation fails.
     fn broadcasts<'a>(
         &'a self,
         instant: &'a Instant,
@@ -104,13 +98,13 @@ pub trait Host: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<Dot, FireError>>;
 
     /// Logs and counts an instant that fired `count` events.
-    fn fired(&self, instant: &Instant, count: usize);
+    fn record_fired(&self, instant: &Instant, count: usize);
 
     /// Logs and counts skipped instants.
-    fn skipped(&self, skipped: &Skipped);
+    fn record_skipped(&self, skipped: &Skipped);
 
     /// Logs and counts an instant that failed permanently.
-    fn failed(&self, instant: &Instant, reason: &str);
+    fn record_failed(&self, instant: &Instant, reason: &str);
 }
 
 // Former names.

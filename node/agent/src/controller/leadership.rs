@@ -16,7 +16,6 @@ pub struct LeaderState {
 }
 
 impl LeaderState {
-    /// Starts without a known leader.
     #[must_use]
     pub fn new(now_ms: i64) -> LeaderState {
         LeaderState { elected: None, lost_since_ms: now_ms }
@@ -35,7 +34,6 @@ impl LeaderState {
         }
     }
 
-    /// Whether the coordinator has elected this node.
     #[must_use]
     pub fn is_elected(&self) -> bool {
         self.elected == Some(true)

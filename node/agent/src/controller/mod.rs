@@ -67,8 +67,7 @@ impl Drop for ControllerHandle {
     }
 }
 
-/// Spawns the controller's tasks, which run in the leader election until the handle is dropped or the agent
-/// stops.
+/// Spawns the controller's tasks, which run until the handle is dropped or the agent stops.
 pub fn spawn(agent: AgentHandle) -> ControllerHandle {
     let host = Arc::new(agent_host::AgentHost::new(agent.clone()));
     let timers = tokio::spawn(run::run(host));

@@ -11,7 +11,6 @@ use tokio::time::MissedTickBehavior;
 use super::evidence::EvidenceStore;
 use crate::agent::{AgentHandle, ProposeError};
 
-/// Interval between polls of the control plane for decisions.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// The backoff after a directive could not be written.
 const BACKOFF: Duration = Duration::from_secs(2);

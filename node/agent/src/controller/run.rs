@@ -18,8 +18,7 @@ use super::leadership::LeaderState;
 /// Maximum interval between clock reads, so that a clock step is noticed.
 const POLL_PERIOD: Duration = Duration::from_millis(500);
 
-/// A wall-clock jump larger than this between two polls means that the clock was set or the host was
-/// suspended.
+/// A larger wall-clock jump between two polls means that the clock was set or the host was suspended.
 const CLOCK_STEP_MS: u64 = 60_000;
 
 /// Number of instants whose keys are looked up in one batch.
@@ -118,10 +117,9 @@ impl<H: Host> TimerLoop<H> {
         i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// Takes or gives up leadership if it has changed.
     async fn update_leadership(&mut self) {
         let now_ms = self.monotonic_ms();
-        let lowest = self.election.needs_fallback(now_ms) && self.host.is_lowest().await;
+        let lowest = self.election.needs_fallback(now_ms) && self.host.is_fallback_leader().await;
         let leads = self.election.is_leader(lowest, now_ms);
         if leads == self.is_leader {
             return;
@@ -189,7 +187,7 @@ impl<H: Host> TimerLoop<H> {
         let mut skipped = Vec::new();
         let next_ms = timers.tick(now_ms, &mut skipped);
         for skipped in &skipped {
-            self.host.skipped(skipped);
+            self.host.record_skipped(skipped);
         }
         let ms = next_ms.and_then(|next_ms| u64::try_from(next_ms - now_ms).ok());
         let until_next = ms.map_or(POLL_PERIOD, Duration::from_millis);
@@ -210,7 +208,7 @@ impl<H: Host> TimerLoop<H> {
                 return true;
             }
             // Every node would fail the same way, so log the failure and continue.
-            Err(FireError::Permanent(reason)) => self.host.failed(&instant, &reason),
+            Err(FireError::Permanent(reason)) => self.host.record_failed(&instant, &reason),
             Err(FireError::Stopped) => return false,
         }
         self.retry = None;
@@ -236,17 +234,17 @@ impl<H: Host> TimerLoop<H> {
             // Already published by an earlier attempt or another node. A duplicate would be suppressed, but
             // still be replicated to every node.
             if let Some(event) = known.get(&broadcast.key) {
-                event.iter().for_each(|dot| self.checkpoints.fired(instant, *dot));
+                event.iter().for_each(|dot| self.checkpoints.record_fired(instant, *dot));
                 continue;
             }
             let may_repeat = self.checkpoints.claim(self.host.as_ref(), instant).await;
             let dot = self.host.publish(broadcast, may_repeat).await?;
-            self.checkpoints.fired(instant, dot);
+            self.checkpoints.record_fired(instant, dot);
             count += 1;
         }
         // Do not count an instant that was already fired, by another leader or while the clock was ahead.
         if count > 0 || keys.is_empty() {
-            self.host.fired(instant, count);
+            self.host.record_fired(instant, count);
         }
         Ok(())
     }
@@ -292,7 +290,7 @@ async fn fired_states<H: Host>(
         Some(broadcasts) if broadcasts.is_empty() => Presence::NoEvents,
         Some(broadcasts) => {
             let present = broadcasts.iter().filter_map(|one| arrived.get(&one.key));
-            present.clone().flatten().for_each(|dot| checkpoints.fired(instant, *dot));
+            present.clone().flatten().for_each(|dot| checkpoints.record_fired(instant, *dot));
             if present.count() == broadcasts.len() { Presence::All } else { Presence::NotAll }
         }
     });

@@ -44,7 +44,7 @@ struct FakeHost {
     replicated: Mutex<BTreeSet<EventKey>>,
     /// Errors that the next calls to `publish` return.
     errors: Mutex<Vec<FireError>>,
-    epoch: LiveVersion,
+    version: LiveVersion,
     /// The gossiped checkpoint.
     handled_ms: Mutex<Option<i64>>,
     etcd: Mutex<Progress>,
@@ -66,7 +66,7 @@ impl Host for FakeHost {
     }
 
     fn snapshot(&self) -> BoxFuture<'_, Option<Snapshot>> {
-        let (channel, versions) = (CHANNEL.to_owned(), vec![self.epoch.clone()]);
+        let (channel, versions) = (CHANNEL.to_owned(), vec![self.version.clone()]);
         let handled_ms = *self.handled_ms.lock().unwrap();
         let views = vec![View { channel, versions, held_from_ms: None, handled_ms }];
         let is_in_sync = !self.is_skewed.load(Ordering::SeqCst);
@@ -87,7 +87,7 @@ impl Host for FakeHost {
         async {}.boxed()
     }
 
-    fn is_lowest(&self) -> BoxFuture<'_, bool> {
+    fn is_fallback_leader(&self) -> BoxFuture<'_, bool> {
         async { false }.boxed()
     }
 
@@ -155,13 +155,13 @@ impl Host for FakeHost {
         async move { result }.boxed()
     }
 
-    fn fired(&self, _: &Instant, _: usize) {}
+    fn record_fired(&self, _: &Instant, _: usize) {}
 
-    fn skipped(&self, skipped: &Skipped) {
+    fn record_skipped(&self, skipped: &Skipped) {
         let _ = self.actions.send(Action::Skipped(skipped.count));
     }
 
-    fn failed(&self, instant: &Instant, _: &str) {
+    fn record_failed(&self, instant: &Instant, _: &str) {
         let _ = self.actions.send(Action::Failed(instant.at_ms - START));
     }
 }
@@ -199,7 +199,7 @@ impl Harness {
         };
         let timers = [Timer::new("hunt", &def).unwrap()].into();
         let digest = Digest::of(b"bundle");
-        let epoch = LiveVersion { generation: 1, digest, since_ms: START + 1, timers };
+        let version = LiveVersion { generation: 1, digest, since_ms: START + 1, timers };
         let (election, campaign) = mpsc::unbounded_channel();
         let (change, changes) = mpsc::unbounded_channel();
         let (sender, actions) = mpsc::unbounded_channel();
@@ -211,7 +211,7 @@ impl Harness {
             changes: Mutex::new(Some(changes)),
             replicated: Mutex::default(),
             errors: Mutex::default(),
-            epoch,
+            version,
             handled_ms: Mutex::default(),
             etcd: Mutex::default(),
         });
@@ -220,7 +220,7 @@ impl Harness {
 
     fn mark_fired(&self, second: i64) {
         let channel = CHANNEL.to_owned();
-        let (timer, digest) = ("tick".to_owned(), self.host.epoch.digest);
+        let (timer, digest) = ("tick".to_owned(), self.host.version.digest);
         let at_ms = START + second * 1_000;
         let instant = Instant { channel, timer, at_ms, digest };
         self.host.replicated.lock().unwrap().insert(key(&instant, "rule", "spawn", 0));
@@ -346,7 +346,7 @@ impl ManualLoop {
     }
 
     /// Sets the clock to `seconds`, and returns the instants that the loop then publishes.
-    async fn at(&mut self, seconds: i64) -> Vec<i64> {
+    async fn advance_to(&mut self, seconds: i64) -> Vec<i64> {
         self.harness.set_clock(seconds);
         self.harness.change.send(()).unwrap();
         // Handle the election and the change, then drain the queue.
@@ -372,10 +372,10 @@ async fn clock_correction_neither_stalls_nor_repeats_timers() {
     let harness = Harness::prepare(Missed::Fire, 0);
     (1..=10).for_each(|second| harness.mark_fired(second));
     let mut leader = ManualLoop::elected(harness, 3_600);
-    assert_eq!(leader.at(3_605).await, [3_601, 3_602, 3_603, 3_604, 3_605]);
-    assert_eq!(leader.at(10).await, [0; 0]);
-    assert_eq!(leader.at(12).await, [11, 12]);
-    assert_eq!(leader.at(3_606).await, [3_606]);
+    assert_eq!(leader.advance_to(3_605).await, [3_601, 3_602, 3_603, 3_604, 3_605]);
+    assert_eq!(leader.advance_to(10).await, [0; 0]);
+    assert_eq!(leader.advance_to(12).await, [11, 12]);
+    assert_eq!(leader.advance_to(3_606).await, [3_606]);
 }
 
 /// A host with a dead RTC battery leads before NTP sets its clock. The keys of earlier instants have expired.
@@ -383,20 +383,20 @@ async fn clock_correction_neither_stalls_nor_repeats_timers() {
 async fn slow_clock_does_not_rewind_checkpoint() {
     let mut leader = ManualLoop::elected(Harness::prepare(Missed::Fire, 0), 50);
     let long_ago = -1_000_000_000;
-    assert_eq!(leader.at(long_ago).await, [0; 0]);
-    assert_eq!(leader.at(long_ago + 1).await, [long_ago + 1]);
+    assert_eq!(leader.advance_to(long_ago).await, [0; 0]);
+    assert_eq!(leader.advance_to(long_ago + 1).await, [long_ago + 1]);
     assert_eq!(*leader.harness.host.handled_ms.lock().unwrap(), Some(START + 50_000));
-    assert_eq!(leader.at(52).await, [51, 52]);
+    assert_eq!(leader.advance_to(52).await, [51, 52]);
 }
 
 #[tokio::test]
 async fn skewed_clock_fires_nothing_and_writes_no_checkpoint() {
     let mut leader = ManualLoop::elected(Harness::prepare(Missed::Fire, 0), 50);
     leader.harness.host.is_skewed.store(true, Ordering::SeqCst);
-    assert_eq!(leader.at(3_600).await, [0; 0]);
+    assert_eq!(leader.advance_to(3_600).await, [0; 0]);
     assert_eq!(*leader.harness.host.handled_ms.lock().unwrap(), Some(START + 50_000));
     leader.harness.host.is_skewed.store(false, Ordering::SeqCst);
-    assert_eq!(leader.at(52).await, [51, 52]);
+    assert_eq!(leader.advance_to(52).await, [51, 52]);
 }
 
 #[tokio::test]

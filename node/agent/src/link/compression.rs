@@ -38,8 +38,7 @@ mod tests {
 
     use super::*;
 
-    /// Every later release must decode this golden frame, although its compressor may produce different
-    /// bytes.
+    /// Every later release must decode this frame, even if its compressor produces different bytes.
     #[test]
     fn decodes_golden_protocol_4_frame() {
         let sample = include_bytes!("golden/compressed-4.bin");

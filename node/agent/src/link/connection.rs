@@ -82,8 +82,7 @@ impl Connection {
             }
             let Some(frame) = frame else { continue };
             let (peer, connection) = (self.peer, self.id);
-            // A full channel pauses reading, so TCP applies backpressure to the peer. Nothing else is
-            // buffered.
+            // A full channel pauses reading, so TCP applies backpressure. Nothing else is buffered.
             let sent = self.events.send(LinkEvent::Received { peer, connection, frame }).await;
             if sent.is_err() {
                 return LinkError::Closed;

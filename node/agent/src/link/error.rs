@@ -9,8 +9,7 @@ use cairn_merkle::Digest;
 use cairn_trust::tls::HandshakeError;
 use thiserror::Error;
 
-/// The reason a link closed or could not be established. Queued frames are lost, and anti-entropy repairs the
-/// loss.
+/// The reason a link closed or failed to open. Queued frames are lost until anti-entropy repairs them.
 #[derive(Debug, Error)]
 pub enum LinkError {
     /// The TLS handshake failed: the remote end is not a cluster member, or not an agent.

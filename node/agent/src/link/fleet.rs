@@ -15,10 +15,7 @@ impl Links {
         *self.handshaker.fleet.borrow()
     }
 
-    /// Adopts a fleet's id, unless this node has one.
-    ///
-    /// # Errors
-    /// Fails if this node belongs, or is pinned, to another fleet.
+    /// Adopts a fleet's id, unless this node has one. Fails if it belongs, or is pinned, to another fleet.
     pub fn join(
         &mut self,
         fleet: Option<FleetId>,
@@ -34,12 +31,11 @@ impl Links {
     }
 
     /// Records that etcd has responded, so a node that still has no fleet may adopt a peer's.
-    pub fn etcd_answered(&self) {
+    pub fn on_etcd_response(&self) {
         self.handshaker.etcd_first_until.send_if_modified(|until| until.take().is_some());
     }
 
-    /// Describes the latest refusal of another fleet's node, which is either a seed or keeps dialing this
-    /// node.
+    /// Describes the latest refusal of another fleet's node: a seed, or a node that keeps dialing in.
     pub fn foreign_peer(&self) -> Option<String> {
         self.refusals.foreign()
     }
@@ -51,7 +47,7 @@ impl Links {
 
     /// Sends this node's fleet id to a peer.
     pub(super) fn announce(&mut self, peer: Peer, inputs: &mut Vec<Input>) {
-        let hello = Frame::new(Body::Hello(self.handshaker.hello_of(self.fleet())));
+        let hello = Frame::new(Body::Hello(self.handshaker.hello_for(self.fleet())));
         if self.send(peer, None, Class::Directive, &hello).is_err() {
             inputs.push(Input::Disconnected { peer });
         }

@@ -45,7 +45,7 @@ pub struct Authenticated {
     pub(super) protocol: u16,
     pub(super) fleet: Option<FleetId>,
     /// The fleet that this node named in its hello.
-    pub(super) announced: Option<FleetId>,
+    pub(super) own_fleet: Option<FleetId>,
     pub(super) stream: SecureStream,
 }
 
@@ -54,7 +54,7 @@ const ETCD_WAIT: Duration = Duration::from_millis(500);
 
 impl Handshaker {
     /// Returns this node's hello as a member of `fleet`, without a proof.
-    pub(super) fn hello_of(&self, fleet: Option<FleetId>) -> Hello {
+    pub(super) fn hello_for(&self, fleet: Option<FleetId>) -> Hello {
         let hello = self.hello.clone();
         Hello { fleet, game_channels: fleet.and(hello.game_channels), ..hello }
     }
@@ -87,9 +87,9 @@ impl Handshaker {
             };
             let binding = stream.binding();
             let proof = self.identity.prove_link(side, &binding);
-            let announced = *self.fleet.borrow();
+            let own_fleet = *self.fleet.borrow();
             let hello =
-                Frame::new(Body::Hello(Hello { proof, ..self.hello_of(announced) })).encode()?;
+                Frame::new(Body::Hello(Hello { proof, ..self.hello_for(own_fleet) })).encode()?;
             let failed = |source| LinkError::Io { action: "complete the handshake", source };
             stream.write_all(&hello).await.map_err(failed)?;
             stream.flush().await.map_err(failed)?;
@@ -114,7 +114,7 @@ impl Handshaker {
                 addr: hello.addr,
                 protocol,
                 fleet: hello.fleet,
-                announced,
+                own_fleet,
                 stream,
             })
         };

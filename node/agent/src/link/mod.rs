@@ -89,8 +89,7 @@ pub enum Target {
     Seed(Address),
 }
 
-/// Maximum number of recorded seed errors, at which all are cleared. Seeds are redialed continually, so
-/// current errors reappear.
+/// Number of seed errors at which all are cleared. Current errors reappear on the next dial.
 const SEED_ERRORS_MAX: usize = 256;
 
 /// Timeout at shutdown for flushing the queues, and again for closing the links.
@@ -108,8 +107,7 @@ pub struct LinkLimits {
     pub idle_timeout: Duration,
     /// Timeout for connecting, for the handshake, and for each write.
     pub connect_timeout: Duration,
-    /// Time after startup that a node without a fleet id waits for its coordinator's id before adopting a
-    /// peer's.
+    /// Time after startup that a node waits for its coordinator's fleet id before adopting a peer's.
     pub fleet_wait: Duration,
     /// The fleets that this node may join.
     pub fleet_pin: Pin,
@@ -157,8 +155,7 @@ struct Dial {
 }
 
 impl Links {
-    /// Starts accepting on `listener`. `hello` is the template for this node's handshake frame, without a
-    /// proof.
+    /// Starts accepting on `listener`. `hello` is this node's handshake frame, without a proof.
     pub fn start(
         listener: TcpListener,
         hello: Hello,
@@ -274,8 +271,7 @@ impl Links {
         self.queued_bytes.load(Ordering::Relaxed)
     }
 
-    /// Closes every connection whose credentials are no longer trusted. The core redials the peers that it
-    /// needs.
+    /// Closes every connection whose credentials are no longer trusted. The core redials as needed.
     pub fn recheck(&mut self) {
         let now = SystemTime::now();
         for handle in self.links.values_mut().flat_map(|link| &link.connections) {
@@ -392,7 +388,7 @@ impl Links {
 
     /// Registers an authenticated connection and spawns its task.
     fn on_established(&mut self, conn: Authenticated, inputs: &mut Vec<Input>) {
-        let Authenticated { peer, addr, protocol, fleet, announced, stream } = conn;
+        let Authenticated { peer, addr, protocol, fleet, own_fleet, stream } = conn;
         if peer == self.own || !self.check_fleet(peer, fleet, inputs) {
             return;
         }
@@ -431,7 +427,7 @@ impl Links {
         if first {
             inputs.push(Input::Connected { peer, addr });
         }
-        if announced != self.fleet() {
+        if own_fleet != self.fleet() {
             self.announce(peer, inputs);
         }
     }
@@ -490,10 +486,9 @@ impl Links {
 }
 
 impl Link {
-    /// Converges on one of two connections after a frame was received. `smaller` is whether this node has the
-    /// smaller id.
-    fn deduplicate(&self, received_on: u64, smaller: bool) {
-        if !smaller {
+    /// Converges on one of two connections after a frame was received.
+    fn deduplicate(&self, received_on: u64, has_smaller_id: bool) {
+        if !has_smaller_id {
             self.queue.set_writer(received_on);
         } else if self.connections.last().is_some_and(|newest| newest.id == received_on)
             && let Some(older) = self.connections.first()

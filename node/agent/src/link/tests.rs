@@ -113,7 +113,10 @@ fn signed_hello(stream: &SecureStream, identity: &Identity, hello: Hello) -> Vec
 }
 
 /// Writes `bytes`, then reads until the other side closes.
-async fn closed_after(stream: &mut (impl AsyncReadExt + AsyncWriteExt + Unpin), bytes: &[u8]) {
+async fn write_and_await_close(
+    stream: &mut (impl AsyncReadExt + AsyncWriteExt + Unpin),
+    bytes: &[u8],
+) {
     // The other side may close before the write completes.
     let _ = stream.write_all(bytes).await;
     let _ = stream.flush().await;
@@ -297,7 +300,7 @@ async fn protocol_violation_closes_only_offending_connection() {
     let mut count = 0;
     // Plaintext, then TLS with another cluster's credentials.
     for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 64]] {
-        closed_after(&mut TcpStream::connect(addr).await.unwrap(), bytes).await;
+        write_and_await_close(&mut TcpStream::connect(addr).await.unwrap(), bytes).await;
         count += 1;
     }
     assert!(credentials(2).connect(TcpStream::connect(addr).await.unwrap()).await.is_err());
@@ -307,10 +310,10 @@ async fn protocol_violation_closes_only_offending_connection() {
     for hello in [good(2), later, hello(&other, 1, &own)] {
         let mut stream = connect_tls(&one).await;
         let bytes = signed_hello(&stream, &rogue, hello);
-        closed_after(&mut stream, &bytes).await;
+        write_and_await_close(&mut stream, &bytes).await;
         count += 1;
     }
-    closed_after(&mut connect_tls(&one).await, &frame(1).encode().unwrap()).await;
+    write_and_await_close(&mut connect_tls(&one).await, &frame(1).encode().unwrap()).await;
     count += 1;
     one.await_refusals(count).await;
     // An authenticated peer that sends malformed frames.
@@ -320,7 +323,7 @@ async fn protocol_violation_closes_only_offending_connection() {
         let handshake = signed_hello(&stream, &rogue, good(1));
         stream.write_all(&handshake).await.unwrap();
         assert!(matches!(one.next().await, Input::Connected { .. }));
-        closed_after(&mut stream, bytes).await;
+        write_and_await_close(&mut stream, bytes).await;
         assert!(matches!(one.next().await, Input::Disconnected { .. }));
         count += 1;
     }

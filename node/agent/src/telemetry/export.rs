@@ -23,7 +23,7 @@ use super::{TelemetryError, http, trace};
 pub(super) fn exporter(
     warnings: &mut Vec<String>,
 ) -> Result<Option<(SdkTracerProvider, Runtime)>, TelemetryError> {
-    let environment = Environment::of_process();
+    let environment = Environment::from_process();
     let Some(Settings { protocol, endpoint, timeout, resource }) = environment.settings(warnings)
     else {
         return Ok(None);
@@ -82,7 +82,7 @@ pub(super) fn exporter(
 }
 
 /// The number of spans that this process could not export.
-pub(super) fn lost() -> Counter {
+pub(super) fn lost_spans() -> Counter {
     static LOST: OnceLock<Counter> = OnceLock::new();
     LOST.get_or_init(Counter::default).clone()
 }
@@ -108,7 +108,7 @@ impl opentelemetry_sdk::trace::SpanExporter for Exporter {
             }
             Ok(()) => {}
             Err(error) => {
-                lost().inc_by(count);
+                lost_spans().inc_by(count);
                 if !failed_before {
                     let cause = self.http.as_ref().and_then(http::Client::last_error);
                     tracing::warn!(

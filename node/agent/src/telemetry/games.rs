@@ -10,7 +10,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 
-use super::state::family;
+use super::state::encode_gauges;
 
 /// Reads the live table at each scrape.
 #[derive(Clone, Debug, Default)]
@@ -49,12 +49,12 @@ impl Collector for GameMetrics {
         };
         let encoder = &mut encoder;
         let descriptor = ("evaluations", "Successful evaluations, by games and by this agent.");
-        counters(encoder, descriptor, by("trigger", |counts| &counts.evaluations))?;
+        encode_counters(encoder, descriptor, by("trigger", |counts| &counts.evaluations))?;
         let descriptor =
             ("evaluation_errors", "Evaluations that failed, in games and in this agent.");
-        counters(encoder, descriptor, by("trigger", |counts| &counts.errors))?;
+        encode_counters(encoder, descriptor, by("trigger", |counts| &counts.errors))?;
         let descriptor = ("rule_fires", "Evaluations in which the rule fired.");
-        counters(encoder, descriptor, by("rule", |counts| &counts.fires))?;
+        encode_counters(encoder, descriptor, by("rule", |counts| &counts.fires))?;
         let drops = channels.iter().flat_map(|one| {
             one.counts.drops.iter().flat_map(move |(table, items)| {
                 items.iter().map(move |(item, count)| {
@@ -62,7 +62,7 @@ impl Collector for GameMetrics {
                 })
             })
         });
-        counters(encoder, ("drops", "Drops of the item, whatever their quantity."), drops)?;
+        encode_counters(encoder, ("drops", "Drops of the item, whatever their quantity."), drops)?;
         for (descriptor, only_stuck) in [
             (("games", "Game processes that are connected through an SDK."), false),
             (("games_stuck", "Game processes that do not follow the live version."), true),
@@ -72,14 +72,13 @@ impl Collector for GameMetrics {
                     one.games.iter().filter(|games| !only_stuck || games.stuck_on.is_some());
                 ([("channel", &*one.name)], games.map(|games| u64::from(games.count)).sum())
             });
-            family(encoder, descriptor, samples)?;
+            encode_gauges(encoder, descriptor, samples)?;
         }
         Ok(())
     }
 }
 
-/// Encodes one counter with a sample for each label set.
-fn counters<'a, const N: usize>(
+fn encode_counters<'a, const N: usize>(
     encoder: &mut DescriptorEncoder,
     (name, help): (&str, &str),
     samples: impl Iterator<Item = ([(&'a str, &'a str); N], u64)>,

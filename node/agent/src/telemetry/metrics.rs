@@ -281,7 +281,7 @@ impl Metrics {
         registry.register(
             "spans_lost",
             "Spans that this process could not export",
-            super::export::lost(),
+            super::export::lost_spans(),
         );
         registry.register(
             "generation",
@@ -319,27 +319,25 @@ impl Metrics {
     }
 
     /// Records the latency from publication on another node to acceptance on this node.
-    pub fn propagated(&self, elapsed: Duration) {
+    pub fn record_propagation(&self, elapsed: Duration) {
         self.propagation.observe(elapsed.as_secs_f64());
     }
 
-    /// Records the time taken to stage a stored bundle.
-    pub fn staged(&self, elapsed: Duration) {
+    pub fn record_staging(&self, elapsed: Duration) {
         self.staging.observe(elapsed.as_secs_f64());
     }
 
-    /// Records the time taken to activate a staged version, and its generation.
-    pub fn activated(&self, channel: &str, generation: u64, elapsed: Duration) {
+    pub fn record_activation(&self, channel: &str, generation: u64, elapsed: Duration) {
         self.activation.observe(elapsed.as_secs_f64());
-        self.generation(channel, generation);
+        self.set_generation(channel, generation);
     }
 
-    pub fn generation(&self, channel: &str, generation: u64) {
+    pub fn set_generation(&self, channel: &str, generation: u64) {
         let label = ChannelLabel { channel: channel.to_owned() };
         self.generation.get_or_create(&label).set(gauge(generation));
     }
 
-    pub fn delivered(&self, count: u64) {
+    pub fn add_delivered(&self, count: u64) {
         self.delivered.inc_by(count);
     }
 
@@ -388,60 +386,51 @@ impl Metrics {
         self.consumer_gaps.inc();
     }
 
-    /// Counts a staged rollout that this node rolled back.
     pub fn automatic_rollback(&self) {
         self.automatic_rollbacks.inc();
     }
 
-    /// Replaces the snapshot of this node's role and channels.
-    pub(crate) fn state(&self, state: NodeState) {
+    pub(crate) fn set_state(&self, state: NodeState) {
         self.state.set(state);
     }
 
-    /// Sets the total size of all send queues.
-    pub fn queue_bytes(&self, bytes: usize) {
+    pub fn set_queue_bytes(&self, bytes: usize) {
         self.queue_bytes.set(gauge(bytes as u64));
     }
 
-    /// Sets the event log's size, its size limit and the age of its oldest event.
-    pub fn log(&self, (bytes, bytes_max): (u64, u64), age_ms: u64) {
+    pub fn set_event_log(&self, (bytes, bytes_max): (u64, u64), age_ms: u64) {
         self.log_bytes.set(gauge(bytes));
         self.log_bytes_max.set(gauge(bytes_max));
         self.log_age_seconds.set(gauge(age_ms / 1_000));
     }
 
-    pub fn events(&self, streams: usize, consumers: usize, dead_letters: u64) {
+    pub fn set_event_counts(&self, streams: usize, consumers: usize, dead_letters: u64) {
         self.consumers.set(gauge(consumers as u64));
         self.event_streams.set(gauge(streams as u64));
         self.dead_letters.set(gauge(dead_letters));
     }
 
-    /// Sets the number of live peers.
-    pub fn members(&self, count: usize) {
+    pub fn set_live_peers(&self, count: usize) {
         self.members.set(gauge(count as u64));
     }
 
-    /// Sets the age of the oldest unresolved divergence from a peer.
-    pub fn divergence(&self, age: Duration) {
+    pub fn set_divergence_age(&self, age: Duration) {
         self.divergence_seconds.set(age.as_secs_f64());
     }
 
-    pub fn coordinator(&self, reachable: bool) {
+    pub fn set_coordinator_reachable(&self, reachable: bool) {
         self.coordinator_reachable.set(i64::from(reachable));
     }
 
-    /// Sets the number of rules and fragments that kill switches disable.
-    pub fn disabled_rules(&self, count: usize) {
+    pub fn set_disabled_rules(&self, count: usize) {
         self.disabled_rules.set(gauge(count as u64));
     }
 
-    /// Sets whether free disk space is too low to accept events and versions.
-    pub fn disk_full(&self, full: bool) {
+    pub fn set_disk_full(&self, full: bool) {
         self.disk_full.set(i64::from(full));
     }
 
-    /// Sets the conditions that currently block rollouts or rollbacks.
-    pub fn blocked(&self, blockers: &[Blocker]) {
+    pub fn set_blockers(&self, blockers: &[Blocker]) {
         for (kind, name) in BlockerKind::ALL {
             let is_blocked = blockers.iter().any(|blocker| blocker.kind == kind);
             self.blocked.get_or_create(&KindLabel { kind: name }).set(is_blocked.into());
@@ -449,7 +438,7 @@ impl Metrics {
     }
 
     /// Sets the gauges for pending coordinator writes and etcd usage.
-    pub fn durability(&self, status: &Durability) {
+    pub fn set_durability(&self, status: &Durability) {
         let content = status.content.unwrap_or_default();
         self.not_durable.set((!status.pending.is_empty()).into());
         self.etcd_content.set(gauge(content.bytes));
@@ -457,12 +446,11 @@ impl Metrics {
     }
 
     /// Sets the expiry of this node's certificate, in seconds since the Unix epoch.
-    pub fn certificate_expiry(&self, not_after: Option<u64>) {
+    pub fn set_certificate_expiry(&self, not_after: Option<u64>) {
         self.certificate_expiry.set(gauge(not_after.unwrap_or(0)));
     }
 
-    /// Sets the Merkle root of this node's content.
-    pub fn root(&self, root: &Digest) {
+    pub fn set_content_root(&self, root: &Digest) {
         let label = RootLabel { root: root.to_string() };
         if self.root.get(&label).is_none() {
             self.root.clear();
@@ -482,11 +470,11 @@ mod tests {
     #[test]
     fn encodes_openmetrics_text() {
         let metrics = Metrics::new();
-        metrics.activated("treasure_hunt/prod", 3, Duration::from_millis(2));
+        metrics.record_activation("treasure_hunt/prod", 3, Duration::from_millis(2));
         metrics.duplicates_total(5);
         metrics.duplicates_total(5);
-        metrics.root(&Digest([1; 32]));
-        metrics.root(&Digest([2; 32]));
+        metrics.set_content_root(&Digest([1; 32]));
+        metrics.set_content_root(&Digest([2; 32]));
         let text = metrics.encode();
         assert!(text.contains("cairn_generation{channel=\"treasure_hunt/prod\"} 3"), "{text}");
         assert!(text.contains("cairn_duplicates_rejected_total 5"), "{text}");

@@ -123,10 +123,7 @@ fn with_current_targets(filter: &str) -> String {
     filter.split(',').map(current).collect::<Vec<_>>().join(",")
 }
 
-/// Replaces the log filter. Has no effect before [`init`].
-///
-/// # Errors
-/// Fails if `text` is invalid, and keeps the old filter.
+/// Replaces the log filter, unless `text` is invalid. Has no effect before [`init`].
 pub fn set_filter(text: &str) -> Result<(), TelemetryError> {
     let filter = filter(text)?;
     if let Some(handle) = FILTER.get() {
@@ -169,8 +166,7 @@ pub fn init(format: LogFormat, log_filter: &str) -> Result<Guard, TelemetryError
     Ok(Guard { exporter })
 }
 
-/// Selects only the spans of Cairn's crates. Exporting the HTTP/2 library's spans over HTTP/2 would create an
-/// endless feedback loop.
+/// Selects only Cairn's spans. Exporting the HTTP/2 library's over HTTP/2 would be a feedback loop.
 fn exported_targets() -> Targets {
     Targets::new().with_target("cairn", Level::DEBUG)
 }

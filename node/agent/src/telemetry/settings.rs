@@ -33,7 +33,7 @@ pub(super) struct Settings {
 }
 
 impl Environment {
-    pub(super) fn of_process() -> Environment {
+    pub(super) fn from_process() -> Environment {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });

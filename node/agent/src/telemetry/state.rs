@@ -54,24 +54,24 @@ impl Collector for State {
         }
         let role = if state.is_controller { "controller" } else { "agent" };
         let fleet = state.fleet.as_deref().unwrap_or_default();
-        family(
+        encode_gauges(
             &mut encoder,
             ("node_info", "Always 1, with this node's name, role and fleet id as labels."),
             [([("name", state.name.as_str()), ("role", role), ("fleet", fleet)], 1)],
         )?;
-        family(
+        encode_gauges(
             &mut encoder,
             ("desired_generation", "Latest generation of the channel that this node knows."),
             state.desired.iter().map(|(name, latest)| ([("channel", name.as_str())], *latest)),
         )?;
-        family(
+        encode_gauges(
             &mut encoder,
             ("active_version_info", "Always 1, with the version that serves reads as a label."),
             state.served.iter().filter_map(|one| {
                 Some(([("channel", one.channel.as_str()), ("version", one.active.as_deref()?)], 1))
             }),
         )?;
-        family(
+        encode_gauges(
             &mut encoder,
             (
                 "version_rejected",
@@ -86,8 +86,7 @@ impl Collector for State {
     }
 }
 
-/// Encodes one gauge with a sample for each label set.
-pub(super) fn family<'a, const N: usize>(
+pub(super) fn encode_gauges<'a, const N: usize>(
     encoder: &mut DescriptorEncoder,
     (name, help): (&str, &str),
     samples: impl IntoIterator<Item = ([(&'a str, &'a str); N], u64)>,

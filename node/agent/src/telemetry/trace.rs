@@ -1,5 +1,4 @@
-//! The W3C trace context that travels in frames, `00-<trace id>-<span id>-<flags>`, and the root span of a
-//! release.
+//! The W3C trace context in frames, `00-<trace id>-<span id>-<flags>`, and the root span of a release.
 
 use std::collections::BTreeMap;
 
@@ -16,16 +15,14 @@ const HEADER: &str = "traceparent";
 /// The name of a release's root span.
 const RELEASE: &str = "release";
 
-/// Returns the `traceparent` with which the next hop continues `span`'s trace, or `None` if the span is not
-/// exported.
+/// Returns the `traceparent` for the next hop, or `None` if `span` is not exported.
 pub fn traceparent(span: &Span) -> Option<String> {
     let mut carrier = Carrier(BTreeMap::new());
     TraceContextPropagator::new().inject_context(&span.context(), &mut carrier);
     carrier.0.remove(HEADER)
 }
 
-/// Makes `span` a child of a received trace context. An invalid context is ignored, so that it cannot cause a
-/// frame to be rejected.
+/// Makes `span` a child of a received trace context. An invalid one is ignored, and never fails the frame.
 pub fn set_remote_parent(span: &Span, header: Option<&str>) {
     let Some(text) = header else { return };
     // Fails only when no layer exports spans: then there is no trace to continue.
@@ -46,7 +43,7 @@ pub(crate) fn release_context(signed: &SignedDirective) -> String {
 
 /// The root span of a release, from its submission until it is durable on this node.
 ///
-/// A release that is dropped before [`ReleaseSpan::accepted`] is exported as a failed span in a trace of its own.
+/// A release that is dropped before [`ReleaseSpan::mark_accepted`] is exported as a failed span in a trace of its own.
 pub(crate) struct ReleaseSpan {
     span: Span,
     context: String,
@@ -54,9 +51,8 @@ pub(crate) struct ReleaseSpan {
 }
 
 impl ReleaseSpan {
-    /// Starts the span, except for a rollout step signed by the leader, whose release already has a root
-    /// span.
-    pub(crate) fn submitted(
+    /// Starts the span, except for the leader's rollout steps, whose release already has a root span.
+    pub(crate) fn start(
         node: &str,
         signed: &SignedDirective,
         directive: &Directive,
@@ -80,7 +76,7 @@ impl ReleaseSpan {
     }
 
     /// Makes the span the root of the release's trace, links the current request to it, and returns its context.
-    pub(crate) fn accepted(&mut self) -> &str {
+    pub(crate) fn mark_accepted(&mut self) -> &str {
         self.is_accepted = true;
         set_remote_parent(&self.span, Some(&self.context));
         Span::current().add_link(extract(&self.context).span().span_context().clone());

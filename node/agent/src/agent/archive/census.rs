@@ -23,7 +23,7 @@ impl Archiver {
         Ok(())
     }
 
-    /// Stores the census if it has changed. [`Archiver::identify`] must have succeeded.
+    /// Stores the census if it has changed. [`Archiver::verify_fleet`] must have succeeded.
     pub(super) async fn store_census(&self, census: Option<Bytes>) -> Outcome {
         let known = self.work().census.take();
         if census.is_some() && census != known && self.archive.get(KEY).await? != census {

@@ -24,8 +24,7 @@ const BUSY_PERIOD: Duration = Duration::from_secs(2);
 /// Grace period before an unretained version is deleted, since a directive that names it may be in flight.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Maximum restarts of a pass after concurrent writes. Each restart means that another controller made
-/// progress.
+/// Maximum restarts of a pass after concurrent writes, each of which is another controller's progress.
 const ATTEMPTS_MAX: usize = 256;
 
 /// Amount of chunk data that is read from disk before it is written to etcd.
@@ -82,13 +81,13 @@ impl Archiver {
 
     /// Stores the retained versions that fit the budget, and evicts the others. Returns the stored versions.
     ///
-    /// The chunks of a version that is being `published` are read back if etcd has them already.
+    /// If etcd already has chunks of the `published` version, they are read back and verified.
     pub(in crate::agent) async fn reconcile_content(
         &self,
         published: Option<(&BundleHead, &[BlobRef])>,
     ) -> Result<BTreeSet<Digest>, ArchiveError> {
         let mut state = self.content.lock().await;
-        self.identify(false).await?;
+        self.verify_fleet(false).await?;
         let mut stored = BTreeSet::new();
         let outcome = async {
             let blobs = published.map_or(Vec::new(), |(_, blobs)| blobs.to_vec());
@@ -132,13 +131,14 @@ impl Archiver {
             ),
             self.archive.keys(content::CHUNKS)
         )?;
-        let mut inventory = Inventory::read(&entries, chunks, &self.historic, &read_envelope);
+        let mut inventory =
+            Inventory::read(&entries, chunks, &self.archive_verifier, &read_envelope);
         let revoked = inventory
             .bundles
             .iter()
             .filter(|(_, bundle)| self.verifier.head(&bundle.head).is_err());
         inventory.revoked = revoked.map(|(digest, _)| *digest).collect();
-        let snapshot = self.exchange(Vec::new(), inventory.heads()).await?;
+        let snapshot = self.apply_records(Vec::new(), inventory.heads()).await?;
         state
             .damaged
             .retain(|blob, _| inventory.bundles.values().any(|bundle| bundle.blobs.contains(blob)));
@@ -157,7 +157,7 @@ impl Archiver {
             .damaged
             .retain(|blob, _| plan.uploads.iter().all(|upload| !upload.blobs.contains(blob)));
         state.is_settled = snapshot.may_evict && state.unretained.is_empty();
-        self.send(Request::Stored(Event::Content(plan.usage))).await?;
+        self.send(Request::ArchiveResult(Event::Content(plan.usage))).await?;
         *stored = plan.stored;
         Ok(Some(inventory.skipped.into_iter().chain(state.damaged.values().cloned()).collect()))
     }
@@ -169,7 +169,7 @@ impl Archiver {
         published: Option<BundleHead>,
     ) -> Result<Vec<Retained>, ArchiveError> {
         let verifier = self.verifier.clone();
-        self.on_disk(move |store| {
+        self.with_store(move |store| {
             for entry in &mut retained {
                 let is_valid =
                     |head: &BundleHead| head.bundle == entry.version && verifier.head(head).is_ok();
@@ -193,7 +193,7 @@ impl Archiver {
         for upload in &plan.uploads {
             let digest = upload.retained.version.digest;
             if let Some(head) = upload.retained.head.as_ref().filter(|_| upload.is_new) {
-                let Some(envelope) = self.on_disk(move |store| store.envelope(&digest)).await?
+                let Some(envelope) = self.with_store(move |store| store.envelope(&digest)).await?
                 else {
                     return self.report_lost(digest).await;
                 };
@@ -205,7 +205,7 @@ impl Archiver {
             }
             for blob in upload.blobs.iter().copied() {
                 let Some(fragment) =
-                    self.on_disk(move |store| store.fragment(&blob.digest)).await?
+                    self.with_store(move |store| store.fragment(&blob.digest)).await?
                 else {
                     return self.report_lost(blob.digest).await;
                 };
@@ -239,7 +239,7 @@ impl Archiver {
     }
 
     async fn restore_needed(&self) -> Result<(), ArchiveError> {
-        self.identify(false).await?;
+        self.verify_fleet(false).await?;
         loop {
             let needed = self.work().restores.clone();
             let retained = self.snapshot().await?.retained;
@@ -275,7 +275,8 @@ impl Archiver {
         let mut spool = self.store.spool();
         for blob in refs.iter().copied() {
             let Some(bytes) = self.fragment(blob).await? else { return Ok(()) };
-            spool = self.on_disk(move |_| spool.add(blob.digest, &bytes).map(|()| spool)).await?;
+            spool =
+                self.with_store(move |_| spool.add(blob.digest, &bytes).map(|()| spool)).await?;
         }
         let (blobs, spool) = (Vec::new(), Some(spool));
         let (ruleset, version) = (head.ruleset.clone(), head.bundle.version.clone());
@@ -288,7 +289,7 @@ impl Archiver {
 
     /// Reads a fragment from the local disk, where another version may share it, or else from the archive.
     async fn fragment(&self, blob: BlobRef) -> Result<Option<Bytes>, ArchiveError> {
-        if let Ok(Some(bytes)) = self.on_disk(move |store| store.fragment(&blob.digest)).await {
+        if let Ok(Some(bytes)) = self.with_store(move |store| store.fragment(&blob.digest)).await {
             return Ok(Some(bytes));
         }
         match self.read_chunks(blob).await? {

@@ -49,7 +49,7 @@ pub(crate) struct Archiver {
     events: mpsc::WeakSender<Event>,
     store: Store,
     verifier: Arc<Verifier>,
-    historic: Verifier,
+    archive_verifier: Verifier,
     budget_bytes: u64,
     fleet_pin: Pin,
     work: Mutex<Work>,
@@ -67,8 +67,7 @@ struct Work {
     is_census_loaded: bool,
     /// The census that etcd is known to have.
     census: Option<bytes::Bytes>,
-    /// The channels whose history has been reconciled since it last changed.
-    histories: BTreeSet<String>,
+    synced_histories: BTreeSet<String>,
     /// The versions to read from etcd.
     restores: BTreeSet<Digest>,
     /// The last message logged for each part.
@@ -90,7 +89,7 @@ impl Archiver {
             coordinator: coordinator.clone(),
             events,
             store,
-            historic: verifier.accepting_revoked(),
+            archive_verifier: verifier.accepting_revoked(),
             verifier,
             budget_bytes,
             fleet_pin,
@@ -116,10 +115,10 @@ impl Archiver {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Schedules a full reconciliation, after etcd has recovered or lost its data, or this node became the
+    /// Schedules a full reconciliation, after etcd recovers or loses its data, or this node becomes the
     /// leader.
     pub(super) fn all_changed(&self) {
-        self.work().histories.clear();
+        self.work().synced_histories.clear();
         self.work().census = None;
         self.notices_changed();
         self.bundles_changed();
@@ -130,7 +129,7 @@ impl Archiver {
     }
 
     pub(super) fn channel_changed(&self, channel: &str) {
-        self.work().histories.remove(channel);
+        self.work().synced_histories.remove(channel);
         self.records_changed.notify_one();
         self.bundles_changed();
     }
@@ -158,16 +157,16 @@ impl Archiver {
     /// fleet without an id is assigned one.
     ///
     /// If etcd rejects the request, the error is reported and the fleet continues without the identity check.
-    pub(super) async fn identify(&self, has_release: bool) -> Result<(), ArchiveError> {
+    pub(super) async fn verify_fleet(&self, has_release: bool) -> Result<(), ArchiveError> {
         let claimed = self.claim(has_release).await;
         match &claimed {
             Err(ArchiveError::Foreign(foreign)) => {
                 self.load_census(false).await?;
-                self.send(Request::Foreign(Some(foreign.to_string()))).await?
+                self.send(Request::ForeignCoordinator(Some(foreign.to_string()))).await?
             }
             Ok(_) | Err(ArchiveError::Coordinator(CoordinatorError::Refused { .. })) => {
                 self.load_census(claimed.is_ok()).await?;
-                self.send(Request::Foreign(None)).await?
+                self.send(Request::ForeignCoordinator(None)).await?
             }
             Err(_) => {}
         }
@@ -213,8 +212,11 @@ impl Archiver {
             Err(error) => Err(error.to_string()),
         };
         self.log(part, &result);
-        self.send(Request::Stored(durability::Event::Checked { part: part.to_owned(), result }))
-            .await?;
+        self.send(Request::ArchiveResult(durability::Event::Checked {
+            part: part.to_owned(),
+            result,
+        }))
+        .await?;
         outcome.map(drop)
     }
 
@@ -242,7 +244,7 @@ impl Archiver {
     }
 
     /// Applies records from the archive, and returns this node's state afterwards.
-    async fn exchange(
+    async fn apply_records(
         &self,
         notices: Vec<Notice>,
         heads: Vec<BundleHead>,
@@ -251,7 +253,7 @@ impl Archiver {
     }
 
     async fn snapshot(&self) -> Result<Snapshot, ArchiveError> {
-        self.exchange(Vec::new(), Vec::new()).await
+        self.apply_records(Vec::new(), Vec::new()).await
     }
 
     async fn send(&self, request: Request) -> Result<(), ArchiveError> {
@@ -269,7 +271,7 @@ impl Archiver {
     }
 
     /// Runs a store operation on a blocking thread.
-    async fn on_disk<T: Send + 'static>(
+    async fn with_store<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveError> {

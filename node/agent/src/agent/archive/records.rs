@@ -33,15 +33,15 @@ impl Archiver {
         if !is_archiver {
             tokio::time::sleep(HEAD_START).await;
         }
-        self.identify(!channels.is_empty()).await?;
+        self.verify_fleet(!channels.is_empty()).await?;
         let notices = self.reconcile_notices().await;
         let census = self.report("census", self.store_census(census).await).await;
         for channel in channels {
-            if !self.work().histories.insert(channel.clone()) {
+            if !self.work().synced_histories.insert(channel.clone()) {
                 continue;
             }
             if let Err(error) = self.reconcile_history(&channel).await {
-                self.work().histories.remove(&channel);
+                self.work().synced_histories.remove(&channel);
                 return Err(error);
             }
         }
@@ -57,13 +57,14 @@ impl Archiver {
     /// Applies the newest key list among `stored`.
     async fn restore_keys(&self, stored: &[Entry]) -> Result<Snapshot, ArchiveError> {
         let own = Notice { kind: Notice::KEYS, body: self.verifier.list_bytes() };
-        self.exchange(notices::key_lists(stored, &own, &self.historic), Vec::new()).await
+        self.apply_records(notices::key_lists(stored, &own, &self.archive_verifier), Vec::new())
+            .await
     }
 
     /// Ensures the preconditions of an operator's change: the prefix belongs to this fleet, and this node has
     /// the newest key list. A node that lost its disk may have neither the fleet id nor the list yet.
     pub(in crate::agent) async fn admit_change(&self) -> Result<(), ArchiveError> {
-        self.identify(false).await?;
+        self.verify_fleet(false).await?;
         match self.stored_notices(notices::KEYS_PREFIX).await {
             // The periodic pass reports this error.
             Err(CoordinatorError::Refused { .. }) => Ok(()),
@@ -71,8 +72,7 @@ impl Archiver {
         }
     }
 
-    /// Reconciles the key list, epoch, kill switches and receipts. [`Archiver::identify`] must have
-    /// succeeded.
+    /// Reconciles the key list, epoch, kill switches and receipts. Requires [`Archiver::verify_fleet`].
     pub(in crate::agent) async fn reconcile_notices(&self) -> Result<(), ArchiveError> {
         self.report("notices", self.notices().await).await
     }
@@ -83,19 +83,19 @@ impl Archiver {
         let plan = notices::plan(
             &own,
             &stored,
-            Verifiers { current: &*self.verifier, historic: &self.historic },
+            Verifiers { current: &*self.verifier, historic: &self.archive_verifier },
         );
         if !plan.restore.is_empty() {
-            self.exchange(plan.restore, Vec::new()).await?;
+            self.apply_records(plan.restore, Vec::new()).await?;
         }
         let result = self.archive.write(&plan.writes).await;
-        let marks = StateDigests::of(&own, if result.is_ok() { &[] } else { &plan.writes });
-        self.send(Request::Stored(Event::Notices(marks))).await?;
+        let digests = StateDigests::of(&own, if result.is_ok() { &[] } else { &plan.writes });
+        self.send(Request::ArchiveResult(Event::Notices(digests))).await?;
         result?;
         Ok(plan.skipped)
     }
 
-    /// Reconciles the history of a channel. [`Archiver::identify`] must have succeeded.
+    /// Reconciles the history of a channel. [`Archiver::verify_fleet`] must have succeeded.
     pub(in crate::agent) async fn reconcile_history(
         &self,
         channel: &str,
@@ -106,15 +106,15 @@ impl Archiver {
     async fn history(&self, channel: &str) -> Outcome {
         let (prefix, name) = (history::prefix(channel), channel.to_owned());
         let keys = self.archive.keys(&prefix).await?;
-        let own = self.on_disk(move |store| store.history(&name)).await?;
+        let own = self.with_store(move |store| store.history(&name)).await?;
         let unknown = history::unknown_keys(&own, &keys);
         let mut entries =
             if unknown.is_empty() { Vec::new() } else { self.archive.list(&prefix).await? };
         entries.retain(|(key, _)| unknown.contains(key));
-        let plan = history::plan(&own, &keys, &entries, &self.historic);
+        let plan = history::plan(&own, &keys, &entries, &self.archive_verifier);
         if !plan.restore.is_empty() {
             let name = channel.to_owned();
-            self.on_disk(move |store| store.restore_history(&name, &plan.restore)).await?;
+            self.with_store(move |store| store.restore_history(&name, &plan.restore)).await?;
         }
         self.archive.write(&plan.writes).await?;
         Ok(plan.skipped)

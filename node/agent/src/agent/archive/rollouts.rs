@@ -12,7 +12,7 @@ impl Archiver {
         let key = Evidence::key(channel);
         let Some(value) = self.archive.get(&key).await? else { return Ok(None) };
         // A rotation of `controller.key` must not erase failures.
-        let evidence = self.historic.rollout_evidence(channel, &value);
+        let evidence = self.archive_verifier.rollout_evidence(channel, &value);
         Ok(evidence
             .inspect_err(|error| tracing::error!(key, %error, "invalid record in etcd skipped"))
             .ok())
@@ -25,7 +25,7 @@ impl Archiver {
         encoded: Vec<u8>,
         key: &SecretKey,
     ) -> Result<(), ArchiveError> {
-        self.identify(false).await?;
+        self.verify_fleet(false).await?;
         let value = rollout_evidence::sign(encoded, key);
         Ok(self.archive.write(&[(Evidence::key(channel), Some(value))]).await?)
     }

@@ -12,11 +12,11 @@ impl Archiver {
         &self,
         channel: &str,
     ) -> Result<Option<Progress>, ArchiveError> {
-        self.identify(false).await?;
+        self.verify_fleet(false).await?;
         let key = ledger::key(channel);
         let Some(value) = self.archive.get(&key).await? else { return Ok(None) };
         // A rotation of `controller.key` must not make timers fire again.
-        let progress = self.historic.timer_progress(channel, value);
+        let progress = self.archive_verifier.timer_progress(channel, value);
         Ok(progress
             .inspect_err(|error| tracing::error!(key, %error, "invalid record in etcd skipped"))
             .ok())

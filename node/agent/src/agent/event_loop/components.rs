@@ -82,7 +82,7 @@ impl Host for Components {
 
     fn liveness(&self, channel: &str) -> Liveness {
         let mut games = self.live.liveness(channel);
-        if let Some((probe, live)) = self.probes.of(channel).zip(self.live.load(channel)) {
+        if let Some((probe, live)) = self.probes.for_channel(channel).zip(self.live.load(channel)) {
             probe.add_to(&mut games, live.digest(), self.clock.now());
         }
         games

@@ -38,7 +38,7 @@ impl EventLoop {
             }
             Event::Coordinator { .. } | Event::Probed { .. } => {}
             Event::Shutdown => {
-                self.io.publishers.abandon();
+                self.io.publishers.fail_all();
                 // A node that never had peers cannot replicate its events, so it does not wait.
                 let timeout = self.drain_timeout.filter(|_| self.expects_peers());
                 self.drain = Some(Drain::begin(self.core.replica(), timeout, self.fx.now()));
@@ -114,8 +114,8 @@ impl EventLoop {
                 ));
             }
             Request::JoinFleet { fleet, reply } => drop(reply.send(io.peers.join(fleet, fx))),
-            Request::Foreign(reason) => {
-                io.peers.links().etcd_answered();
+            Request::ForeignCoordinator(reason) => {
+                io.peers.links().on_etcd_response();
                 if reason.is_some() {
                     io.coordination.clear_records();
                 }
@@ -133,7 +133,7 @@ impl EventLoop {
                 self.answer_receipts();
             }
             Request::Census(value) => control.load_census(&value, now),
-            Request::Stored(event) => control.on_storage_event(event),
+            Request::ArchiveResult(event) => control.on_storage_event(event),
             Request::ContentLost(digest) => fx.input(Input::ContentLost { digest }),
             Request::Copies { digest, reply } => {
                 let copies = control.durable_copies(core, &digest, now).map_err(|queries| {
@@ -144,7 +144,7 @@ impl EventLoop {
                 drop(reply.send(copies));
             }
             Request::TimerChannels { reply } => {
-                drop(reply.send(TimerChannels::of(
+                drop(reply.send(TimerChannels::collect(
                     replica,
                     control.kills(),
                     io.peers.clocks().trusted_ms(now),
@@ -166,9 +166,15 @@ impl EventLoop {
                 self.drive();
                 drop(reply.send(renewed));
             }
-            Request::Survey { question, reply } => {
-                let panel = control.respondents(core, &question);
-                drop(reply.send(io.surveys.open(&question, panel, replica, &mut io.peers, fx)));
+            Request::Survey { query: question, reply } => {
+                let respondents = control.respondents(core, &question);
+                drop(reply.send(io.surveys.open(
+                    &question,
+                    respondents,
+                    replica,
+                    &mut io.peers,
+                    fx,
+                )));
             }
             Request::Status { reply } => drop(reply.send(self.status())),
             Request::Readiness { reply } => drop(reply.send(self.readiness())),
@@ -202,13 +208,13 @@ impl EventLoop {
         let replica = core.replica();
         match completion {
             Completion::Disk(done) => {
-                for ticket in io.disk.written(done, fx) {
+                for ticket in io.disk.on_write_result(done, fx) {
                     self.on_durable(ticket);
                     self.drive();
                 }
             }
             Completion::Staged { channel, generation, digest, result } => {
-                io.activator.staged(
+                io.activator.on_staged(
                     (channel, generation, digest),
                     result,
                     core,
@@ -217,9 +223,9 @@ impl EventLoop {
                 );
             }
             Completion::Prestaged { ruleset, digest, result } => {
-                io.activator.prestaged(ruleset, digest, result, core, fx)
+                io.activator.on_prestaged(ruleset, digest, result, core, fx)
             }
-            Completion::Files { channel, done } => io.activator.files.done(&channel, done, fx),
+            Completion::Files { channel, done } => io.activator.files.on_done(&channel, done, fx),
             Completion::Previewed { requester, reply, took } => {
                 io.surveys.on_preview_done((requester, reply, took), replica, &mut io.peers, fx)
             }
@@ -228,7 +234,7 @@ impl EventLoop {
             }
             Completion::Registry(nodes) => {
                 if let Some(nodes) = nodes {
-                    nodes.iter().for_each(|node| io.coordination.registered(node, fx));
+                    nodes.iter().for_each(|node| io.coordination.add_seed(node, fx));
                     io.coordination.announce_seeds(fx);
                 }
                 if !io.coordination.has_seeds() && replica.config().seeds.is_empty() {
@@ -236,12 +242,12 @@ impl EventLoop {
                 }
             }
             Completion::WrittenBack { channel, expected } => {
-                if io.coordination.written_back(&channel, expected) {
+                if io.coordination.finish_write_back(&channel, expected) {
                     io.coordination.write_back(&channel, replica, control.election(), fx);
                 }
             }
             Completion::CorruptAt { channel, revision } => {
-                io.coordination.corrupt_at(&channel, revision, control);
+                io.coordination.on_corrupt_record(&channel, revision, control);
                 io.coordination.write_back(&channel, replica, control.election(), fx);
             }
             Completion::Leadership(leadership) => {

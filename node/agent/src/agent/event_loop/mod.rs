@@ -110,11 +110,11 @@ impl EventLoop {
         if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
             // Server exits on a leaving node are ignored, so report them before setting `is_leaving`.
             if self.io.probes.stop() {
-                self.fx.report();
+                self.fx.schedule_report();
                 self.drive();
             }
             self.io.is_leaving = true;
-            self.fx.report();
+            self.fx.schedule_report();
             self.drive();
             self.input(cairn_gossip::Input::Leaving);
             self.fx.stop(Ended { reason, restart: false });
@@ -258,7 +258,7 @@ impl EventLoop {
         }
         let (io, fx) = (&mut self.io, &mut self.fx);
         match &frame.body {
-            Body::Clock { time_ms } => return io.peers.received_time(&from, *time_ms, fx.now()),
+            Body::Clock { time_ms } => return io.peers.on_peer_time(&from, *time_ms, fx.now()),
             Body::Reply { id, body } => return io.surveys.on_reply(from, *id, Reply::decode(body)),
             Body::Query { id, body } => {
                 let (requester, question) =

@@ -32,7 +32,7 @@ impl EventLoop {
                 self.candidacy.send_replace(candidacy);
             }
             Effect::SignEpoch(epoch) => io.keys.sign_epoch(epoch, fx),
-            Effect::KillLapsed(kill) => io.kill_switches.lapsed(&kill, self.control.kills(), fx),
+            Effect::KillLapsed(kill) => io.kill_switches.on_lapsed(&kill, self.control.kills(), fx),
             Effect::SignKill(expiry) => io.keys.sign_kill(&expiry, fx),
             Effect::Countersign(record) => io.keys.countersign(&record, fx),
             Effect::Restore(digest) => io
@@ -68,11 +68,11 @@ impl EventLoop {
                 if gap.is_some() {
                     self.shared.metrics.consumer_gap();
                 }
-                io.consumers.opened(session, cursor, gap);
+                io.consumers.on_opened(session, cursor, gap);
             }
-            Output::Closed { session, reason } => io.consumers.closed(session, &reason),
+            Output::Closed { session, reason } => io.consumers.on_closed(session, &reason),
             Output::Deliver { session, delivery } => io.consumers.deliver(session, &delivery, fx),
-            Output::Acked { request, result } => io.consumers.acked(request, result),
+            Output::Acked { request, result } => io.consumers.on_acked(request, result),
             Output::Stage { channel, generation, digest } => {
                 io.activator.stage((channel, generation, digest), core, fx)
             }
@@ -84,7 +84,7 @@ impl EventLoop {
                     channel, generation, %digest, code = fault.code, detail = fault.detail,
                     "version rejected; the live version keeps serving"
                 );
-                io.activator.rejected(channel, generation, core, fx);
+                io.activator.on_rejected(channel, generation, core, fx);
             }
         }
     }
@@ -114,9 +114,9 @@ impl EventLoop {
                     suppressed.iter().filter(|suppressed| !**suppressed).count() as u64,
                 );
                 self.trace_delivery(position, &batch, trace.as_deref());
-                self.io.consumers.appended(position, batch);
+                self.io.consumers.on_appended(position, batch);
             }
-            Output::Published { request, result } => io.publishers.published(request, result),
+            Output::Published { request, result } => io.publishers.on_published(request, result),
             Output::ChannelChanged { channel, directive, trace, .. } => {
                 tracing::info!(
                     channel,
@@ -126,14 +126,14 @@ impl EventLoop {
                     reason = directive.reason,
                     "directive accepted"
                 );
-                shared.metrics.propagated(since(directive.time_ms));
+                shared.metrics.record_propagation(elapsed_since(directive.time_ms));
                 // Anti-entropy carries no trace context, and neither does a peer that exports no spans.
                 let trace =
                     trace.or_else(|| replica.channel(&channel)?.newest().map(release_context));
                 trace.into_iter().for_each(|trace| io.activator.set_trace(&channel, trace));
                 io.proposals.answer(replica, &channel);
                 io.coordination.write_back(&channel, replica, control.election(), fx);
-                fx.report();
+                fx.schedule_report();
                 io.coordination
                     .archiver()
                     .into_iter()
@@ -159,7 +159,7 @@ impl EventLoop {
             }
             Output::BundleStored { digest, trace } => {
                 tracing::info!(%digest, "bundle stored");
-                io.activator.stored(digest, trace, core, fx);
+                io.activator.on_stored(digest, trace, core, fx);
                 io.surveys.poll(replica, &mut io.peers, fx);
                 io.uploads.finish(&digest, &Ok(()));
                 io.coordination.archiver().into_iter().for_each(Archiver::bundles_changed);
@@ -170,7 +170,7 @@ impl EventLoop {
                     &digest,
                     &Err(AddBundleError::Rejected { code: "bundle".to_owned(), reason }),
                 );
-                fx.report();
+                fx.schedule_report();
             }
             Output::Truncated { first } => {
                 tracing::debug!(first, "oldest events evicted from the event log")
@@ -186,14 +186,15 @@ impl EventLoop {
             Output::NoticeApplied(notice) => self.on_notice(notice),
             Output::NoticeRevoked(notice) => {
                 // Re-sign an expiry whose `controller.key` was revoked, so that it stays in effect.
-                if let Some(expiry) = io.kill_switches.revoked(&notice, control.kills_mut(), fx) {
+                if let Some(expiry) = io.kill_switches.on_revoked(&notice, control.kills_mut(), fx)
+                {
                     io.keys.sign_kill(&expiry, fx);
                 }
             }
             Output::NoticeRefused { kind, fault } => {
                 tracing::error!(kind, %fault, "notice created by this node was refused");
                 if kind == Notice::KILL {
-                    io.kill_switches.refused(fault.to_string());
+                    io.kill_switches.on_refused(fault.to_string());
                 }
             }
             Output::NewKeyNeeded(copied) => self.replace_node_key(&copied),
@@ -212,19 +213,19 @@ impl EventLoop {
         });
         let removed: Vec<Digest> = removed.collect();
         if !removed.is_empty() {
-            self.io.activator.removed(&removed, &self.core);
+            self.io.activator.on_removed(&removed, &self.core);
             let mut pinned = self.io.activator.pinned_content(&self.core, &self.shared.verifier);
-            pinned.extend(self.io.uploads.content());
+            pinned.extend(self.io.uploads.pinned_content());
             self.shared.store.pin(pinned);
         }
     }
 
-    fn trace_delivery(&self, local: u64, batch: &Batch, trace: Option<&str>) {
+    fn trace_delivery(&self, position: u64, batch: &Batch, trace: Option<&str>) {
         if batch.stream.origin != self.shared.node {
-            let hop = tracing::debug_span!("delivered", stream = %batch.stream, local);
+            let hop = tracing::debug_span!("delivered", stream = %batch.stream, local = position);
             crate::telemetry::set_remote_parent(&hop, trace);
             if let Some(event) = batch.events.first() {
-                self.shared.metrics.propagated(since(event.time_ms));
+                self.shared.metrics.record_propagation(elapsed_since(event.time_ms));
             }
         }
     }
@@ -237,7 +238,7 @@ impl EventLoop {
             Notice::EPOCH => {
                 let (epoch, _) = self.core.replica().epoch(self.fx.now());
                 tracing::info!(epoch.number, epoch.horizon, "new epoch started");
-                self.io.keys.epoch_began(notice);
+                self.io.keys.on_new_epoch(notice);
             }
             Notice::RECEIPT => self.answer_receipts(),
             Notice::KEYS => {
@@ -246,7 +247,7 @@ impl EventLoop {
                 }
             }
             Notice::KILL => {
-                self.io.kill_switches.stored(&notice, self.control.kills_mut(), &mut self.fx)
+                self.io.kill_switches.on_stored(&notice, self.control.kills_mut(), &mut self.fx)
             }
             _ => {}
         }
@@ -274,6 +275,6 @@ impl EventLoop {
     }
 }
 
-fn since(time_ms: u64) -> Duration {
+fn elapsed_since(time_ms: u64) -> Duration {
     Duration::from_millis(wall_ms().saturating_sub(time_ms))
 }

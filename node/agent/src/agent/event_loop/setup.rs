@@ -58,8 +58,7 @@ const LINK_EVENTS_MAX: usize = 256;
 /// peer. It serves nothing meanwhile, unless it has seeds.
 const FLEET_WAIT: Duration = Duration::from_secs(30);
 
-/// Recovers from the state directory, activates the last live versions, and spawns the loop. All of this work
-/// is bounded and local.
+/// Recovers the state, activates the last live versions and spawns the loop. The work is bounded and local.
 pub(in crate::agent) fn launch(
     config: AgentConfig,
     credentials: Arc<Credentials>,
@@ -89,7 +88,7 @@ pub(in crate::agent) fn launch(
     let (limits, metrics) = (&config.limits, config.metrics.clone().unwrap_or_default());
     let live = Arc::new(LiveTable::new(&config.channels, metrics.evaluation(), config.is_sampling));
     metrics.watch_games(&live);
-    let stager = Stager::new(store.clone(), (*verifier).clone(), staging(&config))
+    let stager = Stager::new(store.clone(), (*verifier).clone(), stager_config(&config))
         .map_err(|error| StartError::Engine { reason: with_sources(&error) })?;
     let (events, events_rx) = mpsc::channel(limits.requests_count_max);
     let (completions, completions_rx) = mpsc::unbounded_channel();
@@ -117,7 +116,7 @@ pub(in crate::agent) fn launch(
         Start::Blank if role != NodeRole::Agent && config.fleet.is_complete() => Start::Rebuilt,
         start => start,
     };
-    // Only a controller with a new disk depends on etcd for its census.
+    // Only a controller with a new disk depends on etcd for the list of hosts.
     let is_local = role == NodeRole::Embedded || fleet.id().is_some();
     let census = census_file::read(&store).or_else(|| is_local.then(Vec::new));
     let api = config.api.map(|api| api_url(api, &advertised));
@@ -142,7 +141,7 @@ pub(in crate::agent) fn launch(
         link_events,
         metrics.clone(),
     );
-    let registered =
+    let own_record =
         NodeRecord { id: node, name: config.name.clone(), addr: advertised.to_string() };
     let (verify, sign) = (Box::new((*verifier).clone()), Box::new(identity));
     let core = cairn_core::Agent::new(
@@ -183,7 +182,7 @@ pub(in crate::agent) fn launch(
         coordination: Coordination::new(
             config.coordinator.clone(),
             archiver.clone(),
-            registered,
+            own_record,
             events.downgrade(),
             store.clone(),
             verifier.clone(),
@@ -203,7 +202,7 @@ pub(in crate::agent) fn launch(
         defects: Default::default(),
     };
     let games =
-        Games { state: dir.root().to_owned(), shared: games, channels: channels.clone(), boot };
+        Games { state_dir: dir.root().to_owned(), shared: games, channels: channels.clone(), boot };
     let (stopped_tx, stopped) = watch::channel(None);
     let (candidacy_tx, candidacy) = watch::channel(Candidacy::Follower(None));
     let fx = Effects::new(clock, completions.clone());
@@ -261,12 +260,12 @@ impl EventLoop {
     fn start(&mut self, games: Games) {
         self.input(Input::Start);
         self.io.keys.gossip(&mut self.fx);
-        self.fx.report();
+        self.fx.schedule_report();
         self.drive();
         self.io.coordination.read_registry(&mut self.fx);
         // Games of other users need write permission to connect.
         let shared = games.shared.as_deref().and_then(|shared| Socket::bind(shared, 0o666));
-        for socket in Socket::bind(&games.state, 0o600).into_iter().chain(shared) {
+        for socket in Socket::bind(&games.state_dir, 0o600).into_iter().chain(shared) {
             self.fx.tasks().spawn(socket.serve(self.io.live.clone()));
         }
         self.fx.tasks().spawn(games.serve(self.io.live.clone()));
@@ -283,7 +282,7 @@ fn api_url(api: SocketAddr, gossip: &Address) -> String {
     }
 }
 
-fn staging(config: &AgentConfig) -> StagerConfig {
+fn stager_config(config: &AgentConfig) -> StagerConfig {
     StagerConfig {
         code_cache: config.code_cache.clone(),
         compile: config.compile.clone(),

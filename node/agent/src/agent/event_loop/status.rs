@@ -108,20 +108,20 @@ impl EventLoop {
         let (replica, metrics) = (self.core.replica(), &self.shared.metrics);
         let stats = replica.stats();
         metrics.duplicates_total(stats.duplicates + stats.suppressed);
-        metrics.queue_bytes(self.io.peers.links().queued_bytes());
-        metrics.members(replica.others_count());
-        metrics.divergence(replica.divergence_age(self.fx.now()));
-        metrics.root(&replica.root());
+        metrics.set_queue_bytes(self.io.peers.links().queued_bytes());
+        metrics.set_live_peers(replica.others_count());
+        metrics.set_divergence_age(replica.divergence_age(self.fx.now()));
+        metrics.set_content_root(&replica.root());
     }
 
     pub(super) fn update_control_metrics(&self) {
         let metrics = &self.shared.metrics;
-        metrics.coordinator(self.control.election().status().is_usable());
-        metrics.durability(&self.control.durability());
-        metrics.disabled_rules(self.control.kills().disabled_count());
-        metrics.blocked(&self.control.blockers(&self.core, &self.io, self.fx.now()));
-        metrics.certificate_expiry(self.io.peers.certificate().map(|own| own.not_after));
-        metrics.state(self.node_state());
+        metrics.set_coordinator_reachable(self.control.election().status().is_usable());
+        metrics.set_durability(&self.control.durability());
+        metrics.set_disabled_rules(self.control.kills().disabled_count());
+        metrics.set_blockers(&self.control.blockers(&self.core, &self.io, self.fx.now()));
+        metrics.set_certificate_expiry(self.io.peers.certificate().map(|own| own.not_after));
+        metrics.set_state(self.node_state());
     }
 
     fn node_state(&self) -> NodeState {

@@ -19,7 +19,7 @@ use cairn_core::files::History;
 use cairn_store::StoreError;
 use cairn_types::text::with_sources;
 
-use super::tree::{Tree, make_dir, names, remove, rename, sync_dir, write_new};
+use super::tree::{Tree, list_dir, make_dir, remove, rename, sync_dir, write_new};
 
 const CURRENT: &str = "current";
 const VERSIONS: &str = "versions";
@@ -40,10 +40,9 @@ pub(super) struct Directory {
     /// The set that was staged last. It is retained although it has not been live.
     candidate: Option<String>,
     /// The set that this process last made current.
-    swapped: Option<String>,
+    last_swapped: Option<String>,
 }
 
-/// The result of [`Directory::swap`].
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Swapped {
     pub(super) folder: PathBuf,
@@ -57,7 +56,8 @@ impl Directory {
         make_dirs(root, &path)?;
         let (root, lock) = (root.to_owned(), lock(&path)?);
         let history = read_history(&path.join(HISTORY))?;
-        let mut directory = Directory { root, path, lock, history, candidate: None, swapped: None };
+        let mut directory =
+            Directory { root, path, lock, history, candidate: None, last_swapped: None };
         if let Some(current) = directory.current().filter(|name| !directory.history.contains(name))
         {
             directory.history.record(&current, time_ms);
@@ -89,7 +89,9 @@ impl Directory {
         if self.is_unused(tree) {
             return Ok(Swapped { folder, is_reloaded: true });
         }
-        if self.swapped.as_ref() != Some(&name) || self.current_folder().as_ref() != Some(&folder) {
+        if self.last_swapped.as_ref() != Some(&name)
+            || self.current_folder().as_ref() != Some(&folder)
+        {
             self.prepare(tree, &name, time_ms)?;
         }
         self.record(&name, time_ms);
@@ -108,7 +110,7 @@ impl Directory {
         }
         // Sync even without a change: an earlier attempt may have been interrupted after the rename.
         sync_dir(&self.path)?;
-        self.swapped = Some(name);
+        self.last_swapped = Some(name);
         Ok(Swapped { folder, is_reloaded: self.path.join(RELOADED).exists() })
     }
 
@@ -118,7 +120,7 @@ impl Directory {
     }
 
     /// Records that the server has reloaded the current files.
-    pub(super) fn reloaded(&self) -> Result<(), StoreError> {
+    pub(super) fn mark_reloaded(&self) -> Result<(), StoreError> {
         let path = self.path.join(RELOADED);
         remove(&path).and_then(|()| write_new(&path, &[]))
     }
@@ -152,7 +154,7 @@ impl Directory {
     fn write(&self, tree: &Tree<'_>, name: &str, temporary: &Path) -> Result<(), StoreError> {
         let (folder, current) = (self.folder(name), self.current());
         let exists = folder.symlink_metadata().is_ok();
-        let damage = if exists { tree.damage(&folder)? } else { None };
+        let damage = if exists { tree.find_damage(&folder)? } else { None };
         if exists && damage.is_none() {
             return Ok(());
         }
@@ -169,15 +171,13 @@ impl Directory {
         sync_dir(&self.path.join(VERSIONS))
     }
 
-    /// Durably marks a reload as pending. Call this before a change, so that any later crash leads to a
-    /// reload.
+    /// Durably marks a reload as pending. Called before a change, so that a crash still leads to a reload.
     fn require_reload(&self) -> Result<(), StoreError> {
         remove(&self.path.join(RELOADED))?;
         sync_dir(&self.path)
     }
 
-    /// Adds a set to the history. A write failure is only logged, because a full disk must not block a
-    /// rollback.
+    /// Adds a set to the history. A failure is only logged: a full disk must not block a rollback.
     fn record(&mut self, name: &str, time_ms: u64) {
         if self.history.record(name, time_ms) {
             let (temporary, text) = (self.path.join(TEMPORARY), self.history.to_string());
@@ -192,7 +192,7 @@ impl Directory {
         let (versions, temporary) = (self.path.join(VERSIONS), self.path.join(TEMPORARY));
         let current = self.current();
         let in_use = [Some(keep), current.as_deref(), self.candidate.as_deref()];
-        for entry in names(&versions)? {
+        for entry in list_dir(&versions)? {
             let name = entry.to_string_lossy();
             if Tree::is_name(&name)
                 && !in_use.contains(&Some(&name))

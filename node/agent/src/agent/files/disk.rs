@@ -37,7 +37,6 @@ impl Disk {
     }
 }
 
-/// Returns a version's files.
 pub(super) fn tree(staged: &Staged) -> Tree<'_> {
     Tree::new(staged.content().files().map(|file| (file.path, file.bytes)))
 }

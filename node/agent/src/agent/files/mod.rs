@@ -105,7 +105,7 @@ impl Files {
         Some(FileStaging { check: files.check(arrival), superseded })
     }
 
-    pub(super) fn activated(
+    pub(super) fn on_activated(
         &mut self,
         channel: &str,
         record: &ActivationRecord,
@@ -121,7 +121,7 @@ impl Files {
     }
 
     /// Handles the completion of a swap or a reload.
-    pub(super) fn done(&mut self, channel: &str, done: FilesDone, fx: &mut Effects) {
+    pub(super) fn on_done(&mut self, channel: &str, done: FilesDone, fx: &mut Effects) {
         let Some(files) = self.0.get_mut(channel) else { return };
         let action = match done {
             FilesDone::Swapped(result) => {
@@ -136,10 +136,9 @@ impl Files {
             FilesDone::Reloaded(result) => files.reloader.on_reloaded(result),
         };
         files.perform(action, fx);
-        fx.report();
+        fx.schedule_report();
     }
 
-    /// Returns the time at which [`Files::poll`] is due.
     pub(super) fn next_poll(&self) -> Option<Time> {
         self.0.values().filter_map(|files| files.reloader.next_poll()).min()
     }
@@ -191,8 +190,9 @@ impl Channel {
                 disk.run(move |dir| dir.swap(&tree(&staged), wall_ms())).await
             };
             let swapped = swapped.await;
-            let due = swapped.map(|done| (has_command && !done.is_reloaded).then_some(done.folder));
-            let done = FilesDone::Swapped(due.map_err(|error| error.fault()));
+            let pending_reload =
+                swapped.map(|done| (has_command && !done.is_reloaded).then_some(done.folder));
+            let done = FilesDone::Swapped(pending_reload.map_err(|error| error.fault()));
             Some(Completion::Files { channel, done })
         });
     }
@@ -230,7 +230,7 @@ async fn reload(config: &FilesConfig, subject: &Subject, disk: &Disk) -> Result<
         return Err(StageFault { code: code.to_owned(), detail });
     }
     tracing::info!(channel, version, "reloaded");
-    if let Err(error) = disk.run(|dir| dir.reloaded()).await {
+    if let Err(error) = disk.run(|dir| dir.mark_reloaded()).await {
         tracing::warn!(channel, %error, "cannot record the reload, so it will be repeated");
     }
     Ok(())

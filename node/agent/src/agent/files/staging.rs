@@ -41,7 +41,6 @@ pub(super) struct Check {
     pub(super) arrival: Arrival,
 }
 
-/// Sets its flag when it is dropped.
 #[derive(Default)]
 struct CancelOnDrop(Arc<AtomicBool>);
 
@@ -69,8 +68,7 @@ impl Check {
         };
         let Err(error) = check(folder).await else { return Ok(()) };
         if let (Arrival::Rollback, Some(current)) = (self.arrival, current) {
-            // A check that does not finish, or that also rejects the live files, is no evidence against the
-            // target.
+            // A check that cannot finish, or that also rejects the live files, does not block a rollback.
             let has_finished =
                 !matches!(error, CommandError::Start(_) | CommandError::Timeout { .. });
             if !has_finished || check(current).await.is_err() {

@@ -33,7 +33,7 @@ pub(super) struct Tree<'a> {
 #[derive(Default)]
 pub(super) struct Damage {
     /// Unexpected entries, which a rename cannot replace.
-    foreign: Vec<PathBuf>,
+    unexpected: Vec<PathBuf>,
     /// The relative paths of the files and directories that match the tree.
     intact: BTreeSet<PathBuf>,
 }
@@ -66,8 +66,7 @@ impl<'a> Tree<'a> {
         self.files.is_empty()
     }
 
-    /// Returns a name derived only from the paths and contents, so versions with equal files share a
-    /// directory.
+    /// Returns a hash of the paths and contents, so that versions with equal files share a directory.
     pub(super) fn name(&self) -> String {
         let parts = self
             .files
@@ -78,7 +77,7 @@ impl<'a> Tree<'a> {
     }
 
     /// Compares a directory with this tree; `None` if they are equal.
-    pub(super) fn damage(&self, root: &Path) -> Result<Option<Damage>, StoreError> {
+    pub(super) fn find_damage(&self, root: &Path) -> Result<Option<Damage>, StoreError> {
         let (mut damage, mut pending) = (Damage::default(), vec![PathBuf::new()]);
         while let Some(relative) = pending.pop() {
             let path = if relative == Path::new("") { root.into() } else { root.join(&relative) };
@@ -92,31 +91,31 @@ impl<'a> Tree<'a> {
                     if mode != DIR_MODE {
                         set_mode(&path, DIR_MODE)?;
                     }
-                    pending.extend(names(&path)?.iter().map(|name| relative.join(name)));
+                    pending.extend(list_dir(&path)?.iter().map(|name| relative.join(name)));
                     true
                 }
                 _ => {
-                    damage.foreign.push(path);
+                    damage.unexpected.push(path);
                     false
                 }
             };
             damage.intact.extend(is_intact.then_some(relative));
         }
         let is_complete = damage.intact.len() == self.files.len() + self.dirs.len();
-        Ok((!is_complete || !damage.foreign.is_empty()).then_some(damage))
+        Ok((!is_complete || !damage.unexpected.is_empty()).then_some(damage))
     }
 
     /// Writes the tree durably to `root`, which must not exist. Files that are the same in the tree at `base`
     /// become hard links, which take no space and keep their modification time.
     pub(super) fn write(&self, root: &Path, base: Option<&Path>) -> Result<(), StoreError> {
         // Without a usable base, every file is written.
-        let same = base.and_then(|base| self.matches(base).ok()).unwrap_or_default();
+        let unchanged = base.and_then(|base| self.matching_paths(base).ok()).unwrap_or_default();
         self.dirs.iter().try_for_each(|dir| make_dir(&root.join(dir)))?;
         for (relative, bytes) in &self.files {
             self.check_cancelled(root)?;
             let path = root.join(relative);
-            let same = base.filter(|_| same.contains(*relative));
-            if same.is_none_or(|base| fs::hard_link(base.join(relative), &path).is_err()) {
+            let unchanged = base.filter(|_| unchanged.contains(*relative));
+            if unchanged.is_none_or(|base| fs::hard_link(base.join(relative), &path).is_err()) {
                 write_new(&path, bytes)?;
             }
         }
@@ -126,19 +125,19 @@ impl<'a> Tree<'a> {
     }
 
     /// Returns the relative paths at which `root` matches this tree.
-    fn matches(&self, root: &Path) -> Result<BTreeSet<PathBuf>, StoreError> {
+    fn matching_paths(&self, root: &Path) -> Result<BTreeSet<PathBuf>, StoreError> {
         let all = || self.files.keys().map(PathBuf::from).collect();
-        Ok(self.damage(root)?.map_or_else(all, |damage| damage.intact))
+        Ok(self.find_damage(root)?.map_or_else(all, |damage| damage.intact))
     }
 
     /// Repairs a directory that readers may be using: each file is replaced atomically, by way of `temporary`.
     pub(super) fn repair(
         &self,
         root: &Path,
-        Damage { foreign, intact }: &Damage,
+        Damage { unexpected, intact }: &Damage,
         temporary: &Path,
     ) -> Result<(), StoreError> {
-        foreign.iter().try_for_each(|path| remove(path))?;
+        unexpected.iter().try_for_each(|path| remove(path))?;
         self.dirs.iter().try_for_each(|dir| make_dir(&root.join(dir)))?;
         for (relative, bytes) in self.files.iter().filter(|(path, _)| !intact.contains(**path)) {
             write_new(temporary, bytes)?;
@@ -190,8 +189,7 @@ pub(super) fn sync_dir(path: &Path) -> Result<(), StoreError> {
     File::open(path).and_then(|dir| dir.sync_all()).map_err(StoreError::io("sync", path))
 }
 
-/// Lists the entries of a directory.
-pub(super) fn names(dir: &Path) -> Result<Vec<std::ffi::OsString>, StoreError> {
+pub(super) fn list_dir(dir: &Path) -> Result<Vec<std::ffi::OsString>, StoreError> {
     let list = || fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<_>>();
     list().map_err(StoreError::io("list", dir))
 }

@@ -20,8 +20,7 @@ pub use self::url::ProbeUrl;
 use super::command::{self, Environment};
 use super::files::{Files, FilesConfig};
 
-/// Probe timeout. Short enough that a healthy server never counts as unresponsive, even at the longest
-/// interval.
+/// Short enough that a healthy server never counts as unresponsive, even at the longest probe interval.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The probes of all channels; none unless one is configured.
@@ -65,11 +64,10 @@ impl Probes {
         Probes { channels, running: JoinSet::new() }
     }
 
-    pub(super) fn of(&self, channel: &str) -> Option<&Probe> {
+    pub(super) fn for_channel(&self, channel: &str) -> Option<&Probe> {
         self.channels.get(channel).map(|channel| &channel.probe)
     }
 
-    /// Returns the time at which [`Probes::poll`] is due.
     pub(super) fn next_poll(&self) -> Option<Time> {
         self.channels.values().filter_map(|channel| channel.due).min()
     }

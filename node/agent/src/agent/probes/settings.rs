@@ -11,7 +11,6 @@ use crate::agent::error::StartError;
 /// A health probe, which runs for each channel that has a version. No bundle can set any of this.
 #[derive(Clone, Debug)]
 pub struct ProbeConfig {
-    /// The command or URL.
     pub target: ProbeTarget,
     /// The time between the starts of two probes. A channel's probes never overlap.
     pub interval: Duration,
@@ -28,10 +27,7 @@ pub enum ProbeTarget {
 }
 
 impl ProbeConfig {
-    /// Checks that this host can run the probe.
-    ///
-    /// # Errors
-    /// [`StartError::Setting`] for a command that needs a missing shell.
+    /// Checks that this host has a shell, if the probe's command needs one.
     pub fn validate(&self) -> Result<(), StartError> {
         match &self.target {
             ProbeTarget::Command(line) => command::validate("health_command", line),

@@ -14,7 +14,7 @@ use crate::agent::AgentHandle;
 use crate::agent::event::Request;
 
 /// Restores notices to an agent as the archiver does, and returns the agent's resulting epoch notice.
-async fn offer(agent: &AgentHandle, notices: Vec<Notice>) -> Option<Notice> {
+async fn restore_notices(agent: &AgentHandle, notices: Vec<Notice>) -> Option<Notice> {
     let restore = |reply| Request::Restore { notices, heads: Vec::new(), reply };
     let own = agent.request(restore).await.unwrap().notices;
     own.into_iter().find(|notice| notice.kind == Notice::EPOCH)
@@ -23,7 +23,7 @@ async fn offer(agent: &AgentHandle, notices: Vec<Notice>) -> Option<Notice> {
 async fn await_epoch(agent: &AgentHandle, predicate: impl Fn(&Notice) -> bool) -> Notice {
     let poll = async {
         loop {
-            match offer(agent, Vec::new()).await.filter(&predicate) {
+            match restore_notices(agent, Vec::new()).await.filter(&predicate) {
                 Some(epoch) => return epoch,
                 None => tokio::time::sleep(Duration::from_millis(10)).await,
             }
@@ -48,7 +48,7 @@ async fn forged_highest_epoch_is_superseded_once_its_key_is_revoked() {
 
     // The first notice is above what the key list allows, and would win if it were accepted.
     let forged = forge(epoch_max(1));
-    offer(agent, vec![forge(u32::MAX), forged.clone()]).await;
+    restore_notices(agent, vec![forge(u32::MAX), forged.clone()]).await;
     await_epoch(controller, |epoch| *epoch == forged).await;
 
     let mut draft = fleet.keys.trust.draft();
@@ -67,7 +67,7 @@ async fn forged_highest_epoch_is_superseded_once_its_key_is_revoked() {
     // The old key cannot use the epoch numbers that the new list allows, but the new key can.
     let later = Epoch { number: epoch.number + 1, ..epoch };
     let later = sign_epoch(later, 1, &new_key, SystemTime::now());
-    offer(agent, vec![forge(epoch_max(2)), later.clone()]).await;
+    restore_notices(agent, vec![forge(epoch_max(2)), later.clone()]).await;
     await_epoch(controller, |epoch| *epoch == later).await;
 
     let mut session = consumer(controller, "game").await;

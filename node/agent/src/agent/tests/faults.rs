@@ -12,7 +12,6 @@ use cairn_types::status::{ChannelStatus, Progress};
 use super::fleet::{Bundle, CHANNEL, Fleet, TIMEOUT, await_active, config};
 use crate::agent::AgentHandle;
 
-/// Polls the channel's status until it satisfies the predicate.
 async fn await_status(
     agent: &AgentHandle,
     predicate: impl Fn(&ChannelStatus) -> bool,
@@ -84,7 +83,6 @@ async fn await_file(path: &Path) {
     poll.unwrap_or_else(|_| panic!("timed out waiting for {}", path.display()));
 }
 
-/// Waits until an agent has staged the given number of versions.
 async fn await_staged(agent: &AgentHandle, versions: u8) {
     let sample = format!("staging_seconds_count {versions}\n");
     let staged = async {
@@ -99,8 +97,8 @@ async fn await_staged(agent: &AgentHandle, versions: u8) {
 async fn version_is_staged_on_publish_not_on_rollout() {
     let fleet = Fleet::start(2).await;
     let states = [0, 1].map(|index| fleet.dir.path().join(format!("node-{index}")));
-    let first = Bundle::published(&fleet.keys, "1.0.0", 1, 1);
-    let second = Bundle::published(&fleet.keys, "1.1.0", 2, 2);
+    let first = Bundle::published_at(&fleet.keys, "1.0.0", 1, 1);
+    let second = Bundle::published_at(&fleet.keys, "1.1.0", 2, 2);
     for (generation, bundle, is_new) in
         [(1_u8, &first, true), (2, &second, true), (3, &first, false)]
     {
@@ -132,7 +130,7 @@ async fn version_is_staged_on_publish_not_on_rollout() {
 async fn garbage_collected_version_is_staged_again_when_republished() {
     let fleet = Fleet::start(1).await;
     let agent = &fleet.agents[0];
-    let bundle = Bundle::published(&fleet.keys, "1.0.0", 1, 1);
+    let bundle = Bundle::published_at(&fleet.keys, "1.0.0", 1, 1);
     bundle.publish(agent).await;
     await_staged(agent, 1).await;
     let image = format!("node-0/images/{}.img", bundle.head.bundle.digest);
@@ -146,7 +144,7 @@ async fn garbage_collected_version_is_staged_again_when_republished() {
         let version = format!("{number}.0.0");
         Bundle::from_program(&fleet.keys, &others, &version, number).publish(agent).await;
     }
-    let republished = Bundle::published(&fleet.keys, "1.0.0", 1, 1_000);
+    let republished = Bundle::published_at(&fleet.keys, "1.0.0", 1, 1_000);
     republished.publish(agent).await;
     fleet.roll_out(agent, &republished).await;
     await_active(agent, 1).await;
@@ -159,10 +157,10 @@ async fn corrupt_fragments_are_refetched_from_peer() {
     let fleet = Fleet::start(2).await;
     let state = fleet.dir.path().join("node-1");
     // Only the newest version is staged in advance, so 1.0.0 stays unstaged.
-    let newest = Bundle::published(&fleet.keys, "2.0.0", 2, 2);
+    let newest = Bundle::published_at(&fleet.keys, "2.0.0", 2, 2);
     newest.publish(&fleet.agents[0]).await;
     await_staged(&fleet.agents[1], 1).await;
-    let bundle = Bundle::published(&fleet.keys, "1.0.0", 1, 1);
+    let bundle = Bundle::published_at(&fleet.keys, "1.0.0", 1, 1);
     bundle.publish(&fleet.agents[0]).await;
     await_file(&state.join(format!("bundles/{}", bundle.head.bundle.digest))).await;
     for blob in &bundle.blobs {

@@ -63,11 +63,16 @@ pub(super) struct Bundle {
 
 impl Bundle {
     pub(super) fn new(keys: &Keys, version: &str, bonus: u32) -> Bundle {
-        Bundle::published(keys, version, bonus, 1)
+        Bundle::published_at(keys, version, bonus, 1)
     }
 
     /// Builds a bundle with a publication time, which orders bundles for retention.
-    pub(super) fn published(keys: &Keys, version: &str, bonus: u32, published_ms: u64) -> Bundle {
+    pub(super) fn published_at(
+        keys: &Keys,
+        version: &str,
+        bonus: u32,
+        published_ms: u64,
+    ) -> Bundle {
         Bundle::from_program(keys, &Bundle::program(bonus), version, published_ms)
     }
 

@@ -38,7 +38,7 @@ async fn events_reach_every_consumer_once_in_order() {
     for index in 0..30 {
         let agent = &fleet.agents[index % 3];
         let published = agent.publish_event(event("spawn", &index.to_string())).await.unwrap();
-        assert!(!published.repeated);
+        assert!(!published.is_retry);
     }
     for consumer in &mut consumers {
         let mut per_origin: BTreeMap<_, Vec<u64>> = BTreeMap::new();
@@ -65,7 +65,7 @@ async fn replicated_publish_retry_returns_original_id() {
     let published = agent.publish_event(first.clone()).await.unwrap();
     let retried = agent.publish_event(first).await.unwrap();
     assert_eq!(retried.dot, published.dot);
-    assert!(retried.repeated && !published.repeated);
+    assert!(retried.is_retry && !published.is_retry);
     fleet.shutdown().await;
 }
 
@@ -270,7 +270,7 @@ async fn live_version_is_retained_after_failed_rollouts() {
         let version = format!("2.{newer}.0");
         // Use increasing timestamps, because retention breaks ties in favor of the higher digest.
         let published_ms = 2 + u64::from(newer);
-        Bundle::published(&fleet.keys, &version, newer, published_ms).publish(&agent).await;
+        Bundle::published_at(&fleet.keys, &version, newer, published_ms).publish(&agent).await;
     }
     agent.shutdown().await;
 
@@ -428,7 +428,7 @@ async fn version_stays_immutable_after_coordinator_data_loss() {
     for newer in 0..20 {
         let version = format!("2.{newer}.0");
         let published_ms = 2 + u64::from(newer);
-        Bundle::published(&fleet.keys, &version, newer, published_ms).publish(&agent).await;
+        Bundle::published_at(&fleet.keys, &version, newer, published_ms).publish(&agent).await;
     }
     agent.shutdown().await;
 
@@ -436,7 +436,7 @@ async fn version_stays_immutable_after_coordinator_data_loss() {
     let dir = fleet.dir.path().join("node-0");
     let agent = super::start(config(&fleet.keys, &dir, empty, &[])).await.unwrap();
     for (version, existing) in [("1.0.0", Some(first.head.bundle.digest)), ("2.19.0", None)] {
-        let other = Bundle::published(&fleet.keys, version, 49, 100);
+        let other = Bundle::published_at(&fleet.keys, version, 49, 100);
         let refused = agent.add_bundle(other.head, other.envelope, other.blobs).await.unwrap_err();
         let AddBundleError::VersionExists { existing: known, .. } = &refused else {
             panic!("{refused}");
@@ -482,8 +482,7 @@ async fn proposal_is_acknowledged_only_once_durable() {
             let (channel, trace) = (CHANNEL.to_owned(), None);
             (Request::Propose { record, channel, trace, reply }, response)
         };
-        // The lower generation is handled while the higher is still being written, and must not acknowledge
-        // it.
+        // The lower generation, handled while the higher is being written, must not acknowledge the higher.
         let (higher, durable) = propose(next.clone());
         let (lower, repeated) = propose(current.clone());
         let (higher, lower) = tokio::join!(agent.send(higher), agent.send(lower));

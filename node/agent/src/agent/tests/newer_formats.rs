@@ -9,7 +9,6 @@ use super::fleet::{Bundle, CHANNEL, Fleet, TIMEOUT, await_active};
 use super::{AddBundleError, bonus};
 use crate::agent::AgentHandle;
 
-/// Waits until an agent has rejected a generation of the channel.
 async fn await_rejection(agent: &AgentHandle, generation: u64) -> Rejection {
     let mut changes = agent.live_changes();
     let poll = async {
@@ -57,7 +56,7 @@ async fn newer_dialect_is_rejected_and_live_version_kept() {
     }
 
     // Later rollouts still work.
-    let next = Bundle::published(&fleet.keys, "1.0.1", 5, 3);
+    let next = Bundle::published_at(&fleet.keys, "1.0.1", 5, 3);
     next.publish(&fleet.agents[1]).await;
     let generation = fleet.roll_out(&fleet.agents[1], &next).await;
     for agent in &fleet.agents {

@@ -42,7 +42,7 @@ async fn consumer_offline_past_retention_gets_gap_and_resumes() {
     let mut session = consumer(&agent, "game").await;
     assert_eq!(session.gap(), Some(Gap { events: Some(3) }));
     let retried = agent.publish_event(first).await.unwrap();
-    assert_eq!((retried.dot, retried.repeated), (published.dot, true));
+    assert_eq!((retried.dot, retried.is_retry), (published.dot, true));
     agent.publish_event(event("spawn", "3")).await.unwrap();
     let delivery = next(&mut session).await;
     assert_eq!(delivery.event.payload, "3");

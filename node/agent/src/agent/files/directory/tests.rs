@@ -20,7 +20,7 @@ fn motd(directory: &Directory) -> String {
 }
 
 fn sets_count(directory: &Directory) -> usize {
-    names(&directory.path.join(VERSIONS)).unwrap().len()
+    list_dir(&directory.path.join(VERSIONS)).unwrap().len()
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn swap_keeps_the_old_folder_intact_and_links_unchanged_files() {
     assert_eq!(motd(&directory), "one");
     assert_eq!(directory.swap(&tree("two"), 0).unwrap().folder, staged);
     assert_eq!(motd(&directory), "two");
-    assert!(tree("one").damage(&old).unwrap().is_none());
+    assert!(tree("one").find_damage(&old).unwrap().is_none());
 
     let link = fs::read_link(directory.path.join(CURRENT)).unwrap();
     assert_eq!(link, Path::new("versions").join(tree("two").name()));
@@ -45,7 +45,7 @@ fn reload_stays_pending_across_restarts_until_recorded() {
     let home = TempDir::new().unwrap();
     let is_reloaded = |motd| open(&home).swap(&tree(motd), 0).unwrap().is_reloaded;
     assert!(!is_reloaded("one") && !is_reloaded("one"));
-    open(&home).reloaded().unwrap();
+    open(&home).mark_reloaded().unwrap();
     assert!(is_reloaded("one"));
     // The server may have read "two" before the crash.
     assert!(!is_reloaded("two") && !is_reloaded("one"));
@@ -73,14 +73,14 @@ fn every_kind_of_edit_is_repaired_without_writing_outside() {
         let (home, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
         let mut directory = open(&home);
         let folder = directory.swap(&tree("one"), 0).unwrap().folder;
-        directory.reloaded().unwrap();
+        directory.mark_reloaded().unwrap();
         edit(&folder, outside.path()).unwrap();
         drop(directory);
         let mut directory = open(&home);
         assert!(!directory.swap(&tree("one"), 0).unwrap().is_reloaded, "edit {index}");
-        assert!(tree("one").damage(&folder).unwrap().is_none(), "edit {index}");
+        assert!(tree("one").find_damage(&folder).unwrap().is_none(), "edit {index}");
         assert_eq!(motd(&directory), "one");
-        assert!(names(outside.path()).unwrap().is_empty(), "edit {index}");
+        assert!(list_dir(outside.path()).unwrap().is_empty(), "edit {index}");
     }
 }
 
@@ -103,7 +103,7 @@ fn swap_to_identical_files_is_a_no_op() {
     let home = TempDir::new().unwrap();
     let mut directory = open(&home);
     let own = directory.swap(&tree("one"), 0).unwrap().folder.join("config/users.db");
-    directory.reloaded().unwrap();
+    directory.mark_reloaded().unwrap();
     fs::write(&own, "").unwrap();
     assert!(directory.swap(&tree("one"), 0).unwrap().is_reloaded && own.exists());
 }
@@ -141,7 +141,7 @@ fn empty_version_is_ignored_until_the_channel_has_had_files() {
     directory.swap(&tree("one"), 0).unwrap();
     assert!(directory.stage(&empty, 0).unwrap().is_some(), "an empty folder needs the check");
     assert!(!directory.swap(&empty, 0).unwrap().is_reloaded);
-    assert!(names(&directory.path.join(CURRENT)).unwrap().is_empty());
+    assert!(list_dir(&directory.path.join(CURRENT)).unwrap().is_empty());
 }
 
 #[test]
@@ -152,5 +152,5 @@ fn second_agent_and_symlinked_channel_directory_are_rejected() {
     assert!(refusal("hunt/prod").contains("another agent"));
     symlink(outside.path(), first.root.join("linked")).unwrap();
     assert!(refusal("linked/prod").contains("create the directory"));
-    assert!(names(outside.path()).unwrap().is_empty());
+    assert!(list_dir(outside.path()).unwrap().is_empty());
 }
