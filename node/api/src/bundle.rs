@@ -50,8 +50,7 @@ struct Unsent {
 /// verify every byte against the digests in the signed manifest.
 ///
 /// # Errors
-/// See [`Api::live`]. 404 if the version is not stored, 500 (also logged) if the live version is missing from
-/// disk.
+/// See [`Api::live`]. 404 if the version is not stored, 500 (logged) if the live one is missing from disk.
 pub async fn read(
     State(api): State<Api>,
     Query(query): Query<BundleQuery>,
@@ -113,8 +112,7 @@ pub async fn read(
     Ok(response)
 }
 
-/// Returns the digest of the version that this agent serves, or of the baseline for a channel that a
-/// controller does not serve.
+/// Returns the served version's digest, or the baseline's if this controller does not serve the channel.
 async fn live_digest(api: &Api, requested: Option<&str>) -> Result<Digest, Problem> {
     let channel = api.managed_or_default(requested).await?;
     if api.agent.channels().contains(&channel) {

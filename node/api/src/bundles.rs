@@ -36,14 +36,14 @@ pub async fn upload(State(api): State<Api>, body: Body) -> Result<Response, Prob
     }
     let mut reader = UploadBody::new(body, limit);
     let response = match reader.peek().await? {
-        Some(OFFER_FORMAT) => streamed(&api, &mut reader).await,
-        _ => buffered(&api, &mut reader).await,
+        Some(OFFER_FORMAT) => upload_streamed(&api, &mut reader).await,
+        _ => upload_buffered(&api, &mut reader).await,
     };
     reader.drain();
     response
 }
 
-async fn buffered(api: &Api, reader: &mut UploadBody) -> Result<Response, Problem> {
+async fn upload_buffered(api: &Api, reader: &mut UploadBody) -> Result<Response, Problem> {
     let _permit = BUFFERED_UPLOADS.acquire().await.map_err(Problem::stopped)?;
     let bytes = reader.take(usize::MAX).await?;
     let (head, upload) = blocking(move || {
@@ -54,13 +54,13 @@ async fn buffered(api: &Api, reader: &mut UploadBody) -> Result<Response, Proble
     })
     .await?;
     let (envelope, blobs) = (upload.envelope.encode(), upload.blobs.into_values().collect());
-    api.agent.add_bundle(head, envelope, blobs).await.map(stored).map_err(to_problem)
+    api.agent.add_bundle(head, envelope, blobs).await.map(to_response).map_err(to_problem)
 }
 
-async fn streamed(api: &Api, reader: &mut UploadBody) -> Result<Response, Problem> {
+async fn upload_streamed(api: &Api, reader: &mut UploadBody) -> Result<Response, Problem> {
     let _permit = STREAMED_UPLOADS.acquire().await.map_err(Problem::stopped)?;
     reader.take(1).await?;
-    let offer = part(reader, "the offer", OFFER_BYTES_MAX).await?;
+    let offer = read_part(reader, "the offer", OFFER_BYTES_MAX).await?;
     let Offer { head, envelope, included } = Offer::decode(&offer).map_err(malformed)?;
     let intake = api.agent.begin_bundle(head, envelope).await.map_err(to_problem)?;
     let fragments = intake.fragments();
@@ -74,7 +74,7 @@ async fn streamed(api: &Api, reader: &mut UploadBody) -> Result<Response, Proble
         Err(missing) => return Ok((StatusCode::ACCEPTED, Json(missing)).into_response()),
     };
     for length in lengths {
-        let bytes = part(reader, "a fragment", length).await?;
+        let bytes = read_part(reader, "a fragment", length).await?;
         intake = blocking(move || {
             let bytes = match bytes.len() < length {
                 true => deflate::expand(&bytes, length).map_err(malformed)?,
@@ -87,7 +87,7 @@ async fn streamed(api: &Api, reader: &mut UploadBody) -> Result<Response, Proble
     if reader.peek().await?.is_some() {
         return Err(malformed("the upload continues after its last fragment"));
     }
-    api.agent.finish_bundle(intake).await.map(stored).map_err(to_problem)
+    api.agent.finish_bundle(intake).await.map(to_response).map_err(to_problem)
 }
 
 /// Loads the fragments that are not `included` from the store.
@@ -102,7 +102,11 @@ fn reuse_others(mut intake: Intake, included: &[u16]) -> Result<Result<Intake, M
 }
 
 /// Reads a length-prefixed part.
-async fn part(reader: &mut UploadBody, label: &str, bytes_max: usize) -> Result<Vec<u8>, Problem> {
+async fn read_part(
+    reader: &mut UploadBody,
+    label: &str,
+    bytes_max: usize,
+) -> Result<Vec<u8>, Problem> {
     let truncated = || malformed(format!("the upload ends within {label}"));
     let length = reader.take(4).await?.try_into().map_err(|_| truncated())?;
     let length = u32::from_le_bytes(length) as usize;
@@ -118,7 +122,7 @@ async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await.map_err(Problem::stopped)?
 }
 
-fn stored(stored: Stored) -> Response {
+fn to_response(stored: Stored) -> Response {
     let status = if stored.already { StatusCode::OK } else { StatusCode::CREATED };
     (status, Json(stored)).into_response()
 }

@@ -46,8 +46,7 @@ pub async fn history(
             .detail(error.to_string())
     })?;
     let mut generations = chain.iter().map(Step::of).collect::<Result<Vec<_>, _>>()?;
-    // The record covers the latest generations, even if an older release received them without storing
-    // history.
+    // The record covers the latest generations, even those that an older release kept no history of.
     let oldest = generations.last().map_or(u64::MAX, |step| step.generation);
     for signed in &stored {
         let step = Step::of(signed)?;
@@ -79,7 +78,7 @@ pub async fn rollout(
 }
 
 /// Returns this agent's state of a channel that it serves or that has a record.
-async fn known(api: &Api, channel: &str) -> Result<ChannelView, Problem> {
+async fn channel_view(api: &Api, channel: &str) -> Result<ChannelView, Problem> {
     let known = api.agent.channel_view(channel).await.map_err(Problem::stopped)?;
     if known.record.is_none() {
         api.managed_channel(Some(channel)).await?;
@@ -87,7 +86,7 @@ async fn known(api: &Api, channel: &str) -> Result<ChannelView, Problem> {
     Ok(known)
 }
 
-fn view(api: &Api, known: &ChannelView) -> Result<Channel, Problem> {
+fn render_channel(api: &Api, known: &ChannelView) -> Result<Channel, Problem> {
     let keyring = api.agent.verifier().keyring();
     let has_bridge = keyring.list().entries.iter().any(|key| key.roles.contains(&Role::Bridge));
     let mut channel = Channel { has_bridge, ..known.view()? };
@@ -112,28 +111,23 @@ fn name_signers(api: &Api, steps: &mut [Step]) {
 #[derive(Debug, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListQuery {
-    /// Whether deleted channels are included.
     #[serde(default)]
     deleted: bool,
 }
 
 /// `GET /v1/channels`: lists every channel of the cluster that has a version, served locally or not.
-///
-/// # Errors
-/// 503 while the agent stops.
 pub async fn list(
     State(api): State<Api>,
     Query(query): Query<ListQuery>,
 ) -> Result<Response, Problem> {
     let known = api.agent.channel_views().await.map_err(Problem::stopped)?;
     let mut channels =
-        known.iter().map(|known| view(&api, known)).collect::<Result<Vec<_>, _>>()?;
+        known.iter().map(|known| render_channel(&api, known)).collect::<Result<Vec<_>, _>>()?;
     channels.retain(|channel| query.deleted || !channel.deleted);
     Ok(Json(Channels { channels }).into_response())
 }
 
-/// `GET`: returns the channel's state on this node. The `ETag` is the generation, for use in a proposal's
-/// `If-Match`.
+/// `GET`: returns the channel's state on this node. The `ETag` is the generation, for `If-Match`.
 ///
 /// # Errors
 /// 404 for a channel that this agent does not serve.
@@ -142,7 +136,7 @@ pub async fn read(
     Path((ruleset, name)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
     let full_name = format!("{ruleset}/{name}");
-    let channel = view(&api, &known(&api, &full_name).await?)?;
+    let channel = render_channel(&api, &channel_view(&api, &full_name).await?)?;
     let tag = HeaderValue::from_str(&format!("\"{}\"", channel.generation));
     let mut response = Json(channel).into_response();
     if let Ok(tag) = tag {
@@ -163,7 +157,7 @@ pub async fn propose(
     body: Body,
 ) -> Result<Response, Problem> {
     let full_name = format!("{ruleset}/{name}");
-    known(&api, &full_name).await?;
+    channel_view(&api, &full_name).await?;
     let channel = full_name.as_str();
     let expected = headers
         .get(IF_MATCH)

@@ -58,8 +58,7 @@ impl Default for Limits {
     }
 }
 
-/// Runs the handler on each accepted connection until `stopping` is true, then waits for open requests to
-/// finish.
+/// Runs the handler on each connection until `stopping` is true, then waits for open requests.
 pub(super) async fn serve<L, C>(
     mut listener: L,
     mut stopping: watch::Receiver<bool>,

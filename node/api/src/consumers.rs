@@ -17,9 +17,6 @@ use cairn_types::query::Path;
 use crate::{Api, body, cursor};
 
 /// Lists the consumers whose cursors this agent stores.
-///
-/// # Errors
-/// 503 when the agent stops.
 pub async fn list(State(api): State<Api>) -> Result<Json<Consumers>, Problem> {
     api.agent.consumers().await.map(Json).map_err(Problem::stopped)
 }
@@ -61,10 +58,7 @@ pub async fn ack(
     Ok(Json(Acked { consumer: name, cursor: request.cursor }).into_response())
 }
 
-/// Parses the fencing headers.
-///
-/// # Errors
-/// 400 for an invalid value.
+/// Parses the fencing headers. Fails with 400 for an invalid value.
 pub fn instance(headers: &HeaderMap) -> Result<Option<Instance>, Problem> {
     let number = header(headers, "Cairn-Instance", "an unsigned 64-bit integer")?;
     let resumes = header(headers, "Cairn-Resume", "true or false")?.unwrap_or(false);

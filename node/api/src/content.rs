@@ -60,14 +60,14 @@ pub async fn conditional<F: Future<Output = Result<Response, Problem>>>(
     render: impl FnOnce(Arc<Live>) -> F,
 ) -> Result<Response, Problem> {
     let tag = |live: &Live| query.check(live).map(|()| live.etag());
-    Ok(match etag::changed(api, query.channel(), headers, query.wait()?, tag).await? {
-        Read::Changed(live, tag) => etag::tagged(render(live).await?, &tag),
+    Ok(match etag::poll(api, query.channel(), headers, query.wait()?, tag).await? {
+        Read::Changed(live, tag) => etag::with_tag(render(live).await?, &tag),
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }
 
 /// The 404 for a `file`, a `table` or a `key`.
-pub(crate) fn unknown(live: &Live, kind: &str, name: &str) -> Problem {
+pub(crate) fn not_found(live: &Live, kind: &str, name: &str) -> Problem {
     let name: String = name.chars().take(NAME_BYTES_MAX).collect();
     let detail = format!("`{name}` in {} {}", live.ruleset(), live.version());
     Problem::not_found(&format!("unknown-{kind}"), &format!("unknown {kind}"), detail)

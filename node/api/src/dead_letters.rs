@@ -1,5 +1,4 @@
-//! `/v1/events/aside`: dead-lettered events, which this agent accepted while partitioned for longer than
-//! the retention.
+//! `/v1/events/aside`: dead-lettered events, accepted during a partition that outlasted the retention.
 
 use axum::Json;
 use axum::body::Body;

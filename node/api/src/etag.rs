@@ -30,7 +30,7 @@ pub enum Read {
 }
 
 /// Adds the `ETag` and `Cache-Control` headers to a response.
-pub fn tagged(mut response: Response, tag: &str) -> Response {
+pub fn with_tag(mut response: Response, tag: &str) -> Response {
     if let Ok(tag) = HeaderValue::from_str(&format!("\"{tag}\"")) {
         response.headers_mut().insert(ETAG, tag);
     }
@@ -39,7 +39,7 @@ pub fn tagged(mut response: Response, tag: &str) -> Response {
 }
 
 pub fn not_modified(tag: &str) -> Response {
-    tagged(StatusCode::NOT_MODIFIED.into_response(), tag)
+    with_tag(StatusCode::NOT_MODIFIED.into_response(), tag)
 }
 
 /// Waits up to `wait` for the live version's tag, as computed by `tag`, to differ from the client's.
@@ -49,18 +49,18 @@ pub fn not_modified(tag: &str) -> Response {
 ///
 /// # Errors
 /// As [`Api::live`], except that a channel without a version first waits up to `wait` for an activation.
-pub async fn changed(
+pub async fn poll(
     api: &Api,
     channel: Option<&str>,
     headers: &HeaderMap,
     wait: Duration,
     tag: impl Fn(&Live) -> Result<String, Problem>,
 ) -> Result<Read, Problem> {
-    changed_async(api, channel, headers, wait, move |live| std::future::ready(tag(&live))).await
+    poll_async(api, channel, headers, wait, move |live| std::future::ready(tag(&live))).await
 }
 
 /// [`changed`] for a tag that is computed asynchronously.
-pub async fn changed_async<F: Future<Output = Result<String, Problem>>>(
+pub async fn poll_async<F: Future<Output = Result<String, Problem>>>(
     api: &Api,
     channel: Option<&str>,
     headers: &HeaderMap,

@@ -27,7 +27,7 @@ impl ChannelQuery {
 }
 
 /// Shows the shape of a batch if the body is JSON with an error outside its requests.
-fn hint_at_wrapper(problem: Problem) -> Problem {
+fn add_batch_hint(problem: Problem) -> Problem {
     let field = problem.location.field.as_deref().unwrap_or_default();
     if problem.code != "bad-request" || field.starts_with("requests[") {
         return problem;
@@ -48,7 +48,7 @@ pub async fn evaluate(
     body: Body,
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
-    let batch: Batch<'_> = from_json(&bytes).map_err(hint_at_wrapper)?;
+    let batch: Batch<'_> = from_json(&bytes).map_err(add_batch_hint)?;
     let items = batch.requests.items("requests")?;
     let count = items.len();
     let live = api.live(query.channel())?;

@@ -56,7 +56,7 @@ fn parse_age(text: &str) -> Result<Duration, Problem> {
     Err(Problem::bad("bad-max-age", "invalid maximum age", reason).field("max_age"))
 }
 
-fn delivered(delivery: Delivery) -> Delivered {
+fn render_delivery(delivery: Delivery) -> Delivered {
     let (payload, payload_base64url) = render_payload(&delivery.event.payload);
     Delivered {
         id: delivery.event.id(delivery.dot).to_string(),
@@ -149,11 +149,11 @@ async fn poll(api: &Api, mut consumer: Consumer, max_wait: Duration) -> Result<R
     // A timeout gives an empty response, not an error.
     if let Ok(first) = first {
         if first.is_none() && consumer.is_replaced() {
-            return Err(replaced(consumer.name()));
+            return Err(replaced_error(consumer.name()));
         }
         let mut next = first;
         while let Some(delivery) = next {
-            let delivered = delivered(delivery);
+            let delivered = render_delivery(delivery);
             last_cursor.clone_from(&delivered.cursor);
             events.push(delivered);
             next = match events.len() < EVENTS_COUNT_MAX {
@@ -171,7 +171,7 @@ async fn poll(api: &Api, mut consumer: Consumer, max_wait: Duration) -> Result<R
     .into_response())
 }
 
-fn replaced(name: &str) -> Problem {
+fn replaced_error(name: &str) -> Problem {
     Problem::of(StatusCode::CONFLICT, "consumer-replaced", "another session took over")
         .detail(format!("consumer `{name}` was opened again while this request waited"))
         .hint("give each instance its own consumer name")
@@ -214,7 +214,7 @@ fn stream(api: Api, consumer: Consumer) -> impl Stream<Item = Result<Message, In
                     let message = if consumer.is_replaced() { end.id(REPLACED) } else { end };
                     return Some((Ok(message), (api, consumer, Phase::End)));
                 };
-                let delivered = delivered(delivery);
+                let delivered = render_delivery(delivery);
                 let data = serde_json::to_string(&delivered).unwrap_or_default();
                 let message = Message::default().id(delivered.cursor).data(data);
                 Some((Ok(message), (api, consumer, Phase::Events)))

@@ -81,9 +81,9 @@ pub async fn read(
         let part = query.check(&live).and_then(|()| find(&live, &path));
         async move { Ok(part?.digest().await.map_err(Problem::stopped)?.to_string()) }
     };
-    let read = etag::changed_async(&api, query.channel(), &headers, query.wait()?, tag).await?;
+    let read = etag::poll_async(&api, query.channel(), &headers, query.wait()?, tag).await?;
     Ok(match read {
-        Read::Changed(live, tag) => etag::tagged(download(&live, &find(&live, &path)?), &tag),
+        Read::Changed(live, tag) => etag::with_tag(download(&live, &find(&live, &path)?), &tag),
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }
@@ -98,7 +98,7 @@ fn find(live: &Arc<Live>, path: &str) -> Result<Part, Problem> {
         |known: &&str| known.strip_suffix(path).is_some_and(|start| start.ends_with('/'));
     let nearest = paths.iter().copied().find(has_suffix);
     let nearest = nearest.or_else(|| content::nearest(path, paths.len(), |at| paths[at]));
-    Err(content::unknown(live, "file", path).hint(match nearest {
+    Err(content::not_found(live, "file", path).hint(match nearest {
         Some(nearest) => format!("did you mean `{nearest}`?"),
         None => "GET /v1/files lists the files".to_owned(),
     }))

@@ -126,8 +126,7 @@ impl Drop for Busy {
     }
 }
 
-/// A permit for a stream or long poll. There are fewer permits than connections, so that short requests are
-/// always served.
+/// A permit for a stream or long poll. Fewer exist than connections, so short requests are always served.
 pub(super) struct StreamPermit(Arc<ListenerState>);
 
 impl StreamPermit {

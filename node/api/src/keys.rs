@@ -11,8 +11,7 @@ use cairn_types::problem::Problem;
 
 use crate::{Api, body};
 
-/// Installs a signed key list in the format of `keys.list`. Also responds with 200 if the agent already has a
-/// newer list.
+/// Installs a signed key list in the `keys.list` format. Responds with 200 even if the agent's is newer.
 ///
 /// # Errors
 /// 422 if verification fails, 500 if the list took effect but could not be saved.

@@ -58,7 +58,7 @@ async fn rules(api: &Api, channel: &str) -> Result<Rules, Problem> {
     let (store, names) = (api.agent.store().clone(), api.rule_names.clone());
     let read = tokio::task::spawn_blocking(move || {
         let mut all = Rules::new();
-        for (fragment, mut rules) in versions.filter_map(|one| names.of(&store, one)).flatten() {
+        for (fragment, mut rules) in versions.filter_map(|one| names.get(&store, one)).flatten() {
             let known = all.entry(fragment).or_default();
             rules.retain(|rule| !known.contains(rule));
             known.extend(rules);
@@ -68,12 +68,10 @@ async fn rules(api: &Api, channel: &str) -> Result<Rules, Problem> {
     read.await.map_err(Problem::stopped)
 }
 
-/// Accepts a kill switch record signed by an operator. Responds with 200 once it is in effect locally and is
-/// being gossiped.
+/// Accepts an operator-signed kill switch record. Responds with 200 once it is applied and being gossiped.
 ///
 /// # Errors
-/// 400 for a malformed record, 403 if verification fails, 404 for an unknown channel, 409 after a concurrent
-/// change.
+/// 400 if it is malformed, 403 if verification fails, 404 for an unknown channel, 409 on a conflict.
 pub async fn submit(
     State(api): State<Api>,
     headers: HeaderMap,

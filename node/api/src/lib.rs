@@ -81,8 +81,7 @@ impl Api {
     /// Resolves a request's channel, which defaults to the only served channel.
     ///
     /// # Errors
-    /// 400 if the request names no channel and there are several, 404 if this agent does not serve the
-    /// channel.
+    /// 400 if the request names no channel and there are several, 404 if the channel is not served here.
     pub fn channel<'a>(&'a self, requested: Option<&'a str>) -> Result<&'a str, Problem> {
         let channels = self.agent.channels();
         let known = || channels.iter().map(String::as_str);
@@ -164,7 +163,7 @@ impl Api {
     /// Checks that this agent serves an event's channel, or that the fleet has a record of it.
     ///
     /// # Errors
-    /// 404 otherwise, because events on a mistyped channel would reach no consumer. 503 until the agent has
+    /// 404 otherwise, because a mistyped channel would reach no consumer. 503 until the agent has
     /// synchronized.
     pub async fn check_event_channel(&self, name: &str) -> Result<EventChannel, Problem> {
         let (served, known) = (

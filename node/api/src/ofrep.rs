@@ -93,13 +93,12 @@ impl Failure {
         Failure { key, error_code: "INVALID_CONTEXT", error_details: details, status }
     }
 
-    fn of_evaluation(error: &EvalError) -> Failure {
+    fn from_eval(error: &EvalError) -> Failure {
         let hint = error.hint().map(|hint| format!("; {hint}")).unwrap_or_default();
         Failure::context(format!("{error}{hint}"))
     }
 
-    /// Converts an error that affects the whole request.
-    fn of_request(problem: &Problem) -> Failure {
+    fn from_problem(problem: &Problem) -> Failure {
         let hint = problem.hint.iter().map(|hint| format!("; {hint}"));
         let error_details = hint.fold(problem.to_string(), |all, hint| all + &hint);
         let (error_code, status) = match problem.status {
@@ -126,7 +125,7 @@ impl FlagContext {
     fn read(bytes: &[u8]) -> Result<FlagContext, Failure> {
         let parsed = match bytes.trim_ascii() {
             [] => FlagRequest::default(),
-            some => from_json(some).map_err(|problem| Failure::of_request(&problem))?,
+            some => from_json(some).map_err(|problem| Failure::from_problem(&problem))?,
         };
         let attributes = parsed.context;
         let text = |name: &str| match attributes.get(name) {
@@ -141,8 +140,7 @@ impl FlagContext {
         let now_ms: Option<JsonInt<u64>> = attribute(&attributes, "cairn.now_ms")?;
         let request = EvalRequest {
             player,
-            // Seeding with the player varies random draws between players, and keeps each player's flag
-            // stable.
+            // Seeding with the player varies random draws between players, but keeps each flag stable.
             seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
             now_ms: now_ms.map(|JsonInt(now)| i64::try_from(now).unwrap_or(i64::MAX)),
             location: Location { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
@@ -156,19 +154,19 @@ impl FlagContext {
             if problem.status != 503 {
                 problem.hint = Some("set `cairn.channel` in the context".to_owned());
             }
-            Failure::of_request(&problem)
+            Failure::from_problem(&problem)
         })
     }
 
     /// Returns the attributes that are fields of the trigger.
-    fn fields_of(&self, live: &Live, on: On) -> BTreeMap<String, Box<RawValue>> {
+    fn trigger_fields(&self, live: &Live, on: On) -> BTreeMap<String, Box<RawValue>> {
         let On::Trigger(trigger) = on else { return BTreeMap::new() };
         let lookup = |name: &str| Some((name.to_owned(), self.attributes.get(name)?.clone()));
         live.image().fields(trigger).filter_map(|field| lookup(field.name)).collect()
     }
 
     fn request(&self, live: &Live, on: On) -> Result<EvalRequest, Failure> {
-        let context = fields("context", &self.fields_of(live, on))
+        let context = fields("context", &self.trigger_fields(live, on))
             .map_err(|(field, reason)| Failure::context(format!("{field}: {reason}")))?;
         Ok(EvalRequest { context, ..self.request.clone() })
     }
@@ -191,14 +189,14 @@ pub async fn single(
 ) -> Response {
     let result = async {
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
-        let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
+        let bytes = bytes.map_err(|problem| Failure::from_problem(&problem))?;
         let ctx = FlagContext::read(&bytes)?;
         let live = ctx.live(&api)?;
         let scope = live.scope(&ctx.request.location);
-        let scope = scope.map_err(|error| Failure::of_evaluation(&error))?;
+        let scope = scope.map_err(|error| Failure::from_eval(&error))?;
         let flag = match live.param(&key, &scope) {
-            Some(param) => Ok(of_param(param, metadata(&live))),
-            None => of_rule(&live, &key, &ctx),
+            Some(param) => Ok(param_flag(param, metadata(&live))),
+            None => rule_flag(&live, &key, &ctx),
         };
         // A missing key may have been a parameter or a rule, so both share one error rate.
         let is_missing = matches!(&flag, Err(failure) if failure.status == StatusCode::NOT_FOUND);
@@ -216,11 +214,11 @@ pub async fn single(
 pub async fn bulk(State(api): State<Api>, headers: HeaderMap, body: Body) -> Response {
     let result = async {
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
-        let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
+        let bytes = bytes.map_err(|problem| Failure::from_problem(&problem))?;
         let ctx = FlagContext::read(&bytes)?;
         let live = ctx.live(&api)?;
         let scope = live.scope(&ctx.request.location);
-        let scope = scope.map_err(|error| Failure::of_evaluation(&error))?;
+        let scope = scope.map_err(|error| Failure::from_eval(&error))?;
         Ok::<_, Failure>(flags(&live, &scope, &ctx))
     };
     let flags = match result.await {
@@ -232,7 +230,7 @@ pub async fn bulk(State(api): State<Api>, headers: HeaderMap, body: Body) -> Res
         true => StatusCode::NOT_MODIFIED.into_response(),
         false => ([("content-type", "application/json")], flags).into_response(),
     };
-    etag::tagged(response, &tag)
+    etag::with_tag(response, &tag)
 }
 
 fn metadata(live: &Live) -> Metadata {
@@ -240,7 +238,7 @@ fn metadata(live: &Live) -> Metadata {
     Metadata { channel, version, generation: live.generation() }
 }
 
-fn of_param(param: ParamInfo, metadata: Metadata) -> Flag {
+fn param_flag(param: ParamInfo, metadata: Metadata) -> Flag {
     // `STATIC` lets a client keep the value for every context.
     let reason = if param.overrides.is_empty() { "STATIC" } else { "TARGETING_MATCH" };
     let variant = param.origin.word();
@@ -251,7 +249,7 @@ fn of_param(param: ParamInfo, metadata: Metadata) -> Flag {
     Flag { key: param.name, value, reason, variant, metadata }
 }
 
-fn of_rule(live: &Live, key: &str, ctx: &FlagContext) -> Result<Flag, Failure> {
+fn rule_flag(live: &Live, key: &str, ctx: &FlagContext) -> Result<Flag, Failure> {
     let name = key.strip_suffix(OUTCOMES).unwrap_or(key);
     let rules = live.fragments().iter().flat_map(|meta| meta.rules.iter().map(move |r| (meta, r)));
     let Some((fragment, _)) = rules.clone().find(|(_, rule)| rule.name == name) else {
@@ -279,7 +277,7 @@ fn of_rule(live: &Live, key: &str, ctx: &FlagContext) -> Result<Flag, Failure> {
             let result = live.evaluate(&[request]).into_iter().next();
             let result = result
                 .ok_or_else(|| Failure::context("the evaluation returned no result".to_owned()))?;
-            result.map_err(|error| Failure::of_evaluation(&error))?
+            result.map_err(|error| Failure::from_eval(&error))?
         }
     };
     let (reason, variant) = reason(is_disabled, !evaluated.fired.is_empty());
@@ -303,7 +301,7 @@ fn reason(is_disabled: bool, fires: bool) -> (&'static str, &'static str) {
 fn flags(live: &Live, scope: &Scope, ctx: &FlagContext) -> Vec<Flag> {
     let metadata = metadata(live);
     let mut flags: Vec<Flag> =
-        live.params(scope).into_iter().map(|param| of_param(param, metadata.clone())).collect();
+        live.params(scope).into_iter().map(|param| param_flag(param, metadata.clone())).collect();
     let image = live.image();
     for trigger in 0..u16::try_from(image.trigger_count()).unwrap_or(u16::MAX) {
         let on = On::Trigger(trigger);
@@ -311,7 +309,7 @@ fn flags(live: &Live, scope: &Scope, ctx: &FlagContext) -> Vec<Flag> {
         let matching = live.fragments().iter().filter(|meta| meta.on == on);
         let rules: Vec<&str> =
             matching.flat_map(|meta| &meta.rules).map(|rule| rule.name.as_str()).collect();
-        if rules.is_empty() || ctx.fields_of(live, on).len() < info.field_count {
+        if rules.is_empty() || ctx.trigger_fields(live, on).len() < info.field_count {
             continue;
         }
         // An attribute with a field's name may be unrelated, or meant for another trigger.

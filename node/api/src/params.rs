@@ -155,8 +155,8 @@ async fn respond(
     };
     // The tag includes the scope, so that caches and clients never confuse two zones.
     let tag = |live: &Live| Ok(live.etag_at(&scope(live)?));
-    Ok(match etag::changed(api, channel, headers, max_wait, tag).await? {
-        Read::Changed(live, tag) => etag::tagged(render(&live, &scope(&live)?)?, &tag),
+    Ok(match etag::poll(api, channel, headers, max_wait, tag).await? {
+        Read::Changed(live, tag) => etag::with_tag(render(&live, &scope(&live)?)?, &tag),
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }

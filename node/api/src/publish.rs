@@ -183,8 +183,7 @@ fn accepted(value: &impl Serialize, is_repeated: bool) -> Response {
     response
 }
 
-/// Rejects a retry that differs from the original event. The check is skipped if this agent does not store
-/// the original.
+/// Rejects a retry that differs from the original event, if this agent still stores the original.
 async fn check_retry(
     api: &Api,
     retry: &PublishEvent,
@@ -196,21 +195,21 @@ async fn check_retry(
     let differs = |first: &Event| {
         (&first.topic, &first.routing.channel, first.own_key())
             != (&retry.topic, &retry.channel, retry.key.as_ref())
-            || !is_same(&first.payload, &retry.payload)
+            || !same_payload(&first.payload, &retry.payload)
     };
     let first = api.agent.event(published.dot).await.map_err(Problem::stopped)?;
     first
         .filter(differs)
-        .map_or(Ok(()), |first| Err(reused(&published.id.to_string(), &first.topic)))
+        .map_or(Ok(()), |first| Err(key_reused(&published.id.to_string(), &first.topic)))
 }
 
 /// Returns whether two payloads are equal as bytes or as JSON. A client may reorder fields in a retry.
-fn is_same(left: &[u8], right: &[u8]) -> bool {
+fn same_payload(left: &[u8], right: &[u8]) -> bool {
     let read = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
     left == right || read(left).is_some_and(|left| Some(left) == read(right))
 }
 
-fn reused(first: &str, topic: &str) -> Problem {
+fn key_reused(first: &str, topic: &str) -> Problem {
     let title = "the idempotency key belongs to another event";
     Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "key-reused", title)
         .detail(format!(
@@ -242,10 +241,10 @@ mod tests {
 
     #[test]
     fn payloads_compare_as_json() {
-        assert!(is_same(b"", b"") && is_same(b"\xff", b"\xff"));
-        assert!(is_same(br#"{"a":1,"b":[2]}"#, br#"{ "b": [2], "a": 1 }"#));
+        assert!(same_payload(b"", b"") && same_payload(b"\xff", b"\xff"));
+        assert!(same_payload(br#"{"a":1,"b":[2]}"#, br#"{ "b": [2], "a": 1 }"#));
         for other in [&br#"{"a":2,"b":[2]}"#[..], b"", b"\xff"] {
-            assert!(!is_same(br#"{"a":1,"b":[2]}"#, other));
+            assert!(!same_payload(br#"{"a":1,"b":[2]}"#, other));
         }
     }
 }

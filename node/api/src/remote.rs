@@ -87,8 +87,7 @@ fn tls_required() -> Problem {
         .hint("use https:// in the address; `cairn` also needs --token and --trust")
 }
 
-/// Loopback peers are local and need no authentication, unless the listener is bound to loopback: then its
-/// certificate can only be meant for them.
+/// Loopback peers need no authentication, unless TLS was configured on a loopback-only listener.
 fn requires_auth(listen: SocketAddr, peer: SocketAddr) -> bool {
     listen.ip().is_loopback() || !peer.ip().to_canonical().is_loopback()
 }

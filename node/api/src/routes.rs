@@ -145,8 +145,7 @@ pub fn router(api: Api) -> Router {
         .with_state(api)
 }
 
-/// The health and metrics routes, for an unauthenticated listener. They are read-only and expose no rule
-/// content.
+/// The routes of the unauthenticated listener: health and metrics. Read-only, and without rule content.
 pub fn probes(api: Api) -> Router {
     Router::new()
         .route("/livez", get(health::live))

@@ -44,13 +44,13 @@ pub async fn read(
 ) -> Result<Response, Problem> {
     let max_wait = wait::parse(query.wait.as_deref())?;
     let tag = |live: &Live| Ok(live.etag());
-    let read = etag::changed(&api, query.channel.as_deref(), &headers, max_wait, tag).await?;
+    let read = etag::poll(&api, query.channel.as_deref(), &headers, max_wait, tag).await?;
     Ok(match read {
         Read::Changed(live, tag) => {
             let schema = live.schema_hash().to_string();
             let off = live.kills().names().to_vec();
             let body = Json(Ruleset { served: live.served(), schema, off });
-            etag::tagged(body.into_response(), &tag)
+            etag::with_tag(body.into_response(), &tag)
         }
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })

@@ -1,4 +1,4 @@
-//! The version metadata in every response about a channel.
+//! The scope metadata in responses about a channel.
 
 use serde::Serialize;
 

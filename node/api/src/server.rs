@@ -53,7 +53,6 @@ pub enum ApiError {
         setting: &'static str,
         /// Address or path.
         address: String,
-        /// The operating system's error message.
         reason: String,
     },
     #[error("{} exists and is not a stale socket", path.display())]
@@ -79,8 +78,7 @@ impl ApiError {
     }
 }
 
-/// Sockets that are bound and not served yet, so that a process can refuse a bad address before
-/// it starts anything else.
+/// Bound sockets that are not served yet, so that a bad address fails before anything else starts.
 pub struct Listeners {
     tcp: TcpListener,
     https: Option<HttpsServer>,

@@ -34,8 +34,7 @@ struct Signal {
     game: String,
 }
 
-/// Records a game's health signal. It stays in effect until the game reverses it or another version goes
-/// live.
+/// Records a game's health signal, which lasts until the game reverses it or another version goes live.
 ///
 /// # Errors
 /// 400 for a failure signal without a reason, 409 if another version is live on this node.

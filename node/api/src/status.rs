@@ -9,9 +9,6 @@ use cairn_types::problem::Problem;
 use crate::Api;
 
 /// Returns this node's view of itself, its peers, its channels and the coordinator.
-///
-/// # Errors
-/// 503 when the agent is stopping.
 pub async fn read(State(api): State<Api>, headers: HeaderMap) -> Result<Response, Problem> {
     let mut status = api.agent.status().await.map_err(Problem::stopped)?;
     // CLIs and bridges before 0.6 send no `User-Agent`.

@@ -22,7 +22,7 @@ pub(crate) struct RuleNames(Mutex<VecDeque<(Digest, Rules)>>);
 
 impl RuleNames {
     /// The rules of a version; `None` unless all of its code is stored.
-    pub(crate) fn of(&self, store: &Store, digest: Digest) -> Option<Rules> {
+    pub(crate) fn get(&self, store: &Store, digest: Digest) -> Option<Rules> {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, rules)) = cached.iter().find(|(known, _)| *known == digest) {
             return Some(rules.clone());
@@ -41,7 +41,7 @@ impl RuleNames {
 }
 
 /// The digest of a stored version without its number and provenance.
-pub(crate) fn content(store: &Store, digest: Digest) -> Option<Digest> {
+pub(crate) fn content_digest(store: &Store, digest: Digest) -> Option<Digest> {
     let (version, provenance) = (String::new(), Provenance::default());
     Some(Digest::of(&Manifest { version, provenance, ..manifest(store, digest)? }.encode()))
 }

@@ -15,8 +15,7 @@ use cairn_types::traffic::Traffic;
 
 use crate::{Api, body};
 
-/// `GET …/traffic`: returns the games' evaluation, rule and drop counts in the current generation, by
-/// version.
+/// `GET …/traffic`: returns the current generation's evaluation, rule and drop counts, by version.
 ///
 /// # Errors
 /// 404 for an unknown channel, 503 while too many surveys are running.
@@ -29,10 +28,7 @@ pub async fn traffic(
     api.agent.traffic(channel).await.map(Json).map_err(to_problem)
 }
 
-/// `POST …/preview`: evaluates a published version against the games' recent inputs.
-///
-/// # Errors
-/// As [`traffic`].
+/// `POST …/preview`: evaluates a published version against recent inputs. Fails like [`traffic`].
 pub async fn preview(
     State(api): State<Api>,
     Path((ruleset, name)): Path<(String, String)>,

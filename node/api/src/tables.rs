@@ -146,8 +146,7 @@ pub async fn list(
 /// Returns a page of rows in ascending key order.
 ///
 /// # Errors
-/// 400 for an invalid `limit` or `cursor`, 404 with the nearest name, 409 if the cursor's version is no
-/// longer live.
+/// 400 for an invalid `limit` or `cursor`, 404 with the nearest name, 409 if the live version has changed.
 pub async fn page(
     State(api): State<Api>,
     Path(name): Path<String>,
@@ -162,16 +161,19 @@ pub async fn page(
             .field("limit"));
     }
     let (first, digest) = match &query.cursor {
-        Some(cursor) => decode(cursor, query.digest)?,
+        Some(cursor) => decode_cursor(cursor, query.digest)?,
         None => (0, query.digest),
     };
-    let render = |live: Arc<Live>| blocking(move || encode(&live, &name, first, limit));
+    let render = |live: Arc<Live>| blocking(move || encode_page(&live, &name, first, limit));
     let common = ContentQuery { channel: query.channel, wait: query.wait, digest };
     content::conditional(&api, &common, &headers, render).await
 }
 
 /// A cursor is the position of the next row, a dot, and the version's digest.
-fn decode(cursor: &str, expected: Option<Digest>) -> Result<(usize, Option<Digest>), Problem> {
+fn decode_cursor(
+    cursor: &str,
+    expected: Option<Digest>,
+) -> Result<(usize, Option<Digest>), Problem> {
     let parts = cursor.split_once('.');
     let parts = parts.and_then(|(first, digest)| Some((first.parse().ok()?, digest.parse().ok()?)));
     match parts {
@@ -186,7 +188,7 @@ fn decode(cursor: &str, expected: Option<Digest>) -> Result<(usize, Option<Diges
     }
 }
 
-fn encode(live: &Live, name: &str, first: usize, limit: usize) -> Result<Response, Problem> {
+fn encode_page(live: &Live, name: &str, first: usize, limit: usize) -> Result<Response, Problem> {
     let table = find(live, name)?;
     let (row_count, mut rows, mut bytes) = (table.rows().len(), Vec::new(), 0);
     for row in (first..row_count).take(limit).map_while(|at| table.row_at(at)) {
@@ -236,7 +238,7 @@ async fn blocking(
 fn find<'a>(live: &'a Live, name: &str) -> Result<Table<'a>, Problem> {
     live.count_read(report::Read::Table, name, live.content().table(name)).ok_or_else(|| {
         let known = live.content().tables().map(|table| table.def().name.as_str());
-        content::unknown(live, "table", name).hint(suggest::hint(name, known))
+        content::not_found(live, "table", name).hint(suggest::hint(name, known))
     })
 }
 
@@ -256,7 +258,7 @@ fn unknown_key(live: &Live, table: Table<'_>, key: &str) -> Problem {
             None => format!("GET /v1/tables/{name} lists the rows"),
         },
     };
-    content::unknown(live, "key", key).hint(hint)
+    content::not_found(live, "key", key).hint(hint)
 }
 
 // Former names.

@@ -55,7 +55,9 @@ pub async fn list(
     if query.content {
         let store = api.agent.store().clone();
         let read = tokio::task::spawn_blocking(move || {
-            versions.iter_mut().for_each(|one| one.content = stored::content(&store, one.digest));
+            versions
+                .iter_mut()
+                .for_each(|one| one.content = stored::content_digest(&store, one.digest));
             versions
         });
         versions = read.await.map_err(Problem::stopped)?;

@@ -5,8 +5,7 @@ use std::time::Duration;
 use cairn_types::duration;
 use cairn_types::problem::Problem;
 
-/// Maximum long-poll duration. Longer values are clamped: proxies and clients time out at about a minute, and
-/// clients poll again anyway.
+/// Longer waits are clamped: proxies and clients time out at about a minute, and clients poll again anyway.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Parses the query parameter, which defaults to zero. Fails with 400 if it is not a duration.

@@ -42,7 +42,7 @@ struct Plan {
 
 impl Feed {
     /// Returns `None` if the client did not request content.
-    pub(super) fn requested(headers: &HeaderMap) -> Option<Feed> {
+    pub(super) fn from_headers(headers: &HeaderMap) -> Option<Feed> {
         let names = String::from_utf8_lossy(headers.get(HEADER)?.as_bytes());
         Some(Feed {
             selected: names.split(',').map(|name| name.trim().to_owned()).collect(),
@@ -60,8 +60,10 @@ impl Feed {
         if self.version.replace(live.digest()) != Some(live.digest()) {
             self.start(live);
         }
-        let full = outbox.len() + PIECE_BYTES;
-        while let Some((digest, bytes)) = self.plan.unsent.last().filter(|_| outbox.len() < full) {
+        let flush_at = outbox.len() + PIECE_BYTES;
+        while let Some((digest, bytes)) =
+            self.plan.unsent.last().filter(|_| outbox.len() < flush_at)
+        {
             if !self.sent.contains(digest) {
                 let end = bytes.len().min(self.offset + PIECE_BYTES);
                 let mut writer = Writer::new(outbox, PIECE);

@@ -67,8 +67,7 @@ pub enum ClientFrame<'a> {
     },
 }
 
-/// Removes the first frame from the buffer, and returns its kind and body. Returns `None` if it is
-/// incomplete.
+/// Removes the first frame from the buffer, if it is complete, and returns its kind and body.
 ///
 /// # Errors
 /// 413 if the declared length exceeds the limit. The rest of the stream is then unreadable.
@@ -243,7 +242,7 @@ impl<'a> Writer<'a> {
     /// Completes the frame by filling in its length.
     pub fn finish(mut self) {
         let length = self.outbox.len() - self.start - HEADER_BYTES;
-        self.add(self.start, length);
+        self.add_at(self.start, length);
     }
 
     #[inline]
@@ -269,7 +268,7 @@ impl<'a> Writer<'a> {
         let count = self.reserve_count();
         for (slot, misses) in (0_u64..).zip(misses).filter(|(_, misses)| **misses > 0) {
             self.put_le::<8>(slot | u64::from(*misses) << 32);
-            self.add(count, 1);
+            self.add_at(count, 1);
         }
     }
 
@@ -289,7 +288,7 @@ impl<'a> Writer<'a> {
 
     /// Adds to the count or length at offset `at`. The limits of a version keep it within 32 bits.
     #[inline]
-    fn add(&mut self, at: usize, more: usize) {
+    fn add_at(&mut self, at: usize, more: usize) {
         if let Some(count) = self.outbox.get_mut(at..at + 4).and_then(<[u8]>::first_chunk_mut) {
             *count = u32::from_le_bytes(*count).wrapping_add(more as u32).to_le_bytes();
         }
@@ -309,7 +308,7 @@ impl<'a> Writer<'a> {
     #[inline]
     fn close(&mut self) {
         let end = self.outbox.len();
-        self.add(self.result_at, end - self.result_at - 4);
+        self.add_at(self.result_at, end - self.result_at - 4);
         self.result_at = end;
     }
 }
@@ -320,7 +319,7 @@ impl ResultSink for Writer<'_> {
         self.open(STATUS_OK);
         let fired = self.reserve_count();
         decision.fired().for_each(|rule| self.rule(rule));
-        self.add(fired, (self.outbox.len() - fired) / 4 - 1);
+        self.add_at(fired, (self.outbox.len() - fired) / 4 - 1);
         self.put_le::<4>(decision.off().len() as u64);
         decision.off().iter().for_each(|rule| self.rule(*rule));
         self.outcomes_at = self.reserve_count();
@@ -333,7 +332,7 @@ impl ResultSink for Writer<'_> {
         self.put_le::<10>(u128::from(index) | (payload.len() as u128) << 48);
         payload.iter().for_each(|value| self.bytes(value));
         self.drops_at = self.reserve_count();
-        self.add(self.outcomes_at, 1);
+        self.add_at(self.outcomes_at, 1);
     }
 
     #[inline(always)]
@@ -341,7 +340,7 @@ impl ResultSink for Writer<'_> {
         // Names in a bundle are at most 128 bytes.
         self.put_le::<6>(u64::from(count) | (item.len() as u64) << 32);
         self.bytes(item.as_bytes());
-        self.add(self.drops_at, 1);
+        self.add_at(self.drops_at, 1);
     }
 
     #[inline]

@@ -37,8 +37,7 @@ use version::VersionInfo;
 
 /// Initial capacity of the read buffer, which grows for longer frames.
 const INBOX_BYTES: usize = 16 << 10;
-/// Size at which buffered responses are flushed, since a client may pipeline many requests. A single response
-/// may exceed it.
+/// Size at which the responses to pipelined requests are flushed. A single response may exceed it.
 const OUTBOX_BYTES: usize = 64 << 10;
 /// Write buffer capacity that an idle connection retains. The response to a batch of 64 is about 16 KB.
 const OUTBOX_KEPT_BYTES: usize = 32 << 10;
@@ -56,8 +55,7 @@ pub struct SocketQuery {
 /// Upgrades the connection to the socket protocol.
 ///
 /// # Errors
-/// 426 if the client requests no supported protocol, 400 for an invalid zone or shard. See also
-/// [`Api::live`].
+/// 426 without a supported protocol, 400 for an invalid zone or shard. See also [`Api::live`].
 pub async fn open(
     State(api): State<Api>,
     Query(query): Query<SocketQuery>,
@@ -76,7 +74,7 @@ pub async fn open(
         // The server sets this task-local for every connection.
         Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "connection state is missing")
     })?;
-    let feed = Feed::requested(request.headers());
+    let feed = Feed::from_headers(request.headers());
     let (presence, game) =
         (live.channel_usage().map(ChannelUsage::connect), game(request.headers()));
     let connection =
@@ -191,8 +189,7 @@ impl Connection {
         io.shutdown().await
     }
 
-    /// Reads the remaining frames of a client that disconnected with responses outstanding. They may report a
-    /// clean exit.
+    /// Reads the last frames of a client that left with responses outstanding. They may report a clean exit.
     async fn drain(&mut self, mut io: impl AsyncRead + Unpin, mut inbox: BytesMut) {
         while let Ok(next) = frame::split(&mut inbox) {
             if let Some((kind, body)) = next {
@@ -227,8 +224,8 @@ impl Connection {
     fn process(&mut self, inbox: &mut BytesMut, state: &Arc<ConnectionState>) -> Next {
         let Some(session) = &mut self.session else { return Next::Read };
         // Content that is already in the outbox must not keep requests waiting.
-        let full = self.outbox.len() + OUTBOX_BYTES;
-        while self.outbox.len() < full {
+        let flush_at = self.outbox.len() + OUTBOX_BYTES;
+        while self.outbox.len() < flush_at {
             match frame::split(inbox) {
                 Ok(None) => return Next::Read,
                 Ok(Some((kind, body))) => {
