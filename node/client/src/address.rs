@@ -9,7 +9,6 @@ pub const API_PORT: u16 = 7600;
 
 pub const GOSSIP_PORT: u16 = 7601;
 
-/// The address of one agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Address {
     /// Host and port of plain HTTP.

@@ -17,8 +17,7 @@ use crate::Client;
 /// Timeout for an agent to catch up with the coordinator.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
-/// Timeout for a starting controller to find its peers and read its coordinator. A kill switch must not be
-/// delayed longer.
+/// Timeout for a starting controller to find its peers and coordinator. Kill switches must not wait longer.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Returns the requested channel. Defaults to the agent's only channel or, on a controller that serves none,
@@ -33,8 +32,7 @@ pub async fn resolve(client: &Client, requested: Option<&str>) -> Result<String,
         return choose(requested, &fleet_channels(&status, &channels));
     }
     let names: Vec<&str> = status.channels.iter().map(|status| status.channel.as_str()).collect();
-    // A controller operates every channel of the fleet since 0.3. Older releases are recognized by their
-    // missing durability status.
+    // Since 0.3, a controller manages every channel of the fleet. Older releases have no durability status.
     if let Some(name) = requested
         .filter(|name| !names.contains(name) && status.controller && status.durability.is_some())
         && (status.fleet_channels().contains(name) || is_recorded(client, name).await?)
@@ -127,14 +125,14 @@ pub async fn read(client: &Client, channel: &str) -> Result<Channel, Failure> {
 ///
 /// # Errors
 /// Exit code 2 for a version that was never published.
-pub async fn version(
+pub async fn find_version(
     client: &Client,
     current: &Channel,
     requested: &str,
 ) -> Result<BundleRef, Failure> {
     match current.versions.iter().find(|known| known.version == requested) {
         Some(found) => Ok(found.clone()),
-        None => published(client, &current.channel, requested).await,
+        None => find_published(client, &current.channel, requested).await,
     }
 }
 
@@ -142,7 +140,7 @@ pub async fn version(
 ///
 /// # Errors
 /// Exit code 2 for a version that was never published.
-pub async fn published(
+pub async fn find_published(
     client: &Client,
     channel: &str,
     requested: &str,

@@ -44,11 +44,8 @@ pub async fn download(
     Contents::of_bundle(&upload.manifest, &upload.blobs).map_err(|error| unreadable(&error))
 }
 
-/// Returns the breaking changes from `old` to `new`.
-///
-/// # Errors
-/// If an image is invalid, which [`download`] rules out.
-pub fn breaks(old: &Contents, new: &Contents) -> Result<Vec<Break>, Failure> {
+/// Fails if an image is invalid, which [`download`] rules out.
+pub fn breaking_changes(old: &Contents, new: &Contents) -> Result<Vec<Break>, Failure> {
     let found =
         breaking::compare_all(old, new).map_err(|error| Failure::internal(error.to_string()))?;
     let breaks = found.iter().map(|one| Break {

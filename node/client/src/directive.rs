@@ -106,18 +106,14 @@ pub async fn explain_failure(client: &Client, failure: Failure) -> Failure {
     }
 }
 
-/// Returns the reason why the agent cannot reach its coordinator. `None` if it can, or if the status request
-/// fails.
+/// Returns the agent's coordinator error. `None` if there is none, or if the status request fails.
 async fn coordinator_error(client: &Client) -> Option<String> {
     let status: Status = client.with_timeout(STATUS_TIMEOUT).read("/v1/status").await.ok()?;
     let CoordinatorStatus { reachable, detail, .. } = status.coordinator;
     (!reachable).then(|| detail.unwrap_or_else(|| "no response yet".to_owned()))
 }
 
-/// The directory with the operator's keys.
-///
-/// # Errors
-/// Exit code 2 when the setting is missing.
+/// Returns the operator's key directory. Fails with exit code 2 if the setting is missing.
 pub fn key_dir(keys: Option<&Path>) -> Result<PathBuf, Failure> {
     keys.map(Path::to_owned).ok_or_else(|| {
         Failure::new(Exit::Usage, "the setting --keys (CAIRN_KEYS) is missing")

@@ -159,12 +159,12 @@ impl Client {
             match &self.address {
                 Address::Http(host) => {
                     let stream = self.connect(TcpStream::connect(host.clone())).await?;
-                    stream.set_nodelay(true).map_err(|error| self.lost(&error))?;
+                    stream.set_nodelay(true).map_err(|error| self.io_failure(&error))?;
                     self.exchange(TokioIo::new(stream), request, deadline).await
                 }
                 Address::Https(host) => {
                     let stream = self.connect(TcpStream::connect(host.clone())).await?;
-                    stream.set_nodelay(true).map_err(|error| self.lost(&error))?;
+                    stream.set_nodelay(true).map_err(|error| self.io_failure(&error))?;
                     let https = self.https.as_ref().ok_or_else(|| {
                         Failure::internal(format!("no TLS configuration for {}", self.address))
                     })?;
@@ -224,11 +224,13 @@ impl Client {
     where
         I: hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
     {
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(io).await.map_err(|error| self.lost(&error))?;
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(io)
+            .await
+            .map_err(|error| self.io_failure(&error))?;
         // The connection does the reading and writing; it ends when the sender is dropped.
         let driver = tokio::spawn(connection);
-        let response = sender.send_request(request).await.map_err(|error| self.lost(&error))?;
+        let response =
+            sender.send_request(request).await.map_err(|error| self.io_failure(&error))?;
         let (head, body) = response.into_parts();
         // A download of known length may take any time as long as it progresses.
         let is_sized = body.size_hint().exact().is_some();
@@ -241,14 +243,14 @@ impl Client {
         let body = Limited::new(body, RESPONSE_BYTES_MAX)
             .collect()
             .await
-            .map_err(|error| self.lost(&error))?
+            .map_err(|error| self.io_failure(&error))?
             .to_bytes();
         drop(sender);
         driver.abort();
         Ok(ApiResponse { status: head.status, headers: head.headers, body })
     }
 
-    fn lost(&self, error: &dyn std::fmt::Display) -> Failure {
+    fn io_failure(&self, error: &dyn std::fmt::Display) -> Failure {
         Failure::new(Exit::Unreachable, format!("connection to {} lost: {error}", self.address))
             .hint("check the agent's log")
     }

@@ -36,11 +36,10 @@ impl Signer {
             false => Role::Operator,
         };
         let key = directory::secret(dir, role).map_err(|error| keys::to_failure(&error))?;
-        let policy = (role == Role::Bridge).then(|| policy(&dir.join(POLICY))).transpose()?;
+        let policy = (role == Role::Bridge).then(|| read_policy(&dir.join(POLICY))).transpose()?;
         Ok(Signer { key, policy })
     }
 
-    /// Whether the key is an operator's.
     pub fn is_operator(&self) -> bool {
         self.policy.is_none()
     }
@@ -69,7 +68,7 @@ impl Signer {
     }
 }
 
-fn policy(path: &Path) -> Result<Signed, Failure> {
+fn read_policy(path: &Path) -> Result<Signed, Failure> {
     const HINT: &str = "an operator creates it with: cairn keys allow KEYS bridge \
                         --channel RULESET/NAME --out bridge/bridge.policy";
     let bytes = directory::read(path).map_err(|error| keys::to_failure(&error).hint(HINT))?;

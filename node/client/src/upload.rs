@@ -151,7 +151,6 @@ fn encode(fragment: &[u8]) -> Bytes {
     [&(bytes.len() as u32).to_le_bytes(), bytes].concat().into()
 }
 
-/// A streaming request body.
 struct ChunkedBody(mpsc::Receiver<Bytes>);
 
 impl hyper::body::Body for ChunkedBody {

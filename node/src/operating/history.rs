@@ -88,7 +88,7 @@ pub(super) async fn find(
         let (digest, version) = (step.digest, step.version.clone());
         return Ok(BundleRef { digest, version, envelope_bytes: step.envelope_bytes });
     }
-    channel::published(client, &history.channel, name).await
+    channel::find_published(client, &history.channel, name).await
 }
 
 fn show(history: &History) -> String {

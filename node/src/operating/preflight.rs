@@ -111,7 +111,7 @@ pub(super) async fn check(
     if is_extended(&new) && !is_extended(&old) {
         output::note(&format!("warning: {EXTENDED_LOOT}"));
     }
-    let breaks = compare::breaks(&old, &new)?;
+    let breaks = compare::breaking_changes(&old, &new)?;
     let version = |contents, bundle: &BundleRef| Version {
         label: bundle.version.clone(),
         digest: bundle.digest,

@@ -75,7 +75,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let current = channel::read(&client, &name).await?;
-    let version = channel::version(&client, &current, &args.version).await?;
+    let version = channel::find_version(&client, &current, &args.version).await?;
     let preview = compare::preview(&client, &name, &version, args.node.timeout).await?;
     let Args { min_inputs, max_differing, max_refused, max_odds_change, .. } = *args;
     let totals = &preview.totals;

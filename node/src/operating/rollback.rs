@@ -81,7 +81,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let operation = operation.bound_to(args.snapshot.as_ref())?;
     let (client, current) = (&operation.client, &operation.current);
     let to = match &args.to {
-        Some(version) => Some(channel::version(client, current, version).await?),
+        Some(version) => Some(channel::find_version(client, current, version).await?),
         None => None,
     };
     let caller = caller(&operation.author, signer(&operation).as_ref());

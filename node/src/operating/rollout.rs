@@ -189,7 +189,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let operation = Operation::served(name, &args.keys, &args.node, author, format).await?;
     let mut operation = operation.bound_to(args.snapshot.as_ref())?;
     let client = operation.client.clone();
-    let target = channel::published(&client, &operation.current.channel, requested).await?;
+    let target = channel::find_published(&client, &operation.current.channel, requested).await?;
     let status =
         preflight::await_membership(&client, &mut operation.current, &target, args.node.timeout)
             .await?;

@@ -65,7 +65,10 @@ impl BreakingCheck {
             Some((known, breaks)) if known == pair => breaks,
             _ => {
                 let before = compare::download(agent, old, true).await?;
-                let breaks = compare::breaks(&before, &compare::download(agent, new, true).await?)?;
+                let breaks = compare::breaking_changes(
+                    &before,
+                    &compare::download(agent, new, true).await?,
+                )?;
                 if let Some(Break { description, .. }) = breaks.first() {
                     tracing::warn!(
                         new.version,

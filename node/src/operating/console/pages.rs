@@ -252,7 +252,7 @@ impl Console {
     /// Returns warnings about earlier rollbacks of a version's content. The diff reports unknown versions.
     async fn warnings(&self, current: &Channel, target: &str) -> Vec<String> {
         let client = self.client.with_timeout(PREVIEW.timeout);
-        match channel::version(&client, current, target).await {
+        match channel::find_version(&client, current, target).await {
             Ok(version) => channel::earlier_rollbacks(&client, &current.channel, &version).await,
             Err(_) => Vec::new(),
         }
@@ -261,7 +261,7 @@ impl Console {
     /// Renders a version's decisions on recent game inputs, or the error.
     async fn render_preview(&self, current: &Channel, target: &str) -> Markup {
         let preview = async {
-            let version = channel::version(&self.client, current, target).await?;
+            let version = channel::find_version(&self.client, current, target).await?;
             if version.envelope_bytes > PREVIEW.envelope_bytes_max {
                 let message = format!(
                     "nodes must download this large version first; run `cairn preview {target}`"
