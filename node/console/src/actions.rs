@@ -2,7 +2,6 @@
 
 use crate::view::View;
 
-/// An operator action on a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Roll out a published version.

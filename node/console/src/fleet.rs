@@ -165,8 +165,8 @@ pub fn fleet(nodes: &[NodeInfo], desired: Option<&str>, reached: &BTreeMap<Strin
         }
     }
     let mut zones: Vec<Zone> = zones.into_values().collect();
-    zones.sort_by(|a, b| natural(&a.name, &b.name));
-    zones.iter_mut().for_each(|zone| zone.named.sort_by(|a, b| natural(&a.name, &b.name)));
+    zones.sort_by(|a, b| natural_cmp(&a.name, &b.name));
+    zones.iter_mut().for_each(|zone| zone.named.sort_by(|a, b| natural_cmp(&a.name, &b.name)));
     Fleet {
         nodes: nodes.len(),
         settled: count_in(&[NodeState::UpToDate, NodeState::Baseline]),
@@ -177,7 +177,7 @@ pub fn fleet(nodes: &[NodeInfo], desired: Option<&str>, reached: &BTreeMap<Strin
 }
 
 /// Compares names in natural order: `node-2` before `node-10`.
-fn natural(one: &str, other: &str) -> std::cmp::Ordering {
+fn natural_cmp(one: &str, other: &str) -> std::cmp::Ordering {
     let key = |name: &str| {
         let letters = name.trim_end_matches(|c: char| c.is_ascii_digit());
         let number = name.get(letters.len()..).and_then(|digits| digits.parse::<u64>().ok());

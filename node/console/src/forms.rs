@@ -13,7 +13,6 @@ use crate::parts::sentence;
 use crate::tracker::timestamp;
 use crate::view::{View, ago, grouped};
 
-/// The data needed to render a form.
 pub struct Form<'a> {
     pub action: Action,
     /// The channel's nodes and rules. The view is cached, so versions and steps come from `current`.

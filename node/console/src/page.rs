@@ -31,7 +31,6 @@ pub struct PageContext {
     pub outage: Option<Outage>,
 }
 
-/// The state of the operator controls.
 #[derive(Clone, Debug, Default)]
 pub struct Controls {
     /// The error that makes the signing key unusable.
@@ -116,8 +115,7 @@ fn text(markup: &Markup) -> String {
     sanitize(&markup.0).into_owned()
 }
 
-/// Renders a secondary page, such as a form or an error. `refresh` reloads it periodically if scripts are
-/// off.
+/// Renders a secondary page, such as a form or an error. For `refresh`, see `head`.
 #[must_use]
 pub fn subpage(title: &str, base: &str, refresh: bool, body: &Markup) -> String {
     text(&html! {

@@ -14,10 +14,7 @@ pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self
 /// Content security policy for standalone reports: inline styles only.
 const FILE_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 
-/// Writes a self-contained HTML page to a file.
-///
-/// # Errors
-/// Exit code 2 when the file cannot be written.
+/// Writes a self-contained HTML page to a file. Fails with exit code 2.
 pub fn write(path: &Path, title: &str, body: &Markup) -> Result<(), Failure> {
     std::fs::write(path, file(title, body)).map_err(|error| {
         Failure::usage(format!("cannot write the page {}: {error}", path.display()))

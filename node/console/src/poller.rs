@@ -75,7 +75,7 @@ pub struct Poller<A> {
 #[derive(Default)]
 struct Cache {
     /// The agent's first channel, shown by default.
-    first: Option<String>,
+    default_channel: Option<String>,
     channels: BTreeMap<String, Entry>,
 }
 
@@ -85,8 +85,7 @@ struct Entry {
     history: (u64, Vec<Step>),
     cached: Arc<CachedView>,
     /// Expiry times of the cached view, for normal and for fast polling.
-    due: [Instant; 2],
-    /// When the view's traffic was fetched.
+    expires_at: [Instant; 2],
     traffic_at: Instant,
     /// Timeout for the next poll.
     timeout: Duration,
@@ -112,21 +111,24 @@ impl<A: AgentApi> Poller<A> {
         fast: bool,
     ) -> Result<Arc<CachedView>, Failure> {
         let mut cache = self.cache.lock().await;
-        let named = channel.map(str::to_owned).or_else(|| cache.first.clone());
-        let known = named.as_ref().and_then(|name| cache.channels.get(name));
-        if let Some(known) = known.filter(|known| Instant::now() < known.due[usize::from(fast)]) {
+        let requested = channel.map(str::to_owned).or_else(|| cache.default_channel.clone());
+        let known = requested.as_ref().and_then(|name| cache.channels.get(name));
+        if let Some(known) =
+            known.filter(|known| Instant::now() < known.expires_at[usize::from(fast)])
+        {
             return Ok(known.cached.clone());
         }
         let history = known.map(|known| known.history.clone()).unwrap_or_default();
         let began = Instant::now();
         let timeout = known.map_or(POLL_TIMEOUT_MAX, |known| known.timeout);
-        let request = tokio::time::timeout(timeout, self.responses(named.as_deref(), history));
+        let request = tokio::time::timeout(timeout, self.responses(requested.as_deref(), history));
         let responses = request.await.unwrap_or_else(|_| {
             let message = format!("no response within {timeout:.1?}");
             Err(Failure::new(Exit::Timeout, message))
         });
         let took = began.elapsed();
-        let due = [PERIOD, FAST_PERIOD].map(|period| began + period.max(took + took * IDLE_RATIO));
+        let expires_at =
+            [PERIOD, FAST_PERIOD].map(|period| began + period.max(took + took * IDLE_RATIO));
         let timeout = (took * IDLE_RATIO).clamp(POLL_TIMEOUT_MIN, POLL_TIMEOUT_MAX);
         match responses {
             Ok(responses) => {
@@ -145,14 +147,20 @@ impl<A: AgentApi> Poller<A> {
                 let view = View { traffic, ..build_view(&responses, &mut tracker, wall_ms()) };
                 let cached = Arc::new(CachedView { view, outage: None });
                 let history = (responses.channel.generation, responses.history);
-                cache.first = first;
-                let entry =
-                    Entry { tracker, history, cached: cached.clone(), due, traffic_at, timeout };
+                cache.default_channel = first;
+                let entry = Entry {
+                    tracker,
+                    history,
+                    cached: cached.clone(),
+                    expires_at,
+                    traffic_at,
+                    timeout,
+                };
                 cache.channels.insert(name, entry);
                 Ok(cached)
             }
             Err(failure) => {
-                let known = named.and_then(|name| cache.channels.get_mut(&name));
+                let known = requested.and_then(|name| cache.channels.get_mut(&name));
                 let Some(known) = known.filter(|_| failure.exit != Exit::Usage) else {
                     return Err(failure);
                 };
@@ -160,7 +168,7 @@ impl<A: AgentApi> Poller<A> {
                 let since = since.unwrap_or_else(|| timestamp(known.cached.view.now_ms));
                 let outage = Some(Outage { since, reason: failure.message });
                 known.cached = Arc::new(CachedView { view: known.cached.view.clone(), outage });
-                known.due = [Instant::now() + PERIOD; 2];
+                known.expires_at = [Instant::now() + PERIOD; 2];
                 if failure.exit == Exit::Timeout {
                     known.timeout = timeout;
                 }
@@ -201,8 +209,7 @@ impl<A: AgentApi> Poller<A> {
         Ok(Responses { status, channels, channel, progress, history, kills, rules })
     }
 
-    /// Fetches the channel's traffic, if the channel has games. Returns `None` on failure, because the rest
-    /// of the page does not depend on traffic.
+    /// Fetches the traffic of a channel with games. A failure gives `None`: the page works without traffic.
     async fn traffic(&self, Responses { status, channel, .. }: &Responses) -> Option<Traffic> {
         let mut usage = status.usage.iter().chain(status.members.iter().flat_map(|one| &one.usage));
         usage.find(|usage| usage.channel == channel.channel)?;
@@ -255,7 +262,7 @@ mod tests {
             tracker: Tracker::default(),
             history: (0, Vec::new()),
             cached: Arc::new(CachedView { view: View::default(), outage: None }),
-            due: [Instant::now(); 2],
+            expires_at: [Instant::now(); 2],
             traffic_at: Instant::now(),
             timeout: POLL_TIMEOUT_MIN / 2,
         };

@@ -1,5 +1,4 @@
-//! The agent's responses that the console displays: those behind `cairn status`, `rollout`, `history` and
-//! `kill`.
+//! The API responses that the console displays, as used by `cairn status`, `rollout`, `history` and `kill`.
 
 use cairn_types::channels::{Channel, Progress, Step};
 use cairn_types::kills::KillStatus;

@@ -51,8 +51,8 @@ pub fn routes<A: AgentApi>(site: Arc<Site<A>>) -> Router {
     let mut routes = Router::new()
         .route(&at("/"), get(index::<A>))
         .route(&at("/live"), get(live::<A>))
-        .route(&at("/style.css"), get(async || typed("text/css", STYLE)))
-        .route(&at("/live.js"), get(async || typed("text/javascript", SCRIPT)));
+        .route(&at("/style.css"), get(async || asset("text/css", STYLE)))
+        .route(&at("/live.js"), get(async || asset("text/javascript", SCRIPT)));
     if !site.base.is_empty() {
         routes = routes.route(site.base, get(index::<A>));
     }
@@ -74,7 +74,7 @@ pub async fn security_headers(mut response: Response) -> Response {
     response
 }
 
-fn typed(kind: &'static str, text: &'static str) -> Response {
+fn asset(kind: &'static str, text: &'static str) -> Response {
     ([(CONTENT_TYPE, HeaderValue::from_static(kind))], text).into_response()
 }
 
@@ -115,7 +115,7 @@ async fn live<A: AgentApi>(
 #[derive(Default)]
 struct Viewer {
     sent: BTreeMap<&'static str, String>,
-    next: VecDeque<Message>,
+    queue: VecDeque<Message>,
     /// Delay until the next poll.
     period: Duration,
 }
@@ -128,7 +128,7 @@ fn updates<A: AgentApi>(
 ) -> impl Stream<Item = Result<Message, Infallible>> {
     let start = (site, query, Viewer::default());
     futures::stream::unfold(start, |(site, query, mut viewer)| async move {
-        while viewer.next.is_empty() {
+        while viewer.queue.is_empty() {
             let poll = async {
                 tokio::time::sleep(viewer.period).await;
                 let fast = viewer.period == FAST_PERIOD;
@@ -143,14 +143,14 @@ fn updates<A: AgentApi>(
             viewer.period = if is_busy { FAST_PERIOD } else { cached.period() };
             for (id, section) in sections(&cached.view, &context) {
                 if viewer.sent.get(id) != Some(&section) {
-                    viewer.next.push_back(Message::default().event("section").data(&section));
+                    viewer.queue.push_back(Message::default().event("section").data(&section));
                     viewer.sent.insert(id, section);
                 }
             }
             let heartbeat = Message::default().event("tick").data(title(&cached.view, &context));
-            viewer.next.push_back(heartbeat);
+            viewer.queue.push_back(heartbeat);
         }
-        let message = viewer.next.pop_front()?;
+        let message = viewer.queue.pop_front()?;
         Some((Ok(message), (site, query, viewer)))
     })
 }

@@ -119,13 +119,13 @@ fn rollback_note(history: &[Change]) -> Option<String> {
 }
 
 fn kill_switch_note(disabled: &[KillSwitch]) -> Option<String> {
-    let named: Vec<&str> =
+    let names: Vec<&str> =
         disabled.iter().take(DISABLED_NAMED_MAX).map(|disabled| disabled.rule.as_str()).collect();
-    let named = named.join(", ");
+    let names = names.join(", ");
     match (disabled, disabled.len().saturating_sub(DISABLED_NAMED_MAX)) {
         ([], _) => None,
-        ([one], _) => Some(format!("{named} is disabled: {}", one.reason)),
-        (_, 0) => Some(format!("{named} are disabled.")),
-        (_, more) => Some(format!("{named} and {} are disabled.", plural(more, "other rule"))),
+        ([one], _) => Some(format!("{names} is disabled: {}", one.reason)),
+        (_, 0) => Some(format!("{names} are disabled.")),
+        (_, more) => Some(format!("{names} and {} are disabled.", plural(more, "other rule"))),
     }
 }

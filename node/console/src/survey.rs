@@ -47,7 +47,7 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
         coordinator_up: status.coordinator.is_usable(),
         before: channel.previous().map(|before| before.version.clone()),
         release,
-        fleet: fleet(&members, channel.version.as_deref(), tracker.reached()),
+        fleet: fleet(&members, channel.version.as_deref(), tracker.zone_times_ms()),
         propagation: tracker.propagation(),
         problems: tracker.problems(responses, &members, now_ms),
         kill_switches: kills.iter().filter(|kill| kill.off).map(kill_switch).collect(),

@@ -18,8 +18,7 @@ fn digest(version: &str) -> Digest {
     Digest::of(version.as_bytes())
 }
 
-/// Builds a history entry.
-fn generation(number: u64, version: &str, writer: &str, step: Option<&str>) -> Step {
+fn history_entry(number: u64, version: &str, writer: &str, step: Option<&str>) -> Step {
     serde_json::from_value(json!({
         "generation": number, "directive": digest("directive"), "version": version, "digest": digest(version),
         "envelope_bytes": 1, "actor": "alice", "writer": writer, "reason": "because", "time_ms": 1,
@@ -47,8 +46,10 @@ fn responses(count: usize) -> Responses {
         "members": (1..count).map(member).collect::<Vec<Value>>(),
         "coordinator": {"reachable": true, "detail": null, "leader": null},
     });
-    let history =
-        vec![generation(7, "1.4.2", "cli rollout", None), generation(6, "1.4.1", "helm", None)];
+    let history = vec![
+        history_entry(7, "1.4.2", "cli rollout", None),
+        history_entry(6, "1.4.1", "helm", None),
+    ];
     let version = |version: &str| BundleRef {
         digest: digest(version),
         version: version.to_owned(),
@@ -193,8 +194,10 @@ fn headline_reports_health_and_recommended_action() {
 #[test]
 fn headline_notes_automatic_rollback_with_reason() {
     let mut responses = responses(20);
-    responses.history.insert(0, generation(9, "1.4.2", CONTROLLER, None));
-    responses.history.insert(1, generation(8, "1.4.3", "cli rollout", Some("step 1 of 2 (10%)")));
+    responses.history.insert(0, history_entry(9, "1.4.2", CONTROLLER, None));
+    responses
+        .history
+        .insert(1, history_entry(8, "1.4.3", "cli rollout", Some("step 1 of 2 (10%)")));
     let view = view_of(&responses);
     assert_eq!(view.headline.health, Health::Healthy);
     assert_eq!(view.headline.notes, ["1.4.3 was rolled back to 1.4.2 automatically: because"]);
@@ -256,7 +259,7 @@ fn repeated_polls_track_propagation_and_activity() {
     let first = build_view(&responses, &mut tracker, 1_000);
     assert!(first.propagation.is_none() && first.activity.is_empty());
     responses.channel.generation = 8;
-    responses.history.insert(0, generation(8, "1.4.2", "cli rollout", None));
+    responses.history.insert(0, history_entry(8, "1.4.2", "cli rollout", None));
     responses.status.channels[0].active_generation = 8;
     responses.status.members[0].channels[0].active_generation = 8;
     let half = build_view(&responses, &mut tracker, 1_200);

@@ -40,10 +40,10 @@ pub fn screen(view: &View, outage: Option<&Outage>, columns: usize, colour: bool
             _ => step.clone(),
         });
         let steps = steps.collect::<Vec<_>>().join(" > ");
-        text.head(&format!("ROLLOUT OF {}", release.version));
+        text.heading(&format!("ROLLOUT OF {}", release.version));
         text.line(&format!("  {steps}: {}", release.detail));
     }
-    text.head("FLEET");
+    text.heading("FLEET");
     let widest = view.fleet.zones.iter().map(|zone| width(&zone.name)).max().unwrap_or(0);
     for zone in &view.fleet.zones {
         let name = if zone.name.is_empty() { "all nodes" } else { &zone.name };
@@ -58,7 +58,7 @@ pub fn screen(view: &View, outage: Option<&Outage>, columns: usize, colour: bool
         text.line(&format!("  {}", propagation_text(propagation)));
     }
     if !view.problems.is_empty() {
-        text.head("PROBLEMS");
+        text.heading("PROBLEMS");
         for problem in &view.problems {
             text.line(&format!("  {}", problem.summary));
             for node in problem.affected.iter().take(SHOWN_MAX) {
@@ -69,7 +69,7 @@ pub fn screen(view: &View, outage: Option<&Outage>, columns: usize, colour: bool
             }
         }
     }
-    text.head("HISTORY");
+    text.heading("HISTORY");
     for change in view.history.iter().take(SHOWN_MAX) {
         let ago = ago(view.now_ms.saturating_sub(change.at.ms));
         let step = change.step.as_ref().map(|step| format!(", {step}")).unwrap_or_default();
@@ -77,7 +77,7 @@ pub fn screen(view: &View, outage: Option<&Outage>, columns: usize, colour: bool
         text.line(&format!("  {version}{step}  {ago}, {actor}: {reason}"));
     }
     if !view.activity.is_empty() {
-        text.head("ACTIVITY");
+        text.heading("ACTIVITY");
         for entry in view.activity.iter().take(SHOWN_MAX) {
             let time = entry.at.utc.get(11..19).unwrap_or_default();
             text.line(&format!("  {time}  {}", entry.text));
@@ -115,7 +115,7 @@ impl Screen {
         }
     }
 
-    fn head(&mut self, head: &str) {
+    fn heading(&mut self, head: &str) {
         self.text.push('\n');
         self.styled("1", head);
     }

@@ -1,5 +1,4 @@
-//! State derived from successive polls: a generation's propagation time, when each problem was first seen,
-//! and the activity feed. No I/O.
+//! State derived from successive polls: propagation times, problem start times and activity. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -26,7 +25,7 @@ pub struct Tracker {
     /// Time of the last poll before the newest generation appeared; `None` if there was no such poll.
     began_ms: Option<u64>,
     propagation: Propagation,
-    reached: BTreeMap<String, u64>,
+    zone_times_ms: BTreeMap<String, u64>,
     /// Nodes that were present when the newest generation appeared and have not activated it yet.
     pending: BTreeSet<String>,
     /// Time at which the current step became healthy.
@@ -35,7 +34,7 @@ pub struct Tracker {
     states: BTreeMap<String, NodeState>,
     activity: VecDeque<Activity>,
     /// Time at which `events` was last sampled.
-    counted_ms: u64,
+    sampled_ms: u64,
     events: Events,
 }
 
@@ -52,7 +51,7 @@ impl Tracker {
         if generation != self.generation {
             self.began_ms = self.polled_ms;
             self.generation = generation;
-            (self.propagation, self.reached) = (Propagation::default(), BTreeMap::new());
+            (self.propagation, self.zone_times_ms) = (Propagation::default(), BTreeMap::new());
             self.pending = nodes.iter().map(|node| node.id.clone()).collect();
             self.healthy_since = None;
             if let Some(description) = description.filter(|_| !is_first) {
@@ -96,7 +95,7 @@ impl Tracker {
             }
         }
         for (zone, _) in zones.into_iter().filter(|(_, is_current)| *is_current) {
-            self.reached.entry(zone.to_owned()).or_insert(took);
+            self.zone_times_ms.entry(zone.to_owned()).or_insert(took);
         }
     }
 
@@ -156,12 +155,12 @@ impl Tracker {
 
     /// Samples the event counter and returns the total and the rate.
     pub fn events(&mut self, count: u64, now_ms: u64) -> Events {
-        let passed_ms = now_ms.saturating_sub(self.counted_ms);
+        let passed_ms = now_ms.saturating_sub(self.sampled_ms);
         if passed_ms >= EVENTS_PERIOD_MS {
             // The counter resets when the agent restarts.
             let new = count.saturating_sub(self.events.count);
-            let rate = if self.counted_ms > 0 { new * 1_000 / passed_ms } else { 0 };
-            (self.events, self.counted_ms) = (Events { count, rate }, now_ms);
+            let rate = if self.sampled_ms > 0 { new * 1_000 / passed_ms } else { 0 };
+            (self.events, self.sampled_ms) = (Events { count, rate }, now_ms);
         }
         self.events.clone()
     }
@@ -174,8 +173,8 @@ impl Tracker {
 
     /// Returns each zone's propagation time in milliseconds.
     #[must_use]
-    pub fn reached(&self) -> &BTreeMap<String, u64> {
-        &self.reached
+    pub fn zone_times_ms(&self) -> &BTreeMap<String, u64> {
+        &self.zone_times_ms
     }
 
     /// Returns the activity feed, newest first.
