@@ -31,7 +31,7 @@ impl BreakingCheck {
             return Ok(());
         }
         let is_guarded = !is_allowed && breaking::is_guarded(current, target, status);
-        let breaks = match self.between(agent, &baseline, target).await {
+        let breaks = match self.compare_cached(agent, &baseline, target).await {
             Ok(breaks) => breaks,
             Err(failure) if is_guarded => {
                 let message = format!(
@@ -54,7 +54,7 @@ impl BreakingCheck {
         }
     }
 
-    async fn between(
+    async fn compare_cached(
         &mut self,
         agent: &Client,
         old: &BundleRef,

@@ -127,7 +127,7 @@ impl Shared {
     fn apply(self: &Arc<Shared>, new: RulesetRelease) {
         self.site().observe(&new.origin());
         let (mut all, name) = (self.reconcilers(), new.metadata.name.clone());
-        match all.get(&name).filter(|known| known.object.borrow().change() == new.change()) {
+        match all.get(&name).filter(|known| known.object.borrow().change_id() == new.change_id()) {
             Some(known) => drop(known.object.send_replace(new)),
             None => {
                 let (object, updates) = channel(new);
@@ -149,7 +149,7 @@ impl Shared {
     }
 
     /// Records the end of an attempt to release an object.
-    fn attempted(&self, name: &str) {
+    fn record_attempt(&self, name: &str) {
         if self.reconcilers().get_mut(name).and_then(|known| known.starting.take()).is_some() {
             self.changed.notify_one();
         }

@@ -127,14 +127,13 @@ impl Spec {
 }
 
 impl RulesetRelease {
-    /// Identifies the current change.
-    pub(super) fn change(&self) -> (&str, i64) {
+    pub(super) fn change_id(&self) -> (&str, i64) {
         (&self.metadata.uid, self.metadata.generation)
     }
 
     /// Whether a bridge has applied or dropped the current change.
     pub(super) fn is_handled(&self) -> bool {
-        let (uid, generation) = self.change();
+        let (uid, generation) = self.change_id();
         self.status.observed_uid.as_deref() == Some(uid)
             && self.status.observed_generation == Some(generation)
     }

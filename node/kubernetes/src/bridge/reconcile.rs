@@ -31,7 +31,7 @@ struct Reconciliation {
     shared: Arc<Shared>,
     attempt: Attempt,
     breaks: BreakingCheck,
-    changed: Instant,
+    changed_at: Instant,
     /// Whether the agent was the leader at the last poll.
     is_leader: bool,
 }
@@ -43,17 +43,17 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
         shared,
         attempt,
         breaks: BreakingCheck::default(),
-        changed: Instant::now(),
+        changed_at: Instant::now(),
         is_leader: false,
     };
-    let (mut writer, mut warnings) = (StatusWriter::new(), Throttle::after(WARNING_GRACE));
+    let (mut writer, mut warnings) = (StatusWriter::new(), Throttle::with_grace(WARNING_GRACE));
     loop {
         let mut object = updates.borrow().clone();
         this.restore_pruned_gates(&mut object).await;
         let report = this.poll(&object).await.unwrap_or_else(|report| report);
-        this.shared.attempted(&object.metadata.name);
+        this.shared.record_attempt(&object.metadata.name);
         // The status may never show a tentative report, so the log must.
-        if report.is_tentative && warnings.failed() {
+        if report.is_tentative && warnings.on_failure() {
             let (object, reason, error) = (&object.metadata.name, report.reason, &report.message);
             tracing::warn!(object, reason, error, "cannot reconcile an object");
         }
@@ -64,7 +64,7 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
             .await;
         let is_idle = report.is_settled() && !writer.is_waiting();
         let limit = if is_idle { SETTLED_MAX } else { POLL_MAX };
-        sleep((this.changed.elapsed() / 4).clamp(POLL_MIN, limit)).await;
+        sleep((this.changed_at.elapsed() / 4).clamp(POLL_MIN, limit)).await;
     }
 }
 
@@ -75,7 +75,7 @@ impl Reconciliation {
         if let Ok(spec) = &object.spec
             && matches!(object.request(spec, None).strategy, Some(Err(_)))
             && let Ok(Some(stored)) = self.shared.bridge.server.object(&object.metadata.name).await
-            && stored.change() == object.change()
+            && stored.change_id() == object.change_id()
         {
             object.spec = stored.spec;
         }
@@ -105,7 +105,7 @@ impl Reconciliation {
         match self.release(object, spec, &current, &status).await {
             Ok(Some(generation)) => {
                 self.attempt.on_released(generation);
-                self.changed = Instant::now();
+                self.changed_at = Instant::now();
                 Ok(Report::waiting("Converging", format!("wrote generation {generation}")))
             }
             Ok(None) => {
@@ -140,7 +140,7 @@ impl Reconciliation {
         // The watch may be behind, and an outdated object must not replace a newer one's version.
         let newest = server.object(&object.metadata.name).await;
         let newest = newest.map_err(|error| Report::tentative("Unreachable", error.to_string()))?;
-        if newest.is_none_or(|newest| newest.change() != object.change()) {
+        if newest.is_none_or(|newest| newest.change_id() != object.change_id()) {
             return Err(Report::tentative("Outdated", "the object was changed in the meantime"));
         }
         let author = self.shared.site().author(&change, object.actor(), &request, wall_ms());

@@ -33,12 +33,12 @@ pub(super) struct Throttle {
 
 impl Throttle {
     /// Suppresses all warnings for the first `grace`.
-    pub(super) fn after(grace: Duration) -> Throttle {
+    pub(super) fn with_grace(grace: Duration) -> Throttle {
         Throttle { quiet_until: Instant::now() + grace, has_warned: false }
     }
 
     /// Records a failure, and returns whether to log it.
-    pub(super) fn failed(&mut self) -> bool {
+    pub(super) fn on_failure(&mut self) -> bool {
         let now = Instant::now();
         let is_due = now >= self.quiet_until;
         if is_due {
@@ -48,7 +48,7 @@ impl Throttle {
     }
 
     /// Records a success, and returns whether it follows a warning.
-    pub(super) fn recovered(&mut self) -> bool {
+    pub(super) fn on_success(&mut self) -> bool {
         std::mem::take(&mut self.has_warned)
     }
 }
@@ -70,10 +70,10 @@ mod tests {
 
     #[test]
     fn failure_is_logged_once_per_period_despite_successes() {
-        let mut warnings = Throttle::after(Duration::ZERO);
-        assert!(warnings.failed() && !warnings.failed());
-        assert!(warnings.recovered() && !warnings.recovered() && !warnings.failed());
+        let mut warnings = Throttle::with_grace(Duration::ZERO);
+        assert!(warnings.on_failure() && !warnings.on_failure());
+        assert!(warnings.on_success() && !warnings.on_success() && !warnings.on_failure());
         warnings.quiet_until = Instant::now();
-        assert!(warnings.failed());
+        assert!(warnings.on_failure());
     }
 }

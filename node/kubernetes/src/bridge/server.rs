@@ -188,8 +188,8 @@ impl Server {
         }
         let request = request.body(Full::new(body)).map_err(|error| unusable(error.to_string()))?;
 
-        let mut sender = self.within(CONNECT_TIMEOUT, self.connect(&tls)).await?;
-        let response = self.within(RESPONSE_TIMEOUT, sender.send_request(request)).await?;
+        let mut sender = self.with_timeout(CONNECT_TIMEOUT, self.connect(&tls)).await?;
+        let response = self.with_timeout(RESPONSE_TIMEOUT, sender.send_request(request)).await?;
         let (head, body) = response.into_parts();
         if head.status.is_success() {
             return Ok(body);
@@ -201,11 +201,11 @@ impl Server {
         let text = || Value::from(String::from_utf8_lossy(&body[..body.len().min(200)]).trim());
         let failure =
             serde_json::from_slice(&body).unwrap_or_else(|_| json!({ "message": text() }));
-        Err(self.refused(head.status, &failure))
+        Err(self.status_error(head.status, &failure))
     }
 
     /// Converts a Kubernetes `Status` object into an error, and honors its retry delay.
-    pub(super) fn refused(&self, status: StatusCode, failure: &Value) -> ServerError {
+    pub(super) fn status_error(&self, status: StatusCode, failure: &Value) -> ServerError {
         self.retry_after(failure["details"]["retryAfterSeconds"].as_u64());
         let message = failure["message"].as_str().unwrap_or_default().to_owned();
         ServerError::Refused { status, message }
@@ -241,11 +241,10 @@ impl Server {
 
     async fn collect(&self, body: Incoming) -> Result<Bytes, ServerError> {
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect();
-        Ok(self.within(RESPONSE_TIMEOUT, body).await?.to_bytes())
+        Ok(self.with_timeout(RESPONSE_TIMEOUT, body).await?.to_bytes())
     }
 
-    /// Runs a network operation with a time limit.
-    pub(super) async fn within<T, E: std::fmt::Display>(
+    pub(super) async fn with_timeout<T, E: std::fmt::Display>(
         &self,
         limit: Duration,
         operation: impl Future<Output = Result<T, E>>,

@@ -32,7 +32,7 @@ impl StatusWriter {
             written: None,
             backoff: Backoff::default(),
             retry_at: Instant::now(),
-            warnings: Throttle::after(Duration::ZERO),
+            warnings: Throttle::with_grace(Duration::ZERO),
         }
     }
 
@@ -41,8 +41,7 @@ impl StatusWriter {
         self.writer.is_waiting()
     }
 
-    /// Writes `report` if it has changed and it is this bridge's turn. `queued_ms` is `None` for a handled
-    /// request.
+    /// Writes `report` if it has changed and it is this bridge's turn. `queued_ms` is `None` once handled.
     pub(super) async fn update(
         &mut self,
         server: &Server,
@@ -56,7 +55,7 @@ impl StatusWriter {
         let object = self.written.as_ref().map_or(watched, |(_, written)| written);
         let status = status(object, report, queued_ms);
         let is_handled = status.observed_uid.is_some();
-        let update = Update { stored: stored(object), report, is_handled, is_leader };
+        let update = Update { stored: stored_state(object), report, is_handled, is_leader };
         let update = (status != object.status).then_some(update);
         let is_due = self.writer.is_due(&object.status, update, self.started.elapsed());
         if !is_due || Instant::now() < self.retry_at {
@@ -65,7 +64,7 @@ impl StatusWriter {
         let name = &watched.metadata.name;
         match server.write_status(&object.metadata, &status).await {
             Ok(Some(written)) => {
-                if self.warnings.recovered() {
+                if self.warnings.on_success() {
                     tracing::info!(object = name, "status updates succeed again");
                 }
                 self.backoff = Backoff::default();
@@ -75,7 +74,7 @@ impl StatusWriter {
             Ok(None) => self.retry_at = Instant::now() + self.backoff.next(),
             Err(error) => {
                 self.retry_at = Instant::now() + self.backoff.next();
-                if self.warnings.failed() {
+                if self.warnings.on_failure() {
                     tracing::warn!(%error, hint = error.hint(), object = name, "status update failed");
                 }
             }
@@ -97,7 +96,7 @@ pub(super) fn queued_ms(object: &RulesetRelease) -> Option<u64> {
     parse_instant(&true_condition(object, QUEUED)?.last_transition_time).ok()?.try_into().ok()
 }
 
-fn stored(object: &RulesetRelease) -> Stored {
+fn stored_state(object: &RulesetRelease) -> Stored {
     match object.is_handled() {
         true if true_condition(object, "Ready").is_some() => Stored::Ready,
         true => Stored::Handled,
@@ -107,7 +106,7 @@ fn stored(object: &RulesetRelease) -> Stored {
 }
 
 fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> Status {
-    let (known, (uid, generation)) = (&object.status, object.change());
+    let (known, (uid, generation)) = (&object.status, object.change_id());
     let queued_ms = queued_ms.filter(|_| !object.is_handled());
     let condition = |kind: &str, status: &str, since: Option<&Condition>, time_ms: u64| Condition {
         kind: kind.to_owned(),
@@ -170,10 +169,13 @@ mod tests {
         let (mut object, report) = (object("null"), Report::waiting("NotPublished", "x"));
         for (generation, time_ms) in [(8, 1_500), (9, 2_500)] {
             object.metadata.generation = generation;
-            assert_eq!((stored(&object), queued_ms(&object)), (Stored::Outdated, None));
+            assert_eq!((stored_state(&object), queued_ms(&object)), (Stored::Outdated, None));
             object.status = status(&object, &report, Some(time_ms));
             assert_eq!(object.status.observed_generation, Some(generation));
-            assert_eq!((stored(&object), queued_ms(&object)), (Stored::Queued, Some(time_ms)));
+            assert_eq!(
+                (stored_state(&object), queued_ms(&object)),
+                (Stored::Queued, Some(time_ms))
+            );
             assert_eq!(
                 status(&object, &report, Some(9_000)),
                 object.status,
@@ -181,6 +183,6 @@ mod tests {
             );
         }
         object.status = status(&object, &report, None);
-        assert_eq!((stored(&object), queued_ms(&object)), (Stored::Handled, None));
+        assert_eq!((stored_state(&object), queued_ms(&object)), (Stored::Handled, None));
     }
 }

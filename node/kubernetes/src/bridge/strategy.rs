@@ -49,14 +49,14 @@ impl RolloutSpec {
         }
         let mut options = GateOptions::default();
         for (name, value) in &self.gates {
-            set(&mut options, name, value)
+            set_gate(&mut options, name, value)
                 .map_err(|reason| refused(format!("{name}: {reason}")))?;
         }
         Ok(options.apply(strategy))
     }
 }
 
-fn set(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), String> {
+fn set_gate(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), String> {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     match name {
         "manual" => options.manual = Some(value.as_bool().ok_or("write true or false")?),

@@ -58,7 +58,6 @@ struct Watch<'a, F> {
     warnings: Throttle,
 }
 
-/// Reads all objects.
 pub(super) async fn list(server: &Server) -> Result<List, ServerError> {
     server.read(Method::GET, "", Bytes::new()).await
 }
@@ -68,7 +67,7 @@ pub(super) async fn list(server: &Server) -> Result<List, ServerError> {
 /// A watch that ends normally or is throttled resumes from its last event or bookmark. Any other failure leads to
 /// a new list: after a restore of the API server's storage, a resumed watch would miss changes.
 pub(super) async fn run(server: &Server, handle: impl FnMut(Event)) {
-    let warnings = Throttle::after(Duration::ZERO);
+    let warnings = Throttle::with_grace(Duration::ZERO);
     let mut watch = Watch { server, handle, version: None, warnings };
     let mut backoff = Backoff::default();
     loop {
@@ -77,7 +76,7 @@ pub(super) async fn run(server: &Server, handle: impl FnMut(Event)) {
             if error.status() != Some(StatusCode::TOO_MANY_REQUESTS) {
                 watch.version = None;
             }
-            if error.status() != Some(StatusCode::GONE) && watch.warnings.failed() {
+            if error.status() != Some(StatusCode::GONE) && watch.warnings.on_failure() {
                 let hint = error.hint();
                 tracing::warn!(%error, hint, "cannot list or watch objects on the API server");
             } else {
@@ -108,13 +107,14 @@ impl<F: FnMut(Event)> Watch<'_, F> {
         );
         let mut body = self.server.send(Method::GET, &query, Bytes::new()).await?;
         let deadline = *opened.insert(Instant::now()) + Duration::from_secs(seconds) + WATCH_MARGIN;
-        if self.warnings.recovered() {
+        if self.warnings.on_success() {
             tracing::info!("the API server is reachable again");
         }
         let mut buffer = BytesMut::new();
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let frame = self.server.within(left, async { body.frame().await.transpose() }).await?;
+            let frame =
+                self.server.with_timeout(left, async { body.frame().await.transpose() }).await?;
             let Some(frame) = frame else { return Ok(()) };
             buffer.extend_from_slice(&frame.into_data().unwrap_or_default());
             while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
@@ -138,7 +138,7 @@ impl<F: FnMut(Event)> Watch<'_, F> {
                 let code = object["code"].as_u64().and_then(|code| u16::try_from(code).ok());
                 let status = code.and_then(|code| StatusCode::from_u16(code).ok());
                 let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-                return Err(self.server.refused(status, &object));
+                return Err(self.server.status_error(status, &object));
             }
             _ => return Ok(()),
         }

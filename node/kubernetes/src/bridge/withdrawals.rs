@@ -21,8 +21,7 @@ use super::{Bridge, Shared, watch};
 
 /// Check interval while no object changes.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Interval for rereading the history of a rollout with no known source object. The history may have been
-/// incomplete.
+/// Interval for rereading a possibly incomplete history, while a rollout's source object is unknown.
 const HISTORY_PERIOD: Duration = Duration::from_secs(5);
 
 /// The result of a search for the object that started a rollout.
@@ -30,7 +29,7 @@ struct Search {
     /// The channel's newest directive at the time.
     directive: Option<Digest>,
     at: Instant,
-    starter: Option<Origin>,
+    initiator: Option<Origin>,
 }
 
 struct Withdrawals<'a> {
@@ -42,7 +41,7 @@ struct Withdrawals<'a> {
 /// Runs until the future is dropped.
 pub(super) async fn run(shared: &Shared) {
     let mut this = Withdrawals { shared, searches: BTreeMap::new() };
-    let mut warnings = Throttle::after(WARNING_GRACE);
+    let mut warnings = Throttle::with_grace(WARNING_GRACE);
     loop {
         tokio::select! {
             () = shared.changed.notified() => {}
@@ -51,7 +50,7 @@ pub(super) async fn run(shared: &Shared) {
         // A conflict is a lost race with another bridge or the leader.
         if let Err(failure) = this.check_all().await
             && failure.exit != Exit::Conflict
-            && warnings.failed()
+            && warnings.on_failure()
         {
             tracing::warn!(error = failure.message, "cannot check or withdraw staged rollouts");
         }
@@ -71,12 +70,12 @@ impl Withdrawals<'_> {
     }
 
     async fn check(&mut self, current: &Channel) -> Result<(), Failure> {
-        let Some(starter) = self.starter(current).await? else { return Ok(()) };
-        let (shared, name) = (self.shared, &starter.name);
+        let Some(initiator) = self.initiator(current).await? else { return Ok(()) };
+        let (shared, name) = (self.shared, &initiator.name);
         let Bridge { server, agent, keys } = &shared.bridge;
         let withdrawal = |objects: Vec<RulesetRelease>| {
             let requested = objects.iter().filter_map(RulesetRelease::requested);
-            shared.site().withdrawal(current, &starter, requested, wall_ms())
+            shared.site().withdrawal(current, &initiator, requested, wall_ms())
         };
         if shared.is_starting(name)
             || withdrawal(shared.watched()).is_none()
@@ -95,19 +94,19 @@ impl Withdrawals<'_> {
         Ok(())
     }
 
-    async fn starter(&mut self, current: &Channel) -> Result<Option<Origin>, Failure> {
+    async fn initiator(&mut self, current: &Channel) -> Result<Option<Origin>, Failure> {
         let directive = current.chain.first().map(|newest| newest.directive);
         if let Some(search) = self.searches.get(&current.channel)
             && search.directive == directive
-            && (search.starter.is_some() || search.at.elapsed() < HISTORY_PERIOD)
+            && (search.initiator.is_some() || search.at.elapsed() < HISTORY_PERIOD)
         {
-            return Ok(search.starter.clone());
+            return Ok(search.initiator.clone());
         }
         let path = format!("/v1/channels/{}/history", current.channel);
         let history: History = self.shared.bridge.agent.read(&path).await?;
-        let starter = self.shared.site().initiator(current, &history.generations);
-        let search = Search { directive, at: Instant::now(), starter: starter.clone() };
+        let initiator = self.shared.site().initiator(current, &history.generations);
+        let search = Search { directive, at: Instant::now(), initiator: initiator.clone() };
         self.searches.insert(current.channel.clone(), search);
-        Ok(starter)
+        Ok(initiator)
     }
 }

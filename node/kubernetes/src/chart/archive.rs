@@ -11,8 +11,7 @@ const BLOCK: usize = 512;
 /// Size of the `name` field. A longer path is split at its first slash, and the directory goes into `prefix`.
 const NAME: usize = 100;
 
-/// Builds a `ustar` archive. The top-level directory must fit the 155-byte `prefix` field; rule set names
-/// have at most 128 bytes.
+/// Builds a `ustar` archive. The top directory, a name of at most 128 bytes, fits the 155-byte `prefix`.
 pub(super) fn tar(files: &[(String, String)]) -> Vec<u8> {
     let mut archive = Vec::new();
     for (name, text) in files {
