@@ -47,10 +47,7 @@ impl NodeArgs {
         NodeArgs { addr: Some(addr), socket: None, timeout, token, trust, ca: None }
     }
 
-    /// Creates a client for the selected agent.
-    ///
-    /// # Errors
-    /// Exit code 2 for an HTTPS address without a usable `--trust` or `--ca`.
+    /// Creates the agent's client. Exit code 2 for an HTTPS address without a usable `--trust` or `--ca`.
     pub fn client(&self) -> Result<Client, Failure> {
         let socket = || self.socket.clone().map(Address::Unix);
         let address = self.addr.clone().or_else(socket).unwrap_or_default();
@@ -159,7 +156,6 @@ pub struct KeyArgs {
 }
 
 impl KeyArgs {
-    /// The key directory, if one was given.
     pub fn path(&self) -> Option<&Path> {
         self.keys.as_deref()
     }

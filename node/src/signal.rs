@@ -5,8 +5,7 @@ use std::io::IsTerminal as _;
 use cairn_types::failure::Failure;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// A listener for SIGINT, SIGTERM and SIGHUP. If SIGHUP was ignored at startup, as under `nohup`, it stays
-/// ignored.
+/// Listens for SIGINT, SIGTERM and SIGHUP. SIGHUP stays ignored if it was at startup, as under `nohup`.
 #[derive(Debug)]
 pub struct Stop {
     interrupt: Signal,
@@ -53,11 +52,11 @@ impl Stop {
 
 /// Returns whether this process inherited SIGHUP as ignored.
 fn ignores_hangup() -> bool {
-    std::fs::read_to_string("/proc/self/status").is_ok_and(|status| ignored(&status, 1))
+    std::fs::read_to_string("/proc/self/status").is_ok_and(|status| is_ignored(&status, 1))
 }
 
 /// Returns whether `signal` is in the `SigIgn` mask; see `proc_pid_status(5)`.
-fn ignored(status: &str, signal: u32) -> bool {
+fn is_ignored(status: &str, signal: u32) -> bool {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
     mask.is_some_and(|mask| mask & (1 << (signal - 1)) != 0)
@@ -65,14 +64,14 @@ fn ignored(status: &str, signal: u32) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::ignored;
+    use super::is_ignored;
 
     #[test]
     fn parses_the_ignored_signal_mask() {
         for (mask, expected) in [("0000000000000001", true), ("0000000000001006", false)] {
             let status = format!("Name:\tcairn\nSigBlk:\t0000000000000001\nSigIgn:\t{mask}\n");
-            assert_eq!(ignored(&status, 1), expected, "{mask}");
+            assert_eq!(is_ignored(&status, 1), expected, "{mask}");
         }
-        assert!(!ignored("", 1));
+        assert!(!is_ignored("", 1));
     }
 }

@@ -54,8 +54,7 @@ pub fn read_only(meta: &Metadata) -> Option<BadPermissions> {
     })
 }
 
-/// Copies the owner of a replaced file to its replacement. Set permissions afterwards: `chown` clears some
-/// bits.
+/// Copies a replaced file's owner to its replacement. Set permissions afterwards: `chown` clears bits.
 ///
 /// # Errors
 /// The message is a phrase that follows the file's name.

@@ -12,10 +12,7 @@ use cairn_ruleset::loot::LootError;
 use cairn_ruleset::sim::{self, Plan, Tally};
 use cairn_sdk::ImageBytes;
 
-/// Runs [`sim::players`] on an image.
-///
-/// # Errors
-/// If a roll fails. The tally then holds the preceding rolls.
+/// Runs [`sim::players`] on an image. If a roll fails, the tally holds the preceding rolls.
 #[inline(never)]
 pub fn players(
     image: &Image<ImageBytes>,

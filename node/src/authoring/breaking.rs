@@ -50,10 +50,7 @@ struct Report<'a> {
     findings: &'a [Finding],
 }
 
-/// Runs `cairn breaking`.
-///
-/// # Errors
-/// Exit code 3 for invalid rules, 2 for missing input.
+/// Fails with exit code 3 for invalid rules, 2 for missing input.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let (old, new) = (Version::open(&args.old)?, Version::open(&args.new)?);
     let findings = compare_all(&old.contents, &new.contents)
@@ -65,12 +62,12 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
         (Format::Table, Style::Github) => {
             for finding in &findings {
-                output::line(&github(finding));
+                output::line(&render_github(finding));
             }
         }
         (Format::Table, Style::Plain) => {
             for finding in &findings {
-                output::line(&plain(finding));
+                output::line(&render_plain(finding));
             }
             output::line(&match count {
                 0 => "nothing breaks".to_owned(),
@@ -81,7 +78,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(if count == 0 { Exit::Ok } else { Exit::Findings })
 }
 
-fn plain(finding: &Finding) -> String {
+fn render_plain(finding: &Finding) -> String {
     format!(
         "{}: {} {}: {}\n    why: {}\n    instead: {}",
         finding.rule,
@@ -94,7 +91,7 @@ fn plain(finding: &Finding) -> String {
 }
 
 /// <https://docs.github.com/actions/reference/workflow-commands-for-github-actions>
-fn github(finding: &Finding) -> String {
+fn render_github(finding: &Finding) -> String {
     let data = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let property = |text: &str| data(text).replace(':', "%3A").replace(',', "%2C");
     let message = format!(

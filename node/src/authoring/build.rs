@@ -78,10 +78,7 @@ struct Fragment {
     bytes: u32,
 }
 
-/// Runs `cairn build`.
-///
-/// # Errors
-/// Exit code 3 for compile errors.
+/// Fails with exit code 3 for compile errors.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     check_version(&args.version)?;
     if let Some(out) = args.out.as_deref().filter(|_| args.watch) {
@@ -89,7 +86,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     let started = Instant::now();
     let compiled = local::check(&args.rules)?;
-    check_out(args, &compiled)?;
+    check_output_path(args, &compiled)?;
     let built = local::bundle(&args.rules, compiled, &args.version, &args.revision)?;
     let key = publisher_key(args)?;
     finish(args, built, key.as_ref(), started, format, |path, bytes| fs::write(path, bytes))
@@ -104,7 +101,7 @@ fn watch(args: &Args, out: &Path, format: Format) -> Result<Exit, Failure> {
     }
     follow(&args.rules, cairn_sources::read, Options::default(), |compiled, started| {
         if let Ok(compiled) = &compiled {
-            check_out(args, compiled)?;
+            check_output_path(args, compiled)?;
         }
         let bundle = |compiled| local::bundle(&args.rules, compiled, &args.version, &args.revision);
         match compiled.and_then(bundle) {
@@ -120,7 +117,7 @@ fn watch(args: &Args, out: &Path, format: Format) -> Result<Exit, Failure> {
 }
 
 /// Rejects an output that is also an input: it would overwrite a source, or embed each bundle in the next.
-fn check_out(args: &Args, compiled: &Compilation) -> Result<(), Failure> {
+fn check_output_path(args: &Args, compiled: &Compilation) -> Result<(), Failure> {
     let Some(out) = &args.out else { return Ok(()) };
     let real = fs::canonicalize(out).unwrap_or_else(|_| out.clone());
     let mut inputs = compiled.inputs.paths().chain(compiled.inputs.plain_files());

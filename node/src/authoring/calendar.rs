@@ -63,10 +63,7 @@ struct Report<'a> {
     calendar: &'a Calendar,
 }
 
-/// Runs `cairn calendar`.
-///
-/// # Errors
-/// Exit code 2 for an invalid period or an unknown timer, 3 for invalid rules.
+/// Fails with exit code 2 for an invalid period or an unknown timer, 3 for invalid rules.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let invalid = |error: PeriodError| {
         let hint = match &error {
@@ -92,7 +89,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if args.ics {
         // Use the start of the period as the timestamp, so that the output is reproducible.
         output::raw(&document(&contents, &calendar, from_ms));
-        warn(&calendar, zone);
+        warn_truncated(&calendar, zone);
         return Ok(Exit::Ok);
     }
     if let Some(path) = &args.page {
@@ -109,7 +106,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         })?,
         Format::Table => {
             output::line(&show(&calendar, zone));
-            warn(&calendar, zone);
+            warn_truncated(&calendar, zone);
         }
     }
     Ok(Exit::Ok)
@@ -180,8 +177,7 @@ fn show(calendar: &Calendar, zone: TimeZone) -> String {
     text
 }
 
-/// Warns about truncated lists.
-fn warn(calendar: &Calendar, zone: TimeZone) {
+fn warn_truncated(calendar: &Calendar, zone: TimeZone) {
     for (timer, at) in &calendar.cut {
         output::note(&format!(
             "{timer} fires too often to be listed: cut off at {}\n  hint: ask for a shorter period",

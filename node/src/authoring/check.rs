@@ -102,7 +102,7 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     local::warn_ignored(&ignored);
     let mut tally = Tally::of(&compiled.diagnostics);
     tally.warnings += ignored.len();
-    let (params, data_tables, plain_files) = counts(&args.rules, &compiled)?;
+    let (params, data_tables, plain_files) = content_counts(&args.rules, &compiled)?;
     let summary = compiled.program.as_ref().map(|program| Summary {
         ruleset: program.ruleset.clone(),
         context: program.context.clone(),
@@ -199,7 +199,7 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
 
 /// Counts the parameters, data tables and files of the content. Building the bundle for that also shows
 /// whether rules and content fit into one version.
-fn counts(rules: &Path, compiled: &Compilation) -> Result<(usize, usize, usize), Failure> {
+fn content_counts(rules: &Path, compiled: &Compilation) -> Result<(usize, usize, usize), Failure> {
     let Some(program) = compiled.program.as_ref().filter(|_| !compiled.content.is_empty()) else {
         return Ok((0, 0, 0));
     };

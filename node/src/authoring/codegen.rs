@@ -103,8 +103,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut current = None;
     if let Some(path) = &args.out {
         if args.check {
-            // An unreadable file counts as outdated. Comparing sizes first avoids reading a large unrelated
-            // file.
+            // An unreadable file is outdated. Comparing sizes first avoids reading a large unrelated file.
             let is_current = std::fs::metadata(path).is_ok_and(|m| m.len() == source.len() as u64)
                 && std::fs::read(path).is_ok_and(|found| found == source.as_bytes());
             current = Some(is_current);

@@ -1,5 +1,4 @@
-//! Compiles a rule directory to a program, and a program to a bundle. Every subcommand, including `dev`,
-//! builds through this module.
+//! Compiles a rule directory to a program, and a program to a bundle, for every subcommand.
 
 use std::path::Path;
 
@@ -86,8 +85,7 @@ impl Compilation {
         }
     }
 
-    /// Builds the bundle of one version with its content. Equal inputs, version and revision give equal
-    /// bytes.
+    /// Builds a version's bundle with its content. Equal inputs, version and revision give equal bytes.
     pub fn bundle(self, version: &str, revision: &str) -> Result<(Program, Built), CompileError> {
         let Some(program) = self.program else { return Err(CompileError::Rules(Box::new(self))) };
         let built = with_content(bundle(&program, version, revision)?, &self.content)?;
@@ -95,10 +93,7 @@ impl Compilation {
     }
 }
 
-/// Adds the content to a bundle of rules.
-///
-/// # Errors
-/// If the bundle is then over a limit.
+/// Adds the content to a bundle of rules. Fails if the bundle then exceeds a limit.
 pub fn with_content(mut built: Built, content: &[u8]) -> Result<Built, BuildError> {
     chunk::attach(content, &mut built.manifest, &mut built.blobs)?;
     Ok(built)
@@ -109,7 +104,6 @@ pub fn bundle(program: &Program, version: &str, revision: &str) -> Result<Built,
     emit::bundle(program, version, provenance(revision))
 }
 
-/// Returns the provenance to record in a manifest.
 pub fn provenance(revision: &str) -> Provenance {
     Provenance { revision: revision.to_owned(), builder: BUILDER.to_owned() }
 }

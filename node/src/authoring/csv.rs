@@ -11,7 +11,7 @@ pub(super) fn text(head: &[&str], rows: &[Vec<String>], separator: u8) -> Result
     let mut writer = csv::WriterBuilder::new().delimiter(separator).from_writer(Vec::new());
     writer.write_record(head).map_err(|error| failed(error.to_string()))?;
     for row in rows {
-        let cells = row.iter().map(|cell| safe(cell));
+        let cells = row.iter().map(|cell| escape_formula(cell));
         writer.write_record(cells).map_err(|error| failed(error.to_string()))?;
     }
     let bytes = writer.into_inner().map_err(|error| failed(error.to_string()))?;
@@ -25,7 +25,7 @@ pub(super) fn number(value: f64) -> String {
     ((value * 1e9).round() / 1e9).to_string()
 }
 
-fn safe(cell: &str) -> String {
+fn escape_formula(cell: &str) -> String {
     if cell.parse::<f64>().is_ok() { cell.to_owned() } else { guarded(cell) }
 }
 

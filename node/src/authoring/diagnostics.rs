@@ -42,11 +42,11 @@ impl Tally {
 
 /// Returns a diagnostic's underlying problem if that has a line number in a table source or plain file. A
 /// problem with a whole file, which may not exist, is reported at the block that references the file.
-pub fn located<'a>(problems: &'a Problems, diagnostic: &Diagnostic) -> Option<&'a Problem> {
+pub fn line_problem<'a>(problems: &'a Problems, diagnostic: &Diagnostic) -> Option<&'a Problem> {
     problems.of(diagnostic).filter(|problem| problem.line > 0)
 }
 
-/// The position of a [`located`] problem.
+/// The position of a [`line_problem`] problem.
 pub fn problem_location(problem: &Problem) -> SourceSpan {
     let (line, column) = (problem.line as usize, problem.column.max(1) as usize);
     SourceSpan { file: problem.file.clone(), line, column, end_line: line, end_column: column }
@@ -62,7 +62,7 @@ pub fn findings(
     let finding = |diagnostic: &Diagnostic| {
         let mut labels: Vec<_> =
             diagnostic.labels.iter().map(|(span, text)| label(*span, text)).collect();
-        let (message, place) = match located(problems, diagnostic) {
+        let (message, location) = match line_problem(problems, diagnostic) {
             Some(problem) => {
                 labels.push(label(diagnostic.span, "read by this block"));
                 (problem.message.clone(), problem_location(problem))
@@ -71,7 +71,7 @@ pub fn findings(
         };
         let (code, severity) = (diagnostic.code.to_string(), severity_name(diagnostic.severity));
         let (cause, fix) = (diagnostic.cause.clone(), diagnostic.help.clone());
-        Finding { code, severity, message, span: place, labels, cause, fix }
+        Finding { code, severity, message, span: location, labels, cause, fix }
     };
     diagnostics.iter().map(finding).collect()
 }
@@ -93,7 +93,7 @@ pub fn render(
         text.push_str(&renderer.render(&[group(
             sources,
             diagnostic,
-            located(problems, diagnostic),
+            line_problem(problems, diagnostic),
         )]));
     }
     text
@@ -151,16 +151,16 @@ fn group<'a>(
         group = group.element(Origin::path(file).line(line).char_column(column));
     } else if let Some(source) = sources.get(diagnostic.span.file as usize) {
         let window = Window::around(&source.text, &[range(&source.text, diagnostic.span)]);
-        let mut snippet = window
-            .snippet(source)
-            .annotation(AnnotationKind::Primary.span(window.local(&source.text, diagnostic.span)));
+        let mut snippet = window.snippet(source).annotation(
+            AnnotationKind::Primary.span(window.relative_range(&source.text, diagnostic.span)),
+        );
         let mut distant = Vec::new();
         for (span, label) in &diagnostic.labels {
             let near = span.file == diagnostic.span.file
                 && window.bytes.start <= span.start as usize
                 && span.end as usize <= window.bytes.end;
             if near {
-                let local = window.local(&source.text, *span);
+                let local = window.relative_range(&source.text, *span);
                 snippet =
                     snippet.annotation(AnnotationKind::Context.span(local).label(label.as_str()));
             } else {
@@ -171,7 +171,7 @@ fn group<'a>(
         for (span, label) in distant {
             let Some(source) = sources.get(span.file as usize) else { continue };
             let window = Window::around(&source.text, &[range(&source.text, span)]);
-            let mark = AnnotationKind::Context.span(window.local(&source.text, span));
+            let mark = AnnotationKind::Context.span(window.relative_range(&source.text, span));
             group = group.element(window.snippet(source).annotation(mark.label(label.as_str())));
         }
     }
@@ -203,10 +203,10 @@ impl Window {
             to = line_end(text, (to + 1).min(text.len()));
         }
         if start - from > WINDOW_BYTES_MAX / 2 {
-            from = floor(text, start - WINDOW_BYTES_MAX / 4);
+            from = floor_boundary(text, start - WINDOW_BYTES_MAX / 4);
         }
         if to - from > WINDOW_BYTES_MAX {
-            to = floor(text, from + WINDOW_BYTES_MAX);
+            to = floor_boundary(text, from + WINDOW_BYTES_MAX);
         }
         let line = 1 + text.as_bytes()[..from].iter().filter(|byte| **byte == b'\n').count();
         Window { bytes: from..to, line }
@@ -219,7 +219,7 @@ impl Window {
             .fold(true)
     }
 
-    fn local(&self, text: &str, span: Span) -> Range<usize> {
+    fn relative_range(&self, text: &str, span: Span) -> Range<usize> {
         let mark = range(text, span);
         let clamp = |at: usize| at.clamp(self.bytes.start, self.bytes.end) - self.bytes.start;
         clamp(mark.start)..clamp(mark.end)
@@ -228,12 +228,12 @@ impl Window {
 
 /// Converts a span to a byte range, clamped to the text and to character boundaries.
 fn range(text: &str, span: Span) -> Range<usize> {
-    let start = floor(text, span.start as usize);
-    let end = floor(text, span.end as usize).max(start);
+    let start = floor_boundary(text, span.start as usize);
+    let end = floor_boundary(text, span.end as usize).max(start);
     start..end
 }
 
-fn floor(text: &str, at: usize) -> usize {
+fn floor_boundary(text: &str, at: usize) -> usize {
     let mut at = at.min(text.len());
     while !text.is_char_boundary(at) {
         at -= 1;
@@ -242,11 +242,11 @@ fn floor(text: &str, at: usize) -> usize {
 }
 
 fn line_start(text: &str, at: usize) -> usize {
-    text[..floor(text, at)].rfind('\n').map_or(0, |newline| newline + 1)
+    text[..floor_boundary(text, at)].rfind('\n').map_or(0, |newline| newline + 1)
 }
 
 fn line_end(text: &str, at: usize) -> usize {
-    let at = floor(text, at);
+    let at = floor_boundary(text, at);
     text[at..].find('\n').map_or(text.len(), |newline| at + newline)
 }
 

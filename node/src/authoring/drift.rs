@@ -45,12 +45,9 @@ struct Report {
     differences: Vec<Difference>,
 }
 
-/// Runs `cairn drift`.
-///
-/// # Errors
-/// Exit code 2 for a file that cannot be read.
+/// Fails with exit code 2 for an unreadable file.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let differences = between(&read(&args.a)?, &read(&args.b)?);
+    let differences = diff(&read(&args.a)?, &read(&args.b)?);
     let (a, b) = (args.a.display().to_string(), args.b.display().to_string());
     let count = differences.len();
     match format {
@@ -80,7 +77,7 @@ fn read(path: &Path) -> Result<BTreeMap<String, String>, Failure> {
 }
 
 /// Returns the differing settings, sorted by name.
-fn between(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Vec<Difference> {
+fn diff(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Vec<Difference> {
     let names: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
     let differ = names.into_iter().filter(|name| !may_differ(name) && a.get(*name) != b.get(*name));
     let difference = |name: &String| Difference {
@@ -114,9 +111,9 @@ mod tests {
         ]);
         let b =
             values(&[("bridge.replicas", "2"), ("resources", "{}"), ("fleet", "a"), ("zone", "1")]);
-        assert_eq!(between(&a, &b), []);
+        assert_eq!(diff(&a, &b), []);
         let b = values(&[("zone", "2"), ("log", "debug")]);
-        let found: Vec<_> = between(&a, &b).into_iter().map(|one| (one.setting, one.a)).collect();
+        let found: Vec<_> = diff(&a, &b).into_iter().map(|one| (one.setting, one.a)).collect();
         assert_eq!(found, [("log".to_owned(), None), ("zone".to_owned(), Some("1".to_owned()))]);
     }
 }

@@ -25,7 +25,6 @@ pub struct Args {
     codes: Vec<String>,
 }
 
-/// An entry of the code list.
 #[derive(Serialize)]
 struct Row {
     code: String,
@@ -66,7 +65,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 if number > 0 {
                     output::line("");
                 }
-                output::line(&plain(text(code)?, colour));
+                output::line(&render_markdown(text(code)?, colour));
             }
         }
     }
@@ -108,7 +107,7 @@ fn parse(text: &str) -> Result<Code, Failure> {
 }
 
 /// Renders Markdown for a terminal: indents code blocks and strips heading markers.
-fn plain(page: &str, colour: bool) -> String {
+fn render_markdown(page: &str, colour: bool) -> String {
     let mut lines = Vec::new();
     let mut fenced = false;
     for line in page.lines() {
@@ -139,10 +138,10 @@ mod tests {
         let page =
             "# C0001: too large\n\nWhy.\n\n```hcl,error C0001\nrule \"x\" {\n\n  on = y\n}\n```\n";
         assert_eq!(
-            plain(page, false),
+            render_markdown(page, false),
             "C0001: too large\n\nWhy.\n\n    rule \"x\" {\n\n      on = y\n    }"
         );
-        assert!(plain(page, true).starts_with("\x1b[1mC0001"));
+        assert!(render_markdown(page, true).starts_with("\x1b[1mC0001"));
     }
 
     #[test]

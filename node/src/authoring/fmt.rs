@@ -29,7 +29,6 @@ const EXAMPLES: &str = "Examples:
 const PATH_COUNT_MAX: usize = 4_096;
 /// Time limit for finding a minimal diff, after which a larger diff is shown.
 const DIFF_TIME_MAX: Duration = Duration::from_secs(2);
-/// Display name of stdin.
 const STDIN: &str = "<stdin>";
 
 /// Format rule files without changing their meaning
@@ -71,7 +70,6 @@ struct Report {
     text: Option<String>,
 }
 
-/// A skipped file and the cause.
 #[derive(Serialize)]
 struct Skipped {
     file: String,
@@ -118,7 +116,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             Ok(text) if *text == outcome.source.text => {}
             Ok(text) => {
                 if args.diff && format == Format::Table {
-                    output::line(difference(outcome, text).trim_end());
+                    output::line(unified_diff(outcome, text).trim_end());
                 }
                 if !dry_run && !stdin {
                     let written = replace(&outcome.path, &outcome.name, &outcome.source.text, text);
@@ -245,8 +243,8 @@ fn read(paths: &[PathBuf]) -> Result<Vec<Outcome>, Failure> {
             if !known.insert(real.clone()) {
                 continue;
             }
-            let named = if is_folder { path.join(&source.name) } else { path.clone() };
-            outcomes.push(outcome(real, named.display().to_string(), source));
+            let display_path = if is_folder { path.join(&source.name) } else { path.clone() };
+            outcomes.push(outcome(real, display_path.display().to_string(), source));
         }
     }
     Ok(outcomes)
@@ -266,7 +264,7 @@ fn read_stdin() -> Result<Outcome, Failure> {
     Ok(outcome(PathBuf::from(STDIN), STDIN.to_owned(), source))
 }
 
-fn difference(outcome: &Outcome, text: &str) -> String {
+fn unified_diff(outcome: &Outcome, text: &str) -> String {
     let mut config = similar::TextDiff::configure();
     let diff = config.timeout(DIFF_TIME_MAX).diff_lines(outcome.source.text.as_str(), text);
     let (old, new) = (format!("a/{}", outcome.name), format!("b/{}", outcome.name));

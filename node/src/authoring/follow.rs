@@ -34,7 +34,7 @@ pub(super) fn follow(
             let compiled = next.map(|sources| compile::check_at(rules, sources, options));
             if let Ok(compiled) = &compiled {
                 watch.follow_inputs(&compiled.inputs);
-                local::warn_ignored(&watch.ignored(&compiled.sources).unwrap_or_default());
+                local::warn_ignored(&watch.newly_ignored(&compiled.sources).unwrap_or_default());
             }
             each(compiled.map_err(|error| local::unreadable(rules, &error)), began)?;
             if !output::is_open() {

@@ -24,7 +24,7 @@ pub fn annotations(
                 .get(&location.file)
                 .map_or(Path::new(&location.file), |p| cairn_sources::shown(p));
             let path = cairn_platform::with_slashes(path);
-            let mut properties = format!("file={},line={}", property(&path), location.line);
+            let mut properties = format!("file={},line={}", escape_property(&path), location.line);
             // GitHub accepts columns only for single-line ranges.
             if location.line == location.end_line {
                 let end = location.end_column.max(location.column);
@@ -32,8 +32,8 @@ pub fn annotations(
             } else {
                 properties.push_str(&format!(",endLine={}", location.end_line));
             }
-            let title = property(&finding.code);
-            let text = data(&format!(
+            let title = escape_property(&finding.code);
+            let text = escape_data(&format!(
                 "{}\ncause: {}\nfix: {}\nexplain: cairn explain {}",
                 finding.message, finding.cause, finding.fix, finding.code
             ));
@@ -43,12 +43,12 @@ pub fn annotations(
     lines.join("\n")
 }
 
-fn data(text: &str) -> String {
+fn escape_data(text: &str) -> String {
     text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
-fn property(text: &str) -> String {
-    data(text).replace(':', "%3A").replace(',', "%2C")
+fn escape_property(text: &str) -> String {
+    escape_data(text).replace(':', "%3A").replace(',', "%2C")
 }
 
 #[cfg(test)]
@@ -57,8 +57,8 @@ mod tests {
 
     #[test]
     fn workflow_command_syntax_is_escaped() {
-        assert_eq!(data("50 %\r\nmore: a, b"), "50 %25%0D%0Amore: a, b");
-        assert_eq!(property("a:b,c%\n"), "a%3Ab%2Cc%25%0A");
+        assert_eq!(escape_data("50 %\r\nmore: a, b"), "50 %25%0D%0Amore: a, b");
+        assert_eq!(escape_property("a:b,c%\n"), "a%3Ab%2Cc%25%0A");
     }
 
     #[test]

@@ -39,11 +39,11 @@ fn converted_in(folder: &Path) -> Vec<PathBuf> {
     git.args(["-c", "core.fsmonitor=", "ls-files", "--eol", "-z"]).current_dir(folder);
     let listing = git.output().map(|output| output.stdout).unwrap_or_default();
     let listing = String::from_utf8_lossy(&listing);
-    listing.split('\0').filter_map(converted).map(|name| folder.join(name)).collect()
+    listing.split('\0').filter_map(converted_name).map(|name| folder.join(name)).collect()
 }
 
 /// The name in an entry of `git ls-files --eol`, if the file has CRLF only in this checkout.
-fn converted(entry: &str) -> Option<&str> {
+fn converted_name(entry: &str) -> Option<&str> {
     let (states, name) = entry.split_once('\t')?;
     let has = |state| states.split(' ').any(|one| one == state);
     (has("i/lf") && has("w/crlf") && !has("eol=crlf")).then_some(name)

@@ -61,24 +61,24 @@ pub fn warn_ignored(found: &[Overlooked]) {
 ///
 /// # Errors
 /// Exit code 3 for invalid rules or an invalid bundle, 2 for missing input.
-pub fn live(path: &Path, evaluates: bool) -> Result<Live, Failure> {
-    if let Some(upload) = version::upload(path)? {
-        return of_upload(upload, evaluates);
+pub fn load(path: &Path, compile_fragments: bool) -> Result<Live, Failure> {
+    if let Some(upload) = version::read_bundle(path)? {
+        return load_upload(upload, compile_fragments);
     }
     let (_, built) =
         check(path)?.bundle("0.0.0", "").map_err(|error| compile_failure(path, &error))?;
     let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
-    Live::local(&built.manifest, &built.blobs, digest, evaluates).map_err(Failure::internal)
+    Live::local(&built.manifest, &built.blobs, digest, compile_fragments).map_err(Failure::internal)
 }
 
 /// Loads a bundle for local queries.
 ///
 /// # Errors
 /// Exit code 3 for a bundle that a node would reject.
-pub fn of_upload(upload: Upload, evaluates: bool) -> Result<Live, Failure> {
+pub fn load_upload(upload: Upload, compile_fragments: bool) -> Result<Live, Failure> {
     let built = Built { manifest: upload.manifest, blobs: upload.blobs };
     let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
-    Live::local(&built.manifest, &built.blobs, digest, evaluates).map_err(|reason| {
+    Live::local(&built.manifest, &built.blobs, digest, compile_fragments).map_err(|reason| {
         Failure::new(Exit::Findings, format!("a node would reject this version: {reason}"))
             .hint("build it again with this version of cairn")
     })
@@ -120,7 +120,6 @@ pub fn invalid_rules(path: &Path, compiled: &Compilation) -> Failure {
     failure
 }
 
-/// Converts a source read error to a failure with a hint.
 pub fn unreadable(path: &Path, error: &SourcesError) -> Failure {
     match error {
         SourcesError::Missing { .. } => Failure::usage(error.to_string())

@@ -81,9 +81,6 @@ impl Serialize for Changes<'_> {
     }
 }
 
-/// Runs `cairn plan`.
-///
-/// # Errors
 /// Exit code 3 for invalid rules, 6 if the agent is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let at_ms = instant(args.at.as_deref())?;
@@ -160,18 +157,20 @@ fn print(
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
 pub fn summary(old: &Version, new: &Version, odds_max: usize) -> Result<Vec<String>, Failure> {
-    let comparison = quick(old, new)?;
+    let comparison = quick_compare(old, new)?;
     let odds = Odds::quick(&old.contents, &new.contents, comparison.plan()).changes;
     let odds = odds.iter().take(odds_max).map(|change| format!("  {}", odds::line(change)));
     let first = format!("{} → {}. {}", old.label, new.label, comparison.summary());
     Ok(std::iter::once(first).chain(odds).collect())
 }
 
-/// See [`Comparison::quick`].
-pub(crate) fn quick<'a>(old: &'a Version, new: &'a Version) -> Result<Comparison<'a>, Failure> {
+pub(crate) fn quick_compare<'a>(
+    old: &'a Version,
+    new: &'a Version,
+) -> Result<Comparison<'a>, Failure> {
     let (mut before, mut after) = (old.machine(), new.machine());
     Comparison::quick((&old.contents, &mut *before), (&new.contents, &mut *after), instant(None)?)
-        .map_err(incomparable)
+        .map_err(comparison_error)
 }
 
 /// Renders the comparison of [`between`] as HTML.
@@ -185,11 +184,10 @@ pub fn markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
 fn compare<'a>(old: &'a Version, new: &'a Version, at_ms: i64) -> Result<Comparison<'a>, Failure> {
     let (mut before, mut after) = (old.machine(), new.machine());
     Comparison::new((&old.contents, &mut *before), (&new.contents, &mut *after), at_ms)
-        .map_err(incomparable)
+        .map_err(comparison_error)
 }
 
-/// The failure of a comparison.
-pub fn incomparable(cause: impl std::fmt::Display) -> Failure {
+pub fn comparison_error(cause: impl std::fmt::Display) -> Failure {
     Failure::internal(format!("cannot compare the versions: {cause}"))
 }
 

@@ -10,8 +10,7 @@ use std::path::Path;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-/// The default hint of a failure.
-const UNCHANGED: &str = "the file is left as it is";
+const UNCHANGED_HINT: &str = "the file is left as it is";
 
 /// Replaces the text of the file at the canonical `path`. `name` is used in messages.
 ///
@@ -20,11 +19,11 @@ const UNCHANGED: &str = "the file is left as it is";
 /// describes the resulting state of the file.
 pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(), Failure> {
     let failed = |error: io::Error| {
-        Failure::internal(format!("cannot write {name}: {error}")).hint(UNCHANGED)
+        Failure::internal(format!("cannot write {name}: {error}")).hint(UNCHANGED_HINT)
     };
     let refused = |reason: String, hint: &str| {
         Failure::new(Exit::Findings, format!("{name} {reason}"))
-            .hint(format!("{UNCHANGED}; {hint}"))
+            .hint(format!("{UNCHANGED_HINT}; {hint}"))
     };
     let folder = path.parent().unwrap_or(Path::new("/"));
     let meta = fs::symlink_metadata(path).map_err(failed)?;

@@ -14,8 +14,8 @@ use cairn_types::roll::{ExcludedEntry, Request, RollResult};
 use serde_json::{Map, Value};
 
 use super::eval::{
-    CONTEXT_EXAMPLE, PITY_EXAMPLE, disabled_note, instant, object, pity_table, problem,
-    request_json, warn_unknown_pity,
+    CONTEXT_EXAMPLE, PITY_EXAMPLE, disabled_note, instant, object, pity_table, request_json,
+    usage_error, warn_unknown_pity,
 };
 use super::scope_args::ScopeArgs;
 use super::state_args::StateArgs;
@@ -74,9 +74,6 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Runs `cairn roll`.
-///
-/// # Errors
 /// Exit code 2 for an unknown table.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let [counter, active] = args.state.options();
@@ -148,12 +145,12 @@ fn request(args: &Args) -> Result<String, Failure> {
 }
 
 fn roll_local(live: &Live, request: &str) -> Result<Value, Failure> {
-    let request: Request = from_json(request.as_bytes()).map_err(problem)?;
+    let request: Request = from_json(request.as_bytes()).map_err(usage_error)?;
     let (table, seed) = (request.table.clone(), request.seed.0);
     let request = RollRequest::try_from(request)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
     let result: RollResult =
-        live.roll(&request).map_err(|error| problem(eval_problem(&error)))?.into();
+        live.roll(&request).map_err(|error| usage_error(eval_problem(&error)))?.into();
     let mut response = serde_json::json!({
         "ruleset": live.ruleset(),
         "version": live.version(),

@@ -67,7 +67,7 @@ fn result(
             loc
         })
         .collect();
-    let (message, loc) = match diagnostics::located(problems, diagnostic) {
+    let (message, loc) = match diagnostics::line_problem(problems, diagnostic) {
         Some(problem) => {
             let loc = diagnostics::problem_location(problem);
             let at = (loc.line, loc.column);

@@ -35,7 +35,6 @@ impl ScopeArgs {
     }
 }
 
-/// Parses a zone name from the command line or the environment.
 pub fn zone(text: &str) -> Result<String, String> {
     name("zone", text)
 }

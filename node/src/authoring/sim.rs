@@ -31,7 +31,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use self::text::{exclusion_notes, sheet, show};
-use super::eval::{CONTEXT_EXAMPLE, decode_text, object, problem, request_json};
+use super::eval::{CONTEXT_EXAMPLE, decode_text, object, request_json, usage_error};
 use super::roll::needs_trigger;
 use super::scope_args::ScopeArgs;
 use super::state_args::StateArgs;
@@ -58,14 +58,12 @@ const EXAMPLES: &str = "Examples:
   # estimate the drops per hour of an event
   cairn sim --rules rules/ --rate boss_kill=12 --rate chest=90 --context day.json";
 
-/// Default number of rolls.
-const RUNS: u64 = 1_000_000;
+const DEFAULT_RUNS: u64 = 1_000_000;
 
 /// Number of players that a thread claims at a time.
 const BATCH_PLAYERS: u64 = 16;
 /// Refresh interval of the progress bar.
 const BAR_PERIOD: Duration = Duration::from_millis(100);
-/// Maximum size of the `--values` file.
 const VALUES_BYTES_MAX: u64 = 1 << 20;
 
 /// Simulate a loot table: observed and declared odds, droughts and value
@@ -181,7 +179,6 @@ struct Report {
     /// False if the simulation was interrupted.
     complete: bool,
     entries: Vec<EntryStats>,
-    /// Excluded conditional entries.
     left_out: Vec<Excluded>,
     /// The trigger for which conditions were evaluated.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -193,9 +190,6 @@ struct Report {
     value_per_roll: Option<ValueStats>,
 }
 
-/// Runs `cairn sim`.
-///
-/// # Errors
 /// Exit code 2 for an unknown table or trigger, or an invalid value.
 pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     let format = if output == Output::Csv { Format::Table } else { output.format()? };
@@ -203,7 +197,7 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     let Some(table_name) = args.table.as_deref() else {
         return rate::run(args, format, is_csv).await;
     };
-    let runs = args.runs.unwrap_or(RUNS);
+    let runs = args.runs.unwrap_or(DEFAULT_RUNS);
     let (context, at) = (args.context.is_some(), args.at.is_some());
     let [counter, active] = args.state.options();
     let [zone, shard] = args.scope.options();
@@ -231,7 +225,7 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     let read = trigger.and_then(|trigger| version.reads_of_table(trigger, table.name));
     let reads = |field| read.as_ref().is_none_or(|read| read.fields.contains(&field));
     let eligible = live.eligible_partial(&request(args, evaluated_at_ms)?, &reads);
-    let eligible = eligible.map_err(|error| problem(eval_problem(&error)))?;
+    let eligible = eligible.map_err(|error| usage_error(eval_problem(&error)))?;
     let excluded = |out: Exclusion| Excluded {
         when: version.condition(&out.table, &out.entry).map(str::to_owned),
         reads: trigger.and_then(|trigger| version.reads(trigger, &out.table, &out.entry)),
@@ -258,7 +252,7 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         |error: sim::SimError| Failure::usage(format!("{table_name} cannot be simulated: {error}"));
     let rows = plan.rows(image).map_err(invalid)?;
     let values = match &args.values {
-        Some(path) => Some(values(path, image, &rows)?),
+        Some(path) => Some(read_values(path, image, &rows)?),
         None => None,
     };
     let threads = match args.threads {
@@ -344,13 +338,12 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
 fn request(args: &Args, at_ms: Option<i64>) -> Result<EvalRequest, Failure> {
     let context = object("context", args.context.as_deref().unwrap_or("{}"), CONTEXT_EXAMPLE)?;
     match &args.trigger {
-        Some(trigger) => request_on(args, trigger, &context, at_ms),
+        Some(trigger) => trigger_request(args, trigger, &context, at_ms),
         None => Ok(EvalRequest::default()),
     }
 }
 
-/// Builds an evaluation request for a trigger and a context.
-fn request_on(
+fn trigger_request(
     args: &Args,
     trigger: &str,
     context: &RawValue,
@@ -363,7 +356,7 @@ fn request_on(
     args.scope.add_to(&mut fields);
     args.state.add_to(&mut fields);
     let text = request_json(&fields, &[("context", context)])?;
-    let request: Request = from_json(text.as_bytes()).map_err(problem)?;
+    let request: Request = from_json(text.as_bytes()).map_err(usage_error)?;
     EvalRequest::try_from(request)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))
 }
@@ -470,7 +463,7 @@ fn item(image: &Image<ImageBytes>, (table, index): (u16, u16)) -> &str {
 }
 
 /// Reads the value of each row's item, in millionths. Items missing from the file have the value 0.
-fn values(
+fn read_values(
     path: &std::path::Path,
     image: &Image<ImageBytes>,
     rows: &[(u16, u16)],

@@ -32,12 +32,10 @@ impl StateArgs {
     }
 }
 
-/// Parses `NAME=N`.
 fn count(text: &str) -> Result<(String, u64), String> {
     pair(text, "NAME=N with a whole number of at least 0")
 }
 
-/// Parses `NAME=true` or `NAME=false`.
 fn active(text: &str) -> Result<(String, bool), String> {
     pair(text, "NAME=true or NAME=false")
 }

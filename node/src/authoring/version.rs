@@ -24,7 +24,6 @@ use hyper::Method;
 use super::local;
 use crate::flags::{ChannelArgs, NodeArgs};
 
-/// A decoded version.
 pub struct Version {
     /// The display name.
     pub label: String,
@@ -41,7 +40,7 @@ impl Version {
     pub fn open(path: &Path) -> Result<Version, Failure> {
         let mut version = match is_rules(path) {
             true => Version::rules(path)?,
-            false => Version::bundle(&file(path)?, &path.display().to_string())?,
+            false => Version::bundle(&read_file(path)?, &path.display().to_string())?,
         };
         version.label = path.display().to_string();
         Ok(version)
@@ -108,7 +107,7 @@ impl Version {
     /// Returns the inputs that a loot entry's condition reads on `trigger`, if the sources are available.
     pub fn reads(&self, trigger: &str, table: &str, entry: &str) -> Option<Reads> {
         let program = &self.contents.source.as_ref()?.program;
-        let (on, mut reads) = (self.on(trigger)?, Reads::default());
+        let (on, mut reads) = (self.resolve_trigger(trigger)?, Reads::default());
         for mask in program.fragments.iter().filter(|def| def.on == on).flat_map(|def| &def.masks) {
             let def = program.tables.get(usize::from(mask.table)).filter(|def| def.name == table);
             let entries = def.map_or(&[][..], |def| &def.entries);
@@ -124,7 +123,7 @@ impl Version {
     /// sources are available.
     pub fn reads_of_table(&self, trigger: &str, table: &str) -> Option<Reads> {
         let program = &self.contents.source.as_ref()?.program;
-        let (on, mut reads) = (self.on(trigger)?, Reads::default());
+        let (on, mut reads) = (self.resolve_trigger(trigger)?, Reads::default());
         let tables = &program.tables;
         let (mut seen, mut stack) = (vec![false; tables.len()], Vec::new());
         stack.extend(tables.iter().position(|def| def.name == table));
@@ -148,12 +147,12 @@ impl Version {
 
     /// The fields of a trigger, by slot; a timer has none.
     pub fn fields(&self, trigger: &str) -> Option<&[FieldDef]> {
-        let On::Trigger(at) = self.on(trigger)? else { return None };
+        let On::Trigger(at) = self.resolve_trigger(trigger)? else { return None };
         self.contents.schema.triggers.get(usize::from(at)).map(|def| &def.fields[..])
     }
 
     /// Resolves a trigger name, or `timer.NAME`.
-    fn on(&self, name: &str) -> Option<On> {
+    fn resolve_trigger(&self, name: &str) -> Option<On> {
         let (schema, timers) = (&self.contents.schema, &self.contents.timers);
         let found = match name.strip_prefix("timer.") {
             Some(timer) => timers.iter().position(|def| def.name == timer),
@@ -184,14 +183,14 @@ fn is_rules(path: &Path) -> bool {
 ///
 /// # Errors
 /// Exit code 3 for an invalid bundle, 2 for an unreadable file.
-pub fn upload(path: &Path) -> Result<Option<Upload>, Failure> {
+pub fn read_bundle(path: &Path) -> Result<Option<Upload>, Failure> {
     if is_rules(path) {
         return Ok(None);
     }
-    decode(&file(path)?, &path.display().to_string()).map(Some)
+    decode(&read_file(path)?, &path.display().to_string()).map(Some)
 }
 
-fn file(path: &Path) -> Result<Vec<u8>, Failure> {
+fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(UPLOAD_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))

@@ -39,12 +39,11 @@ const POLL_PERIOD: Duration = Duration::from_millis(250);
 const DEBOUNCE_MAX: Duration = Duration::from_millis(500);
 
 /// Minimum ratio of polling interval to poll duration, which bounds idle CPU use.
-const POLL_SHARE: u32 = 20;
+const POLL_INTERVAL_FACTOR: u32 = 20;
 
 /// A function that reads a folder's sources.
 pub(crate) type Read = fn(&Path) -> Result<Vec<Source>, SourcesError>;
 
-/// A watched rule folder.
 pub(crate) struct Watch {
     path: PathBuf,
     read: Read,
@@ -172,7 +171,7 @@ impl Watch {
             if self.inputs.refreshed() != self.inputs {
                 return Ok(polled);
             }
-            period = POLL_PERIOD.max(polled.elapsed() * POLL_SHARE);
+            period = POLL_PERIOD.max(polled.elapsed() * POLL_INTERVAL_FACTOR);
         }
     }
 
@@ -204,7 +203,7 @@ impl Watch {
     }
 
     /// Returns the ignored files, if any of them has not been reported yet.
-    pub(crate) fn ignored(&mut self, sources: &[Source]) -> Option<Vec<Overlooked>> {
+    pub(crate) fn newly_ignored(&mut self, sources: &[Source]) -> Option<Vec<Overlooked>> {
         let current = self.inputs.overlooked(&self.path, sources);
         let before = std::mem::replace(&mut self.ignored, current.clone());
         current.iter().any(|one| !before.contains(one)).then_some(current)
@@ -255,7 +254,7 @@ impl Watch {
                 Ok(sources) => {
                     self.unreadable = None;
                     self.watch_imports(&sources);
-                    if let Some(found) = self.ignored(&sources) {
+                    if let Some(found) = self.newly_ignored(&sources) {
                         // Leave the notification pending, so that the next call reports any source edits.
                         self.pending = Some(at);
                         return Ok(Edit::Ignored(found));

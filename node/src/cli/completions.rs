@@ -23,7 +23,6 @@ pub struct Args {
     shell: Shell,
 }
 
-/// Prints the completion script for a shell.
 pub fn run(args: &Args, mut command: Command) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut command, "cairn", &mut script);

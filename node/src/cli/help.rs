@@ -30,12 +30,12 @@ pub(super) fn with_layout(cairn: Command) -> Command {
     cairn
         .help_template(template)
         .mut_arg(OUTPUT, |arg| {
-            listing_formats(arg, &[])
+            with_listed_formats(arg, &[])
                 .help("Output format; check, test and sim have additional ones")
         })
         .mut_subcommands(|command| {
             let formats = additional_formats(command.get_name());
-            subcommand(command, &listing_formats(output.clone(), formats))
+            subcommand(command, &with_listed_formats(output.clone(), formats))
         })
 }
 
@@ -61,7 +61,7 @@ fn additional_formats(command: &str) -> &'static [Output] {
 ///
 /// The other formats are hidden but still parse: `-o` may precede the subcommand, and a command that
 /// rejects a format names the one that supports it.
-fn listing_formats(output: Arg, additional: &[Output]) -> Arg {
+fn with_listed_formats(output: Arg, additional: &[Output]) -> Arg {
     let mut values: Vec<PossibleValue> = Vec::new();
     for format in Output::value_variants() {
         let listed = matches!(format, Output::Table | Output::Json) || additional.contains(format);

@@ -71,8 +71,7 @@ struct Cli {
     cmd: Cmd,
 }
 
-/// Returns the `--version` text. It includes the time zone database's version, which affects when timers
-/// fire.
+/// The `--version` text. Includes the time zone database's version, which affects when timers fire.
 fn versions() -> String {
     let zones = cairn_ruleset::schedule::zones_version();
     format!("{}\ntime zones {zones}", env!("CARGO_PKG_VERSION"))
@@ -229,7 +228,6 @@ fn report_parse_error(error: &clap::Error, arguments: &[OsString]) -> Exit {
     Exit::Usage
 }
 
-/// Returns whether the raw arguments request JSON output.
 fn wants_json(arguments: &[OsString]) -> bool {
     arguments.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")
         || arguments.iter().any(|argument| argument == "-ojson" || argument == "--output=json")

@@ -106,7 +106,7 @@ fn section(command: &Command, agent: &Command, common: &[String]) -> String {
 }
 
 fn flag_row(arg: &Arg) -> String {
-    let (default, mut description) = described(arg);
+    let (default, mut description) = default_and_description(arg);
     if let Some(variable) = arg.get_env() {
         description.push_str(&format!(" Environment: `{}`.", variable.to_string_lossy()));
     }
@@ -125,14 +125,14 @@ fn configuration(agent: &Command) -> String {
             _ => "not allowed".to_owned(),
         };
         let variable = format!("`{}`", arg.get_env().expect("a variable").to_string_lossy());
-        let (default, description) = described(arg);
+        let (default, description) = default_and_description(arg);
         page.push_str(&row(&[key, format!("`{arg}`"), variable, default, description]));
     }
     page
 }
 
 /// The default and the description of an argument. Neither depends on the environment.
-fn described(arg: &Arg) -> (String, String) {
+fn default_and_description(arg: &Arg) -> (String, String) {
     let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
     assert!(!help.is_empty(), "{arg} has no description");
     // A computed default is stated at the end of the help text, in clap's notation.
@@ -178,7 +178,6 @@ fn path(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(file)
 }
 
-/// Returns a page's current and expected text.
 fn stored_and_expected(file: &str, generated: &str) -> (String, String) {
     let stored = std::fs::read_to_string(path(file)).expect(file);
     let (introduction, _) = stored.split_once(MARKER).expect("the marker line");

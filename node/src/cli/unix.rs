@@ -40,7 +40,6 @@ pub(super) enum Cmd {
     },
 }
 
-/// Runs the command line of this process.
 pub fn main() -> ExitCode {
     main_with(Defects::default())
 }

@@ -53,10 +53,7 @@ fn name(text: &str) -> Result<String, String> {
     }
 }
 
-/// Lists the channels, or deletes one.
-///
-/// # Errors
-/// Exit code 2 for an unknown channel, 7 for one that a live agent serves.
+/// Exit code 2 for an unknown channel, 7 for deleting one that a live agent serves.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if let Some(Action::Delete(args)) = &args.action {
         return delete(args, format).await;
@@ -89,7 +86,7 @@ fn row(channel: &Channel) -> Vec<String> {
 
 async fn delete(args: &DeleteArgs, format: Format) -> Result<Exit, Failure> {
     let author = author(args.record.actor(), &args.record.reason);
-    let mut operation = Operation::on(&args.name, &args.keys, &args.node, author, format).await?;
+    let mut operation = Operation::open(&args.name, &args.keys, &args.node, author, format).await?;
     let generation = match operation.current.deleted {
         true => operation.current.generation,
         false => operation.record(Retry::Never, command::delete).await?.0.generation,

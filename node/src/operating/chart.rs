@@ -72,9 +72,6 @@ struct Report<'a> {
     helm_timeout: Option<String>,
 }
 
-/// Writes a chart.
-///
-/// # Errors
 /// Exit code 2 for an unpublished version, 6 if the agent or the coordinator is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let Action::Package(args) = &args.action;

@@ -30,7 +30,6 @@ const EXAMPLES: &str = "Examples:
   cairn console --addr https://game-1:7600  # view a remote agent (needs --trust and --token)
   cairn console --keys keys/                # also make changes, signed with your key";
 
-/// Default port of the console.
 const PORT: u16 = 7603;
 
 /// Maximum number of running changes, and of queued changes. Further submissions are rejected.

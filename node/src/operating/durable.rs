@@ -48,8 +48,7 @@ pub(super) async fn confirm(client: &Client, kind: StateKind) -> Option<bool> {
     Some(false)
 }
 
-/// Warns if a version that has just gone live is not in etcd. Waits only if the fleet exceeds its etcd
-/// budget.
+/// Warns if a newly live version is not in etcd. Waits only if the fleet exceeds its etcd budget.
 pub(super) async fn warn_over_budget(client: &Client, mut status: Status) {
     let started = Instant::now();
     while let Some(durability) =

@@ -151,7 +151,7 @@ async fn publish_one(args: &Publish, format: Format) -> Result<Exit, Failure> {
             .hint("quote it for the shell: '{\"zone\":\"crypt\"}'")
     })?;
     parse_level(&args.level).map_err(Failure::usage)?;
-    let body = encoded(&events::Publish {
+    let body = encode_body(&events::Publish {
         topic: args.topic.clone(),
         channel: args.channel.clone(),
         payload: Some(payload),
@@ -221,7 +221,7 @@ async fn dead_letters(args: &DeadLetterArgs, format: Format) -> Result<Exit, Fai
             return Ok(Exit::Ok);
         }
     };
-    let body = encoded(&ResolveRequest { action })?;
+    let body = encode_body(&ResolveRequest { action })?;
     let done: dead_letter::ResolveResponse = client.post(PATH, &[], body).await?;
     match format {
         Format::Json => output::json(&done)?,
@@ -308,7 +308,7 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
             }
             if args.ack {
                 let path = format!("/v1/consumers/{}/ack", escape(&args.consumer));
-                let body = encoded(&Ack { cursor: event.cursor })?;
+                let body = encode_body(&Ack { cursor: event.cursor })?;
                 let _: Acked = client.post(&path, &[], body).await?;
             }
             seen += 1;
@@ -320,7 +320,7 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
     }
 }
 
-fn encoded(body: &impl Serialize) -> Result<String, Failure> {
+fn encode_body(body: &impl Serialize) -> Result<String, Failure> {
     serde_json::to_string(body)
         .map_err(|error| Failure::internal(format!("cannot encode the request: {error}")))
 }

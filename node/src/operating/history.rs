@@ -43,9 +43,6 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Runs `cairn history`.
-///
-/// # Errors
 /// Exit code 6 if the agent is unreachable, 2 for an unpublished version.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;

@@ -89,7 +89,6 @@ pub struct UnkillArgs {
     pub(super) snapshot: Option<Snapshot>,
 }
 
-/// Parses the non-zero duration of `--for`.
 fn parse_ttl(text: &str) -> Result<Duration, String> {
     match duration::parse(text)? {
         Duration::ZERO => {
@@ -238,7 +237,7 @@ async fn wait(
         if progress.confirmed >= progress.nodes {
             let (confirmed, nodes) = (progress.confirmed, progress.nodes);
             let took_ms = took.as_secs_f64() * 1_000.0;
-            super::wait::check_reach(client, &channel).await?;
+            super::wait::check_unreached(client, &channel).await?;
             let durable = durable::confirm(client, StateKind::Kills).await;
             match format {
                 Format::Json => {

@@ -52,19 +52,19 @@ pub(super) fn author(actor: String, reason: &str) -> Author {
 
 impl<'a> Operation<'a> {
     /// Reads the named channel, or the only one that the agent serves.
-    pub(super) async fn served(
-        named: Option<&str>,
+    pub(super) async fn for_channel(
+        requested: Option<&str>,
         keys: &'a KeyArgs,
         node: &NodeArgs,
         author: Author,
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
-        let name = channel::resolve(&node.client()?, named).await?;
-        Operation::on(&name, keys, node, author, format).await
+        let name = channel::resolve(&node.client()?, requested).await?;
+        Operation::open(&name, keys, node, author, format).await
     }
 
     /// Reads any channel of the cluster.
-    pub(super) async fn on(
+    pub(super) async fn open(
         name: &str,
         keys: &'a KeyArgs,
         node: &NodeArgs,
@@ -92,7 +92,7 @@ impl<'a> Operation<'a> {
     }
 
     /// Waits until a record that may come from a backup is confirmed or replaced by the fleet.
-    pub(super) async fn confirmed(mut self) -> Result<Operation<'a>, Failure> {
+    pub(super) async fn wait_confirmed(mut self) -> Result<Operation<'a>, Failure> {
         let started = Instant::now();
         while self.current.restored {
             let status = self.client.read("/v1/status").await?;
@@ -113,8 +113,7 @@ impl<'a> Operation<'a> {
         self.snapshot.map_or(Ok(()), |snapshot| snapshot.check(&self.current))
     }
 
-    /// Starts timing the wait for the nodes.
-    pub(super) fn wait(&self) -> Wait {
+    pub(super) fn start_wait(&self) -> Wait {
         Wait::start(self.client.clone(), self.timeout, self.format)
     }
 
@@ -125,8 +124,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Records the change that `decide` returns. Returns the goal to wait for, and the change if one was
-    /// needed.
+    /// Records the change from `decide`. Returns the goal to wait for, and the change if one was needed.
     pub(super) async fn record(
         &mut self,
         retry: Retry,

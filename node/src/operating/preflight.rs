@@ -25,7 +25,7 @@ const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(20);
 const ARRIVAL_POLL: Duration = Duration::from_millis(100);
 /// Maximum number of breaking changes printed.
 const SHOWN_MAX: usize = 5;
-const ALLOW: &str = "add --allow-breaking to deploy it anyway";
+const ALLOW_HINT: &str = "add --allow-breaking to deploy it anyway";
 /// The warning for a version that has an [extended](TableDef::is_extended) loot table.
 pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay on their current \
     version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
@@ -95,9 +95,8 @@ pub(super) async fn check(
                 "cannot check {} for breaking changes: {}",
                 target.version, failure.message
             );
-            return Err(
-                Failure::new(failure.exit, message).hint(format!("nothing was changed; {ALLOW}"))
-            );
+            return Err(Failure::new(failure.exit, message)
+                .hint(format!("nothing was changed; {ALLOW_HINT}")));
         }
         Err(failure) => {
             output::note(&format!(
@@ -122,7 +121,7 @@ pub(super) async fn check(
     if let Some(reason) = breaking::refusal(current, target, &breaks, status).filter(|_| is_guarded)
     {
         summary::print(summary, timeout).await;
-        let hint = format!("nothing was changed; {history} shows the changes; {ALLOW}");
+        let hint = format!("nothing was changed; {history} shows the changes; {ALLOW_HINT}");
         return Err(Failure::new(Exit::Findings, reason).hint(hint));
     }
     for Break { description, .. } in breaks.iter().take(SHOWN_MAX) {

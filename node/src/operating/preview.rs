@@ -67,9 +67,6 @@ struct Report<'a> {
     preview: &'a Preview,
 }
 
-/// Runs `cairn preview`.
-///
-/// # Errors
 /// Exit code 2 for an unpublished version, 6 if the agent is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;

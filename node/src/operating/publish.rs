@@ -87,12 +87,12 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         )),
     }
     if let Some(storage) = stored.storage.as_ref().filter(|_| format == Format::Table) {
-        output::note(&sanitize(&location(storage)));
+        output::note(&sanitize(&describe_storage(storage)));
     }
     Ok(Exit::Ok)
 }
 
-fn location(Storage { etcd, disks, reason }: &Storage) -> String {
+fn describe_storage(Storage { etcd, disks, reason }: &Storage) -> String {
     let disks = match &disks[..] {
         [only] => format!("the disk of {only}"),
         several => format!("the disks of {}", several.join(" and ")),
@@ -140,7 +140,7 @@ fn compatibility_warning(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>)
 fn content(args: &Args) -> Result<Content, Failure> {
     let is_rules = args.source.is_dir() || cairn_sources::is_source(&args.source);
     if !is_rules && args.source.exists() {
-        return file(&args.source, args.version.as_deref());
+        return read_bundle(&args.source, args.version.as_deref());
     }
     let version = args.version.as_deref().ok_or_else(|| {
         Failure::usage("--version is missing")
@@ -151,9 +151,8 @@ fn content(args: &Args) -> Result<Content, Failure> {
     Ok((built.manifest, built.blobs))
 }
 
-/// Reads a prebuilt bundle and validates it as untrusted input. Its signatures are ignored, because it is
-/// signed again.
-fn file(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
+/// Reads a prebuilt bundle as untrusted input. Its signatures are ignored, because it is signed again.
+fn read_bundle(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
     let unreadable =
         |error: std::io::Error| Failure::usage(format!("cannot read {}: {error}", path.display()));
     let mut bytes = Vec::new();

@@ -76,8 +76,9 @@ pub struct Args {
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let staging = args.steps.strategy(args.staged)?;
     let author = author(args.record.actor(), &args.record.reason);
-    let named = args.channel.channel.as_deref();
-    let operation = Operation::served(named, &args.keys, &args.node, author, format).await?;
+    let channel_name = args.channel.channel.as_deref();
+    let operation =
+        Operation::for_channel(channel_name, &args.keys, &args.node, author, format).await?;
     let operation = operation.bound_to(args.snapshot.as_ref())?;
     let (client, current) = (&operation.client, &operation.current);
     let to = match &args.to {
@@ -166,7 +167,7 @@ async fn apply(
         status: &status,
         seed: channel::seed(),
     });
-    let wait = operation.wait();
+    let wait = operation.start_wait();
     let mut quarantines =
         from.and_then(|from| command::reverted_without_quarantine(&operation.current, from));
     let may_quarantine = operation.current.rollout.is_none()

@@ -143,8 +143,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         None => release(args, format).await,
         Some(Action::Status(args)) => rollout_status::run(args, format).await,
         Some(Action::Promote(PromoteArgs { all, step, running })) => {
-            let mut operation = running.action.open(snapshot, format).await?.confirmed().await?;
-            let wait = operation.wait();
+            let mut operation =
+                running.action.open(snapshot, format).await?.wait_confirmed().await?;
+            let wait = operation.start_wait();
             let decide =
                 |current: &Channel| guard::promote(current, running.from.as_deref(), *step, *all);
             let (goal, change) = operation.record(Retry::Never, decide).await?;
@@ -156,22 +157,22 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
         Some(Action::Pause(RunningArgs { from, action })) => {
             let decide = |current: &Channel| guard::pause(current, from.as_deref(), true);
-            action.set(snapshot, format, Retry::Always, decide).await
+            action.record_change(snapshot, format, Retry::Always, decide).await
         }
         Some(Action::Resume(RunningArgs { from, action })) => {
             let decide = |current: &Channel| guard::pause(current, from.as_deref(), false);
-            action.set(snapshot, format, Retry::Never, decide).await
+            action.record_change(snapshot, format, Retry::Never, decide).await
         }
         Some(Action::Freeze(action)) => {
             action
-                .set(snapshot, format, Retry::Always, |current| {
+                .record_change(snapshot, format, Retry::Always, |current| {
                     command::freeze(current, true).map(Some)
                 })
                 .await
         }
         Some(Action::Unfreeze(action)) => {
             action
-                .set(snapshot, format, Retry::Never, |current| {
+                .record_change(snapshot, format, Retry::Never, |current| {
                     command::freeze(current, false).map(Some)
                 })
                 .await
@@ -186,7 +187,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let steps = args.steps.strategy(false)?;
     let author = author(actor(args.actor.as_deref()), reason);
     let name = args.channel.channel.as_deref();
-    let operation = Operation::served(name, &args.keys, &args.node, author, format).await?;
+    let operation = Operation::for_channel(name, &args.keys, &args.node, author, format).await?;
     let mut operation = operation.bound_to(args.snapshot.as_ref())?;
     let client = operation.client.clone();
     let target = channel::find_published(&client, &operation.current.channel, requested).await?;
@@ -214,7 +215,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     for warning in channel::earlier_rollbacks(&client, &operation.current.channel, &target).await {
         output::note(&format!("warning: {warning}"));
     }
-    let wait = operation.wait();
+    let wait = operation.start_wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
     let before = &operation.current;
@@ -245,20 +246,26 @@ impl ActionArgs {
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
         let author = author(self.record.actor(), &self.record.reason);
-        Operation::served(self.channel.channel.as_deref(), &self.keys, &self.node, author, format)
-            .await?
-            .bound_to(snapshot)
+        Operation::for_channel(
+            self.channel.channel.as_deref(),
+            &self.keys,
+            &self.node,
+            author,
+            format,
+        )
+        .await?
+        .bound_to(snapshot)
     }
 
     /// Records a change that no node has to activate.
-    async fn set(
+    async fn record_change(
         &self,
         snapshot: Option<&Snapshot>,
         format: Format,
         retry: Retry,
         decide: impl Fn(&Channel) -> Result<Option<Change>, Failure>,
     ) -> Result<Exit, Failure> {
-        let mut operation = self.open(snapshot, format).await?.confirmed().await?;
+        let mut operation = self.open(snapshot, format).await?.wait_confirmed().await?;
         let (goal, change) = operation.record(retry, decide).await?;
         let Goal { channel, generation, .. } = goal;
         match format {

@@ -34,12 +34,11 @@ pub(super) struct Args {
     node: NodeArgs,
 }
 
-/// Prints the state of the rollout, or follows it.
 pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     if args.watch {
-        let goal = latest(&client, &name).await?;
+        let goal = latest_goal(&client, &name).await?;
         return follow(&client, &goal, args.node.timeout, format).await;
     }
     let progress = fetch(&client, &name).await?;
@@ -68,13 +67,13 @@ pub(super) async fn fetch(client: &Client, channel: &str) -> Result<Progress, Fa
 }
 
 /// Returns the goal of the running rollout, or of the previous rollout if its result is still live.
-async fn latest(client: &Client, name: &str) -> Result<Goal, Failure> {
+async fn latest_goal(client: &Client, name: &str) -> Result<Goal, Failure> {
     let current = channel::read(client, name).await?;
     if let Some(goal) = Goal::current(&current).filter(|goal| goal.is_staged) {
         return Ok(goal);
     }
     let history: History = client.read(&format!("/v1/channels/{name}/history")).await?;
-    let (end, step) = last(&history.generations)
+    let (end, step) = last_rollout(&history.generations)
         .ok_or_else(|| Failure::usage(format!("no staged rollout is running on {name}")))?;
     let (generation, digest, version) = (step.generation, step.digest, step.version.clone());
     let goal = Goal { channel: name.to_owned(), generation, digest, version, is_staged: true };
@@ -85,7 +84,7 @@ async fn latest(client: &Client, name: &str) -> Result<Goal, Failure> {
 
 /// Returns the generation that ended the last rollout, and its final step. Returns `None` if another version
 /// has been deployed since.
-fn last(newest_first: &[Generation]) -> Option<(&Generation, &Generation)> {
+fn last_rollout(newest_first: &[Generation]) -> Option<(&Generation, &Generation)> {
     let (since, rollout) =
         newest_first.split_at(newest_first.iter().position(|one| one.step.is_some())?);
     let end = since.last()?;
@@ -150,7 +149,6 @@ pub(super) async fn follow(
     }
 }
 
-/// Summarizes the rollout in one line.
 fn describe(progress: &Progress) -> String {
     let (channel, version) = (&progress.channel, progress.version.as_deref().unwrap_or("nothing"));
     let Some(rollout) = &progress.rollout else {

@@ -39,9 +39,6 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Prints the agent's status.
-///
-/// # Errors
 /// Exit code 6 if the agent is unreachable. With `--check`, problems result in exit code 3.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
@@ -57,11 +54,11 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 Failure::internal(format!("cannot decode the agent's status: {error}"))
             })?;
             // A controller that serves no channel shows the fleet's channels.
-            let operated = match status.channels.is_empty() {
+            let fleet_channels = match status.channels.is_empty() {
                 true => client.read::<Channels>("/v1/channels").await?.channels,
                 false => Vec::new(),
             };
-            output::line(&render(&status, &operated));
+            output::line(&render(&status, &fleet_channels));
         }
     }
     let has_any = |field: &str, flag: &str| match json[field].as_array() {
@@ -74,7 +71,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(if has_findings { Exit::Findings } else { Exit::Ok })
 }
 
-fn render(status: &Status, operated: &[Channel]) -> String {
+fn render(status: &Status, fleet_channels: &[Channel]) -> String {
     let mut header = vec![summary(status)];
     header.extend(fleet(status));
     let mut parts = vec![header.join("\n")];
@@ -99,7 +96,7 @@ fn render(status: &Status, operated: &[Channel]) -> String {
     if !killed.is_empty() {
         parts.push(killed.join("\n"));
     }
-    let staged = operated.iter().filter(|one| one.rollout.is_some()).map(|one| &one.channel);
+    let staged = fleet_channels.iter().filter(|one| one.rollout.is_some()).map(|one| &one.channel);
     for channel in status.trials.iter().map(|trial| &trial.channel).chain(staged) {
         let channel = sanitize(channel);
         parts.push(format!(
@@ -107,7 +104,9 @@ fn render(status: &Status, operated: &[Channel]) -> String {
         ));
     }
     let frozen = status.channels.iter().filter(|one| one.frozen).map(|one| &one.channel);
-    for channel in frozen.chain(operated.iter().filter(|one| one.frozen).map(|one| &one.channel)) {
+    for channel in
+        frozen.chain(fleet_channels.iter().filter(|one| one.frozen).map(|one| &one.channel))
+    {
         parts.push(format!(
             "{} is frozen: it accepts no new version; `cairn history` shows when and by whom",
             sanitize(channel)
@@ -119,8 +118,8 @@ fn render(status: &Status, operated: &[Channel]) -> String {
     let row = |one: &Channel| {
         vec![one.channel.clone(), one.generation.to_string(), or_dash(one.version.as_deref())]
     };
-    let operated: Vec<Vec<String>> = operated.iter().map(row).collect();
-    parts.extend((!operated.is_empty()).then(|| output::table(&head[..3], &operated)));
+    let fleet_channels: Vec<Vec<String>> = fleet_channels.iter().map(row).collect();
+    parts.extend((!fleet_channels.is_empty()).then(|| output::table(&head[..3], &fleet_channels)));
     let members: Vec<Vec<String>> = status.members.iter().map(member_row).collect();
     if !members.is_empty() {
         parts.push(output::table(&["MEMBER", "NODE", "GOSSIP", "STATE", "ACTIVE"], &members));

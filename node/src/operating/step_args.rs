@@ -9,8 +9,7 @@ use cairn_gossip::{RolloutStrategy, Step};
 use cairn_types::duration;
 use cairn_types::failure::Failure;
 
-/// The default of `--bake`.
-const BAKE: Duration = Duration::from_secs(300);
+const DEFAULT_BAKE: Duration = Duration::from_secs(300);
 
 /// The strategy of a staged rollout.
 #[derive(Clone, Debug, clap::Args)]
@@ -69,10 +68,9 @@ impl StepArgs {
     }
 
     pub fn bake(&self) -> Duration {
-        self.bake.unwrap_or(BAKE)
+        self.bake.unwrap_or(DEFAULT_BAKE)
     }
 
-    /// Returns the gates set on the command line.
     pub fn gates(&self) -> GateOptions {
         GateOptions {
             manual: self.manual.then_some(true),

@@ -14,7 +14,6 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of loot probability changes to print.
 const SHOWN_MAX: usize = 5;
 
-/// The versions to summarize.
 pub(super) struct Summary {
     pub(super) old: Version,
     pub(super) new: Version,
@@ -26,7 +25,7 @@ pub(super) struct Summary {
 pub(super) async fn print(summary: Option<Summary>, timeout: Duration) {
     let Some(Summary { old, new, rules_only }) = summary else { return };
     let history = format!("`cairn history {} {}`", old.label, new.label);
-    let computed = within(timeout.min(TIMEOUT), move || plan::summary(&old, &new, SHOWN_MAX));
+    let computed = run_detached(timeout.min(TIMEOUT), move || plan::summary(&old, &new, SHOWN_MAX));
     let lines = match computed.await {
         Some(Ok(mut lines)) => {
             lines.extend(rules_only.then(|| {
@@ -41,7 +40,7 @@ pub(super) async fn print(summary: Option<Summary>, timeout: Duration) {
 }
 
 /// Runs `work` on a detached thread: the runtime would wait for a blocking task before the process exits.
-async fn within<T: Send + 'static>(
+async fn run_detached<T: Send + 'static>(
     timeout: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
@@ -58,7 +57,7 @@ mod tests {
     fn unfinished_work_delays_neither_the_command_nor_its_exit() {
         let (_open, never) = std::sync::mpsc::channel::<()>();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        assert_eq!(runtime.block_on(within(Duration::ZERO, move || never.recv())), None);
+        assert_eq!(runtime.block_on(run_detached(Duration::ZERO, move || never.recv())), None);
         drop(runtime);
     }
 }

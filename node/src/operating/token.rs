@@ -40,10 +40,7 @@ struct IssuedToken {
     ttl_s: u64,
 }
 
-/// Issues a token and prints it.
-///
-/// # Errors
-/// Exit code 2 if the operator key is missing.
+/// Issues and prints a token. Exit code 2 if the operator key is missing.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(args.keys.path())?;
     let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::to_failure(&error))?;

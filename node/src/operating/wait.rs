@@ -55,7 +55,7 @@ struct Node {
 ///
 /// # Errors
 /// As [`lockout::check`].
-pub(super) async fn check_reach(client: &Client, channel: &str) -> Result<(), Failure> {
+pub(super) async fn check_unreached(client: &Client, channel: &str) -> Result<(), Failure> {
     let status: Status = client.read("/v1/status").await?;
     lockout::check(&status, channel)?;
     warn_locked_out(&status, channel);
@@ -106,8 +106,7 @@ impl Wait {
         self.report(&Report { durable, ..report })
     }
 
-    /// Waits for the nodes after a staged rollout. Rejections within the `--max-failing` of `plan` only cause
-    /// a warning.
+    /// Waits for the nodes after a staged rollout. Rejections within `--max-failing` only cause a warning.
     pub(super) async fn completed(
         self,
         goal: &Goal,

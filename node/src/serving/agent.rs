@@ -326,8 +326,7 @@ fn label(text: &str) -> Result<String, String> {
     scope::check_name("label", text).map(|()| text.to_owned()).map_err(message)
 }
 
-/// Parses the event retention. It is capped because events expire with their epoch regardless of this
-/// setting.
+/// Parses the event retention, which is capped because events always expire with their epoch.
 fn event_retention(text: &str) -> Result<Duration, String> {
     let (shortest, longest) = (Duration::from_secs(60), Duration::from_secs(4 * 24 * 3_600));
     match duration::parse(text)? {
@@ -420,7 +419,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     if !channels.is_empty() {
         check_channels(&channels)?;
     } else if !args.coordinator.is_controller() || files.is_some() || probe.is_some() {
-        return Err(missing(
+        return Err(missing_setting(
             "--channel (CAIRN_CHANNELS)",
             "the channels to serve, as RULESET/NAME",
         ));
@@ -537,8 +536,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
     })
 }
 
-/// Selects the API's TLS certificate: the configured files, or else the cluster's certificate on a
-/// non-loopback address.
+/// Selects the API's certificate: the configured files, or the cluster's on a non-loopback address.
 fn https(
     listen: SocketAddr,
     files: Option<(PathBuf, PathBuf)>,
@@ -567,10 +565,10 @@ fn controller_key(file: &Path) -> Option<Arc<SecretKey>> {
 }
 
 fn required<T>(value: Option<T>, setting: &str, expected: &str) -> Result<T, Failure> {
-    value.ok_or_else(|| missing(setting, expected))
+    value.ok_or_else(|| missing_setting(setting, expected))
 }
 
-pub(super) fn missing(setting: &str, expected: &str) -> Failure {
+pub(super) fn missing_setting(setting: &str, expected: &str) -> Failure {
     Failure::usage(format!("the setting {setting} is missing"))
         .hint(format!("set it to {expected}"))
 }

@@ -13,7 +13,6 @@ use super::agent;
 use crate::output::{self, Format, Output};
 use crate::serving::settings::{ConfigError, Layer, Settings};
 
-/// Shown before the usage.
 pub const EXAMPLES: &str = "Examples:
   cairn config                             # list every setting with its value and source
   cairn config && systemctl restart cairn  # validate first: an invalid setting exits with 2";

@@ -54,7 +54,6 @@ pub struct Args {
 pub enum Choice {
     /// No coordinator: this node is not a controller and joins through its seeds.
     None,
-    /// An in-process coordinator.
     Embedded,
     /// An etcd client that connects on first use.
     Etcd(Arc<Etcd>),
@@ -66,8 +65,7 @@ impl Args {
         self.embedded || self.etcd.iter().any(|url| !url.is_empty())
     }
 
-    /// Returns the etcd endpoints without scheme and path. Skips invalid ones, which [`Args::choose`]
-    /// reports.
+    /// Returns the etcd endpoints without scheme and path. [`Args::choose`] reports invalid ones.
     pub fn routes(&self) -> Vec<Address> {
         let host = |url: &String| url.rsplit("://").next()?.split('/').next()?.parse().ok();
         self.etcd.iter().filter_map(host).collect()
@@ -91,7 +89,7 @@ impl Args {
             {
                 return Ok(Choice::None);
             }
-            return Err(super::agent::missing(
+            return Err(super::agent::missing_setting(
                 "--etcd (CAIRN_ETCD_ENDPOINTS)",
                 "the endpoints of the coordinator; use --embedded for a controller without etcd, \
                  or --seed without etcd credentials for an agent that is not a controller",

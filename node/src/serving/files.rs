@@ -8,7 +8,7 @@ use cairn_agent::agent::FilesConfig;
 use cairn_types::duration;
 use cairn_types::failure::Failure;
 
-/// The default progress deadline of a rollout's step.
+/// Equals the default progress deadline of a rollout step.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 /// The directory for plain files, and the commands that run on them. An empty value is the same as none.

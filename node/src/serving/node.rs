@@ -15,7 +15,6 @@ use serde::Serialize;
 
 use super::agent_page;
 
-/// A running node.
 pub struct Node {
     agent: AgentHandle,
     api: ApiServer,
@@ -61,7 +60,6 @@ impl NodeError {
 pub struct NodeInfo {
     /// Node id, 32 hex digits.
     pub id: String,
-    /// Display name.
     pub name: String,
     /// Local URL of the API: `http://127.0.0.1:PORT`.
     pub api: String,
@@ -69,7 +67,6 @@ pub struct NodeInfo {
     pub socket: Option<String>,
     /// State directory, from which the SDK reads rules.
     pub state: String,
-    /// Gossip address.
     pub gossip: String,
     /// URL of the separate metrics listener: `http://HOST:PORT/metrics`.
     #[serde(skip_serializing_if = "Option::is_none")]

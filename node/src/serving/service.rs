@@ -53,7 +53,6 @@ impl Supervisor {
         self.notify(&format!("READY=1\nSTATUS={}", status_line(agent))).await;
     }
 
-    /// Reports that shutdown has begun.
     pub async fn stopping(&self) {
         self.notify("STOPPING=1\nSTATUS=Stopping").await;
     }
@@ -133,7 +132,6 @@ fn connect(address: &str) -> io::Result<UnixDatagram> {
     UnixDatagram::from_std(socket)
 }
 
-/// Summarizes the agent's live versions in one line.
 fn status_line(agent: &AgentHandle) -> String {
     let channels = agent.channels();
     let live = channels.iter().filter_map(|channel| {

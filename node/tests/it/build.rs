@@ -39,7 +39,7 @@ fn build(dir: &Path) -> Cli {
 }
 
 /// Builds `dir` and returns the digest and stderr.
-fn built(dir: &Path) -> (String, String) {
+fn build_digest(dir: &Path) -> (String, String) {
     let output = build(dir).run("").ok();
     (output.json()["digest"].as_str().unwrap().to_owned(), output.stderr)
 }
@@ -63,7 +63,7 @@ fn game_reloads_the_bundle_written_by_build_watch() {
     let mut watcher = build(dir.path()).spawn("--watch --out hunt.bundle");
     assert_eq!(watcher.next_json()["error"]["code"], "findings");
     save("a.rules.hcl", RULES);
-    assert_eq!(watcher.next_json()["digest"], built(dir.path()).0);
+    assert_eq!(watcher.next_json()["digest"], build_digest(dir.path()).0);
     let mut game = Reader::open(&out, "hunt/dev").unwrap();
     assert_eq!(game.pin().param_raw(0), Some(10));
 
@@ -100,15 +100,14 @@ fn build_watch_exits_if_its_output_is_unusable() {
 #[test]
 fn a_build_does_not_overwrite_its_inputs() {
     let dir = rule_set();
-    let before = built(dir.path());
+    let before = build_digest(dir.path());
     for out in ["a.rules.hcl", "./config/motd.txt"] {
         build(dir.path()).exits(2, &["--out", out]);
     }
-    assert_eq!(built(dir.path()), before);
+    assert_eq!(build_digest(dir.path()), before);
 }
 
-/// Copies a rule set, adding file manager metadata and converting to CRLF, except for the plain files in
-/// `config`.
+/// Copies a rule set, adds file manager metadata, and converts all but the plain files to CRLF.
 fn copy_with_crlf(from: &Path, to: &Path, is_plain: bool) {
     fs::create_dir_all(to).unwrap();
     for junk in [".DS_Store", "Thumbs.db", "desktop.ini"] {
@@ -145,7 +144,7 @@ fn line_endings_of_rules_and_tables_do_not_change_the_digest() {
     {
         let copy = tempfile::tempdir().unwrap();
         copy_with_crlf(rules, copy.path(), false);
-        assert_eq!(built(copy.path()).0, built(rules).0, "{rules:?}");
+        assert_eq!(build_digest(copy.path()).0, build_digest(rules).0, "{rules:?}");
     }
 }
 
@@ -155,7 +154,7 @@ fn plain_files_that_git_converted_are_reported() {
     let dir = rule_set();
     let git = isolated("git", dir.path());
     fs::write(dir.path().join("config/run.bat"), "committed with CRLF\r\n").unwrap();
-    let (original, _) = built(dir.path());
+    let (original, _) = build_digest(dir.path());
     git.ok("init");
     git.ok("add .");
     for (attributes, is_same, is_reported) in
@@ -164,7 +163,7 @@ fn plain_files_that_git_converted_are_reported() {
         fs::write(dir.path().join(".gitattributes"), attributes).unwrap();
         fs::remove_dir_all(dir.path().join("config")).unwrap();
         git.ok("-c core.autocrlf=true checkout -- config");
-        let (digest, warnings) = built(dir.path());
+        let (digest, warnings) = build_digest(dir.path());
         assert_eq!(
             (digest == original, !warnings.is_empty()),
             (is_same, is_reported),

@@ -1,5 +1,4 @@
-//! Tests of `cairn test` and `cairn eval --explain`: failure reports in every format, coverage, and the
-//! exclusion of tests from bundles.
+//! `cairn test` and `cairn eval --explain`: failure reports, coverage, and keeping tests out of bundles.
 
 use cairn_harness::files::{copy, folder};
 

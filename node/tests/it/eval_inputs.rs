@@ -80,7 +80,7 @@ impl Folder {
 const CONTEXT: &str = r#"{"level":1,"joined":"2025-01-01T00:00:00Z","kind":"small"}"#;
 
 /// Returns the arguments of `roll gift` with a trigger and context, followed by `extra`.
-fn gift<'a>(extra: &[&'a str]) -> Vec<&'a str> {
+fn roll_gift_args<'a>(extra: &[&'a str]) -> Vec<&'a str> {
     [&["roll", "gift", "--trigger", "open", "--context", CONTEXT], extra].concat()
 }
 
@@ -88,13 +88,13 @@ fn gift<'a>(extra: &[&'a str]) -> Vec<&'a str> {
 fn roll_evaluates_conditions_with_time_timers_counters_and_player() {
     let folder = Folder::new();
     let inside = ["--at", "2026-12-20T18:30:00Z"];
-    let (text, note) = folder.ok(&gift(&inside));
+    let (text, note) = folder.ok(&roll_gift_args(&inside));
     assert!(text.contains("wolf") && note.is_empty(), "{text}{note}");
     // Each input of the condition has a flag, and an excluded entry is reported with the evaluation time. The
     // condition holds for half of the players.
     let coin = |player: &String| {
         let extra = ["--active", "snow=true", "--player", player];
-        folder.ok(&gift(&extra)).0.contains("coin")
+        folder.ok(&roll_gift_args(&extra)).0.contains("coin")
     };
     let player = (1..50_u64).map(|player| player.to_string()).find(coin).unwrap();
     for (extra, expected) in [
@@ -103,15 +103,14 @@ fn roll_evaluates_conditions_with_time_timers_counters_and_player() {
         (&["--active", "snow=false"], "at now"),
         (&["--active", "snow=true", "--player", &player], "at now"),
     ] {
-        let (text, note) = folder.ok(&gift(extra));
+        let (text, note) = folder.ok(&roll_gift_args(extra));
         assert!(text.contains("coin"), "{extra:?}: {text}");
         assert!(note.contains("left out: wolf: the condition does not hold"), "{note}");
         assert!(note.contains(expected), "{expected} in {note}");
     }
-    let (text, _) = folder.ok(&gift(&["--active", "snow=true"]));
+    let (text, _) = folder.ok(&roll_gift_args(&["--active", "snow=true"]));
     assert!(text.contains("wolf"), "{text}");
-    // Without a trigger the entry cannot drop. That is reported, and flags that would have no effect are
-    // rejected.
+    // Without a trigger the entry is reported as excluded, and flags without effect are rejected.
     let (_, note) = folder.ok(&["roll", "gift", "--count", "40"]);
     assert!(note.contains("left out: wolf") && note.contains("--trigger"), "{note}");
     folder.rejects(

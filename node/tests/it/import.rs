@@ -15,12 +15,12 @@ use crate::cairn;
 const DOC: &str = include_str!("../../../docs/import.md");
 const CRYPT: &str = include_str!("../../../examples/import/crypt.json");
 
-fn block(mark: &str) -> &'static str {
+fn doc_block(mark: &str) -> &'static str {
     let (_, after) = DOC.split_once(&format!("```{mark}\n")).unwrap_or_else(|| panic!("{mark}"));
     after.split("```").next().unwrap()
 }
 
-fn crypt() -> tempfile::TempDir {
+fn crypt_data_pack() -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let tables = folder.path().join("data/hunt/loot_table");
     fs::create_dir_all(&tables).unwrap();
@@ -36,7 +36,7 @@ fn assert_clean(folder: &Path, rules: &str) {
 
 #[test]
 fn imported_loot_table_is_valid_and_keeps_its_odds() {
-    let folder = crypt();
+    let folder = crypt_data_pack();
     let dir = folder.path();
     // Recipes in the same data pack are ignored.
     fs::create_dir_all(dir.join("data/hunt/recipe")).unwrap();
@@ -51,8 +51,7 @@ fn imported_loot_table_is_valid_and_keeps_its_odds() {
     let mode = fs::metadata(dir.join("rules/hunt_crypt.rules.hcl")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o644);
 
-    // The standard deviation over 1,000 draws is at most 16. The seed is fixed and the tolerance is five
-    // sigma.
+    // Fixed seed. The tolerance is five sigma; sigma over 1,000 draws is at most 16.
     let rolled = cairn().dir(dir).json("roll hunt_crypt_1 --rules rules --seed 7 --count 1000");
     let rows = rolled["loot"].as_array().unwrap();
     let share = |item: &str| {
@@ -67,7 +66,7 @@ fn imported_loot_table_is_valid_and_keeps_its_odds() {
 
 #[test]
 fn import_is_all_or_nothing_and_overwrites_only_with_force() {
-    let folder = crypt();
+    let folder = crypt_data_pack();
     let dir = folder.path();
     fs::create_dir(dir.join("rules")).unwrap();
     fs::write(dir.join("rules/ruleset.rules.hcl"), "mine").unwrap();
@@ -90,7 +89,7 @@ fn import_is_all_or_nothing_and_overwrites_only_with_force() {
 
 #[test]
 fn strict_writes_nothing_and_json_lists_everything() {
-    let folder = crypt();
+    let folder = crypt_data_pack();
     let dir = folder.path();
     let Output { stdout: out, stderr: err, .. } =
         cairn().dir(dir).run("import minecraft data --out rules --strict").exits(3);
@@ -116,8 +115,7 @@ fn strict_writes_nothing_and_json_lists_everything() {
     assert!(!dir.join("rules").exists());
 }
 
-/// Writes a zip archive of text files.
-fn pack(path: &Path, files: &[(&str, &str)]) {
+fn write_zip(path: &Path, files: &[(&str, &str)]) {
     let mut archive = ZipWriter::new(fs::File::create(path).unwrap());
     for (name, text) in files {
         archive.start_file(*name, SimpleFileOptions::default()).unwrap();
@@ -128,7 +126,7 @@ fn pack(path: &Path, files: &[(&str, &str)]) {
 
 #[test]
 fn archive_imports_like_a_directory_and_extends_existing_rules() {
-    let folder = crypt();
+    let folder = crypt_data_pack();
     let dir = folder.path();
     let table = CRYPT;
     let other = r#"{"type": "chest", "pools": []}"#;
@@ -139,8 +137,8 @@ fn archive_imports_like_a_directory_and_extends_existing_rules() {
         ("data/hunt/loot_table/crypt.json", table),
         ("overlay_48/data/hunt/loot_table/crypt.json", other),
     ];
-    pack(&dir.join("hunt.zip"), &files);
-    pack(&dir.join("hunt.jar"), &files);
+    write_zip(&dir.join("hunt.zip"), &files);
+    write_zip(&dir.join("hunt.jar"), &files);
     let rules = |from: &str, out: &str| {
         let err = cairn().dir(dir).stderr(0, &["import", "minecraft", from, "--out", out]);
         let text = fs::read_to_string(dir.join(out).join("hunt_crypt.rules.hcl")).unwrap();
@@ -155,7 +153,7 @@ fn archive_imports_like_a_directory_and_extends_existing_rules() {
 
     // A second pack is added to the existing rule set.
     let vault = table.replace("diamond", "emerald");
-    pack(&dir.join("more.zip"), &[("data/more/loot_table/vault.json", &vault)]);
+    write_zip(&dir.join("more.zip"), &[("data/more/loot_table/vault.json", &vault)]);
     let more = ["import", "minecraft", "more.zip", "--out", "folder"];
     let out = cairn().dir(dir).ok(&more);
     assert_eq!(out, "folder/more_vault.rules.hcl\n");
@@ -198,7 +196,7 @@ fn values_import_from_every_config_format() {
 
 #[test]
 fn import_errors_name_the_cause() {
-    let folder = crypt();
+    let folder = crypt_data_pack();
     let dir = folder.path();
     fs::create_dir(dir.join("empty")).unwrap();
     fs::write(dir.join("bad.json"), "{\n  \"pools\": [\n}").unwrap();
@@ -221,8 +219,8 @@ fn import_errors_name_the_cause() {
 fn values_import_matches_the_docs_and_suggests_a_mapping() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path();
-    fs::write(dir.join("game.yaml"), block("yaml game.yaml")).unwrap();
-    fs::write(dir.join("map.yaml"), block("yaml map.yaml")).unwrap();
+    fs::write(dir.join("game.yaml"), doc_block("yaml game.yaml")).unwrap();
+    fs::write(dir.join("map.yaml"), doc_block("yaml map.yaml")).unwrap();
     let import = ["import", "values", "game.yaml", "--mapping", "map.yaml", "--out", "rules"];
     let Output { stdout: out, stderr: err, .. } = cairn().dir(dir).run(&import).ok();
     assert_eq!(
@@ -231,7 +229,7 @@ fn values_import_matches_the_docs_and_suggests_a_mapping() {
     );
     assert!(err.contains("left out (nothing): game.yaml:8:8 /notes"), "{err}");
     let written = fs::read_to_string(dir.join("rules/params.rules.hcl")).unwrap();
-    assert_eq!(written, block("text params.rules.hcl"));
+    assert_eq!(written, doc_block("text params.rules.hcl"));
     cairn().dir(dir).ok("check rules");
     cairn().dir(dir).ok("fmt --check rules");
     cairn().dir(dir).exits(7, &import);
@@ -249,7 +247,7 @@ fn values_import_matches_the_docs_and_suggests_a_mapping() {
 
 #[test]
 fn links_are_followed_or_reported() {
-    let folder = crypt();
+    let folder = crypt_data_pack();
     let dir = folder.path();
     fs::create_dir(dir.join("shared")).unwrap();
     fs::write(dir.join("shared/lich.json"), CRYPT).unwrap();
@@ -275,10 +273,10 @@ fn hytale_lists_are_found_in_a_folder_or_an_archive() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path();
     let files = [
-        ("Server/Drops/NPCs/Drop_Wolf.json", block("json Drop_Wolf.json")),
+        ("Server/Drops/NPCs/Drop_Wolf.json", doc_block("json Drop_Wolf.json")),
         ("manifest.json", "?"),
     ];
-    pack(&dir.join("mod.zip"), &files);
+    write_zip(&dir.join("mod.zip"), &files);
     fs::create_dir_all(dir.join("mod/Server/Drops/NPCs")).unwrap();
     for (name, text) in files {
         fs::write(dir.join("mod").join(name), text).unwrap();
@@ -296,9 +294,9 @@ fn hytale_lists_are_found_in_a_folder_or_an_archive() {
 
 #[test]
 fn empty_import_fails_and_writes_nothing() {
-    let folder = crypt();
+    let folder = crypt_data_pack();
     let dir = folder.path();
-    fs::write(dir.join("wolf.json"), block("json Drop_Wolf.json")).unwrap();
+    fs::write(dir.join("wolf.json"), doc_block("json Drop_Wolf.json")).unwrap();
     fs::write(dir.join("map.yaml"), "map: []").unwrap();
     for (arguments, reason) in [
         (&["minecraft", "wolf.json"][..], "cairn import hytale"),
@@ -320,8 +318,8 @@ fn empty_import_fails_and_writes_nothing() {
 fn a_monster_database_becomes_loot_and_data_and_is_imported_again() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path();
-    fs::write(dir.join("monsters.yaml"), block("yaml monsters.yaml")).unwrap();
-    let mapping = block("yaml monsters.map.yaml");
+    fs::write(dir.join("monsters.yaml"), doc_block("yaml monsters.yaml")).unwrap();
+    let mapping = doc_block("yaml monsters.map.yaml");
     fs::write(dir.join("map.yaml"), mapping).unwrap();
     let import =
         ["import", "values", "monsters.yaml", "--mapping", "map.yaml", "--out", "rules", "--force"];
@@ -354,7 +352,7 @@ fn a_hidden_sheet_is_reported_and_a_distant_cell_is_cheap() {
         </table:table><table:table table:name="boss" table:style-name="h">{rows}</table:table>
         </office:spreadsheet>"#
     );
-    pack(&dir.join("loot.ods"), &[("content.xml", &content)]);
+    write_zip(&dir.join("loot.ods"), &[("content.xml", &content)]);
     let err = cairn().dir(dir).stderr(0, "import table loot.ods");
     assert!(err.contains("the hidden sheet \"boss\" (effect: odds"), "{err}");
     assert!(err.contains("1048003: a column without a heading"), "{err}");

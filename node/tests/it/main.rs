@@ -24,11 +24,9 @@ mod stdout;
 
 use cairn_harness::blocking::Cli;
 
-/// The binary under test.
 const CAIRN: &str = env!("CARGO_BIN_EXE_cairn");
 /// A small rule set.
 const HUNT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/hunt");
-/// The rule set of the main example.
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/treasure-hunt");
 
 fn cairn() -> Cli {

@@ -12,7 +12,7 @@ const PUBLIC: [&str; 6] =
     ["cairn-build", "cairn-bundle", "cairn-merkle", "cairn-ruleset", "cairn-sdk", "cairn-sources"];
 
 /// Returns the source files of the public libraries, from the compiler's dep-info (`.d`) files.
-fn built_from() -> BTreeSet<PathBuf> {
+fn build_inputs() -> BTreeSet<PathBuf> {
     let deps = Path::new(CAIRN).with_file_name("deps");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = BTreeSet::new();
@@ -66,7 +66,7 @@ fn crate_archives_contain_every_build_input() {
         let files = listed.lines().map(|file| &file[name.len() + 1..]);
         packaged.extend(files.map(|file| Path::new(folder).join(file)));
     }
-    let built_from = built_from();
+    let built_from = build_inputs();
     assert!(built_from.iter().any(|file| file.ends_with("errors/C0412.md")), "{built_from:?}");
     // A directory counts as packaged if any file under it is.
     let is_packaged = |file: &&PathBuf| packaged.iter().any(|one| one.starts_with(file));

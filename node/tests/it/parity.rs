@@ -135,8 +135,7 @@ struct Input {
     evening: Option<bool>,
 }
 
-/// Generates inputs from late 2026 to late 2027, which covers clock changes and the end of a timer's
-/// schedule.
+/// Inputs from late 2026 to late 2027, which covers clock changes and the end of a timer's schedule.
 fn inputs() -> impl Strategy<Value = Input> {
     let zones = prop_oneof![Just(None), Just(Some("eu")), Just(Some("us"))];
     let forced = prop_oneof![3 => Just(None), 1 => any::<bool>().prop_map(Some)];

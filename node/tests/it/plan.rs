@@ -54,7 +54,6 @@ pub(crate) const EDITS: [(&str, &str); 4] = [
     ("count = 2", "count = 3"),
 ];
 
-/// Returns the witness of the named change.
 fn witness<'j>(plan: &'j Value, kind: &str, name: &str) -> &'j Value {
     let changes = plan["changes"].as_array().unwrap();
     let change = changes.iter().find(|c| c["kind"] == kind && c["name"] == name);

@@ -1,5 +1,4 @@
-//! The hooks of `.pre-commit-hooks.yaml`, run by pre-commit itself: a bad file blocks a commit, a
-//! good one passes.
+//! Runs the hooks of `.pre-commit-hooks.yaml` with pre-commit itself.
 //!
 //! Uses `CAIRN_PRE_COMMIT`, else `pre-commit` on `PATH`, else installs it from PyPI under `target`. If all of
 //! these fail, so does the test.

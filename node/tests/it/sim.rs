@@ -172,8 +172,7 @@ fn excluded_entries_are_reported_with_reason_and_time() {
     let expected =
         "left out: wolf (when active(snow)): no condition is evaluated without --trigger";
     assert!(text.contains(expected), "{text}");
-    // The timer is active for two hours a year. At other times the entry is excluded and the evaluation time
-    // is shown.
+    // Outside the timer's two hours a year, the entry is excluded and the evaluation time is shown.
     let text = gift(&[&kill[..], &["--at", "2026-12-20T20:00:00Z"]].concat()).stdout;
     let hint = "evaluated at 2026-12-20T20:00:00.000Z\n  hint: try a different --active snow=true or false, --at TIME\n";
     assert!(text.contains(hint), "{text}");

@@ -20,7 +20,7 @@ fn closed_pipe() -> Stdio {
 }
 
 /// Returns a sink that fails with `ENOSPC`.
-fn full() -> Stdio {
+fn dev_full() -> Stdio {
     OpenOptions::new().write(true).open("/dev/full").unwrap().into()
 }
 
@@ -44,7 +44,7 @@ fn write_failure_exits_with_1_and_is_reported_once() {
     let commands: [&[&str]; 4] =
         [&["check", "."], &["check", ".", "-o", "sarif"], &["explain"], &["--help"]];
     for args in commands {
-        let output = run_into(args, folder.path(), full());
+        let output = run_into(args, folder.path(), dev_full());
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(1), "{args:?}: {stderr}");
         assert_eq!(

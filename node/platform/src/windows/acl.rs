@@ -99,8 +99,7 @@ fn attributes(descriptor: &Local) -> SECURITY_ATTRIBUTES {
     }
 }
 
-/// Returns the accounts that are granted any of `rights`. Deny entries are ignored, so this may be a
-/// superset.
+/// Returns the accounts granted any of `rights`. Deny entries are ignored, so this may be a superset.
 pub(super) fn grantees(file: &File, rights: u32) -> io::Result<BTreeSet<String>> {
     let (mut list, mut descriptor) = (null_mut(), Local(null_mut()));
     // SAFETY: The handle is open, and unused out-parameters may be null.

@@ -25,8 +25,7 @@ pub use acl::create_private_file;
 /// The rights to write a file or create a directory entry, and the rights that allow acquiring them.
 const WRITE: u32 = FILE_WRITE_DATA | GENERIC_WRITE | GENERIC_ALL | WRITE_DAC | WRITE_OWNER;
 
-/// The main thread's stack size on Linux, which the compiler's nesting limits assume. Windows defaults to 1
-/// MiB.
+/// Linux's main thread stack size, which the compiler's nesting limits assume. Windows defaults to 1 MiB.
 const STACK_BYTES: usize = 8 << 20;
 
 /// A blocked rename is retried for two seconds, and then fails.

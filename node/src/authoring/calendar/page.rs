@@ -16,10 +16,7 @@ const WIDTH: f64 = 1_000.0;
 /// Maximum number of occurrences listed per timer. The text output lists all.
 const LISTED_MAX: usize = 100;
 
-/// Writes the page to a file.
-///
-/// # Errors
-/// Exit code 2 if the file cannot be written.
+/// Writes the page to a file. Fails with exit code 2.
 pub(super) fn write(
     path: &Path,
     title: &str,

@@ -25,7 +25,6 @@ use crate::output;
 /// Maximum size of a batch: the agent's body limit, minus the JSON wrapper.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - 64;
 
-/// The evaluation backend.
 pub(super) enum Evaluator<'a> {
     /// An agent: a client and the path with its query.
     Agent(Client, String),
@@ -86,13 +85,13 @@ impl LineErrors {
 /// batch aborts the run; earlier batches have already been printed.
 pub(super) async fn run(evaluator: &Evaluator<'_>, lines: impl BufRead) -> Result<(), Failure> {
     let live = match evaluator {
-        Evaluator::Folder(dir) => Some(local::live(dir, true)?),
+        Evaluator::Folder(dir) => Some(local::load(dir, true)?),
         Evaluator::Agent(..) => None,
     };
     let mut batch = Batch::default();
     let (mut reader, mut errors) = (lines, LineErrors::default());
     for number in 1_u64.. {
-        let Some(text) = line(&mut reader, number)? else { break };
+        let Some(text) = read_line(&mut reader, number)? else { break };
         if text.trim().is_empty() {
             continue;
         }
@@ -111,8 +110,7 @@ pub(super) async fn run(evaluator: &Evaluator<'_>, lines: impl BufRead) -> Resul
     errors.into_result()
 }
 
-/// Reads the next line, or returns `None` at the end of the input.
-fn line(reader: &mut impl BufRead, number: u64) -> Result<Option<String>, Failure> {
+fn read_line(reader: &mut impl BufRead, number: u64) -> Result<Option<String>, Failure> {
     let mut bytes = Vec::new();
     let read = std::io::Read::take(&mut *reader, CONTEXT_BYTES_MAX + 1)
         .read_until(b'\n', &mut bytes)
@@ -176,14 +174,13 @@ async fn run_remote(
         return Err(Failure::internal(message));
     }
     for result in &response.results {
-        record_error(result.get(), batch, errors);
+        record_if_error(result.get(), batch, errors);
         print(&response.served.version, result.get());
     }
     Ok(())
 }
 
-/// Records `result` if it is an error.
-fn record_error(result: &str, batch: &Batch, errors: &mut LineErrors) {
+fn record_if_error(result: &str, batch: &Batch, errors: &mut LineErrors) {
     if result.starts_with(ERROR_PREFIX)
         && let Ok(Refusal { error }) = serde_json::from_str(result)
     {
@@ -224,7 +221,7 @@ fn run_local(live: &Live, batch: &Batch, errors: &mut LineErrors) -> Result<(), 
     for result in results {
         let text = serde_json::to_string(&result);
         let text = text.map_err(|error| Failure::internal(error.to_string()))?;
-        record_error(&text, batch, errors);
+        record_if_error(&text, batch, errors);
         print(live.version(), &text);
     }
     Ok(())

@@ -20,7 +20,7 @@ use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::subject::{Subject, TriggerChoice, fields, find, is_rule, parse_trigger, trigger_name};
-use super::{Args, problem, request_for};
+use super::{Args, request_for, usage_error};
 use crate::authoring::testing::{Location, excerpt};
 use crate::authoring::{compile, local};
 use crate::output::{self, Format};
@@ -55,8 +55,7 @@ struct Report {
     /// Other triggers for which the subject can be evaluated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     other_triggers: Vec<String>,
-    /// The local clock time used for evaluation. Absent with `--at`, or if the result does not depend on
-    /// time.
+    /// The evaluation time, if the result depends on the local clock (no `--at`).
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "judged_at_ms")]
     evaluated_at_ms: Option<i64>,
@@ -80,9 +79,6 @@ pub(super) fn needs_sources(args: &Args) -> Failure {
     ))
 }
 
-/// Runs `cairn eval --explain`.
-///
-/// # Errors
 /// Exit code 2 for an unknown name or an invalid value, 3 for compile errors.
 pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failure> {
     let Some(name) = &args.rule else {
@@ -107,7 +103,7 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     let clock_ms = wall_ms();
     // Build the request only once, because the context may come from stdin.
     let text = request_for(args, None, names.first().map(String::as_str))?;
-    let parsed: Request = from_json(text.as_bytes()).map_err(problem)?;
+    let parsed: Request = from_json(text.as_bytes()).map_err(usage_error)?;
     let mut request: EvalRequest = EvalRequest::try_from(parsed)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
     request.now_ms.get_or_insert(clock_ms);
@@ -121,12 +117,12 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     let subject = all.swap_remove(at);
     let on = subject.on;
     let reads = subject.reads(|_| true);
-    let live = local::live(dir, false)?;
+    let live = local::load(dir, false)?;
     let reads = |field| reads.fields.contains(&field);
     request.trigger = Some(choice.trigger.clone());
     let context = live
         .partial_context(on, &request, &reads)
-        .map_err(|error| choice.add_hint(problem(eval_problem(&error))))?;
+        .map_err(|error| choice.add_hint(usage_error(eval_problem(&error))))?;
     let bytes = context.bytes().map_err(|error| Failure::internal(error.to_string()))?;
     let params = program.page(&args.scope.scope()).values;
     let fragment = program.fragments.iter().find(|fragment| fragment.on == on);

@@ -101,9 +101,6 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Runs `cairn eval`.
-///
-/// # Errors
 /// Exit code 2 for an unknown name or an invalid value.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut path = "/v1/evaluate".to_owned();
@@ -138,7 +135,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     // Keep the raw JSON, so that numbers lose no precision.
     let response: Box<RawValue> = match &args.rules {
         Some(dir) => {
-            let live = local::live(dir, true)?;
+            let live = local::load(dir, true)?;
             local_response(&live, &request)?
         }
         None => {
@@ -165,7 +162,7 @@ fn local_response(live: &Live, request: &str) -> Result<Box<RawValue>, Failure> 
         ruleset: live.ruleset(),
         version: live.version(),
         digest: live.digest(),
-        results: [evaluate_local(live, request).map_err(problem)?],
+        results: [evaluate_local(live, request).map_err(usage_error)?],
     };
     serde_json::value::to_raw_value(&response).map_err(|error| Failure::internal(error.to_string()))
 }
@@ -189,7 +186,7 @@ fn evaluate_local(live: &Live, request: &str) -> Result<Outcome, Problem> {
 }
 
 /// Converts an API problem to a usage error.
-pub fn problem(problem: Problem) -> Failure {
+pub fn usage_error(problem: Problem) -> Failure {
     let location = problem.location.field.map_or_else(String::new, |field| format!(" ({field})"));
     let mut failure = Failure::usage(format!("{}: {}{location}", problem.title, problem.detail));
     failure.hint = problem.hint;
@@ -230,9 +227,7 @@ pub(super) fn request_json(
     Ok(text)
 }
 
-/// Example `--context` value for hints.
 pub const CONTEXT_EXAMPLE: &str = "{\"level\":50,\"zone\":\"crypt\"}";
-/// Example `--pity` value for hints.
 pub const PITY_EXAMPLE: &str = "{\"crypt_rare\":{\"lich_crown\":49}}";
 
 /// Reads a JSON object from the argument itself, a file or stdin.

@@ -27,7 +27,7 @@ struct Resolved {
 pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit, Failure> {
     let resolved = match &args.rules {
         Some(path) => {
-            let live = local::live(path, false)?;
+            let live = local::load(path, false)?;
             let param = live.param(name, &args.scope.scope()).ok_or_else(|| {
                 Failure::usage(format!("there is no parameter `{name}`"))
                     .hint(suggest::hint(name, live.param_names()))

@@ -5,7 +5,6 @@ use cairn_sdk::{Scope, Value};
 use cairn_types::value::ParamValue;
 use serde::Serialize;
 
-/// The sheet's headings.
 pub(super) const HEAD: [&str; 6] = ["Parameter", "Type", "Zone", "Shard", "Item", "Value"];
 
 /// A default or an override.

@@ -14,7 +14,6 @@ use super::folder::{self, Document, Game};
 
 const ENTRY_COUNT_MAX: usize = 200_000;
 
-/// Returns whether the path has an archive extension.
 pub(super) fn is_archive(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
     matches!(extension.as_str(), "zip" | "jar")
@@ -43,7 +42,7 @@ pub(super) fn read(path: &Path, game: Game) -> Result<Vec<Document>, Failure> {
         .filter_map(|index| Some((index, archive.name_for_index(index)?.ok()?.into_owned())))
         .filter(|(_, name)| game.may_hold_loot(Path::new(name)))
         .collect();
-    game.narrow(&mut names, |(_, name)| Path::new(name));
+    game.retain_loot_files(&mut names, |(_, name)| Path::new(name));
     let (mut found, mut total) = (Vec::new(), 0);
     for (index, name) in names {
         let entry_path = path.join(&name);

@@ -32,7 +32,7 @@ impl Game {
     }
 
     /// Keeps only the files in the game's loot directory, if there are any.
-    pub(super) fn narrow<T>(self, files: &mut Vec<T>, path: impl Fn(&T) -> &Path) {
+    pub(super) fn retain_loot_files<T>(self, files: &mut Vec<T>, path: impl Fn(&T) -> &Path) {
         let is_loot = |file: &T| match self {
             Game::Minecraft => is_loot_path(path(file)),
             Game::Hytale => path(file).ancestors().any(|folder| folder.ends_with("Server/Drops")),
@@ -75,7 +75,7 @@ pub(super) fn read(paths: &[PathBuf], game: Game) -> Result<(Vec<Input>, Vec<Ite
                 let earlier = std::mem::take(&mut walk.files);
                 walk.folder(path, path)?;
                 if game == Game::Hytale {
-                    game.narrow(&mut walk.files, |(path, ..)| path);
+                    game.retain_loot_files(&mut walk.files, |(path, ..)| path);
                 }
                 walk.files.extend(earlier);
             }
@@ -109,15 +109,15 @@ pub(super) fn read(paths: &[PathBuf], game: Game) -> Result<(Vec<Input>, Vec<Ite
 /// Packs for several game versions repeat a table in overlay directories. Keeps the shallowest copy and
 /// reports the other copies.
 fn drop_overlays(found: Vec<Document>) -> Vec<Input> {
-    let mut highest: BTreeMap<(PathBuf, String), usize> = BTreeMap::new();
+    let mut min_depths: BTreeMap<(PathBuf, String), usize> = BTreeMap::new();
     for one in &found {
-        let depth = highest.entry((one.root.clone(), one.id.clone())).or_insert(one.depth);
+        let depth = min_depths.entry((one.root.clone(), one.id.clone())).or_insert(one.depth);
         *depth = one.depth.min(*depth);
     }
     let (mut inputs, mut shadowed) = (Vec::new(), Vec::new());
     for Document { path, id, text, root, depth } in found {
         let path = path.display().to_string();
-        match highest.get(&(root, id.clone())) {
+        match min_depths.get(&(root, id.clone())) {
             Some(least) if *least < depth => shadowed.push(path),
             _ => inputs.push(Input { path, id, text }),
         }
@@ -146,8 +146,7 @@ pub(super) fn text(path: &Path, bytes_max: usize) -> Result<String, Failure> {
 
 /// Decodes a possibly truncated document as UTF-8, or as UTF-16 with a byte order mark.
 pub(super) fn decode(path: &Path, bytes: Vec<u8>, bytes_max: usize) -> Result<String, Failure> {
-    // Truncation may split a character. Decode lossily, so that the size is reported rather than the
-    // encoding.
+    // Truncation may split a character; decode lossily so that the size error is reported.
     if bytes.len() > bytes_max {
         return Ok(String::from_utf8_lossy(&bytes).into_owned());
     }

@@ -182,13 +182,13 @@ struct Suggested<'a> {
 /// written on error.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.from {
-        Importer::Minecraft(args) => pack(Game::Minecraft, &args.paths, &args.dest, format),
-        Importer::Hytale(args) => pack(Game::Hytale, &args.paths, &args.dest, format),
+        Importer::Minecraft(args) => import_pack(Game::Minecraft, &args.paths, &args.dest, format),
+        Importer::Hytale(args) => import_pack(Game::Hytale, &args.paths, &args.dest, format),
         Importer::Values(args) => {
             let input = read_input(&args.file)?;
             let Some(mapping) = &args.mapping else {
                 let text = import::suggest(&input)
-                    .map_err(|error| failed(&ImportError::Unreadable(vec![error])))?;
+                    .map_err(|error| import_failure(&ImportError::Unreadable(vec![error])))?;
                 match format {
                     Format::Json => output::json(&Suggested { mapping: &text })?,
                     Format::Table => output::raw(&text),
@@ -197,14 +197,14 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             };
             let (target, found) = args.dest.target()?;
             let imported = import::values(&input, &read_input(mapping)?, &target, &found)
-                .map_err(|error| failed(&error))?;
+                .map_err(|error| import_failure(&error))?;
             finish(&imported, &found, &args.dest, format)
         }
         Importer::Table(args) => table::run(args, format),
     }
 }
 
-fn pack(
+fn import_pack(
     game: Game,
     paths: &[PathBuf],
     dest: &Destination,
@@ -217,7 +217,7 @@ fn pack(
         Game::Minecraft => (import::loot_tables(&inputs, &target, &found), &[][..]),
         Game::Hytale => (import::hytale(&inputs, &target, &found), &found[..]),
     };
-    let mut imported = imported.map_err(|error| failed(&error))?;
+    let mut imported = imported.map_err(|error| import_failure(&error))?;
     imported.report.items.splice(..0, skipped);
     finish(&imported, removable, dest, format)
 }
@@ -234,13 +234,13 @@ fn finish(
     format: Format,
 ) -> Result<Exit, Failure> {
     let report = &imported.report;
-    let generated = generated(imported);
+    let generated = declaration_counts(imported);
     let rejected =
         generated.is_empty() || (dest.strict && report.with(Fate::LeftOut).next().is_some());
     let out = dest.out.as_deref().filter(|_| !rejected);
     if let Some(out) = out {
         let superseded = import::superseded(found, &imported.files);
-        write::replacing(out, &imported.files, &superseded, dest.force)?;
+        write::replace_files(out, &imported.files, &superseded, dest.force)?;
     }
     match format {
         Format::Json => {
@@ -316,7 +316,7 @@ fn line(head: &str, item: &Item) -> String {
 }
 
 /// The counts of the generated declarations; empty if there are none.
-fn generated(Imported { files, report }: &Imported) -> String {
+fn declaration_counts(Imported { files, report }: &Imported) -> String {
     let generated = [
         (report.table_count, "loot table"),
         (report.rule_count, "rule"),
@@ -348,7 +348,7 @@ fn summary(report: &Report, generated: &str, dest: &Destination, rejected: bool)
     }
 }
 
-fn failed(error: &ImportError) -> Failure {
+fn import_failure(error: &ImportError) -> Failure {
     let exit = match error {
         ImportError::Name { .. } | ImportError::TooMany { .. } | ImportError::TooLarge { .. } => {
             Exit::Usage

@@ -16,7 +16,7 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 const CELL_COUNT_MAX: usize = 4_000_000;
 
 /// A sheet and its title, which is empty for a text file.
-pub(super) type Titled = (String, Sheet);
+pub(super) type TitledSheet = (String, Sheet);
 
 /// Reads the sheet `title`, or all visible sheets, and returns notes on skipped content. The expected columns
 /// in `reading` are used to detect the separator.
@@ -28,7 +28,7 @@ pub(super) fn read(
     title: Option<&str>,
     encoding: Option<&'static Encoding>,
     reading: &Reading,
-) -> Result<(Vec<Titled>, Vec<String>), Failure> {
+) -> Result<(Vec<TitledSheet>, Vec<String>), Failure> {
     let unreadable = |error: std::io::Error| {
         Failure::usage(format!("cannot read {}: {error}", path.display())).hint("check the path")
     };
@@ -73,7 +73,7 @@ pub(super) fn read(
         Layout::Workbook(title) => (title.clone(), sheet(grid, &name)),
         _ => (String::new(), sheet(grid, &name)),
     };
-    let sheets: Vec<Titled> = grids.iter().map(titled).collect();
+    let sheets: Vec<TitledSheet> = grids.iter().map(titled).collect();
     for (grid, (_, Sheet { name, .. })) in grids.iter().zip(&sheets) {
         let row = grid.rows().find(|row| row.cells().any(|cell| cell.kind == CellKind::Formula));
         omitted.extend(row.map(|GridRow { number, .. }| {

@@ -15,7 +15,7 @@ use clap::ValueEnum;
 use encoding_rs::Encoding;
 use serde::Serialize;
 
-use super::sheet::{Titled, read};
+use super::sheet::{TitledSheet, read};
 use super::write;
 use crate::authoring::{compile, local};
 use crate::output::{self, Format};
@@ -35,7 +35,6 @@ pub(super) const EXAMPLES: &str = "Examples:
 /// Maximum number of ambiguities reported at once.
 const QUESTION_COUNT_MAX: usize = 20;
 
-/// `--decimal`.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Decimal {
     /// 0.5
@@ -44,7 +43,6 @@ enum Decimal {
     Comma,
 }
 
-/// `--rest`.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Remainder {
     /// The remainder drops nothing
@@ -141,9 +139,6 @@ impl From<Change> for Line {
     }
 }
 
-/// Runs `cairn import table`.
-///
-/// # Errors
 /// Exit code 3 for an ambiguous sheet or for compile errors in the existing or merged rules, 2 for unreadable
 /// input. Nothing is written on error.
 pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
@@ -186,7 +181,7 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
     }
     if !ambiguities.is_empty() {
-        return Err(ambiguous(&ambiguities));
+        return Err(ambiguity_error(&ambiguities));
     }
     if tables.is_empty() {
         let message = format!("{}: there are no rows below the headings", args.file.display());
@@ -203,7 +198,7 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         _ => stem.as_str(),
     };
     let merged = sheet::merge(&existing, &tables, &target, file)
-        .map_err(|ambiguities| ambiguous(&ambiguities))?;
+        .map_err(|ambiguities| ambiguity_error(&ambiguities))?;
     let mut all: BTreeMap<&str, &Source> =
         existing.iter().map(|one| (one.name.as_str(), one)).collect();
     all.extend(merged.files.iter().map(|one| (one.name.as_str(), one)));
@@ -249,7 +244,7 @@ pub(super) fn existing_sources(out: &Path) -> Result<Vec<Source>, Failure> {
 }
 
 /// Returns the error for a file in which no sheet has a header row.
-fn missing_headings(file: &Path, sheets: &[Titled]) -> Failure {
+fn missing_headings(file: &Path, sheets: &[TitledSheet]) -> Failure {
     let rows = sheets.iter().flat_map(|(_, sheet)| &sheet.rows);
     let texts = |row: &sheet::Row| {
         let cells = row.cells.iter().map(|cell| cell.text.trim()).filter(|text| !text.is_empty());
@@ -268,7 +263,7 @@ fn missing_headings(file: &Path, sheets: &[Titled]) -> Failure {
     )
 }
 
-fn ambiguous(ambiguities: &[Question]) -> Failure {
+fn ambiguity_error(ambiguities: &[Question]) -> Failure {
     let shown = ambiguities.iter().take(QUESTION_COUNT_MAX);
     let mut lines: Vec<String> = shown.map(|one| format!("{one}\n  {}", one.choice)).collect();
     if let Some(more) = ambiguities.len().checked_sub(QUESTION_COUNT_MAX + 1) {
@@ -279,13 +274,13 @@ fn ambiguous(ambiguities: &[Question]) -> Failure {
 
 fn show(line: &Line) -> String {
     let added = if line.new { &[][..] } else { &line.added };
-    let named = [
+    let groups = [
         (&line.changed[..], "changed"),
         (added, "added"),
         (&line.kept, "unchanged, because the sheet does not list them:"),
         (&line.never, "not written, because they never drop:"),
     ];
-    let mut parts: Vec<String> = (named.iter().filter(|(names, _)| !names.is_empty()))
+    let mut parts: Vec<String> = (groups.iter().filter(|(names, _)| !names.is_empty()))
         .map(|(names, text)| format!("{text} {}", names.join(", ")))
         .collect();
     if line.new {
@@ -303,7 +298,7 @@ mod tests {
     #[test]
     fn excess_ambiguities_are_counted() {
         let one = Question { place: "a".into(), message: "b".into(), choice: "c".into() };
-        assert_eq!(ambiguous(&vec![one.clone(); 20]).message.lines().count(), 40);
-        assert!(ambiguous(&vec![one; 23]).message.ends_with("\n… and 3 more"));
+        assert_eq!(ambiguity_error(&vec![one.clone(); 20]).message.lines().count(), 40);
+        assert!(ambiguity_error(&vec![one; 23]).message.ends_with("\n… and 3 more"));
     }
 }

@@ -23,7 +23,7 @@ pub(in crate::authoring) fn files(
 ) -> Result<(), Failure> {
     let paths: Vec<PathBuf> = files.iter().map(|file| folder.join(&file.name)).collect();
     if !force && let Some(taken) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
-        return Err(exists(taken));
+        return Err(already_exists_error(taken));
     }
     let is_new = !folder.exists();
     let result = move_all(folder, files, &paths, force);
@@ -35,7 +35,7 @@ pub(in crate::authoring) fn files(
 }
 
 /// Like [`files`], but also removes the superseded files of an earlier import, which requires `force`.
-pub(super) fn replacing(
+pub(super) fn replace_files(
     folder: &Path,
     new: &[Source],
     superseded: &[&Source],
@@ -43,7 +43,7 @@ pub(super) fn replacing(
 ) -> Result<(), Failure> {
     let mut old = superseded.iter().map(|file| folder.join(&file.name));
     if !force && let Some(first) = old.next() {
-        return Err(exists(&first));
+        return Err(already_exists_error(&first));
     }
     files(folder, new, force)?;
     old.try_for_each(|path| {
@@ -90,7 +90,7 @@ fn move_all(
                 }
             }
             return Err(match error.error.kind() {
-                io::ErrorKind::AlreadyExists => exists(path),
+                io::ErrorKind::AlreadyExists => already_exists_error(path),
                 _ => write_error(path, &error.error),
             });
         }
@@ -111,7 +111,7 @@ fn make_readable(_: &fs::File) -> io::Result<()> {
     Ok(())
 }
 
-fn exists(path: &Path) -> Failure {
+fn already_exists_error(path: &Path) -> Failure {
     Failure::new(Exit::Conflict, format!("{} exists already", path.display()))
         .hint("nothing was written; name another folder, or replace files with --force")
 }

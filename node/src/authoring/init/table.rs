@@ -86,8 +86,7 @@ fn add(folder: &Path, file: &Path, sheet: Option<&str>, format: Format) -> Resul
     let head =
         format!("ruleset \"{ruleset}\" {{\n  dialect = 1\n  context = \"{ruleset}@1\"\n}}\n\n");
     let mut source = Source { name: format!("{table}{SUFFIX}"), text: head + &declaration.text };
-    // Compile the new file on its own to detect malformed rows. Errors in other rule files are irrelevant
-    // here.
+    // Compile the new file alone, to detect malformed rows regardless of other files' errors.
     let compiled = compile::check_at(folder, vec![source.clone()], Options::default());
     if compiled.program.is_none() {
         return Err(local::invalid_rules(file, &compiled));

@@ -72,7 +72,6 @@ impl Check {
     }
 }
 
-/// See [`Odds::of_rules`].
 pub(crate) fn of_rules([old, new]: [&Version; 2], at_ms: i64) -> Odds {
     let (mut before, mut after) = (old.machine(), new.machine());
     Odds::of_rules(
@@ -100,7 +99,6 @@ pub(crate) fn outside_rules(comparison: &Comparison<'_>) -> Vec<String> {
         .collect()
 }
 
-/// Formats an odds change as one line.
 pub(crate) fn line(change: &OddsChange) -> String {
     let OddsChange { table, item, on, when, old, new, .. } = change;
     let verb = match (change.factor(), new > old) {

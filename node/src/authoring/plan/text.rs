@@ -9,7 +9,6 @@ use cairn_types::text::sanitize;
 const CHANGE_COUNT_SHOWN: usize = 50;
 const DETAIL_COUNT_SHOWN: usize = 12;
 
-/// The destination and the style of the text.
 pub(super) struct Text<W> {
     pub(super) out: W,
     pub(super) extent: Extent,

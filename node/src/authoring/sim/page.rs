@@ -9,8 +9,7 @@ use maud::{Markup, html};
 
 use super::{EntryStats, Failure, Report};
 
-/// Writes the page to a file. `compared` is the diff against the live version, or the error that prevented
-/// it.
+/// Writes the page. `compared` is the diff against the live version, or the reason it is missing.
 ///
 /// # Errors
 /// Exit code 2 when the file cannot be written.

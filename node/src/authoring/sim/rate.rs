@@ -13,8 +13,8 @@ use cairn_types::suggest;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::{Args, request_on};
-use crate::authoring::eval::{CONTEXT_EXAMPLE, object, problem};
+use super::{Args, trigger_request};
+use crate::authoring::eval::{CONTEXT_EXAMPLE, object, usage_error};
 use crate::authoring::version::Version;
 use crate::authoring::{csv, plan};
 use crate::flags::suggest_rules;
@@ -22,10 +22,9 @@ use crate::output::{self, Format};
 
 /// Default number of evaluations per trigger.
 const RUNS: u64 = 100_000;
-/// Maximum hourly rate of a trigger.
 const PER_HOUR_MAX: f64 = 1e9;
 
-/// `boss_kill=12`.
+/// Parses a rate such as `boss_kill=12`.
 pub(super) fn parse(text: &str) -> Result<(String, f64), String> {
     let usage = "write TRIGGER=PER_HOUR, as in boss_kill=12 or chest=0.5";
     let (trigger, rate) = text.split_once('=').ok_or(usage)?;
@@ -66,9 +65,6 @@ struct Sums {
     squares: f64,
 }
 
-/// Runs `cairn sim --rate`.
-///
-/// # Errors
 /// Exit code 2 for an unknown trigger or an invalid value.
 pub(super) async fn run(args: &Args, format: Format, is_csv: bool) -> Result<Exit, Failure> {
     let version = match &args.rules {
@@ -101,7 +97,7 @@ pub(super) async fn run(args: &Args, format: Format, is_csv: bool) -> Result<Exi
             values.iter().filter(|(name, _)| own(name)).collect();
         let context =
             serde_json::value::to_raw_value(&own).map_err(|e| Failure::internal(e.to_string()))?;
-        let request = request_on(args, trigger, &context, Some(evaluated_at_ms))?;
+        let request = trigger_request(args, trigger, &context, Some(evaluated_at_ms))?;
         let sums = tokio::task::block_in_place(|| evaluate(args, &live, request, runs))?;
         let runs = runs as f64;
         for (item, Sums { items, squares }) in sums {
@@ -164,7 +160,7 @@ fn evaluate(
         let result = live.evaluate(std::slice::from_ref(&request)).pop();
         let evaluated = result
             .ok_or_else(|| Failure::internal("an evaluation gave no result"))?
-            .map_err(|error| problem(eval_problem(&error)))?;
+            .map_err(|error| usage_error(eval_problem(&error)))?;
         let mut drops: BTreeMap<String, f64> = BTreeMap::new();
         for drop in evaluated.outcomes.into_iter().flat_map(|outcome| outcome.loot) {
             *drops.entry(drop.item).or_default() += f64::from(drop.count);

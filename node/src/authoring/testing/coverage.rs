@@ -25,7 +25,6 @@ pub struct Missing {
     pub seen_false: bool,
 }
 
-/// The combined clause coverage of a test run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Coverage {
     /// Number of covered outcomes.

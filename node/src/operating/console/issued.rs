@@ -1,4 +1,4 @@
-//! The forms that a console has shown: the state that each is bound to, and whether it was submitted. Pure.
+//! Issued forms: the state that each is bound to, and whether it was submitted.
 
 use std::collections::VecDeque;
 

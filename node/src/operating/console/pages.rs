@@ -48,7 +48,6 @@ const PREVIEW: Limits =
     Limits { timeout: Duration::from_secs(3), envelope_bytes_max: SMALL_ENVELOPE_BYTES };
 /// Limits for an explicitly requested comparison.
 const REQUESTED: Limits = Limits { timeout: Duration::from_secs(60), envelope_bytes_max: u32::MAX };
-/// Maximum size of a form body.
 const FORM_BYTES_MAX: usize = 64 * 1_024;
 
 struct Console {

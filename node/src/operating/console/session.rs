@@ -36,7 +36,6 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Creates a session that sends submitted changes to `queue`.
     pub(super) fn new(
         keys: KeyArgs,
         node: NodeArgs,
@@ -54,9 +53,8 @@ impl Session {
         }
     }
 
-    /// Returns the key that grants access to the console.
     pub(super) fn access_key(&self) -> String {
-        self.derived(&["session"])
+        self.derive_token(&["session"])
     }
 
     /// The name includes the port, because browsers send a host's cookies to all of its ports.
@@ -66,7 +64,7 @@ impl Session {
 
     /// Registers a form that is bound to `snapshot`, and returns its token.
     pub(super) fn issue(&self, action: Action, channel: &str, snapshot: Snapshot) -> String {
-        let token = self.derived(&["form", &rand::random::<u128>().to_string()]);
+        let token = self.derive_token(&["form", &rand::random::<u128>().to_string()]);
         let form = IssuedForm {
             token: token.clone(),
             action,
@@ -84,7 +82,7 @@ impl Session {
         forms.find(token).filter(|form| form.action == action && form.channel == channel).cloned()
     }
 
-    fn derived(&self, parts: &[&str]) -> String {
+    fn derive_token(&self, parts: &[&str]) -> String {
         let parts = parts.iter().map(|part| part.as_bytes());
         let parts: Vec<&[u8]> = std::iter::once(&self.secret[..]).chain(parts).collect();
         Digest::derive("cairn 2026 console v1", &parts).to_string()
@@ -99,8 +97,7 @@ impl Session {
         }
     }
 
-    /// Returns a message if the signing key is unusable. Not cached, because a key may be added while the
-    /// page is open.
+    /// Returns a message if the signing key is unusable. Not cached: a key may be added at any time.
     fn key_error(&self) -> Option<String> {
         let signer = directive::key_dir(self.keys.path()).and_then(|dir| Signer::open(&dir));
         let failure = signer.err()?;

@@ -171,15 +171,13 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     Ok(Exit::Ok)
 }
 
-/// Returns the digests in use that a key with these roles may have signed: directives, their bundles, and
-/// kill switches.
+/// Digests in use that a key with these roles may have signed: directives, bundles and kill switches.
 async fn live_digests(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
     let client = node.client()?;
     let mut digests = Vec::new();
     for channel in all_channels(&client).await? {
         if roles.iter().any(|role| *role != Role::Publisher) {
-            // The leader's directives depend on an operator-signed plan, and a bridge's on an operator-signed
-            // policy.
+            // The leader's directives need an operator-signed plan; a bridge's need a signed policy.
             let signed = channel.chain.iter();
             let signed = signed.flat_map(|step| [Some(step.directive), step.plan, step.policy]);
             digests.extend(signed.flatten());
@@ -241,7 +239,7 @@ fn print_report(
     format: Format,
 ) -> Result<(), Failure> {
     let (serial, key, dir) =
-        (keyring.list().serial, Key::listed(entry, keyring), dir.display().to_string());
+        (keyring.list().serial, Key::with_scope(entry, keyring), dir.display().to_string());
     match format {
         Format::Json => output::json(&Report { dir, serial, key, valid: valid.map(<[_]>::to_vec) }),
         Format::Table => {

@@ -56,9 +56,6 @@ enum Action {
     Send(send::SendArgs),
 }
 
-/// Runs `cairn keys`.
-///
-/// # Errors
 /// Exit code 2 if a directory or key is missing, 3 if it is invalid, 7 if it already exists.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.action {
@@ -105,7 +102,7 @@ impl Key {
     }
 
     /// Like [`Key::of`], but includes the key's channel scope from `keyring`.
-    fn listed(entry: &KeyEntry, keyring: &Keyring) -> Key {
+    fn with_scope(entry: &KeyEntry, keyring: &Keyring) -> Key {
         Key {
             channels: keyring.scope(entry.key.id()).unwrap_or_default().to_vec(),
             ..Key::of(entry)

@@ -80,7 +80,7 @@ pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
         true => draft.succeed(&signer, digest_of(&next)),
         false => draft.announce(&signer, consent.as_ref(), digest_of(&next)),
     };
-    changed.map_err(|error| refused(&error))?;
+    changed.map_err(|error| root_failure(&error))?;
     let keyring = change.commit(&draft, &signer).map_err(|error| to_failure(&error))?;
     let (dir, serial) = (args.dir.display().to_string(), keyring.list().serial);
     let (root, next_root) = (keyring.root().id().to_string(), next.id().to_string());
@@ -102,6 +102,6 @@ pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn refused(error: &RootError) -> Failure {
+fn root_failure(error: &RootError) -> Failure {
     Failure::new(Exit::Usage, error.to_string()).hint(error.hint())
 }

@@ -32,8 +32,8 @@ struct Report {
     serial: u64,
     root: Root,
     next_root: Option<Root>,
-    keys: Vec<Listed>,
-    revoked: Vec<Revoked>,
+    keys: Vec<ActiveKey>,
+    revoked: Vec<RevokedKey>,
     /// Fingerprints of the secrets. Nodes authenticate with the first.
     cluster_secrets: Vec<String>,
     #[serde(rename = "can")]
@@ -41,7 +41,6 @@ struct Report {
     problems: Vec<Problem>,
 }
 
-/// A problem with a key directory.
 pub struct Problem {
     pub cause: String,
     pub fix: String,
@@ -74,14 +73,14 @@ struct Root {
 }
 
 #[derive(Serialize)]
-struct Listed {
+struct ActiveKey {
     #[serde(flatten)]
     key: Key,
     file: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Revoked {
+struct RevokedKey {
     #[serde(flatten)]
     key: Key,
     valid: Vec<Digest>,
@@ -170,14 +169,14 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Report, Failure> {
         let here = local.iter().find(|local| digest_of(&local.key) == next);
         Root { id: next.to_string(), file: here.map(|local| local.file.clone()) }
     });
-    let listed = keyring.list().entries.iter().map(|entry| Listed {
-        key: Key::listed(entry, keyring),
+    let listed = keyring.list().entries.iter().map(|entry| ActiveKey {
+        key: Key::with_scope(entry, keyring),
         file: file_of(&|key| *key == entry.key),
     });
     let revoked = keyring
         .revoked()
         .iter()
-        .map(|revoked| Revoked { key: Key::of(&revoked.entry), valid: revoked.valid.clone() });
+        .map(|revoked| RevokedKey { key: Key::of(&revoked.entry), valid: revoked.valid.clone() });
     let (keys, revoked) = (listed.collect(), revoked.collect());
     let mut capabilities = vec![Capability {
         job: "run an agent",
@@ -222,8 +221,7 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Report, Failure> {
     })
 }
 
-/// Checks whether the directory can sign for `role`. Subcommands look for the key only under its standard
-/// name.
+/// Checks whether `role`'s key is usable under its standard file name, where subcommands look for it.
 fn signing(job: &'static str, role: Role, keyring: &Keyring, local: &[LocalKey]) -> Capability {
     let file = directory::key_file(role);
     let job = |ready, with: String| Capability { job, ready, with };

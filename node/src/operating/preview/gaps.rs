@@ -59,7 +59,7 @@ impl Gaps {
         totals: &Totals,
         odds_max: Option<Factor>,
     ) -> Result<Gaps, Failure> {
-        let comparison = plan::quick(both[0], both[1])?;
+        let comparison = plan::quick_compare(both[0], both[1])?;
         let [old_items, new_items] = both.map(|version| items(&version.contents));
         let mut not_examined = odds::outside_rules(&comparison);
         not_examined.extend(unsampled(comparison.plan(), &both[1].contents, totals));

@@ -100,12 +100,10 @@ impl Fleet {
         self.nodes.first().map_or(Ok(()), |first| self.home.save_api(&first.info().api))
     }
 
-    /// The coordinator that all nodes share.
     pub(super) fn coordinator(&self) -> &dyn Coordinator {
         &*self.coordinator
     }
 
-    /// The channel that every node serves.
     pub(super) fn channel(&self) -> &str {
         &self.channel
     }

@@ -109,7 +109,7 @@ async fn serve(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     watch.set_baseline(&first);
     let started = Instant::now();
     let compiled = recompile(options, first, &mut watch);
-    let ignored = watch.ignored(&compiled.sources).unwrap_or_default();
+    let ignored = watch.newly_ignored(&compiled.sources).unwrap_or_default();
     if !ignored.is_empty() {
         report.print(&Step::Ignored { found: &ignored });
     }

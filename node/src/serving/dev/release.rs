@@ -27,8 +27,7 @@ use crate::serving::node::Node;
 
 /// Time after which a node is reported as not activated.
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum attempts of a proposal that conflicts with concurrent changes, such as a rollback from another
-/// terminal.
+/// Maximum attempts of a proposal that conflicts with concurrent changes, such as a manual rollback.
 const PROPOSALS_MAX: usize = 8;
 
 /// Creates and watches generations of the fleet's channel.
@@ -37,8 +36,7 @@ pub(super) struct Releases<'a> {
     publisher: SecretKey,
     operator: SecretKey,
     changes: watch::Receiver<u64>,
-    /// The patch number of the next version.
-    next: u64,
+    next_patch: u64,
     /// The newest generation that was reported.
     reported: u64,
     /// The last release: its program, the digest of its content, and its version.
@@ -51,13 +49,13 @@ impl<'a> Releases<'a> {
     pub(super) fn new(fleet: &'a Fleet) -> Result<Releases<'a>, Failure> {
         let key =
             |role| directory::secret(fleet.keys(), role).map_err(|error| keys::to_failure(&error));
-        let first = first(fleet)?;
+        let first = first_agent(fleet)?;
         Ok(Releases {
             publisher: key(Role::Publisher)?,
             operator: key(Role::Operator)?,
             changes: first.live_changes(),
             fleet,
-            next: 1,
+            next_patch: 1,
             reported: 0,
             released: None,
             builder: emit::Builder::new(),
@@ -83,8 +81,7 @@ impl<'a> Releases<'a> {
         self.released.as_ref().is_some_and(same)
     }
 
-    /// Deploys `program` at startup. Reuses the previous run's version if its rules and content are
-    /// unchanged.
+    /// Deploys `program` at startup. Reuses the previous run's version if nothing has changed.
     pub(super) async fn resume(
         &mut self,
         program: &Program,
@@ -99,7 +96,7 @@ impl<'a> Releases<'a> {
         let versions = coordinator.versions(&program.ruleset).await.map_err(failed)?;
         let patches =
             versions.iter().filter_map(|one| one.version.strip_prefix("0.0.")?.parse::<u32>().ok());
-        self.next = patches.max().map_or(1, |last| u64::from(last) + 1);
+        self.next_patch = patches.max().map_or(1, |last| u64::from(last) + 1);
         let stored = coordinator.channel(name).await.map_err(failed)?;
         let channel = Channel::of(name, stored.as_ref().map(|(record, _)| record))
             .map_err(|problem| Failure::internal(problem.to_string()))?;
@@ -113,7 +110,7 @@ impl<'a> Releases<'a> {
                 .confirm(&last.version, channel.generation, "restart", started, report)
                 .await;
         }
-        let known = first(self.fleet)?.channel_record(name).await.ok().flatten();
+        let known = first_agent(self.fleet)?.channel_record(name).await.ok().flatten();
         if Channel::of(name, known.as_ref())
             .is_ok_and(|known| known.generation < channel.generation)
         {
@@ -131,10 +128,10 @@ impl<'a> Releases<'a> {
         started: Instant,
         report: &Report,
     ) -> Result<(), Failure> {
-        let agent = first(self.fleet)?;
+        let agent = first_agent(self.fleet)?;
         let (head, version) = loop {
-            let version = format!("0.0.{}", self.next);
-            self.next += 1;
+            let version = format!("0.0.{}", self.next_patch);
+            self.next_patch += 1;
             let step = Instant::now();
             let (built, envelope) = self.build(program, content, &version)?;
             let head = identity::seal_head(&envelope, &built.manifest, wall_ms(), &self.publisher);
@@ -253,7 +250,7 @@ impl<'a> Releases<'a> {
     /// comparable because the `dev` keys are only used on this machine.
     pub(super) async fn report_external(&mut self, generation: u64, report: &Report) {
         self.reported = generation;
-        let Ok(agent) = first(self.fleet) else { return };
+        let Ok(agent) = first_agent(self.fleet) else { return };
         let record = agent.channel_record(self.fleet.channel()).await.ok().flatten();
         let channel = Channel::of(self.fleet.channel(), record.as_ref()).ok();
         let steps = channel.iter().flat_map(|channel| &channel.chain);
@@ -276,7 +273,7 @@ impl<'a> Releases<'a> {
     /// Waits until every node serves `generation` or a later one.
     async fn activations(&self, generation: u64, started: Instant) -> Vec<Activation> {
         let waits = self.fleet.nodes().iter().map(|node| async move {
-            let active = active(node.agent(), self.fleet.channel(), generation);
+            let active = wait_active(node.agent(), self.fleet.channel(), generation);
             let active = tokio::time::timeout(ACTIVE_TIMEOUT, active).await;
             let after = active.ok().map(|()| started.elapsed());
             Activation { name: node.agent().name().to_owned(), after }
@@ -285,12 +282,12 @@ impl<'a> Releases<'a> {
     }
 }
 
-fn first(fleet: &Fleet) -> Result<&AgentHandle, Failure> {
+fn first_agent(fleet: &Fleet) -> Result<&AgentHandle, Failure> {
     let node = fleet.nodes().first();
     node.map(Node::agent).ok_or_else(|| Failure::internal("the fleet has no node"))
 }
 
-async fn active(agent: &AgentHandle, channel: &str, generation: u64) {
+async fn wait_active(agent: &AgentHandle, channel: &str, generation: u64) {
     let mut changes = agent.live_changes();
     loop {
         changes.mark_unchanged();

@@ -13,7 +13,7 @@ const CHECK: &str = "files";
 pub(super) fn run(config: &FilesConfig, channels: &[String]) -> Vec<Check> {
     let channels = channels.iter().filter(|channel| !channel.is_empty());
     let mut checks: Vec<Check> =
-        channels.map(|channel| current(&config.dir.join(channel).join("current"))).collect();
+        channels.map(|channel| check_link(&config.dir.join(channel).join("current"))).collect();
     let timeout = duration::format_exact(config.timeout);
     for (flag, line) in [("--check-files", &config.check), ("--on-activate", &config.on_activate)] {
         checks.push(match line {
@@ -24,7 +24,7 @@ pub(super) fn run(config: &FilesConfig, channels: &[String]) -> Vec<Check> {
     checks
 }
 
-fn current(link: &Path) -> Check {
+fn check_link(link: &Path) -> Check {
     let path = link.display();
     match link.read_link().and_then(|target| Ok((target, link.try_exists()?))) {
         Ok((target, true)) => Check::ok(CHECK, format!("{path} -> {}", target.display())),

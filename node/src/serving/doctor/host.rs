@@ -43,7 +43,7 @@ fn check_settings(args: &Args, settings: &Settings) -> Check {
         return Check::finding(CHECK, error.to_string(), error.hint);
     }
     match agent::check(args, settings) {
-        Err(failure) => Check::failed(CHECK, failure),
+        Err(failure) => Check::from_failure(CHECK, failure),
         Ok(_) => {
             let file = settings.file.as_deref();
             let file = file.map_or_else(|| format!("no {FILE}"), |file| file.display().to_string());
@@ -56,7 +56,7 @@ fn check_keys(dir: &Path, is_controller: bool) -> Vec<Check> {
     const CHECK: &str = "keys";
     let problems = match keys::problems(dir) {
         Ok(problems) => problems,
-        Err(failure) => return vec![Check::failed(CHECK, failure)],
+        Err(failure) => return vec![Check::from_failure(CHECK, failure)],
     };
     let mut checks: Vec<Check> =
         problems.into_iter().map(|one| Check::finding(CHECK, one.cause, one.fix)).collect();

@@ -76,8 +76,7 @@ impl Check {
         Check { check, outcome: Outcome::Finding { cause: cause.into(), fix: fix.into() } }
     }
 
-    /// Converts a [`Failure`] into a finding.
-    fn failed(check: &'static str, failure: Failure) -> Check {
+    fn from_failure(check: &'static str, failure: Failure) -> Check {
         let fix = match failure.hint {
             _ if failure.message.contains("Permission denied") => {
                 "run this as root or as the agent's user".to_owned()
@@ -103,9 +102,6 @@ struct Document<'a> {
 }
 
 /// Runs all checks and prints the results. Findings result in exit code 3.
-///
-/// # Errors
-/// Fails only if the output cannot be encoded.
 pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
     let mut checks = host::run(&args.agent, settings);
     checks.extend(check_agent(args).await);
@@ -129,7 +125,7 @@ async fn check_agent(args: &Args) -> Vec<Check> {
             let reason = "the agent is unreachable";
             let rest = ["channels", "members", "clock", "log"];
             let rest = rest.into_iter().map(|check| Check::skipped(check, reason));
-            std::iter::once(Check::failed("agent", failure)).chain(rest).collect()
+            std::iter::once(Check::from_failure("agent", failure)).chain(rest).collect()
         }
     }
 }

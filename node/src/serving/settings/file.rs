@@ -10,7 +10,6 @@ use super::ConfigError;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// A key of the settings file, with its line and value.
 pub(super) struct Entry<'a> {
     pub(super) key: String,
     pub(super) line: usize,

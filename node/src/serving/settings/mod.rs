@@ -43,7 +43,6 @@ pub struct Layer {
     values: Vec<FileValue>,
 }
 
-/// One setting in the file.
 #[derive(Debug)]
 struct FileValue {
     id: String,

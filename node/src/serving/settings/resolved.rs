@@ -19,7 +19,6 @@ pub enum Origin {
     Flag,
 }
 
-/// A setting with its effective value and source.
 #[derive(Clone, Debug, Serialize)]
 pub struct Setting {
     /// Key in the settings file.

@@ -1,5 +1,4 @@
-//! Tests a `cairn agent` process with an embedded coordinator: release, SIGKILL, and recovery of the live
-//! version.
+//! A `cairn agent` process with an embedded coordinator: release, SIGKILL and recovery.
 
 use std::path::Path;
 

@@ -34,7 +34,7 @@ fn config(home: &Path, name: &str, seeds: Vec<Address>) -> AgentConfig {
     }
 }
 
-fn local() -> ApiConfig {
+fn loopback_api() -> ApiConfig {
     ApiConfig { listen: "127.0.0.1:0".parse().unwrap(), https: None, socket: None, metrics: None }
 }
 
@@ -48,7 +48,7 @@ async fn each_listener_serves_only_its_intended_clients() {
     let https = Some(HttpsServer::Cluster(Credentials::open(files).unwrap()));
     let socket = home.path().join("api.sock");
     let metrics = Some("127.0.0.1:0".parse().unwrap());
-    let api = ApiConfig { https, socket: Some(socket.clone()), metrics, ..local() };
+    let api = ApiConfig { https, socket: Some(socket.clone()), metrics, ..loopback_api() };
     let node = Node::start(agent, api).await.unwrap();
     let info = node.info();
 
@@ -80,8 +80,8 @@ async fn each_listener_serves_only_its_intended_clients() {
     // An address-in-use error names the setting.
     let listen = info.api.strip_prefix("https://").unwrap().parse().unwrap();
     let taken = [
-        (ApiConfig { listen, ..local() }, "--api"),
-        (ApiConfig { socket: Some(socket), ..local() }, "--socket"),
+        (ApiConfig { listen, ..loopback_api() }, "--api"),
+        (ApiConfig { socket: Some(socket), ..loopback_api() }, "--socket"),
     ];
     for (api, setting) in taken {
         let error = Node::start(config(home.path(), "second", Vec::new()), api).await;
@@ -95,7 +95,7 @@ async fn each_listener_serves_only_its_intended_clients() {
 async fn idempotency_key_reuse_with_a_different_event_is_rejected() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let node = Node::start(config(home.path(), "solo", Vec::new()), local()).await.unwrap();
+    let node = Node::start(config(home.path(), "solo", Vec::new()), loopback_api()).await.unwrap();
     let api = node.info().api;
     let publish = Request::new(&api, "POST /v1/events").header("idempotency-key", "raid-12");
     let publish = |body: &str, status| publish.clone().body(body).returns(status).json().unwrap();
@@ -117,7 +117,7 @@ async fn idempotency_key_reuse_with_a_different_event_is_rejected() {
 async fn replaced_event_stream_cannot_reconnect() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let node = Node::start(config(home.path(), "solo", Vec::new()), local()).await.unwrap();
+    let node = Node::start(config(home.path(), "solo", Vec::new()), loopback_api()).await.unwrap();
     let api = node.info().api;
     let open = async |last: &str| {
         let mut stream = TcpStream::connect(api.trim_start_matches("http://")).await.unwrap();
@@ -163,7 +163,7 @@ async fn status_reports_fleet_problems_until_they_are_resolved() {
     let home = tempfile::tempdir().unwrap();
     let dead_seed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let seeds = vec![Address::from(dead_seed)];
-    let node = Node::start(config(home.path(), "one", seeds), local()).await.unwrap();
+    let node = Node::start(config(home.path(), "one", seeds), loopback_api()).await.unwrap();
     // Gossip updates raise no notification, so poll as the CLI does.
     let status_when = async |predicate: &dyn Fn(&Status) -> bool| {
         let mut last = None;
@@ -183,7 +183,7 @@ async fn status_reports_fleet_problems_until_they_are_resolved() {
     // Node names are untrusted text and must be escaped.
     let name = "two\u{1b}[31m\nall is well";
     let second = config(home.path(), name, vec![Address::from(node.gossip())]);
-    let second = Node::start(second, local()).await.unwrap();
+    let second = Node::start(second, loopback_api()).await.unwrap();
     status_when(&|status| status.members.iter().any(|member| member.name.is_some())).await;
     cairn()
         .run(&["status", "--check", "--addr", &api])
@@ -214,12 +214,12 @@ async fn a_new_host_with_an_old_key_list_raises_no_alarm() {
     let add = ["keys", "add", &dir, "ci", "--role", "operator", "--out", &file];
     cairn().ok(&add);
 
-    let one = Node::start(config(home.path(), "one", Vec::new()), local()).await.unwrap();
+    let one = Node::start(config(home.path(), "one", Vec::new()), loopback_api()).await.unwrap();
     let (api, ci_dir) = (one.info().api, ci_dir.display().to_string());
     let kill = ["kill", "drop", "--unchecked", "--reason", "x", "--addr", &api, "--keys", &ci_dir];
     cairn().ok(&kill);
     let seeds = vec![Address::from(one.gossip())];
-    let two = Node::start(config(new_host.path(), "second", seeds), local()).await.unwrap();
+    let two = Node::start(config(new_host.path(), "second", seeds), loopback_api()).await.unwrap();
     cairn_harness::until(async || !two.agent().kills(None).await.unwrap().is_empty())
         .await
         .unwrap();

@@ -67,7 +67,7 @@ fn get(api: &str, path: &str) -> Value {
     Request::new(api, &format!("GET {path}")).json()
 }
 
-fn versions(apis: &[String]) -> BTreeSet<String> {
+fn live_versions(apis: &[String]) -> BTreeSet<String> {
     let live = apis.iter().map(|api| get(api, "/v1/ruleset"));
     live.map(|live| live["version"].as_str().unwrap().to_owned()).collect()
 }
@@ -115,7 +115,7 @@ fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
     std::fs::write(&crypt, text.replace("weight = 900", "weight = 800")).unwrap();
     let line = dev.process.until(&["activated", "0.0.2", "5/5"]);
     assert!(line.contains(" ms"), "{line}");
-    assert_eq!(versions(&apis), BTreeSet::from(["0.0.2".to_owned()]));
+    assert_eq!(live_versions(&apis), BTreeSet::from(["0.0.2".to_owned()]));
     let second = get(&apis[4], "/v1/ruleset");
     assert_ne!(second["digest"], first["digest"]);
 
@@ -123,7 +123,7 @@ fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
     let edited = std::fs::read_to_string(&crypt).unwrap();
     std::fs::write(&crypt, format!("{edited}\n# Nothing new.\n")).unwrap();
     dev.process.until(&["unchanged", "0.0.2"]);
-    assert_eq!(versions(&apis), BTreeSet::from(["0.0.2".to_owned()]));
+    assert_eq!(live_versions(&apis), BTreeSet::from(["0.0.2".to_owned()]));
 
     // An invalid edit prints diagnostics and changes nothing.
     let edited = std::fs::read_to_string(&crypt).unwrap();
@@ -134,7 +134,7 @@ fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
     for part in ["crypt.rules.hcl:", "^", "error[C", "cause", "fix"] {
         assert!(stdout.contains(part), "no {part:?} in {stdout}");
     }
-    assert_eq!(versions(&apis), BTreeSet::from(["0.0.2".to_owned()]));
+    assert_eq!(live_versions(&apis), BTreeSet::from(["0.0.2".to_owned()]));
 
     // Roll back with the CLI, through a node other than the publisher.
     let report =
@@ -336,13 +336,13 @@ fn cli_and_api_follow_their_contract() {
     cli.run("rollout 1.0.1 --reason r").exits(2).prints(&["1.0.0"]);
     let output = cli.run("rollout 1.0.0 --reason release --channel hunt/dev").ok().text();
     assert!(output.contains("5/5 nodes"), "{output}");
-    assert_eq!(versions(&apis), BTreeSet::from(["1.0.0".to_owned()]));
+    assert_eq!(live_versions(&apis), BTreeSet::from(["1.0.0".to_owned()]));
     let status = cli.run("status").ok().text();
     assert!(status.contains("hunt/dev") && status.contains("1.0.0"), "{status}");
     cli.run("rollback --reason r --to 9.9.9").exits(2).prints(&["9.9.9"]);
     let audit = ["--reason", "r", "--actor", "ann"];
     cli.ok(&[&["rollback", "--to", "0.0.1"], &audit[..]].concat());
-    assert_eq!(versions(&apis), BTreeSet::from(["0.0.1".to_owned()]));
+    assert_eq!(live_versions(&apis), BTreeSet::from(["0.0.1".to_owned()]));
 
     // The actor and reason are recorded. Deploying the live version again creates no generation.
     let newest = || get(api, "/v1/channels/hunt/dev")["chain"][0].clone();

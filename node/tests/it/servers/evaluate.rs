@@ -82,7 +82,7 @@ struct Case {
 /// Pity miss counts by table and entry.
 type PityMap = BTreeMap<String, BTreeMap<String, u32>>;
 
-fn text(program: &Program, slot: &Slot, raw: i64) -> String {
+fn json_value(program: &Program, slot: &Slot, raw: i64) -> String {
     match slot.ty {
         Type::Bool => (raw != 0).to_string(),
         Type::Int | Type::Instant => raw.to_string(),
@@ -95,7 +95,7 @@ fn text(program: &Program, slot: &Slot, raw: i64) -> String {
     }
 }
 
-fn case(program: &Program, on: On, random: &mut Rng) -> Case {
+fn random_case(program: &Program, on: On, random: &mut Rng) -> Case {
     let (name, number, fields) = match on {
         On::Trigger(index) => {
             let trigger = &program.triggers[usize::from(index)];
@@ -109,7 +109,7 @@ fn case(program: &Program, on: On, random: &mut Rng) -> Case {
     let mut members = Vec::new();
     for field in fields {
         let raw = random.within(field.slot.min, field.slot.max);
-        members.push(format!("{:?}:{}", field.name, text(program, &field.slot, raw)));
+        members.push(format!("{:?}:{}", field.name, json_value(program, &field.slot, raw)));
         slots.push(raw);
     }
     let mut counters = Vec::new();
@@ -220,7 +220,7 @@ fn reference(program: &Program, metas: &[FragmentMeta], case: &Case) -> String {
                     let raw = slots[record.payload_slot() + at];
                     let mut text = match value.ty {
                         Type::Duration => raw.to_string(),
-                        ty => text(program, &Slot { ty, min: raw, max: raw }, raw),
+                        ty => json_value(program, &Slot { ty, min: raw, max: raw }, raw),
                     };
                     if value.ty == Type::Decimal && !text.contains('.') {
                         text.push_str(".0");
@@ -278,7 +278,7 @@ fn http_and_cli_match_the_interpreter() {
     triggers.dedup();
     let mut random = Rng(20_261_121);
     let cases: Vec<Case> = (0..CONTEXTS)
-        .map(|at| case(&program, triggers[at % triggers.len()], &mut random))
+        .map(|at| random_case(&program, triggers[at % triggers.len()], &mut random))
         .collect();
     let requests: Vec<String> = cases.iter().map(|case| case.request.clone()).collect();
     let expected: Vec<String> =
@@ -318,12 +318,12 @@ fn http_and_cli_match_the_interpreter() {
 
     // Also check the interactive form, with one evaluation per process.
     for (case, expected) in cases.iter().zip(&expected).take(PROCESSES) {
-        assert_eq!(single(&node.api, case), *expected, "{}", case.request);
+        assert_eq!(eval_single(&node.api, case), *expected, "{}", case.request);
     }
 }
 
 /// Runs `cairn eval` with the request's fields as flags.
-fn single(api: &str, case: &Case) -> String {
+fn eval_single(api: &str, case: &Case) -> String {
     #[derive(Deserialize)]
     struct Parts {
         trigger: String,

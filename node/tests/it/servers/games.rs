@@ -1,5 +1,4 @@
-//! Tests of games that read from a running agent: as the same user, as other users, and with other SDK
-//! releases.
+//! Games that read from a running agent: as the same user, as other users, and with other SDK releases.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -120,8 +119,7 @@ fn games_directory_cannot_be_a_state_directory() {
     second.env("CAIRN_GAMES", &state).fails(2, "--embedded", &["is an agent's state directory"]);
 }
 
-/// A game that prints the payout of a kill for each new version. It uses only the API of the initial 0.1.0
-/// SDK.
+/// A game that prints a kill's payout for each new version, using only the initial 0.1.0 SDK's API.
 const GAME: &str = r#"
 use cairn_sdk::{Code, Context, Engine, Evaluator, Outcome, Reader};
 
@@ -166,7 +164,7 @@ fn build(home: &Path, sdk: &Path, lock: &Path, precise: &str) -> std::path::Path
 }
 
 /// The commit of the initial 0.1.0 build.
-const FIRST: &str = "1947fc9";
+const INITIAL_COMMIT: &str = "1947fc9";
 
 #[test]
 #[ignore = "long: builds two games, one against the SDK of the first release; needs git"]
@@ -177,7 +175,10 @@ fn games_built_with_other_sdk_releases_load_new_versions() {
     let first = home.path().join("first");
     fs::create_dir(&first).unwrap();
     let archive = first.join("first.tar");
-    Cli::new("git").dir(&here).args(&["archive", "--format=tar", FIRST, "-o"]).ok(&[&archive]);
+    Cli::new("git")
+        .dir(&here)
+        .args(&["archive", "--format=tar", INITIAL_COMMIT, "-o"])
+        .ok(&[&archive]);
     Cli::new("tar").dir(&first).arg("-xf").ok(&[&archive]);
 
     let old =

@@ -1,5 +1,4 @@
-//! Tests of an agent under host-level faults: a replaced binary, SIGHUP, descriptor limits, a full disk and
-//! DNS failure.
+//! An agent under host faults: a replaced binary, SIGHUP, descriptor limits, a full disk and DNS failure.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -55,15 +54,15 @@ impl Agent {
              emit \"pay\" {{ coins = trigger.level * {version} }}\n}}\n"
         );
         fs::write(rules.join("tiny.rules.hcl"), text).unwrap();
-        self.run(&["publish", &rules.display().to_string(), "--version", &number(version)])
+        self.run(&["publish", &rules.display().to_string(), "--version", &version_string(version)])
     }
 
     pub(super) fn roll_out(&self, version: u32, timeout: &str) -> Output {
-        self.run(&["rollout", &number(version), "--reason", "test", "--timeout", timeout])
+        self.run(&["rollout", &version_string(version), "--reason", "test", "--timeout", timeout])
     }
 }
 
-fn number(version: u32) -> String {
+fn version_string(version: u32) -> String {
     format!("{version}.0.0")
 }
 

@@ -71,8 +71,7 @@ impl Agent {
         self.home.join("state")
     }
 
-    /// Evaluates `boss_kill` through every interface. Returns each one's name, fired rules and disabled
-    /// rules.
+    /// Evaluates `boss_kill` through every interface. Returns its name, fired rules and disabled rules.
     fn evaluate_all(&self) -> Vec<(&'static str, Vec<String>, Vec<String>)> {
         let texts = |value: &Value| -> Vec<String> {
             let all = value.as_array().map_or(&[][..], Vec::as_slice);
@@ -106,20 +105,20 @@ impl Agent {
         results.push(("frames", fired, off));
         let context = r#"{"context":{"level":5,"rank":{"of":"somebody else"}}}"#;
         let flags = self.server.request("POST /ofrep/v1/evaluate/flags").body(context).json();
-        let named = |field: &str, value: Value| -> Vec<String> {
+        let keys_with = |field: &str, value: Value| -> Vec<String> {
             let flags = flags["flags"].as_array().unwrap().iter();
             let keys = flags.filter(|flag| flag[field] == value).map(|flag| &flag["key"]);
             keys.map(|key| key.as_str().unwrap().to_owned()).collect()
         };
         // Some stock providers would replace the value with the caller's default.
-        assert_eq!(named("reason", "DISABLED".into()), [""; 0]);
-        let off = named("variant", "off".into());
+        assert_eq!(keys_with("reason", "DISABLED".into()), [""; 0]);
+        let off = keys_with("variant", "off".into());
         for rule in &off {
             let request = self.server.request(&format!("POST /ofrep/v1/evaluate/flags/{rule}"));
             let flag = request.body(context).returns(200).text();
             assert!(flag.contains(r#""value":false,"reason":"STATIC","variant":"off""#), "{flag}");
         }
-        results.push(("flags", named("value", true.into()), off));
+        results.push(("flags", keys_with("value", true.into()), off));
         results
     }
 
@@ -170,7 +169,7 @@ fn roll_chest(agent: &Agent) -> [Vec<String>; 2] {
 }
 
 /// Starts an agent and deploys 1.0.0.
-fn released(home: &Path) -> Agent {
+fn start_and_deploy(home: &Path) -> Agent {
     let agent = Agent::start(home);
     release(&agent, "1.0.0", "");
     agent
@@ -189,7 +188,7 @@ fn release(agent: &Agent, version: &str, more: &str) {
 fn disabled_rule_is_reported_by_every_interface_until_unkill() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let agent = released(home.path());
+    let agent = start_and_deploy(home.path());
     agent.expect(&["drop", "cheer"], &[]);
     agent.exec("kill", 0, &["no rules are disabled"]);
     let state = agent.state();
@@ -254,7 +253,7 @@ fn disabled_rule_is_reported_by_every_interface_until_unkill() {
 fn leader_expires_a_temporary_kill_switch() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let agent = released(home.path());
+    let agent = start_and_deploy(home.path());
     let kill = ["kill", "drop", "--reason", "peak hour", "--for", "2s"];
     agent.exec(&kill, 0, &["is disabled on 1/1 nodes in ", ", for 2s"]);
     let response = agent.server.request("GET /v1/ruleset").returns(200);
@@ -274,7 +273,7 @@ fn leader_expires_a_temporary_kill_switch() {
 fn invalid_kill_commands_change_nothing_and_give_a_hint() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let agent = released(home.path());
+    let agent = start_and_deploy(home.path());
     let kill = |arguments: &[&str], parts: &[&str]| {
         agent.exec(&[&["kill"], arguments].concat(), 2, parts);
     };
@@ -310,7 +309,7 @@ fn invalid_kill_commands_change_nothing_and_give_a_hint() {
 fn disabled_timer_rule_does_not_broadcast() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let agent = released(home.path());
+    let agent = start_and_deploy(home.path());
     let beat = "timer \"beat\" { every = \"1s\" }\n\
         rule \"tick\" {\n  on = timer.beat\n  broadcast \"tick\" {}\n}\n\
         rule \"tock\" {\n  on = timer.beat\n  broadcast \"tock\" {}\n}\n";

@@ -26,7 +26,6 @@ impl Server {
         Server { process, cli: cairn().agent(&api).keys(home.join("keys")), api }
     }
 
-    /// Starts `cairn dev` on `rules`.
     #[track_caller]
     pub(super) fn dev(home: &Path, rules: impl AsRef<Path>, flags: &str) -> Server {
         let process = dev(home, rules).serve(flags);

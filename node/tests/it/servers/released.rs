@@ -1,5 +1,4 @@
-//! Compatibility with the files and responses of release 0.5.1. `tests/samples/README.md` describes
-//! the sample.
+//! Compatibility with the files and responses of release 0.5.1; see `tests/samples/README.md`.
 
 use std::fs;
 use std::io::{Read as _, Write as _};

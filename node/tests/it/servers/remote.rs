@@ -152,8 +152,7 @@ async fn each_role_is_authorized_only_for_its_routes() {
     node.stop().await;
 }
 
-/// Writes a self-signed certificate and its key.
-fn certify(dir: &Path) {
+fn write_self_signed_cert(dir: &Path) {
     let pair = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     write(&dir.join("api.crt"), &pair.cert.pem());
     write(&dir.join("api.key"), &pair.signing_key.serialize_pem());
@@ -168,7 +167,7 @@ fn release_over_https_with_a_custom_certificate() {
     let [own, other] = [path("keys"), path("other")];
     keys(Path::new(&own), "1f");
     keys(Path::new(&other), "a0");
-    certify(home);
+    write_self_signed_cert(home);
     let certificate = ["--api-cert", &path("api.crt"), "--api-key", &path("api.key")];
     let agent = Server::agent(home, &solo(home, "hunt/prod").args(&certificate));
     let api = agent.api.as_str();
@@ -213,7 +212,7 @@ fn release_over_https_with_a_custom_certificate() {
     run(&[&rollout[..], &[&own]].concat(), reader).ok();
 
     // A renewed certificate is served immediately.
-    certify(home);
+    write_self_signed_cert(home);
     run(&["status"], reader).exits(6).prints(&["TLS handshake with"]);
     fs::copy(path("api.crt"), &ca).unwrap();
     run(&["status"], reader).ok();

@@ -65,7 +65,7 @@ impl<S: Read + Write> Frames<S> {
         [(); 2].map(|()| body.rules())
     }
 
-    fn refuses(&mut self, kind: u32, body: &[u8], code: &str) {
+    fn assert_refused(&mut self, kind: u32, body: &[u8], code: &str) {
         self.send(kind, body);
         let (kind, problem) = self.next();
         let problem: Value = serde_json::from_slice(&problem).unwrap();
@@ -117,7 +117,7 @@ fn item(kind: u16, context: &[u8]) -> Vec<u8> {
     [&kind.to_le_bytes()[..], &[0, 0], &length.to_le_bytes(), context].concat()
 }
 
-fn level(level: i64, seed: u64) -> Vec<u8> {
+fn level_context(level: i64, seed: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     context::write(&mut bytes, 0, 1_800_000_000_000, seed, 1, &[level]);
     bytes
@@ -176,7 +176,9 @@ fn socket_evaluates_batches_and_pushes_new_versions() {
     assert_eq!(version["triggers"][0]["fields"][0]["max"], "100");
 
     // An invalid item gets an error without affecting the rest of the batch.
-    let batch = [level(50, 7), level(0, 7), level(1, 7)].map(|context| item(0, &context)).concat();
+    let batch = [level_context(50, 7), level_context(0, 7), level_context(1, 7)]
+        .map(|context| item(0, &context))
+        .concat();
     frames.send(EVALUATE, &batch);
     let (kind, body) = frames.next();
     assert_eq!(kind, RESULTS);
@@ -206,19 +208,27 @@ fn socket_evaluates_batches_and_pushes_new_versions() {
     assert_eq!((body.u32(), body.u16(), body.rules().len()), (18, 0, 0), "no rule fires");
 
     // Malformed frames are rejected without closing the connection.
-    frames.refuses(77, &[], "unknown-kind");
-    frames.refuses(EVALUATE, &item(0, &level(1, 1))[..20], "bad-frame");
-    frames.refuses(EVALUATE, &item(9, &[]), "bad-frame");
-    frames.refuses(EVALUATE, &item(0, &[]).repeat(1_025), "too-many");
-    frames.refuses(ROLL, &[&[1, 0, 0, 0, 2, 0][..], b"no", &item(2, &[])].concat(), "unknown-name");
+    frames.assert_refused(77, &[], "unknown-kind");
+    frames.assert_refused(EVALUATE, &item(0, &level_context(1, 1))[..20], "bad-frame");
+    frames.assert_refused(EVALUATE, &item(9, &[]), "bad-frame");
+    frames.assert_refused(EVALUATE, &item(0, &[]).repeat(1_025), "too-many");
+    frames.assert_refused(
+        ROLL,
+        &[&[1, 0, 0, 0, 2, 0][..], b"no", &item(2, &[])].concat(),
+        "unknown-name",
+    );
     // Without a trigger no conditions are evaluated, so the crown is excluded.
-    frames.send(ROLL, &[&[3, 0, 0, 0, 5, 0][..], b"chest", &item(2, &level(1, 9)[..64])].concat());
+    frames.send(
+        ROLL,
+        &[&[3, 0, 0, 0, 5, 0][..], b"chest", &item(2, &level_context(1, 9)[..64])].concat(),
+    );
     let (kind, body) = frames.next();
     let drops = Body(&body[4..]).loot();
     assert!(kind == ROLLED && drops.len() == 3 && drops.iter().all(|(_, item)| item == "gold"));
 
     // Pipelined requests may produce more responses than the agent buffers.
-    let thousand = [&[0xe8, 3, 0, 0, 5, 0][..], b"chest", &item(2, &level(1, 9)[..64])].concat();
+    let thousand =
+        [&[0xe8, 3, 0, 0, 5, 0][..], b"chest", &item(2, &level_context(1, 9)[..64])].concat();
     frames.0.write_all(&frame(ROLL, &thousand).repeat(100)).unwrap();
     for _ in 0..100 {
         let (kind, body) = frames.next();
@@ -230,7 +240,7 @@ fn socket_evaluates_batches_and_pushes_new_versions() {
     let (kind, version) = frames.next();
     let version: Value = serde_json::from_slice(&version).unwrap();
     assert_eq!((kind, &version["generation"]), (VERSION, &json!(2)), "{version}");
-    assert_eq!(frames.evaluate(&level(2, 1)), [vec![(0, 0)], vec![]]);
+    assert_eq!(frames.evaluate(&level_context(2, 1)), [vec![(0, 0)], vec![]]);
 
     // An oversized frame closes the connection.
     frames.0.write_all(&[0xff; 8]).unwrap();

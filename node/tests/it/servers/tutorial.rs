@@ -17,8 +17,7 @@ trap 'test $? = 0 || { set +e; kill $AGENTS; wait; tail -n 30 host-*/log >&2; ex
 set -ex
 "#;
 
-/// The number at the start of `text`.
-fn number(text: &str) -> u32 {
+fn leading_number(text: &str) -> u32 {
     text.split(|c: char| !c.is_ascii_digit()).next().unwrap().parse().unwrap()
 }
 
@@ -37,8 +36,9 @@ fn tutorial_runs_verbatim() {
 
     // Each call of the tutorial's `ask` function has its expected result in a comment.
     let calls = script.lines().filter(|line| line.starts_with("ask "));
-    let expected: Vec<u32> = calls.map(|line| number(line.split_once("# ").unwrap().1)).collect();
-    let actual: Vec<u32> = stdout.split(r#"{"monsters":"#).skip(1).map(number).collect();
+    let expected: Vec<u32> =
+        calls.map(|line| leading_number(line.split_once("# ").unwrap().1)).collect();
+    let actual: Vec<u32> = stdout.split(r#"{"monsters":"#).skip(1).map(leading_number).collect();
     assert!(!expected.is_empty(), "the tutorial evaluates no rule");
     assert_eq!(actual, expected, "{stdout}");
 }

@@ -74,7 +74,7 @@ fn varint(bytes: &mut &[u8]) -> u64 {
     panic!("a varint of more than ten bytes");
 }
 
-fn within(message: &[u8], number: u64) -> impl Iterator<Item = &[u8]> {
+fn field_values(message: &[u8], number: u64) -> impl Iterator<Item = &[u8]> {
     fields(message).into_iter().filter(move |(at, _)| *at == number).map(|(_, bytes)| bytes)
 }
 
@@ -83,13 +83,13 @@ fn text(bytes: &[u8]) -> String {
 }
 
 fn id(message: &[u8], number: u64) -> String {
-    within(message, number).flatten().map(|byte| format!("{byte:02x}")).collect()
+    field_values(message, number).flatten().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Decodes a `KeyValue` whose value is a string.
 fn attribute(pair: &[u8]) -> Option<(String, String)> {
-    let value = within(within(pair, 2).next()?, 1).next()?;
-    Some((text(within(pair, 1).next()?), text(value)))
+    let value = field_values(field_values(pair, 2).next()?, 1).next()?;
+    Some((text(field_values(pair, 1).next()?), text(value)))
 }
 
 /// `ExportTraceServiceRequest` → `ResourceSpans` → `ScopeSpans` → `Span`.
@@ -97,17 +97,17 @@ fn spans(request: &[u8]) -> Vec<Span> {
     /// The encoding of `Status.code = STATUS_CODE_ERROR`.
     const ERROR: [u8; 2] = [3 << 3, 2];
     let mut found = Vec::new();
-    for resource in within(request, 1) {
-        for span in within(resource, 2).flat_map(|scope| within(scope, 2)) {
-            let shared = within(resource, 1).flat_map(|resource| within(resource, 1));
+    for resource in field_values(request, 1) {
+        for span in field_values(resource, 2).flat_map(|scope| field_values(scope, 2)) {
+            let shared = field_values(resource, 1).flat_map(|resource| field_values(resource, 1));
             found.push(Span {
                 trace: id(span, 1),
                 id: id(span, 2),
                 parent: id(span, 4),
-                name: within(span, 5).map(text).collect(),
-                links: within(span, 13).map(|link| id(link, 2)).collect(),
-                is_error: within(span, 15).any(|status| status.ends_with(&ERROR)),
-                attributes: shared.chain(within(span, 9)).filter_map(attribute).collect(),
+                name: field_values(span, 5).map(text).collect(),
+                links: field_values(span, 13).map(|link| id(link, 2)).collect(),
+                is_error: field_values(span, 15).any(|status| status.ends_with(&ERROR)),
+                attributes: shared.chain(field_values(span, 9)).filter_map(attribute).collect(),
             });
         }
     }

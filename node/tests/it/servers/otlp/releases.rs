@@ -53,7 +53,7 @@ fn only(spans: &[Span], predicate: impl Fn(&Span) -> bool) -> &Span {
 /// Checks that the release with this reason has one root, from which every span of its trace descends.
 /// Returns that trace.
 #[track_caller]
-fn release<'a>(spans: &'a [Span], reason: &str) -> Vec<&'a Span> {
+fn release_trace<'a>(spans: &'a [Span], reason: &str) -> Vec<&'a Span> {
     let root = only(spans, |span| span.name == "release" && span.attribute("reason") == reason);
     assert!(root.parent.is_empty() && !root.is_error, "{root:#?}");
     let trace: Vec<&Span> = spans.iter().filter(|span| span.trace == root.trace).collect();
@@ -63,7 +63,7 @@ fn release<'a>(spans: &'a [Span], reason: &str) -> Vec<&'a Span> {
     trace
 }
 
-fn activated<'a>(trace: &[&'a Span]) -> BTreeSet<&'a str> {
+fn activated_nodes<'a>(trace: &[&'a Span]) -> BTreeSet<&'a str> {
     trace.iter().filter(|span| span.name == "activate").map(|span| span.attribute("node")).collect()
 }
 
@@ -98,11 +98,15 @@ async fn each_release_has_one_root_span_above_the_spans_of_all_nodes() {
 
     let spans = seen.lock().unwrap();
     for reason in ["first", "staged", "rollback", "bridge"] {
-        assert_eq!(activated(&release(&spans, reason)), ["one", "two"].into(), "{reason}");
+        assert_eq!(
+            activated_nodes(&release_trace(&spans, reason)),
+            ["one", "two"].into(),
+            "{reason}"
+        );
     }
     assert_eq!(spans.iter().filter(|span| span.name == "release").count(), 4);
     // The operator's plan, the second step and the completion.
-    let staged = release(&spans, "staged");
+    let staged = release_trace(&spans, "staged");
     assert_eq!(staged.iter().filter(|span| span.name == "publish").count(), 3, "{staged:#?}");
 
     let root = only(&spans, |span| span.name == "release" && span.attribute("reason") == "first");
