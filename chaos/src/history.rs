@@ -240,9 +240,8 @@ impl History {
         ranges.flat_map(dots).collect()
     }
 
-    /// Returns the final state of each node.
     #[must_use]
-    pub fn settled(&self) -> BTreeMap<NodeIndex, &Entry> {
+    pub fn final_states(&self) -> BTreeMap<NodeIndex, &Entry> {
         self.entries
             .iter()
             .filter_map(|entry| match &entry.observation {

@@ -91,7 +91,7 @@ impl Proxy {
         });
         let (commands, commands_rx) = mpsc::unbounded_channel();
         let counts = Arc::new(Counts::default());
-        let front = Acceptor {
+        let acceptor = Acceptor {
             listener,
             settings_rx,
             commands_rx,
@@ -100,7 +100,7 @@ impl Proxy {
             open: BTreeMap::new(),
             next_id: 0,
         };
-        let task = tokio::spawn(front.run());
+        let task = tokio::spawn(acceptor.run());
         Ok(Proxy { address, settings, commands, counts, task })
     }
 
@@ -138,7 +138,6 @@ impl Proxy {
         let _ = self.commands.send(Command::CutAll);
     }
 
-    /// Connections accepted since the start.
     #[must_use]
     pub fn accepted_count(&self) -> u64 {
         self.counts.accepted.load(Ordering::Relaxed)

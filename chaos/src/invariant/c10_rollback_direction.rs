@@ -39,7 +39,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
         violate(command.ended, format!("{command} without rolling back, but is not a retry"));
     }
     let checks = timeline.checks.iter().map(|check| check.at);
-    let mut times = timeline.writes.iter().map(|write| write.decided).chain(checks);
+    let mut times = timeline.writes.iter().map(|write| write.decided_at).chain(checks);
     if let Some((at, problem)) = times.find_map(|at| Some((at, orphaned_rollout(timeline, at)?))) {
         violate(at, problem);
     }
@@ -90,7 +90,7 @@ fn is_retry(timeline: &Timeline, parent: &Write, write: &Write) -> bool {
     recent.find(|one| one.purpose == write.purpose).is_some_and(|first| {
         !timeline.commands.iter().any(|one| {
             (one.purpose, one.exit) == (write.purpose, Exit::Ok)
-                && (first.at..=write.decided).contains(&one.ended)
+                && (first.at..=write.decided_at).contains(&one.ended)
         })
     })
 }
@@ -112,8 +112,7 @@ fn is_mistaken_for_retry(timeline: &Timeline, command: &Command) -> bool {
     last.is_none_or(is_known) && !timeline.writes.iter().any(has_moved)
 }
 
-/// Finds a rollout that the Helm release started and no longer requests, and that a bridge could have
-/// withdrawn.
+/// Finds a rollout that the Helm release no longer requests, and that a bridge could have withdrawn.
 fn orphaned_rollout(timeline: &Timeline, at: Time) -> Option<String> {
     let from = before(at, WITHDRAWAL_LATENCY);
     let after = |at| timeline.revisions.partition_point(|revision| revision.at <= at);
@@ -140,8 +139,7 @@ fn orphaned_rollout(timeline: &Timeline, at: Time) -> Option<String> {
             (one.purpose, one.agent, one.must_fetch) == (Purpose::Withdraw, node.process, true)
                 && (one.started..one.ended.plus(DETECTION_LATENCY)).contains(&at)
         });
-        // A new controller's record may come from a backup, so its bridge waits until it has synced with the
-        // fleet.
+        // A new controller's record may come from a backup, so its bridge waits for a sync with the fleet.
         let mut past = timeline.during(Time::ZERO, before(from, REDIAL_PERIOD)).iter();
         let is_new =
             !past.any(|fleet| fleet.node(node.process).is_some_and(|then| then.reaches_etcd));

@@ -48,7 +48,7 @@ fn false_claim(timeline: &Timeline, command: &Command, claim: &Claim) -> Option<
         Claim::Version { step: Some(step), .. } => {
             node.is_canary(channel, step) && current.is_none_or(|now| node.is_canary(channel, now))
         }
-        _ => node.served(channel).is_some(),
+        _ => node.served_channel(channel).is_some(),
     };
     let missed = fleet.nodes.iter().find(|node| {
         is_required(node)
@@ -58,10 +58,11 @@ fn false_claim(timeline: &Timeline, command: &Command, claim: &Claim) -> Option<
     if let Some(node) = missed {
         return Some(format!("it is not in effect on the reachable node {}", node.name));
     }
-    if matches!(claim, Claim::Version { .. }) && command.counted.is_empty() {
+    if matches!(claim, Claim::Version { .. }) && command.reported_done.is_empty() {
         return Some("it counted no node".to_owned());
     }
-    let miscounted = command.counted.iter().find(|id| !was_in_effect(**id, DETECTION_LATENCY))?;
+    let miscounted =
+        command.reported_done.iter().find(|id| !was_in_effect(**id, DETECTION_LATENCY))?;
     Some(format!("it is not in effect on the counted node {miscounted:?}"))
 }
 
@@ -75,7 +76,8 @@ fn reverted_kill(
     let Command { channel, agent, ended, .. } = *command;
     let until = timeline.kill_ended(id).map_or(Time(u64::MAX), |at| Time(at.0.saturating_sub(1)));
     let reached = timeline.at(ended)?.nodes.iter().filter(|node| {
-        node.served(channel).is_some() && timeline.is_reachable(agent, node.process, ended, ended)
+        node.served_channel(channel).is_some()
+            && timeline.is_reachable(agent, node.process, ended, ended)
     });
     let reached: Vec<_> = reached.map(|node| node.id).collect();
     timeline.during(ended, until).iter().filter(|_| ended < until).find_map(|fleet| {

@@ -26,7 +26,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             continue;
         };
         for channel in agent.channels.keys() {
-            let Some((directive, rollout)) = running(agent, channel) else { continue };
+            let Some((directive, rollout)) = running_rollout(agent, channel) else { continue };
             let problem = match () {
                 () if is_unreported(timeline, check, directive, rollout) => {
                     "is past its deadline, and is not reported as stalled"
@@ -44,7 +44,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
 }
 
 /// Returns the rollout in a node's record, unless it is paused, frozen or revoked. C8 covers revoked records.
-fn running<'a>(node: &'a NodeState, channel: &str) -> Option<(&'a Directive, &'a Rollout)> {
+fn running_rollout<'a>(node: &'a NodeState, channel: &str) -> Option<(&'a Directive, &'a Rollout)> {
     let state = node.channels.get(channel).filter(|state| !state.is_revoked)?;
     let directive = state.directive.as_deref().filter(|directive| !directive.freeze)?;
     Some((directive, directive.rollout.as_ref().filter(|rollout| !rollout.paused)?))
@@ -64,7 +64,7 @@ fn is_unreported(
     let deadline = rollout.limits.progress_deadline_ms.map_or(PROGRESS_DEADLINE, millis);
     let from = before(check.at, millis(rollout.bake_ms) + deadline + POLL_LATENCY * 2);
     let is_same_step = |_: &Snapshot, agent: &NodeState| {
-        running(agent, &directive.channel).is_some_and(|(then, step)| {
+        running_rollout(agent, &directive.channel).is_some_and(|(then, step)| {
             then.target == directive.target
                 && (step.salt, step.step) == (rollout.salt, rollout.step)
         })
@@ -97,8 +97,8 @@ fn is_stuck(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Roll
     };
     // A node that has served a higher generation ignores this one. C8 covers that.
     let follows = |node: &NodeState| {
-        let serving = node.served(channel).and_then(|state| state.serving);
-        running(node, channel).is_some_and(|(known, _)| known == directive)
+        let serving = node.served_channel(channel).and_then(|state| state.serving);
+        running_rollout(node, channel).is_some_and(|(known, _)| known == directive)
             && serving.is_none_or(|(generation, _)| generation <= directive.generation)
     };
     let can_act = |fleet: &Snapshot| {

@@ -65,7 +65,7 @@ impl<'a> PassedStep<'a> {
         let mut writes = timeline.writes.iter();
         let first = writes
             .find(|one| is_same_rollout(&one.directive, directive) && is_at_step(&one.directive))?;
-        Some(PassedStep { timeline, leader, directive, rollout, first, at: write.decided })
+        Some(PassedStep { timeline, leader, directive, rollout, first, at: write.decided_at })
     }
 
     pub(super) fn bake(&self) -> Duration {
@@ -74,7 +74,7 @@ impl<'a> PassedStep<'a> {
 
     /// Returns the time during the step for which any node matching `counts` served the version. Each such
     /// period is extended by the `latency` at its end.
-    fn served(
+    fn served_duration(
         &self,
         counts: impl Fn(&NodeState) -> bool,
         latency: impl Fn(Time) -> Duration,
@@ -103,7 +103,7 @@ impl<'a> PassedStep<'a> {
             true => REPORT_LATENCY,
             false => DETECTION_LATENCY,
         };
-        let (served, bake) = (self.served(|node| node.has_games, latency), self.bake());
+        let (served, bake) = (self.served_duration(|node| node.has_games, latency), self.bake());
         (served < bake).then(|| format!("canaries served it for at most {served:?} of {bake:?}"))
     }
 
@@ -115,7 +115,7 @@ impl<'a> PassedStep<'a> {
             let is_required = node.is_canary(&self.directive.channel, planned)
                 && self.failures().all(|failure| failure.node != node.id)
                 && self.timeline.is_reachable(self.leader, node.process, self.first.at, self.at);
-            let served = self.served(|other| other.id == node.id, |_| Duration::ZERO);
+            let served = self.served_duration(|other| other.id == node.id, |_| Duration::ZERO);
             (is_required && served < self.bake())
                 .then(|| format!("{} served it for {served:?} of {:?}", node.name, self.bake()))
         })
@@ -127,7 +127,7 @@ impl<'a> PassedStep<'a> {
         let nodes =
             self.timeline.during(self.first.at, self.at).iter().flat_map(|fleet| &fleet.nodes);
         let nodes: BTreeSet<NodeId> = nodes.map(|node| node.id).collect();
-        let served = |id: &NodeId| self.served(|node| node.id == *id, |_| Duration::ZERO);
+        let served = |id: &NodeId| self.served_duration(|node| node.id == *id, |_| Duration::ZERO);
         // A node's evaluations are not aligned with the step, which can add one.
         let served = nodes.iter().map(served).filter(|served| !served.is_zero());
         let seen: u64 = served.map(|served| evaluations_in(served) + 1).sum();
@@ -142,7 +142,7 @@ impl<'a> PassedStep<'a> {
 
     /// Returns the earliest time by which `observer` must have received the reports that `source` sent from
     /// `since` on.
-    fn received(&self, observer: ProcessId, source: ProcessId, since: Time) -> Option<Time> {
+    fn received_by(&self, observer: ProcessId, source: ProcessId, since: Time) -> Option<Time> {
         let starts = self.timeline.during(since, self.at).iter().map(|fleet| fleet.at.max(since));
         let periods = starts.map(|from| (from, from.plus(REPORT_LATENCY)));
         let mut periods = periods.take_while(|(_, to)| *to <= self.at);
@@ -169,11 +169,11 @@ impl<'a> PassedStep<'a> {
     fn lost_failures(&self) -> Option<String> {
         let was_reported = |failure: &&CanaryFailure| {
             let mut witnesses = self.timeline.at(failure.at).into_iter().flat_map(|at| &at.nodes);
-            self.received(self.leader, failure.process, failure.at).is_some()
+            self.received_by(self.leader, failure.process, failure.at).is_some()
                 || self.was_stored(failure)
                 || witnesses.any(|witness| {
-                    let seen = self.received(witness.process, failure.process, failure.at);
-                    seen.and_then(|seen| self.received(self.leader, witness.process, seen))
+                    let seen = self.received_by(witness.process, failure.process, failure.at);
+                    seen.and_then(|seen| self.received_by(self.leader, witness.process, seen))
                         .is_some()
                 })
         };

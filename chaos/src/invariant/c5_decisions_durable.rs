@@ -26,7 +26,7 @@ const RECOVERY_LATENCY: Duration = Duration::from_secs(14);
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     let mut violate = |at, message| found.push(Violation { invariant: "C5", at, message });
     for decision in &timeline.decisions {
-        if let Some(at) = decision.durable.filter(|at| !was_stored(timeline, decision, *at)) {
+        if let Some(at) = decision.durable_at.filter(|at| !was_stored(timeline, decision, *at)) {
             violate(
                 at,
                 format!("{:?} is reported as durable, but is not in etcd", decision.subject),
@@ -53,13 +53,13 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
         let storage = if matches!(loss.lost, Lost::Etcd) { "etcd" } else { "every disk" };
         let lost =
             timeline.decisions.iter().filter_map(|one| lost_decision(timeline, one, loss, at));
-        for problem in lost.chain(unserved(timeline, loss, at)) {
+        for problem in lost.chain(unserved_version(timeline, loss, at)) {
             violate(at, format!("after the loss of {storage}, {problem}"));
         }
     }
     for check in &timeline.checks {
-        if let Some(problem) =
-            missing_countersignature(timeline, check.at).or_else(|| unreported(timeline, check))
+        if let Some(problem) = missing_countersignature(timeline, check.at)
+            .or_else(|| unreported_missing_version(timeline, check))
         {
             return violate(check.at, problem);
         }
@@ -68,7 +68,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
 
 /// Whether etcd had a decision at some moment until `at`, or a revocation or an unkill has ended it.
 fn was_stored(timeline: &Timeline, decision: &Decision, at: Time) -> bool {
-    let mut past = timeline.during(decision.made, at).iter();
+    let mut past = timeline.during(decision.decided_at, at).iter();
     past.any(|fleet| is_in_etcd(timeline, &fleet.stored, &decision.subject))
         || has_ended(timeline, decision, at)
 }
@@ -101,10 +101,10 @@ fn lost_decision(
     let subject = &decision.subject;
     let then = timeline.at(before(loss.at, Duration::from_nanos(1)))?;
     let must_survive = match loss.lost {
-        _ if decision.acknowledged >= loss.at => false,
+        _ if decision.acknowledged_at >= loss.at => false,
         Lost::Etcd => stable_nodes(timeline, at).any(|survivor| {
             let mut nodes = then.nodes.iter();
-            nodes.any(|node| node.id == survivor.id && has_exactly(timeline, node, decision))
+            nodes.any(|node| node.id == survivor.id && has_decision(timeline, node, decision))
         }),
         Lost::Disks { .. } => is_archived(timeline, decision, loss),
     };
@@ -120,9 +120,9 @@ fn lost_decision(
 
 /// Whether a decision was in etcd at the time of `loss`, or was reported as durable with no etcd loss since.
 fn is_archived(timeline: &Timeline, decision: &Decision, loss: &Loss) -> bool {
-    let since = decision.made..=loss.at;
+    let since = decision.decided_at..=loss.at;
     let is_etcd = |other: &Loss| matches!(other.lost, Lost::Etcd) && since.contains(&other.at);
-    let is_reported = decision.durable.is_some_and(|durable| durable < loss.at)
+    let is_reported = decision.durable_at.is_some_and(|durable| durable < loss.at)
         && !timeline.losses.iter().any(is_etcd);
     is_reported
         || timeline
@@ -130,30 +130,31 @@ fn is_archived(timeline: &Timeline, decision: &Decision, loss: &Loss) -> bool {
             .is_some_and(|then| is_in_etcd(timeline, &then.stored, &decision.subject))
 }
 
-/// Finds a node that served a version without a durable kill switch, between the loss of every disk and
-/// `until`.
+/// Finds a node that served without a durable kill switch between the loss of every disk and `until`.
 fn served_without_kill(
     timeline: &Timeline,
     decision: &Decision,
     loss: &Loss,
     until: Time,
 ) -> Option<(Time, String)> {
-    let (Subject::Kill { channel, rule, id }, Lost::Disks { spared, .. }) =
+    let (Subject::Kill { channel, rule, id }, Lost::Disks { spared_host, .. }) =
         (&decision.subject, &loss.lost)
     else {
         return None;
     };
     let until =
         before(timeline.kill_ended(id).unwrap_or(until).min(until), Duration::from_nanos(1));
-    if decision.acknowledged >= loss.at || until < loss.at || !is_archived(timeline, decision, loss)
+    if decision.acknowledged_at >= loss.at
+        || until < loss.at
+        || !is_archived(timeline, decision, loss)
     {
         return None;
     }
     timeline.during(loss.at, until).iter().find_map(|fleet| {
         let node = fleet.nodes.iter().find(|node| {
-            node.served(channel).is_some_and(|state| state.serving.is_some())
+            node.served_channel(channel).is_some_and(|state| state.serving.is_some())
                 && !node.disables(channel, rule)
-                && Some(node.id) != *spared
+                && Some(node.id) != *spared_host
         })?;
         Some((fleet.at, format!("{} serves {channel} before it disables {rule}", node.name)))
     })
@@ -165,36 +166,35 @@ fn reverted_change(
     decision: &Decision,
     loss: &Loss,
 ) -> Option<(Time, String)> {
-    let (Subject::Change { channel, .. }, Lost::Disks { spared: Some(_), .. }) =
+    let (Subject::Change { channel, .. }, Lost::Disks { spared_host: Some(_), .. }) =
         (&decision.subject, &loss.lost)
     else {
         return None;
     };
-    (loss.at < decision.made).then_some(())?;
+    (loss.at < decision.decided_at).then_some(())?;
     // The leader's steps date from the command that started their rollout.
     let made = |directive: &Directive| {
         let mut ancestry = timeline.ancestry(timeline.write_of(directive)?);
         Some(ancestry.find(|write| matches!(write.writer, Writer::Command(_)))?.at)
     };
-    timeline.during(decision.made, Time(u64::MAX)).windows(2).find_map(|pair| {
+    timeline.during(decision.decided_at, Time(u64::MAX)).windows(2).find_map(|pair| {
         pair[1].nodes.iter().find_map(|node| {
             let (old, new) =
                 (pair[0].node(node.process)?.directive(channel)?, node.directive(channel)?);
             let is_undone = !std::ptr::eq(old, new)
-                && made(old)? >= decision.made
+                && made(old)? >= decision.decided_at
                 && made(new)? < loss.at
                 && !has_ended(timeline, decision, pair[1].at);
             let (name, version, subject) = (&node.name, &new.target.version, &decision.subject);
             is_undone.then(|| {
-                (pair[1].at, format!("{name} leaves {subject:?} for the earlier {version}"))
+                (pair[1].at, format!("{name} reverts {subject:?} to the earlier {version}"))
             })
         })
     })
 }
 
-/// Whether a node has this exact decision or a successor. Another kill switch on the same rule does not
-/// count.
-fn has_exactly(timeline: &Timeline, node: &NodeState, decision: &Decision) -> bool {
+/// Whether a node has this decision or a successor, not merely another kill switch on the same rule.
+fn has_decision(timeline: &Timeline, node: &NodeState, decision: &Decision) -> bool {
     match &decision.subject {
         Subject::Kill { id, .. } => successors(timeline, id).any(|id| node.kills.contains(id)),
         subject => is_in_effect(node, subject),
@@ -207,7 +207,7 @@ fn is_in_effect(node: &NodeState, subject: &Subject) -> bool {
             node.directive(channel).is_some_and(|known| known.generation >= *generation)
         }
         Subject::Kill { channel, rule, .. } => {
-            node.served(channel).is_none() || node.disables(channel, rule)
+            node.served_channel(channel).is_none() || node.disables(channel, rule)
         }
         Subject::Revocation { serial } => node.key_serial >= *serial,
     }
@@ -236,23 +236,24 @@ fn successors<'a>(timeline: &'a Timeline, id: &'a Digest) -> impl Iterator<Item 
 /// successor.
 fn has_ended(timeline: &Timeline, decision: &Decision, at: Time) -> bool {
     match &decision.subject {
-        Subject::Change { channel, .. } => timeline.during(decision.made, at).iter().any(|fleet| {
-            fleet.stored.records.get(*channel).is_some_and(|record| record.is_revoked)
-                || fleet.nodes.iter().any(|node| node.channels[channel].is_revoked)
-        }),
+        Subject::Change { channel, .. } => {
+            timeline.during(decision.decided_at, at).iter().any(|fleet| {
+                fleet.stored.records.get(*channel).is_some_and(|record| record.is_revoked)
+                    || fleet.nodes.iter().any(|node| node.channels[channel].is_revoked)
+            })
+        }
         Subject::Kill { id, .. } => timeline.kill_ended(id).is_some_and(|ended| ended <= at),
         Subject::Revocation { .. } => false,
     }
 }
 
-/// Finds a node that does not serve its desired version, although etcd had the content when the disks were
-/// lost.
-fn unserved(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
+/// Finds a node that does not serve its desired version, although etcd had it when the disks were lost.
+fn unserved_version(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
     let Lost::Disks { archived, .. } = &loss.lost else { return None };
     let then = &timeline.at(loss.at)?.stored;
     stable_nodes(timeline, at).find_map(|node| {
         then.records.iter().find_map(|(channel, record)| {
-            let state = node.served(channel).filter(|state| !state.is_revoked)?;
+            let state = node.served_channel(channel).filter(|state| !state.is_revoked)?;
             let directive = state.directive.as_ref().filter(|one| one.rollout.is_none())?;
             // If the record's signer is revoked before any node has it again, a later release may reuse its generation.
             let is_due = !record.is_revoked
@@ -266,9 +267,8 @@ fn unserved(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
     })
 }
 
-/// Finds a desired version that has been missing from etcd for a recovery period without `status` reporting
-/// it.
-fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
+/// Finds a desired version missing from etcd for a recovery period, which `status` does not report.
+fn unreported_missing_version(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
     let period = before(check.at, RECOVERY_LATENCY)..=check.at;
     let mut unarchived =
         check.unarchived.iter().filter(|_| !check.pending.contains(&StateKind::Content));

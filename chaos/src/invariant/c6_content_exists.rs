@@ -16,16 +16,17 @@ const SEARCH_LATENCY: Duration = Duration::from_secs(12);
 
 /// Adds a violation for every change without content, false `publish` claim and unreported loss.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
-    let admitted = timeline.writes.iter().filter_map(|one| Some((one.at, without_content(one)?)));
+    let admitted =
+        timeline.writes.iter().filter_map(|one| Some((one.at, change_without_content(one)?)));
     let published = timeline.publications.iter();
     let published = published.filter_map(|one| Some((one.at, false_claim(timeline, one)?)));
     let checks =
-        timeline.checks.iter().filter_map(|one| Some((one.at, unreported(timeline, one)?)));
+        timeline.checks.iter().filter_map(|one| Some((one.at, unreported_loss(timeline, one)?)));
     let problems = admitted.chain(published).chain(checks);
     found.extend(problems.map(|(at, message)| Violation { invariant: "C6", at, message }));
 }
 
-fn without_content(write: &Write) -> Option<String> {
+fn change_without_content(write: &Write) -> Option<String> {
     let Writer::Command(number) = write.writer else { return None };
     let (channel, version) = (&write.directive.channel, &write.directive.target.version);
     (write.changes_version && !write.has_content)
@@ -51,7 +52,7 @@ fn false_claim(timeline: &Timeline, publication: &Publication) -> Option<String>
 }
 
 /// Finds a desired version that the agent needs and has not reported as lost within [`SEARCH_LATENCY`].
-fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
+fn unreported_loss(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
     let from = before(check.at, SEARCH_LATENCY);
     let agent = timeline.at(check.at)?.node(check.agent)?;
     agent.channels.iter().find_map(|(channel, state)| {

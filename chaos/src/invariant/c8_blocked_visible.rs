@@ -28,8 +28,10 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             continue;
         };
         for (kind, channel) in causes(timeline, check, agent) {
-            let mut named = check.blockers.iter();
-            if !named.any(|blocker| blocker.kind == kind && blocker.channel.as_deref() == channel) {
+            let mut blockers = check.blockers.iter();
+            if !blockers
+                .any(|blocker| blocker.kind == kind && blocker.channel.as_deref() == channel)
+            {
                 let scope = channel.unwrap_or("the fleet");
                 let message = format!("{} does not report {kind:?} for {scope}", agent.name);
                 found.push(Violation { invariant: "C8", at: check.at, message });
@@ -72,7 +74,7 @@ fn causes(
         let is_ahead = has_lasted(AHEAD_LATENCY, &|fleet, agent| {
             let recorded = agent.directive(channel).map_or(0, |directive| directive.generation);
             let mut serving =
-                fleet.same_side(agent).filter_map(|node| node.served(channel)?.serving);
+                fleet.same_side(agent).filter_map(|node| node.served_channel(channel)?.serving);
             serving.any(|(generation, _)| generation > recorded)
         });
         causes.push((state.is_revoked, BlockerKind::RevokedRecord, Some(*channel)));

@@ -7,9 +7,9 @@ use super::Violation;
 use super::c4_gates::PassedStep;
 use crate::timeline::{Outage, REPORT_LATENCY, RolloutResult, Timeline, before};
 
-/// A more recent outage may have begun after its canary reported the step as healthy. The leader may wait for
-/// another canary's games to report, and then for that canary's report.
-const AFFIRMATION_LATENCY: Duration = REPORT_LATENCY.saturating_add(Duration::from_secs(1));
+/// Outages more recent than this are ignored: they may have begun after the canary reported healthy, while
+/// the leader waited for another canary's games and then for that canary's report.
+const HEALTH_REPORT_LATENCY: Duration = REPORT_LATENCY.saturating_add(Duration::from_secs(1));
 
 /// Adds a violation for every step that passed without a healthy bake time, and every rollout that ended wrongly.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
@@ -17,7 +17,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
         let (target, bake) = (&step.directive.target, step.bake());
         let interrupts = |outage: &&Outage| {
             outage.digest == target.digest
-                && outage.from < before(step.at, AFFIRMATION_LATENCY)
+                && outage.from < before(step.at, HEALTH_REPORT_LATENCY)
                 && outage.until.is_none_or(|until| until > before(step.at, bake))
         };
         if let Some(outage) = timeline.outages.iter().rfind(interrupts) {

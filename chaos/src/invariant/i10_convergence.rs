@@ -7,7 +7,7 @@ use crate::history::{History, Observation};
 ///
 /// A history without final states is skipped, because its run did not wait for convergence.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
-    let settled = history.settled();
+    let settled = history.final_states();
     let mut states = settled.values().filter_map(|entry| match &entry.observation {
         Observation::Settled { node, root, vector, live } => {
             Some((entry.at, node, root, vector, live))

@@ -35,7 +35,7 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             _ => {}
         }
     }
-    for (node, entry) in history.settled() {
+    for (node, entry) in history.final_states() {
         let received = known.remove(&node).unwrap_or_default();
         for (rule, (order, _)) in &newest {
             if received.get(rule).is_none_or(|(known, _)| known < order) {

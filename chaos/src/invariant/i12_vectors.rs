@@ -6,14 +6,14 @@ use crate::history::{History, Observation, Quantity};
 /// Adds a violation for every node with more entries than its limit.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     for entry in history.entries() {
-        if let Observation::Usage { node, resource: Quantity::Entries(what), amount, limit } =
+        if let Observation::Usage { node, resource: Quantity::Entries(label), amount, limit } =
             &entry.observation
             && amount > limit
         {
             found.push(Violation {
                 invariant: "I12",
                 at: entry.at,
-                message: format!("node {node} has {amount} {what}, at most {limit} are alive"),
+                message: format!("node {node} has {amount} {label}, at most {limit} are alive"),
             });
         }
     }

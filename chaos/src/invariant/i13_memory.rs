@@ -3,17 +3,16 @@
 use super::Violation;
 use crate::history::{History, Observation, Quantity};
 
-/// Adds a violation for every measurement above its limit.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     for entry in history.entries() {
-        if let Observation::Usage { node, resource: Quantity::Bytes(what), amount, limit } =
+        if let Observation::Usage { node, resource: Quantity::Bytes(label), amount, limit } =
             &entry.observation
             && amount > limit
         {
             found.push(Violation {
                 invariant: "I13",
                 at: entry.at,
-                message: format!("node {node} holds {amount} bytes of {what}, limit {limit}"),
+                message: format!("node {node} holds {amount} bytes of {label}, limit {limit}"),
             });
         }
     }

@@ -1,13 +1,11 @@
 //! I14: wall clocks do not affect how nodes handle events.
 //!
-//! Compares the traces of two runs of one seed, one with clock jumps, instead of checking a
-//! history.
+//! Compares the traces of two runs of one seed, one with clock jumps, instead of checking a history.
 
 use cairn_gossip::Time;
 
 use super::Violation;
 
-/// Adds a violation when jumping clocks made a difference.
 pub fn check(seed: u64, steady: u64, jumping: u64, at: Time, found: &mut Vec<Violation>) {
     if steady != jumping {
         found.push(Violation {

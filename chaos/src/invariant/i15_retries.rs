@@ -3,7 +3,6 @@
 use super::Violation;
 use crate::history::{History, Observation};
 
-/// Adds a violation for every retry that caused a write.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     for entry in history.entries() {
         if let Observation::Retried { node, operation, writes } = &entry.observation

@@ -6,7 +6,6 @@ use cairn_gossip::Time;
 
 use super::Violation;
 
-/// Adds a violation when two runs of one seed differ.
 pub fn check(seed: u64, first: u64, second: u64, at: Time, found: &mut Vec<Violation>) {
     if first != second {
         found.push(Violation {

@@ -7,7 +7,6 @@ use cairn_gossip::Dot;
 use super::Violation;
 use crate::history::{History, Observation};
 
-/// Adds a violation for every id that was seen with a second payload.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut payloads: BTreeMap<Dot, u64> = BTreeMap::new();
     for entry in history.entries() {

@@ -7,7 +7,6 @@ use cairn_gossip::Dot;
 use super::Violation;
 use crate::history::{History, NodeIndex, Observation};
 
-/// Adds a violation for every retry that was answered with another id.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut first: BTreeMap<(NodeIndex, u128), Dot> = BTreeMap::new();
     for entry in history.entries() {

@@ -1,12 +1,10 @@
-//! I9: on a node, neither the accepted nor the live generation of a channel ever decreases, even across
-//! crashes.
+//! I9: a channel's accepted and live generations never decrease on a node, even across crashes.
 
 use std::collections::BTreeMap;
 
 use super::Violation;
 use crate::history::{History, NodeIndex, Observation};
 
-/// Adds a violation for every decrease.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut accepted: BTreeMap<(NodeIndex, &str), u64> = BTreeMap::new();
     let mut live: BTreeMap<(NodeIndex, &str), u64> = BTreeMap::new();

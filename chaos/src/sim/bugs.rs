@@ -66,8 +66,7 @@ pub struct SeededDefect {
     pub detection: Detection,
     /// Whether detection needs [`SimConfig::with_disasters`](super::SimConfig::with_disasters).
     pub needs_disasters: bool,
-    /// The seed at which the search starts. It detected the defect once, but any change to a core alters
-    /// every run.
+    /// The first seed to try. It detected the defect once, but any change to a core alters every run.
     pub seed: u64,
 }
 
@@ -335,7 +334,7 @@ pub const BUGS: [SeededDefect; 35] = [
 ];
 
 impl Bug {
-    pub(crate) fn in_gossip(bug: Option<Bug>) -> cairn_gossip::Defects {
+    pub(crate) fn gossip_defects(bug: Option<Bug>) -> cairn_gossip::Defects {
         let seeded = |defect| cairn_gossip::Defect::new(bug == Some(defect));
         cairn_gossip::Defects {
             dedupe_per_connection: seeded(Bug::DedupePerConnection),
@@ -348,8 +347,7 @@ impl Bug {
         }
     }
 
-    /// Returns the defect flags for `cairn-core` (consumers and activation).
-    pub(crate) fn in_core(bug: Option<Bug>) -> cairn_core::Defects {
+    pub(crate) fn core_defects(bug: Option<Bug>) -> cairn_core::Defects {
         let seeded = |defect| cairn_gossip::Defect::new(bug == Some(defect));
         cairn_core::Defects {
             ack_before_fsync: seeded(Bug::AckBeforeFsync),

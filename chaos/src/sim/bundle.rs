@@ -13,7 +13,7 @@ use super::trust::{OPERATOR, sign};
 struct Envelope {
     blobs: Vec<BlobRef>,
     /// Whether staging succeeds. A complete, signed bundle may still fail.
-    stages: bool,
+    is_stageable: bool,
     serial: u64,
 }
 
@@ -23,14 +23,14 @@ pub(crate) struct Bundle {
     pub(crate) head: BundleHead,
     pub(crate) envelope: Bytes,
     pub(crate) blobs: Vec<(BlobRef, Bytes)>,
-    pub(crate) stages: bool,
+    pub(crate) is_stageable: bool,
 }
 
 impl Bundle {
     /// Generates version `serial`. It shares some blobs with `previous`, like a hotfix.
     pub(crate) fn generate(
         serial: u64,
-        stages: bool,
+        is_stageable: bool,
         previous: Option<&Bundle>,
         rng: &mut Rng,
     ) -> Bundle {
@@ -47,13 +47,17 @@ impl Bundle {
             let bytes = Bytes::from(rng.bytes(length as usize));
             blobs.push(with_ref(bytes));
         }
-        Bundle::from_blobs(serial, stages, blobs)
+        Bundle::from_blobs(serial, is_stageable, blobs)
     }
 
     /// Builds and signs a version from `blobs`.
-    pub(crate) fn from_blobs(serial: u64, stages: bool, blobs: Vec<(BlobRef, Bytes)>) -> Bundle {
+    pub(crate) fn from_blobs(
+        serial: u64,
+        is_stageable: bool,
+        blobs: Vec<(BlobRef, Bytes)>,
+    ) -> Bundle {
         let envelope =
-            Envelope { blobs: blobs.iter().map(|(blob, _)| *blob).collect(), stages, serial };
+            Envelope { blobs: blobs.iter().map(|(blob, _)| *blob).collect(), is_stageable, serial };
         let envelope = Bytes::from(postcard::to_stdvec(&envelope).unwrap_or_default());
         let mut head = BundleHead {
             bundle: BundleRef {
@@ -67,7 +71,7 @@ impl Bundle {
             signature: Signature::default(),
         };
         head.signature = sign(&OPERATOR, &head.signed_bytes());
-        Bundle { head, envelope, blobs, stages }
+        Bundle { head, envelope, blobs, is_stageable }
     }
 }
 
@@ -120,7 +124,7 @@ pub(crate) fn stage(disk: &Disk, bundle: &Digest) -> Result<(), StageError> {
     };
     let lost = envelope.blobs.iter().filter(|blob| !is_intact(blob)).map(|blob| blob.digest);
     let lost: Vec<Digest> = lost.collect();
-    match envelope.stages {
+    match envelope.is_stageable {
         _ if !lost.is_empty() => Err(StageError::Lost(lost)),
         true => Ok(()),
         false => Err(StageError::Invalid("the smoke evaluation fails".to_owned())),

@@ -28,7 +28,7 @@ pub(crate) struct Consumer {
     /// The processed events as a version vector, for the checkers.
     processed: VersionVector,
     ack_planned: bool,
-    wake: u32,
+    wake_id: u32,
     /// Whether the consumer long-polls: it ends each session after [`POLL`] until the faults end.
     polls: bool,
     /// Whether this session has had no delivery.
@@ -115,7 +115,7 @@ impl World {
             cursor: None,
             processed: VersionVector::new(),
             ack_planned: false,
-            wake: 0,
+            wake_id: 0,
             polls: false,
             is_empty: true,
         });
@@ -135,10 +135,10 @@ impl World {
         self.lose_session(0);
     }
 
-    /// Replaces the first consumer by a new instance at the same node. The next call wakes the old one,
-    /// if that node has stored the change.
+    /// Replaces the first consumer with a new instance at the same node, as if it had hung. The next call
+    /// wakes the old instance, if that node has stored the change.
     pub(super) fn hang_or_wake(&mut self) -> bool {
-        let (session, consumer) = (self.request(), &mut self.consumers[0]);
+        let (session, consumer) = (self.next_request_id(), &mut self.consumers[0]);
         let Some((node, subscription)) = consumer.hung.take() else {
             let node = consumer.node;
             consumer.hung = consumer.is_streaming().then(|| (node, consumer.subscription()));
@@ -157,22 +157,21 @@ impl World {
 
     fn wake_consumer_in(&mut self, index: usize, delay: Duration) {
         let consumer = &mut self.consumers[index];
-        consumer.wake += 1;
-        let wake = consumer.wake;
+        consumer.wake_id += 1;
+        let wake = consumer.wake_id;
         self.after(delay, SimEvent::Consumer { index, wake });
     }
 
     /// Opens a session when there is none.
     pub(super) fn wake_consumer(&mut self, index: usize, wake: u32) {
-        if self.consumers[index].wake == wake && self.consumers[index].polls {
+        if self.consumers[index].wake_id == wake && self.consumers[index].polls {
             self.end_poll(index);
         }
         let consumer = &self.consumers[index];
-        if consumer.wake != wake || consumer.is_streaming() {
+        if consumer.wake_id != wake || consumer.is_streaming() {
             return;
         }
-        // After the faults end, retry at the same node: each node must detect permanent loss by its own
-        // timeout.
+        // After the faults end, stay at one node: each node detects permanent loss by its own timeout.
         if consumer.cursor_mode == CursorMode::WithEffect
             && !self.faults_ended
             && !consumer.is_pinned
@@ -186,7 +185,7 @@ impl World {
             self.wake_consumer_in(index, delay);
             return;
         }
-        let session = self.request();
+        let session = self.next_request_id();
         let consumer = &mut self.consumers[index];
         if let Some(older) = consumer.session.replace(session) {
             self.sessions.remove(&older);
@@ -238,7 +237,7 @@ impl World {
         }
     }
 
-    pub(super) fn opened(
+    pub(super) fn on_session_opened(
         &mut self,
         node: usize,
         session: SessionId,
@@ -293,7 +292,7 @@ impl World {
         }
     }
 
-    pub(super) fn closed(&mut self, session: SessionId, reason: &ConsumerError) {
+    pub(super) fn on_session_closed(&mut self, session: SessionId, reason: &ConsumerError) {
         let Some(index) = self.sessions.remove(&session) else {
             return;
         };
@@ -326,7 +325,7 @@ impl World {
         consumer.processed.advance(delivery.dot.stream, delivery.dot.seq);
         consumer.cursor = Some(delivery.cursor);
         consumer.is_empty = false;
-        let plan = !std::mem::replace(&mut consumer.ack_planned, true);
+        let needs_ack = !std::mem::replace(&mut consumer.ack_planned, true);
         self.last_progress = self.now;
         self.counts.delivered += 1;
         self.trace.fold(self.now, 14, index as u64, delivery.dot.seq ^ payload);
@@ -338,14 +337,14 @@ impl World {
             topic,
             key,
         });
-        if plan {
+        if needs_ack {
             let delay = Duration::from_millis(self.rng.between(1, 150));
             self.after(delay, SimEvent::AckNow { index, session });
         }
     }
 
     pub(super) fn ack_now(&mut self, index: usize, session: SessionId) {
-        let request = self.request();
+        let request = self.next_request_id();
         let consumer = &mut self.consumers[index];
         if consumer.session != Some(session) {
             return;
@@ -365,7 +364,7 @@ impl World {
         self.handle(node, ack);
     }
 
-    pub(super) fn acked(&mut self, node: usize, request: u64, is_stored: bool) {
+    pub(super) fn on_acked(&mut self, node: usize, request: u64, is_stored: bool) {
         let Some(sent) = self.acking.remove(&request) else {
             return;
         };
@@ -379,8 +378,7 @@ impl World {
         }
     }
 
-    /// Breaks a random session's connection. The node may detect it late, even after the consumer has
-    /// reconnected.
+    /// Breaks a random session's connection. The node may detect it late, even after a reconnect.
     pub(super) fn cut_session(&mut self, rng: &mut Rng) -> bool {
         let index = rng.below(self.consumers.len());
         let consumer = &self.consumers[index];

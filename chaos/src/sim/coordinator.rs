@@ -32,12 +32,10 @@ pub(crate) struct Coordinator {
     bundles: Vec<Bundle>,
     /// The channel's records, oldest first.
     records: Vec<ChannelRecord>,
-    /// The highest generation ever written.
-    highest: u64,
+    highest_generation: u64,
     /// Old batches that the observer sampled for replay.
     events: Vec<SignedBatch>,
-    /// Number of kill records written.
-    kills: u64,
+    kill_count: u64,
     /// The newest epoch that a leader signed.
     pub(crate) epoch: Epoch,
 }
@@ -57,7 +55,9 @@ impl Coordinator {
 
     /// Whether a bundle is known and stageable.
     pub(crate) fn is_valid(&self, digest: &Digest) -> bool {
-        self.bundles.iter().any(|bundle| bundle.head.bundle.digest == *digest && bundle.stages)
+        self.bundles
+            .iter()
+            .any(|bundle| bundle.head.bundle.digest == *digest && bundle.is_stageable)
     }
 
     pub(crate) fn blobs_of(&self, digest: &Digest) -> Vec<Digest> {
@@ -118,30 +118,30 @@ impl World {
     }
 
     /// Releases a new version, or rolls back to an older one.
-    pub(super) fn roll_out(&mut self, must_work: bool) -> bool {
+    pub(super) fn roll_out(&mut self, must_succeed: bool) -> bool {
         let Some(publisher) = self.random_live_node() else {
             return false;
         };
         // Without a write-back, the operator may write a stale generation that the fleet rejects.
-        if must_work || self.rng.percent(70) {
+        if must_succeed || self.rng.percent(70) {
             self.write_back();
         }
         let known = self.coordinator.bundles.len();
-        let is_rollback = !must_work && known > 1 && self.rng.percent(35);
+        let is_rollback = !must_succeed && known > 1 && self.rng.percent(35);
         let target = if is_rollback {
             // Nodes retain the versions in the directive chain; older ones would have to be republished.
             known - 1 - self.rng.below(known.min(3))
         } else {
-            let stages = must_work || !self.rng.percent(20);
+            let stages = must_succeed || !self.rng.percent(20);
             let before = self.coordinator.bundles.last();
             let bundle = Bundle::generate(known as u64, stages, before, &mut self.rng);
             self.coordinator.bundles.push(bundle);
             known
         };
-        let record = self.publish(publisher, target, must_work);
+        let record = self.publish(publisher, target, must_succeed);
         self.coordinator.records.extend(record.clone());
         // A record that is not announced now arrives with a later coordinator read.
-        if let Some(record) = record.filter(|_| must_work || self.rng.percent(90)) {
+        if let Some(record) = record.filter(|_| must_succeed || self.rng.percent(90)) {
             self.propose(publisher, record.clone());
             if self.rng.percent(40)
                 && let Some(second) = self.random_live_node()
@@ -154,7 +154,7 @@ impl World {
 
     /// Releases a version of `parts` fragments that differs from its predecessor in one byte. Returns its
     /// generation.
-    pub(super) fn hot_fix(&mut self, publisher: usize, parts: usize) -> u64 {
+    pub(super) fn release_hotfix(&mut self, publisher: usize, parts: usize) -> u64 {
         let known = self.coordinator.bundles.len();
         let mut blobs =
             self.coordinator.bundles.last().map_or(Vec::new(), |last| last.blobs.clone());
@@ -182,7 +182,7 @@ impl World {
                 self.handle_gossip(watcher, Input::Watched { record: record.clone(), trace: None });
             }
         }
-        self.coordinator.highest
+        self.coordinator.highest_generation
     }
 
     /// Releases two different versions from the same base generation at two nodes. One of them wins.
@@ -193,10 +193,10 @@ impl World {
             return false;
         }
         self.write_back();
-        let highest = self.coordinator.highest;
+        let highest = self.coordinator.highest_generation;
         let mut records = Vec::new();
         for node in [one, other] {
-            self.coordinator.highest = highest;
+            self.coordinator.highest_generation = highest;
             let known = self.coordinator.bundles.len();
             let before = self.coordinator.bundles.last();
             let bundle = Bundle::generate(known as u64, true, before, &mut self.rng);
@@ -213,7 +213,7 @@ impl World {
     /// Uploads a bundle to a node, and returns the signed record that makes it live.
     fn publish(&mut self, node: usize, target: usize, is_new: bool) -> Option<ChannelRecord> {
         let bundle = self.coordinator.bundles.get(target)?.clone();
-        let (head, stages) = (bundle.head.clone(), bundle.stages);
+        let (head, stages) = (bundle.head.clone(), bundle.is_stageable);
         let blobs = bundle.blobs.iter().map(|(blob, _)| *blob).collect();
         self.nodes[node].disk.add_bundle(&bundle);
         let digest = head.bundle.digest;
@@ -225,8 +225,8 @@ impl World {
         let coordinator = &mut self.coordinator;
         let known = coordinator.records.last().and_then(order_key).map_or(0, |(known, _)| known);
         // After a coordinator loss, the writer may not know the fleet's highest generation.
-        let generation = if is_new { coordinator.highest.max(known) } else { known } + 1;
-        coordinator.highest = coordinator.highest.max(generation);
+        let generation = if is_new { coordinator.highest_generation.max(known) } else { known } + 1;
+        coordinator.highest_generation = coordinator.highest_generation.max(generation);
         self.trace.fold(self.now, 16, node as u64, generation);
         self.trace.log(self.now, || {
             format!("generation {generation} through node {node}, stages: {stages}")
@@ -261,9 +261,9 @@ impl World {
         if !self.nodes[node].is_up() {
             return false;
         }
-        self.coordinator.kills += 1;
+        self.coordinator.kill_count += 1;
         let rule = RULES[rng.below(RULES.len())];
-        let notice = sign_kill(rule, self.coordinator.kills, rng.percent(60));
+        let notice = sign_kill(rule, self.coordinator.kill_count, rng.percent(60));
         self.handle_gossip(node, Input::Notice(notice));
         true
     }
@@ -293,7 +293,7 @@ impl World {
     }
 
     /// Returns the generation and bundle that must be live after convergence.
-    pub(super) fn newest(&self) -> Option<(u64, Digest)> {
+    pub(super) fn expected_version(&self) -> Option<(u64, Digest)> {
         let newest = self.coordinator.records.last()?.newest()?;
         let directive = Directive::decode(&newest.body).ok()?;
         Some((directive.generation, directive.target.digest))

@@ -67,8 +67,7 @@ impl World {
         if self.rng.percent(50) {
             // The replacements reach only each other.
             self.destroy(&nodes);
-            // If the faults ended first, the new consumer would subscribe while recent events are still in
-            // transit.
+            // Only while faults last: a later consumer would subscribe with recent events in transit.
             if self.now.plus(OUTAGE / 2) < Time::ZERO.plus(self.config.duration) {
                 self.add_successor(zone);
             }
@@ -129,9 +128,10 @@ impl World {
         for &node in nodes {
             self.stop(node);
             lost.join(&self.nodes[node].disk.events());
-            self.hosts += 1;
+            self.last_host += 1;
             self.counts.replaced += 1;
-            self.nodes[node].replace_disk(Disk::new(node_key(self.seed, self.hosts)), self.hosts);
+            self.nodes[node]
+                .replace_disk(Disk::new(node_key(self.seed, self.last_host)), self.last_host);
             self.publishers[node].change_agent();
             let downtime = self.rng.around(self.faults.down_for);
             self.after(downtime, SimEvent::Restart { node });

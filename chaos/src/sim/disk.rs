@@ -38,8 +38,7 @@ impl Change {
         matches!(self, Change::Replica(Write::Blob { .. } | Write::Envelope { .. }))
     }
 
-    /// Whether this change takes effect before it is written when the disk is full, because peers can resend
-    /// it.
+    /// Whether this change takes effect unwritten on a full disk, because peers can resend it.
     pub(crate) fn is_recoverable(&self) -> bool {
         use cairn_gossip::Write;
         match self {
@@ -71,8 +70,7 @@ pub(crate) struct Disk {
     pub(crate) is_full: bool,
     /// For seeded defects: writes are silently discarded.
     pub(crate) drops_writes: bool,
-    /// Number of process starts.
-    starts: u32,
+    start_count: u32,
     /// Headers are cached, because parsing them at every start would dominate a simulated month.
     log: VecDeque<(SignedBatch, BatchHeader)>,
     log_first: u64,
@@ -83,7 +81,7 @@ pub(crate) struct Disk {
     forwarded: VersionVector,
     lamport: u64,
     log_ages: Vec<(u64, Duration)>,
-    held: Option<u64>,
+    replicated_before: Option<u64>,
     notices: BTreeMap<(u8, String), Notice>,
     epoch_age: Duration,
     channels: BTreeMap<String, ChannelRecord>,
@@ -212,7 +210,7 @@ impl Disk {
             Change::Replica(Write::FetchedKeys(keys)) => self.fetched_keys.push(keys),
             Change::Replica(Write::Forwarded(events)) => self.forwarded = events,
             Change::Replica(Write::LogAges(ages)) => self.log_ages = ages,
-            Change::Replica(Write::Replicated { before }) => self.held = Some(before),
+            Change::Replica(Write::Replicated { before }) => self.replicated_before = Some(before),
             // The simulation never republishes dead-lettered events.
             Change::Replica(Write::DeadLetter { .. }) => {}
             Change::Replica(Write::Notice { kind, name, notice }) => {
@@ -272,9 +270,8 @@ impl Disk {
         self.envelopes.get(digest).or_else(|| self.blobs.get(digest))
     }
 
-    /// Returns the batch at log offset `local`.
-    pub(crate) fn batch(&self, local: u64) -> Option<&SignedBatch> {
-        let index = usize::try_from(local.checked_sub(self.log_first)?).ok()?;
+    pub(crate) fn batch(&self, position: u64) -> Option<&SignedBatch> {
+        let index = usize::try_from(position.checked_sub(self.log_first)?).ok()?;
         self.log.get(index).map(|(batch, _)| batch)
     }
 
@@ -293,10 +290,9 @@ impl Disk {
         self.log.len()
     }
 
-    /// Returns the state recovered at startup, and durably counts the start. `nonce` distinguishes copies of
-    /// a disk.
+    /// Returns the recovered state and counts the start. `nonce` distinguishes copies of a disk.
     pub(crate) fn recover(&mut self, nonce: u32) -> cairn_core::Recovered {
-        self.starts += 1;
+        self.start_count += 1;
         let bundles = self.envelopes.iter().filter_map(|(digest, envelope)| {
             Some(StoredBundle {
                 digest: *digest,
@@ -311,7 +307,7 @@ impl Disk {
         let replica = cairn_gossip::Recovered {
             node: NodeId::of_key(&self.key),
             former_ids: self.former_ids.clone(),
-            boot: id::boot(self.starts, nonce),
+            boot: id::boot(self.start_count, nonce),
             epoch_age: self.epoch_age,
             log_first: self.log_first,
             dropped: self.dropped.values().copied().collect(),
@@ -321,7 +317,7 @@ impl Disk {
             forwarded: self.forwarded.clone(),
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),
-            replicated_before: self.held,
+            replicated_before: self.replicated_before,
             log,
             channels: self.channels.clone(),
             notices: self.notices.values().cloned().collect(),

@@ -9,8 +9,8 @@ use super::rng::Rng;
 use super::trace::hash_bytes;
 use super::world::{SimEvent, World};
 
-/// Returns the key under which the history lists an event. A forwarded event without one is identified by its
-/// random payload, so that the checkers do not depend on the key that the node derives.
+/// Returns an event's key in the history. A forwarded event without a key is identified by its random
+/// payload, so that the checkers do not depend on the key that the node derives.
 pub(super) fn history_key(event: &Event, is_forwarded: bool) -> Option<EventKey> {
     let by_payload = || EventKey { scope: "payload".to_owned(), n: hash_bytes(&event.payload) };
     event.own_key().cloned().or_else(|| is_forwarded.then(by_payload))

@@ -11,8 +11,7 @@ use super::world::{SimEvent, World};
 const SILENCE_DELAY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(4));
 
 impl World {
-    /// Injects a scheduled fault. Its own seed selects the victims, so they stay the same in a shrunk
-    /// schedule.
+    /// Injects a scheduled fault. Its own seed selects the victims, so shrinking preserves them.
     pub(super) fn inject(&mut self, index: usize) {
         self.schedule_injection(index + 1);
         let InjectedFault { fault, seed, .. } = self.injections[index];
@@ -44,7 +43,7 @@ impl World {
             Fault::CutSession => self.cut_session(rng),
             Fault::Flood => self.flood(victim),
             Fault::Forgery => self.send_forgery(victim, rng),
-            Fault::Timer => self.fire(rng),
+            Fault::Timer => self.fire_timer(rng),
             Fault::Release => self.roll_out(false),
             Fault::ConcurrentRelease => self.release_concurrently(rng),
             Fault::RestoreBackup => self.coordinator.restore_backup(rng),
@@ -52,7 +51,7 @@ impl World {
             Fault::Kill => self.toggle_kill(other, rng),
             Fault::GameRead => {
                 let up = (0..count).filter(|node| self.nodes[*node].is_up());
-                up.collect::<Vec<_>>().into_iter().for_each(|node| self.read(node));
+                up.collect::<Vec<_>>().into_iter().for_each(|node| self.record_game_read(node));
                 true
             }
             Fault::Inspect => {
@@ -109,7 +108,7 @@ impl World {
                 && let Some(connection) = self.connection(one, other)
             {
                 let [first, second] = self.network.connections[connection].ends;
-                let blocked = |from: usize, to: usize| self.network.blocked(from, to);
+                let blocked = |from: usize, to: usize| self.network.is_blocked(from, to);
                 let lost = [blocked(first.node, second.node), blocked(second.node, first.node)];
                 self.disconnect(connection, lost, SILENCE_DELAY);
             }

@@ -1,5 +1,4 @@
-//! A node that sends forgeries: signed data with one byte changed. The other nodes must be
-//! unaffected.
+//! Forged frames: signed data with one byte changed, which must not affect the receiver.
 
 use cairn_gossip::{Frame, Input};
 
@@ -12,7 +11,7 @@ impl World {
     /// Sends a peer a recently sent frame with one bit flipped.
     pub(super) fn send_forgery(&mut self, sender: usize, rng: &mut Rng) -> bool {
         let links = self.nodes[sender].links.values();
-        let sent: Vec<Frame> = links.flat_map(|link| link.sent()).cloned().collect();
+        let sent: Vec<Frame> = links.flat_map(|link| link.recent_frames()).cloned().collect();
         let (to, index) = (rng.below(self.nodes.len()), rng.below(sent.len()));
         let (Some(connection), Some(frame)) = (self.connection(sender, to), sent.get(index)) else {
             return false;

@@ -27,7 +27,7 @@ impl World {
         self.after(delay, SimEvent::Staged { node, boot, channel, generation, digest });
     }
 
-    pub(super) fn staged(
+    pub(super) fn finish_staging(
         &mut self,
         index: usize,
         boot: u32,
@@ -65,12 +65,11 @@ impl World {
             }
             Err((_, detail)) => Err(fault("smoke", detail)),
         };
-        self.nodes[index].failures = 0;
+        self.nodes[index].staging_failures = 0;
         self.handle(index, Input::Staged { channel, generation, digest, result });
     }
 
-    /// Retries after a transient host failure without rejecting the version, unless it is no longer the
-    /// candidate.
+    /// Retries staging after a transient host failure, if the version is still the candidate.
     fn retry_staging(&mut self, index: usize, channel: String, generation: u64, digest: Digest) {
         let node = &mut self.nodes[index];
         let channels = node.agent.as_ref().map(|agent| agent.channels());
@@ -79,9 +78,10 @@ impl World {
         if !candidates.map(|one| (one.generation, one.digest)).any(|one| one == expected) {
             return;
         }
-        let backoff =
-            BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(node.failures)).min(BACKOFF_MAX);
-        node.failures += 1;
+        let backoff = BACKOFF_MIN
+            .saturating_mul(2_u32.saturating_pow(node.staging_failures))
+            .min(BACKOFF_MAX);
+        node.staging_failures += 1;
         let (node, boot) = (index, node.boot);
         self.after(backoff, SimEvent::Staged { node, boot, channel, generation, digest });
     }
@@ -134,7 +134,7 @@ impl World {
     }
 
     /// Records the permanent rejection of a candidate. The live version is unaffected.
-    pub(super) fn rejected(
+    pub(super) fn record_rejection(
         &mut self,
         index: usize,
         channel: String,
@@ -151,8 +151,7 @@ impl World {
         self.record(Observation::Rejected { node, channel, generation, target, is_valid });
     }
 
-    /// Records a game's read on this machine.
-    pub(super) fn read(&mut self, index: usize) {
+    pub(super) fn record_game_read(&mut self, index: usize) {
         let node = &self.nodes[index];
         let recorded = node.live.get(CHANNEL).map(|(_, digest)| *digest);
         let mapped = node.mapped.get(CHANNEL).copied();

@@ -30,9 +30,9 @@ impl World {
         true
     }
 
-    /// Destroys a host's disk, with any unreplicated data. Returns false if the host is down, during a
-    /// partition, or too soon after one or after another loss. Month and elastic runs have few other faults
-    /// and ignore the timing.
+    /// Destroys a host's disk, with any unreplicated data. Returns false if the host is down, the network is
+    /// partitioned, or [`LOSS_INTERVAL`] has not passed. Month and elastic runs have few other faults, and
+    /// check only the first condition.
     fn lose_disk(&mut self, index: usize) -> bool {
         let has_churn = self.config.epoch.is_some() || self.config.is_elastic;
         let is_too_soon = self.network.is_split() || self.now.since(self.last_loss) < LOSS_INTERVAL;
@@ -44,7 +44,7 @@ impl World {
         self.crash(index);
         self.end_game(index);
         self.record(Observation::Replaced { host: self.nodes[index].own.node });
-        self.hosts += 1;
+        self.last_host += 1;
         true
     }
 
@@ -53,8 +53,8 @@ impl World {
         let is_lost = self.lose_disk(index);
         if is_lost {
             self.counts.replaced += 1;
-            let disk = Disk::new(node_key(self.seed, self.hosts));
-            self.nodes[index].replace_disk(disk, self.hosts);
+            let disk = Disk::new(node_key(self.seed, self.last_host));
+            self.nodes[index].replace_disk(disk, self.last_host);
         }
         is_lost
     }
@@ -72,7 +72,7 @@ impl World {
         };
         let is_lost = self.lose_disk(index);
         if is_lost {
-            self.nodes[index].replace_disk(*snapshot, self.hosts);
+            self.nodes[index].replace_disk(*snapshot, self.last_host);
         }
         is_lost
     }
@@ -82,7 +82,7 @@ impl World {
         let is_lost = from != to && self.lose_disk(to);
         if is_lost {
             let disk = self.nodes[from].disk.copy();
-            self.nodes[to].replace_disk(disk, self.hosts);
+            self.nodes[to].replace_disk(disk, self.last_host);
         }
         is_lost
     }
@@ -136,9 +136,9 @@ impl World {
         for _ in 0..waiting {
             let delay = self.rng.duration(self.faults.disk_delay);
             let node = &mut self.nodes[index];
-            node.disk_free = node.disk_free.max(self.now).plus(delay);
-            node.caught_up = node.disk_free;
-            self.queue.add(node.disk_free, SimEvent::Synced { node: index, boot });
+            node.disk_busy_until = node.disk_busy_until.max(self.now).plus(delay);
+            node.backlog_synced_at = node.disk_busy_until;
+            self.queue.add(node.disk_busy_until, SimEvent::Synced { node: index, boot });
         }
     }
 

@@ -106,7 +106,7 @@ pub struct Counts {
     /// Frames redelivered after a reconnect.
     pub repeated: u64,
     /// Content requests dropped at the read limit.
-    pub unread: u64,
+    pub dropped_requests: u64,
     pub alarms: u64,
     /// Transactions that were handed to a disk.
     pub writes: u64,
@@ -135,7 +135,7 @@ impl Counts {
 
     /// Returns all counters except the injected faults, with their labels.
     #[must_use]
-    pub fn named(&self) -> Vec<(&'static str, u64)> {
+    pub fn labeled(&self) -> Vec<(&'static str, u64)> {
         let mut copy = *self;
         let fields = copy.fields().into_iter();
         fields.map(|(name, count)| (name, *count)).collect()
@@ -158,7 +158,7 @@ impl Counts {
             rejected,
             corrupted,
             repeated,
-            unread,
+            dropped_requests,
             alarms,
             writes,
             lost_writes,
@@ -184,7 +184,7 @@ impl Counts {
             ("rejected", rejected),
             ("corrupted", corrupted),
             ("repeated", repeated),
-            ("unread requests", unread),
+            ("unread requests", dropped_requests),
             ("alarms", alarms),
             ("writes", writes),
             ("lost writes", lost_writes),
@@ -201,7 +201,7 @@ impl Counts {
         for (sum, more) in self.injected.iter_mut().zip(other.injected) {
             *sum += more;
         }
-        for ((_, sum), (_, more)) in self.fields().into_iter().zip(other.named()) {
+        for ((_, sum), (_, more)) in self.fields().into_iter().zip(other.labeled()) {
             *sum += more;
         }
     }
@@ -210,7 +210,7 @@ impl Counts {
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts: Vec<String> =
-            self.named().iter().map(|(name, count)| format!("{name} {count}")).collect();
+            self.labeled().iter().map(|(name, count)| format!("{name} {count}")).collect();
         write!(f, "{}", parts.join(", "))
     }
 }

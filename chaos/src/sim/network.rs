@@ -61,8 +61,7 @@ impl Link {
         recent.map(|(_, packet)| packet).collect()
     }
 
-    /// Returns the recently sent frames.
-    pub(crate) fn sent(&self) -> impl Iterator<Item = &Frame> {
+    pub(crate) fn recent_frames(&self) -> impl Iterator<Item = &Frame> {
         self.recent.iter().map(|(_, packet)| &packet.frame)
     }
 
@@ -155,7 +154,7 @@ impl Network {
     }
 
     /// Accounts for a frame sent from `side` of connection `number`, and returns its arrival time.
-    pub(crate) fn carry(
+    pub(crate) fn transmit(
         &mut self,
         (number, side): (usize, usize),
         packet: &Packet,
@@ -173,13 +172,13 @@ impl Network {
     }
 
     /// Whether a partition blocks traffic from `from` to `to`.
-    pub(crate) fn blocked(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn is_blocked(&self, from: usize, to: usize) -> bool {
         let (from, to) = (self.side[from], self.side[to]);
         from != to && (!self.one_way || from > to)
     }
 
     /// Whether no connection can be opened between two nodes.
     pub(crate) fn is_separated(&self, one: usize, other: usize) -> bool {
-        self.blocked(one, other) || self.blocked(other, one)
+        self.is_blocked(one, other) || self.is_blocked(other, one)
     }
 }

@@ -45,11 +45,11 @@ pub(crate) struct Node {
     pub(crate) disk: Disk,
     pub(crate) snapshot: Option<Box<Disk>>,
     /// Time at which the last in-flight transaction becomes durable.
-    pub(crate) disk_free: Time,
+    pub(crate) disk_busy_until: Time,
     /// Number of transactions waiting for free disk space.
     pub(crate) waiting_syncs: u32,
     /// Time at which the last transaction delayed by a full disk becomes durable.
-    pub(crate) caught_up: Time,
+    pub(crate) backlog_synced_at: Time,
     pub(crate) next_sync_fails: bool,
     /// Offset of the process's monotonic clock from simulation time.
     pub(crate) clock_offset: Duration,
@@ -64,7 +64,7 @@ pub(crate) struct Node {
     /// Whether staging fails for lack of memory.
     pub(crate) is_out_of_memory: bool,
     /// Number of consecutive transient staging failures.
-    pub(crate) failures: u32,
+    pub(crate) staging_failures: u32,
     /// The images staged here, and whether each is intact.
     pub(crate) images: BTreeMap<Digest, bool>,
     /// Live generation and bundle, by channel.
@@ -103,9 +103,9 @@ impl Node {
             outbox_peak: 0,
             disk: Disk::new(key),
             snapshot: None,
-            disk_free: Time::ZERO,
+            disk_busy_until: Time::ZERO,
             waiting_syncs: 0,
-            caught_up: Time::ZERO,
+            backlog_synced_at: Time::ZERO,
             next_sync_fails: false,
             clock_offset: Duration::ZERO,
             wall_ahead_ms: 0,
@@ -113,7 +113,7 @@ impl Node {
             crash_on_write: false,
             crash_on_file: false,
             is_out_of_memory: false,
-            failures: 0,
+            staging_failures: 0,
             images: BTreeMap::new(),
             live: BTreeMap::new(),
             mapped: BTreeMap::new(),
@@ -142,7 +142,7 @@ impl Node {
     /// from peers after a crash, which the invariants cannot model, so the machine is exempt from crashes
     /// meanwhile.
     pub(crate) fn has_blocked_writes(&self, now: Time) -> bool {
-        self.disk.is_full || now <= self.caught_up
+        self.disk.is_full || now <= self.backlog_synced_at
     }
 
     /// Returns the process's monotonic time.
@@ -176,17 +176,16 @@ impl Node {
     }
 
     /// Returns the batch at a log offset, from the cache or from disk.
-    pub(crate) fn batch(&mut self, local: u64) -> Option<Arc<Batch>> {
-        if let Some(batch) = self.batches.get(&local) {
+    pub(crate) fn batch(&mut self, position: u64) -> Option<Arc<Batch>> {
+        if let Some(batch) = self.batches.get(&position) {
             return Some(Arc::clone(batch));
         }
-        let batch = Arc::new(self.disk.batch(local)?.batch().ok()?);
-        self.batches.insert(local, Arc::clone(&batch));
+        let batch = Arc::new(self.disk.batch(position)?.batch().ok()?);
+        self.batches.insert(position, Arc::clone(&batch));
         Some(batch)
     }
 
-    /// Clears all per-process state.
-    fn end(&mut self) {
+    fn clear_process_state(&mut self) {
         self.agent = None;
         self.batches.clear();
         self.inbox.clear();
@@ -208,7 +207,7 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     let seeds = [index + 1, index + 2].into_iter().map(|seed| seed % count);
     gossip.seeds = seeds.filter(|seed| *seed != index).map(address).collect();
     gossip.membership.active_view_max = faults.view_max;
-    gossip.defects = Bug::in_gossip(bug);
+    gossip.defects = Bug::gossip_defects(bug);
     if index >= faults.ephemeral_from {
         gossip = gossip.ephemeral();
     }
@@ -247,7 +246,7 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     if faults.loses_disks {
         config.cursor_lost_after = config.cursor_lost_after.min(cursor_lost_after);
     }
-    config.defects = Bug::in_core(bug);
+    config.defects = Bug::core_defects(bug);
     config
 }
 
@@ -272,7 +271,7 @@ impl World {
         let node = &mut self.nodes[index];
         node.boot += 1;
         node.clock_offset = clock_offset;
-        node.disk_free = now;
+        node.disk_busy_until = now;
         node.busy_until = now;
         node.sent_until = now;
         let recovered = node.disk.recover(nonce);
@@ -323,7 +322,7 @@ impl World {
         self.count_stats(index);
         let (now, rng) = (self.now, &mut self.rng);
         let node = &mut self.nodes[index];
-        node.end();
+        node.clear_process_state();
         // Images are a cache and are never synced.
         for is_intact in node.images.values_mut() {
             *is_intact &= !rng.percent(15);
@@ -341,8 +340,8 @@ impl World {
     /// Restarts a node under a new key, after it detected that its key was copied.
     pub(super) fn rotate_key(&mut self, index: usize) {
         self.crash(index);
-        self.hosts += 1;
-        let key = node_key(self.seed, self.hosts);
+        self.last_host += 1;
+        let key = node_key(self.seed, self.last_host);
         self.nodes[index].disk.retire_key(key);
         self.end_game(index);
     }

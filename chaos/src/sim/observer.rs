@@ -1,5 +1,4 @@
-//! An observer that periodically inspects the nodes: the size of their state, and whether their tries
-//! agree.
+//! Periodic inspection of the nodes: the size of their state, and whether their tries agree.
 
 use super::coordinator::EPOCHS_KEPT;
 use super::network::OUTBOX_BYTES_MAX;
@@ -19,7 +18,7 @@ impl World {
         }
         self.coordinator.save_batch(self.nodes[local].disk.oldest());
         for index in 0..self.nodes.len() {
-            self.largest.measure(&self.nodes[index]);
+            self.peak_sizes.measure(&self.nodes[index]);
             self.measure(index);
         }
     }

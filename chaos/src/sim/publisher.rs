@@ -26,7 +26,7 @@ struct Attempt {
     context: Option<(Cursor, VersionVector)>,
     level: Level,
     /// The previous event of the same ephemeral node.
-    after: Option<Dot>,
+    predecessor: Option<Dot>,
     /// Whether the event has been submitted before.
     is_retry: bool,
     /// Whether a response was dropped, so that the publisher retries an accepted event.
@@ -38,12 +38,12 @@ struct Attempt {
 pub(crate) struct Publisher {
     attempt: Option<Attempt>,
     /// Keys of fired timers that wait for the current attempt to end.
-    keys: Vec<u64>,
+    timer_keys: Vec<u64>,
     request: u64,
     /// The last event published at the current ephemeral node.
     last: Option<Dot>,
     /// Whether the last response identified the publish as a retry of an accepted event.
-    was_known: bool,
+    was_deduplicated: bool,
     /// Wakeup counter, which invalidates earlier scheduled wakeups.
     wake: u32,
 }
@@ -57,11 +57,11 @@ impl Publisher {
     /// Resets ordering after the node was replaced. Events are ordered only within one node.
     pub(crate) fn change_agent(&mut self) {
         self.last = None;
-        self.attempt.iter_mut().for_each(|attempt| attempt.after = None);
+        self.attempt.iter_mut().for_each(|attempt| attempt.predecessor = None);
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.attempt.is_none() && self.keys.is_empty()
+        self.attempt.is_none() && self.timer_keys.is_empty()
     }
 }
 
@@ -71,7 +71,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(4);
 const TIMER: &str = "timer";
 
 /// Number of events in a flood; more than the publish queue holds.
-const FLOOD: usize = 140;
+const FLOOD_EVENTS: usize = 140;
 
 /// Returns the cluster-wide key of a timer firing.
 fn timer_key(n: u64) -> EventKey {
@@ -87,7 +87,7 @@ impl World {
     }
 
     /// Fires a timer at one node or, as can happen after a failover, at two.
-    pub(super) fn fire(&mut self, rng: &mut Rng) -> bool {
+    pub(super) fn fire_timer(&mut self, rng: &mut Rng) -> bool {
         let key = timer_key(self.now.as_millis());
         let (n, topic) = (key.n, TIMER.to_owned());
         self.record(Observation::Due { key, topic });
@@ -108,7 +108,7 @@ impl World {
 
     /// Queues the key of a fired timer at a publisher.
     fn enqueue_key(&mut self, index: usize, n: u64, delay: Duration) {
-        self.publishers[index].keys.push(n);
+        self.publishers[index].timer_keys.push(n);
         if self.publishers[index].attempt.is_none() {
             self.wake_publisher_in(index, delay);
         }
@@ -119,8 +119,8 @@ impl World {
         if !self.nodes[index].is_up() || self.nodes[index].disk.is_full {
             return false;
         }
-        for _ in 0..FLOOD {
-            let request = self.request();
+        for _ in 0..FLOOD_EVENTS {
+            let request = self.next_request_id();
             let payload = Bytes::from(self.rng.bytes(12_000));
             let time_ms = self.wall_ms(index);
             let event = Event {
@@ -156,7 +156,7 @@ impl World {
         self.skip_late_keys(index);
         if self.publishers[index].attempt.is_none() {
             let is_absent = self.is_ephemeral(index) && !self.nodes[index].is_up();
-            if (self.faults_ended || is_absent) && self.publishers[index].keys.is_empty() {
+            if (self.faults_ended || is_absent) && self.publishers[index].timer_keys.is_empty() {
                 return;
             }
             let attempt = self.new_attempt(index);
@@ -174,7 +174,7 @@ impl World {
         let now = self.now;
         let is_late = |n: u64| now.since(Time::from_millis(n)) > retention;
         let publisher = &mut self.publishers[index];
-        let mut late: Vec<u64> = publisher.keys.extract_if(.., |n| is_late(*n)).collect();
+        let mut late: Vec<u64> = publisher.timer_keys.extract_if(.., |n| is_late(*n)).collect();
         let key = publisher.attempt.as_ref().and_then(|attempt| attempt.event.key.as_ref());
         if let Some(key) = key.filter(|key| is_late(key.n)) {
             late.push(key.n);
@@ -187,7 +187,7 @@ impl World {
 
     fn new_attempt(&mut self, index: usize) -> Attempt {
         let id = self.rng.bytes16();
-        let key = self.publishers[index].keys.pop();
+        let key = self.publishers[index].timer_keys.pop();
         let payload = match key {
             // A timer's payload is a pure function of the timer and the instant.
             Some(n) => n.to_le_bytes().to_vec(),
@@ -223,14 +223,14 @@ impl World {
             },
             context,
             level,
-            after: self.publishers[index].last,
+            predecessor: self.publishers[index].last,
             is_retry: false,
             lost_response: false,
         }
     }
 
     fn try_publish(&mut self, index: usize) {
-        let request = self.request();
+        let request = self.next_request_id();
         let time_ms = self.wall_ms(index);
         let loses_key = self.has(Bug::RetryWithoutItsKey);
         let loses_context = self.has(Bug::ContextIsIgnored);
@@ -263,9 +263,9 @@ impl World {
         self.publishing.insert(request, index);
         self.trace.fold(self.now, 12, index as u64, request);
         let writes = self.counts.writes;
-        self.publishers[index].was_known = false;
+        self.publishers[index].was_deduplicated = false;
         self.handle_gossip(index, Input::Publish(publish));
-        if std::mem::take(&mut self.publishers[index].was_known) {
+        if std::mem::take(&mut self.publishers[index].was_deduplicated) {
             let (node, writes) = (self.nodes[index].host, self.counts.writes - writes);
             self.record(Observation::Retried { node, operation: "a publish".to_owned(), writes });
         }
@@ -273,7 +273,7 @@ impl World {
 
     /// Handles a publish response. Runs while the node's outputs are performed, so it may only record and
     /// schedule.
-    pub(super) fn published(
+    pub(super) fn handle_published(
         &mut self,
         node: usize,
         request: u64,
@@ -304,9 +304,9 @@ impl World {
                 return self.wake_publisher_in(index, retry);
             }
         };
-        publisher.was_known = published.retry;
+        publisher.was_deduplicated = published.retry;
         let mut context = attempt.context.clone().unwrap_or_default().1;
-        attempt.after.iter().for_each(|dot| context.advance(dot.stream, dot.seq));
+        attempt.predecessor.iter().for_each(|dot| context.advance(dot.stream, dot.seq));
         publisher.last = (is_forwarded && self.config.has_disasters).then_some(published.dot);
         let observation = Observation::Published {
             node: self.nodes[node].host,
@@ -326,7 +326,7 @@ impl World {
         if !loses_response {
             publisher.attempt = None;
         }
-        let delay = if loses_response || !publisher.keys.is_empty() {
+        let delay = if loses_response || !publisher.timer_keys.is_empty() {
             Duration::from_millis(20)
         } else if self.rng.percent(10) {
             // Bursts share a group commit.
@@ -348,7 +348,6 @@ impl World {
         self.add_consumers();
     }
 
-    /// Returns the time of the last progress visible to a client.
     pub(super) fn quiet_since(&self) -> Time {
         self.last_progress
     }

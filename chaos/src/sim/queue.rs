@@ -14,12 +14,12 @@ pub(crate) struct Queue<T> {
     heap: BinaryHeap<Reverse<(Time, u64, u32)>>,
     slots: Vec<Option<T>>,
     free: Vec<u32>,
-    added: u64,
+    next_sequence: u64,
 }
 
 impl<T> Queue<T> {
     pub(crate) fn new() -> Queue<T> {
-        Queue { heap: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), added: 0 }
+        Queue { heap: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), next_sequence: 0 }
     }
 
     pub(crate) fn add(&mut self, at: Time, event: T) {
@@ -31,8 +31,8 @@ impl<T> Queue<T> {
             }
         };
         self.slots[slot as usize] = Some(event);
-        self.heap.push(Reverse((at, self.added, slot)));
-        self.added += 1;
+        self.heap.push(Reverse((at, self.next_sequence, slot)));
+        self.next_sequence += 1;
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -43,7 +43,6 @@ impl<T> Queue<T> {
         self.heap.peek().map(|Reverse((at, ..))| *at)
     }
 
-    /// Removes the next event and returns it with its time.
     pub(crate) fn pop(&mut self) -> Option<(Time, T)> {
         let Reverse((at, _, slot)) = self.heap.pop()?;
         self.free.push(slot);

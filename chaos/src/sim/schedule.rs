@@ -21,7 +21,7 @@ pub enum Fault {
     Snapshot,
     /// A disk reverts to its snapshot.
     Rewind,
-    /// A host starts with a copy of another one's disk.
+    /// A host starts with a copy of another host's disk.
     Clone,
     /// A stored file is damaged.
     BitRot,

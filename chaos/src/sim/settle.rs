@@ -48,7 +48,7 @@ impl World {
             );
             self.violate("I16", message);
         }
-        let newest = self.newest();
+        let newest = self.expected_version();
         for index in 0..self.nodes.len() {
             self.count_stats(index);
             let node = &self.nodes[index];

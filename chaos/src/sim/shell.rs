@@ -16,7 +16,7 @@ use super::schedule::Fault;
 use super::tap::Tapped;
 use super::trace::hash_bytes;
 use super::trust::read_kill;
-use super::world::{InFlightDelivery, SimEvent, World, persisted};
+use super::world::{InFlightDelivery, SimEvent, World, persisted_input};
 use crate::history::Observation;
 
 /// CPU time to process new data: a signature check and the submission of a write.
@@ -100,7 +100,9 @@ impl World {
                 let changes = writes.into_iter().map(Change::Agent).collect();
                 self.submit(index, Requester::Agent(ticket), changes);
             }
-            Output::Opened { session, cursor, gap } => self.opened(index, session, cursor, gap),
+            Output::Opened { session, cursor, gap } => {
+                self.on_session_opened(index, session, cursor, gap)
+            }
             Output::Closed { session, reason } => {
                 self.after(SESSION_LATENCY, SimEvent::Closed { session, reason })
             }
@@ -125,14 +127,14 @@ impl World {
                     SimEvent::Deliver { index: consumer, session, delivery: Box::new(message) };
                 self.after(SESSION_LATENCY, scheduled);
             }
-            Output::Acked { request, result } => self.acked(index, request, result.is_ok()),
+            Output::Acked { request, result } => self.on_acked(index, request, result.is_ok()),
             Output::Stage { channel, generation, digest } => {
                 self.stage(index, channel, generation, digest);
             }
             Output::Activate { channel, record } => self.activate(index, channel, record),
             Output::Rejected { channel, generation, digest, fault } => {
                 self.trace.log(self.now, || format!("node {index} rejects: {fault}"));
-                self.rejected(index, channel, generation, digest);
+                self.record_rejection(index, channel, generation, digest);
             }
         }
     }
@@ -148,7 +150,7 @@ impl World {
             Output::SendBlob { to, digest, offset, length, trace } => {
                 // Requests beyond the read limit are dropped, and the peer retries.
                 if !self.faults_ended && self.rng.percent(self.faults.unread_percent) {
-                    self.counts.unread += 1;
+                    self.counts.dropped_requests += 1;
                     return;
                 }
                 let content = self.nodes[index].disk.content(&digest);
@@ -180,8 +182,10 @@ impl World {
                 let changes = writes.into_iter().map(Change::Replica).collect();
                 self.submit(index, Requester::Replica(ticket), changes);
             }
-            Output::Delivered { position, batch, .. } => self.delivered(index, position, batch),
-            Output::Published { request, result } => self.published(index, request, result),
+            Output::Delivered { position, batch, .. } => {
+                self.record_delivery(index, position, batch)
+            }
+            Output::Published { request, result } => self.handle_published(index, request, result),
             Output::ChannelChanged { channel, directive, .. } => {
                 self.record(Observation::Accepted {
                     node: self.nodes[index].host,
@@ -246,7 +250,7 @@ impl World {
         }
     }
 
-    fn delivered(&mut self, index: usize, local: u64, batch: Arc<Batch>) {
+    fn record_delivery(&mut self, index: usize, position: u64, batch: Arc<Batch>) {
         let (now, own) = (self.now, self.nodes[index].own);
         let is_own = (batch.stream.origin, batch.stream.incarnation.boot) == (own.node, own.boot);
         if is_own && batch.first_seq == 1 {
@@ -257,7 +261,7 @@ impl World {
                 times.entry(batch.dot(offset)).or_default().push(now);
             }
         }
-        self.nodes[index].batches.insert(local, batch);
+        self.nodes[index].batches.insert(position, batch);
     }
 
     /// Applies a notice at a node, if it is a kill record.
@@ -281,7 +285,7 @@ impl World {
         if node.disk.is_full {
             if !ignores_full {
                 node.waiting_syncs += 1;
-                let (node, boot, input) = (index, node.boot, Box::new(persisted(requester)));
+                let (node, boot, input) = (index, node.boot, Box::new(persisted_input(requester)));
                 if is_recoverable {
                     self.after(Duration::ZERO, SimEvent::Completed { node, boot, input });
                 }
@@ -289,8 +293,8 @@ impl World {
             }
             node.disk.drops_writes = true;
         }
-        node.disk_free = node.disk_free.max(self.now).plus(delay);
-        let (at, boot) = (node.disk_free, node.boot);
+        node.disk_busy_until = node.disk_busy_until.max(self.now).plus(delay);
+        let (at, boot) = (node.disk_busy_until, node.boot);
         self.queue.add(at, SimEvent::Synced { node: index, boot });
         if is_target && std::mem::take(&mut self.nodes[index].crash_on_write) {
             let left = at.since(self.now);
@@ -299,7 +303,7 @@ impl World {
         }
     }
 
-    pub(super) fn synced(&mut self, index: usize, boot: u32) {
+    pub(super) fn complete_sync(&mut self, index: usize, boot: u32) {
         if !self.nodes[index].is_running(boot) {
             return;
         }
@@ -313,7 +317,7 @@ impl World {
             self.nodes[index].disk.drops_writes = true;
         }
         if let Some(requester) = self.nodes[index].disk.sync_one() {
-            self.handle(index, persisted(requester));
+            self.handle(index, persisted_input(requester));
         }
     }
 }

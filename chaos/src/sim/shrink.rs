@@ -18,7 +18,6 @@ pub struct Shrunk {
     pub violation: Violation,
     /// The remaining faults, with their indexes in the full schedule.
     pub injections: Vec<(usize, InjectedFault)>,
-    /// Length of the full schedule.
     pub original_len: usize,
 }
 
@@ -45,12 +44,12 @@ pub fn shrink(report: &Report, config: &SimConfig) -> Option<Shrunk> {
     };
     let all: Vec<(usize, InjectedFault)> =
         kept.iter().copied().zip(report.injections.clone()).collect();
-    let mut part = kept.len().div_ceil(2);
+    let mut chunk_len = kept.len().div_ceil(2);
     // Try removing ever smaller chunks, each once: a simplified ddmin.
-    'parts: while part > 0 {
+    'parts: while chunk_len > 0 {
         let mut at = 0;
         while at < kept.len() {
-            let end = (at + part).min(kept.len());
+            let end = (at + chunk_len).min(kept.len());
             let without = [&kept[..at], &kept[end..]].concat();
             let (still_fails, runs) = reproduces(&without);
             match still_fails {
@@ -61,7 +60,7 @@ pub fn shrink(report: &Report, config: &SimConfig) -> Option<Shrunk> {
                 break 'parts;
             }
         }
-        part = if part == 1 { 0 } else { part.div_ceil(2) };
+        chunk_len = if chunk_len == 1 { 0 } else { chunk_len.div_ceil(2) };
     }
     let injections = all.iter().filter(|(index, _)| kept.contains(index)).copied().collect();
     Some(Shrunk { seed: report.seed, violation, injections, original_len: all.len() })

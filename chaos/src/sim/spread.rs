@@ -35,14 +35,14 @@ pub struct Spread {
     pub seed: u64,
     pub nodes: usize,
     /// Time from the last start until every node had the full membership; `None` on timeout.
-    pub joined: Option<Duration>,
+    pub join_time: Option<Duration>,
     /// Cost of one idle second.
     pub idle: Cost,
     /// Results for each kind of update.
     pub waves: Vec<Wave>,
     /// Time for the survivors to converge on an event and a release after a fifth of the nodes failed at
     /// once; `None` on timeout.
-    pub converged: Option<Duration>,
+    pub recovery_time: Option<Duration>,
 }
 
 /// Mean traffic per node.
@@ -61,7 +61,7 @@ pub struct Wave {
     /// Number of nodes that never received an update.
     pub missed: usize,
     /// Latency until the update was durable at a node: p50, p99 and maximum.
-    pub times: [Duration; 3],
+    pub latencies: [Duration; 3],
     /// Cost of one update.
     pub cost: Cost,
 }
@@ -70,7 +70,7 @@ pub struct Wave {
 #[must_use]
 pub fn spread(seed: u64, nodes: u32) -> Spread {
     let config = SimConfig { nodes, ..SimConfig::default() };
-    let mut world = World::unstarted(seed, &config, Faults::regions(), Rng::new(seed, 1));
+    let mut world = World::with_stopped_nodes(seed, &config, Faults::regions(), Rng::new(seed, 1));
     // Disable background publishing.
     world.faults_ended = true;
     world.publishers.resize_with(world.nodes.len(), Publisher::default);
@@ -79,7 +79,7 @@ pub fn spread(seed: u64, nodes: u32) -> Spread {
         world.after(delay, SimEvent::Restart { node });
     }
     world.advance(START_PERIOD);
-    let joined = world.advance_until(JOIN_TIMEOUT, Duration::from_secs(2), |world| {
+    let join_time = world.advance_until(JOIN_TIMEOUT, Duration::from_secs(2), |world| {
         world.nodes.iter().all(|node| {
             let members = node.agent.as_ref().map(|agent| agent.replica().members().len());
             members == Some(world.nodes.len())
@@ -104,17 +104,17 @@ pub fn spread(seed: u64, nodes: u32) -> Spread {
     // Warm up: the first version has no base for a delta.
     let operator = [origins[0]; 3];
     for _ in 0..2 {
-        world.hot_fix(operator[0], FRAGMENTS);
+        world.release_hotfix(operator[0], FRAGMENTS);
         world.advance(WAVE_DURATION);
     }
     waves.push(world.wave("changed weight", NO_PAYLOAD, &idle, &operator, |world, node| {
-        world.time_release(|world| world.hot_fix(node, FRAGMENTS))
+        world.time_release(|world| world.release_hotfix(node, FRAGMENTS))
     }));
     waves.push(world.wave("rollback", NO_PAYLOAD, &idle, &operator, |world, node| {
         world.time_release(|world| world.roll_back(node))
     }));
-    let converged = world.time_recovery();
-    Spread { seed, nodes: world.nodes.len(), joined, idle, waves, converged }
+    let recovery_time = world.time_recovery();
+    Spread { seed, nodes: world.nodes.len(), join_time, idle, waves, recovery_time }
 }
 
 impl World {
@@ -126,8 +126,7 @@ impl World {
         self.now = end;
     }
 
-    /// Advances time until `condition` is true, checking every `step`. Returns the elapsed time, or `None` on
-    /// timeout.
+    /// Advances by `step` until `condition` is true. Returns the elapsed time, or `None` on timeout.
     fn advance_until(
         &mut self,
         timeout: Duration,
@@ -179,7 +178,7 @@ impl World {
         }
         all.sort_unstable();
         let at = |percent: usize| all.get((all.len() * percent / 100).min(all.len().max(1) - 1));
-        let times = [50, 99, 100].map(|percent| at(percent).copied().unwrap_or_default());
+        let latencies = [50, 99, 100].map(|percent| at(percent).copied().unwrap_or_default());
         let mut cost = self.cost(from.len() as f64);
         for (name, frames, bytes) in &mut cost.kinds {
             if let Some((_, idle_frames, idle_bytes)) = idle.kinds.iter().find(|one| one.0 == *name)
@@ -188,7 +187,7 @@ impl World {
                 *bytes -= idle_bytes * WAVE_DURATION.as_secs_f64();
             }
         }
-        Wave { name, missed, times, cost }
+        Wave { name, missed, latencies, cost }
     }
 
     fn publish_one(&mut self, node: usize, payload_bytes: usize) {
@@ -237,8 +236,7 @@ impl World {
         active.map(|entry| entry.at.since(started)).collect()
     }
 
-    /// Crashes a fifth of the nodes, publishes an event and a release at a survivor, and returns the
-    /// convergence time.
+    /// Crashes a fifth of the nodes, then times the convergence on a new event and release.
     fn time_recovery(&mut self) -> Option<Duration> {
         let mut survivors: Vec<usize> = (0..self.nodes.len()).collect();
         for _ in 0..self.nodes.len() / LOST_ONE_IN {
@@ -247,7 +245,7 @@ impl World {
         }
         let first = survivors.first().copied()?;
         self.publish_one(first, 500);
-        let generation = self.hot_fix(first, FRAGMENTS);
+        let generation = self.release_hotfix(first, FRAGMENTS);
         self.advance_until(CONVERGE_TIMEOUT, Duration::from_millis(250), |world| {
             let states = survivors.iter().filter_map(|node| {
                 let node = &world.nodes[*node];
@@ -288,11 +286,11 @@ impl fmt::Display for Spread {
             None => "never".to_owned(),
         };
         writeln!(f, "{} nodes in three regions, seed {}", self.nodes, self.seed)?;
-        writeln!(f, "membership complete after {}", seconds(self.joined))?;
+        writeln!(f, "membership complete after {}", seconds(self.join_time))?;
         let (frames, bytes) = self.idle.total();
         writeln!(f, "idle: {frames:.1} frames and {bytes:.0} B per second per node")?;
         write!(f, "{}", self.idle)?;
-        for Wave { name, missed, times: [p50, p99, last], cost } in &self.waves {
+        for Wave { name, missed, latencies: [p50, p99, last], cost } in &self.waves {
             let (frames, bytes) = cost.total();
             let [p50, p99, last] = [p50, p99, last].map(|time| time.as_millis());
             write!(f, "{name}: p50 {p50} ms, p99 {p99} ms, last {last} ms, {missed} missed; ")?;
@@ -303,6 +301,6 @@ impl fmt::Display for Spread {
             )?;
             write!(f, "{cost}")?;
         }
-        write!(f, "20 % of nodes failed: converged after {}", seconds(self.converged))
+        write!(f, "20 % of nodes failed: converged after {}", seconds(self.recovery_time))
     }
 }

@@ -10,7 +10,7 @@ pub(super) enum Tapped {
     Output(Box<Output>),
     /// A connection to a peer began or ended.
     Link(Peer),
-    /// A peer sent a digest heartbeat, which follows its kill switches.
+    /// A peer sent a digest heartbeat, so its kill switches have already arrived.
     Heartbeat(Peer),
 }
 

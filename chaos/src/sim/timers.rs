@@ -178,7 +178,7 @@ impl World {
             self.timers.leaders.insert(id, leader);
             if let Some(event) = event {
                 let publish = Publish {
-                    request: self.request(),
+                    request: self.next_request_id(),
                     event: Event { time_ms: self.wall_ms(index), ..event },
                     has_fleet_key: false,
                     context: None,

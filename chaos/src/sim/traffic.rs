@@ -73,7 +73,13 @@ impl World {
         self.after(delay, SimEvent::Dialled { node, boot, to, expected });
     }
 
-    pub(super) fn dialled(&mut self, node: usize, boot: u32, to: usize, expected: Option<Peer>) {
+    pub(super) fn complete_dial(
+        &mut self,
+        node: usize,
+        boot: u32,
+        to: usize,
+        expected: Option<Peer>,
+    ) {
         if !self.nodes[node].is_running(boot) {
             return;
         }
@@ -201,12 +207,12 @@ impl World {
         let wire_time = Duration::from_nanos(packet.bytes as u64 * self.faults.byte_nanos);
         let sent = self.now.max(node.busy_until).max(node.sent_until).plus(wire_time);
         node.sent_until = sent;
-        let at = self.network.carry((number, side), &packet, sent, latency);
+        let at = self.network.transmit((number, side), &packet, sent, latency);
         let packet = Box::new(packet);
         self.queue.add(at, SimEvent::Arrived { connection: number, side, packet });
     }
 
-    pub(super) fn arrived(&mut self, number: usize, side: usize, packet: Packet) {
+    pub(super) fn receive_packet(&mut self, number: usize, side: usize, packet: Packet) {
         let Connection { ends, lost, corrupts, .. } = &self.network.connections[number];
         let (from, to, is_bad) = (ends[side], ends[1 - side], *corrupts);
         if lost[side] || !self.nodes[to.node].is_running(to.boot) {
@@ -230,7 +236,7 @@ impl World {
             frame = self.round_trip(frame);
         }
         let path = (from.node * self.nodes.len() + to.node) as u64;
-        self.trace.fold(self.now, 9, path, kind(&frame.body));
+        self.trace.fold(self.now, 9, path, trace_hash(&frame.body));
         self.trace
             .log(self.now, || format!("{} -> {}: {}", from.node, to.node, abbreviate(&frame.body)));
         let input = Input::Received { from: from.peer, frame };
@@ -325,13 +331,13 @@ impl World {
     pub(super) fn send_events(&mut self, from: usize, to: Peer, mut batches: Vec<u64>) {
         if self.has(Bug::UnreadCountsAsSent) {
             let marked = &mut self.nodes[from].marked_sent;
-            batches.retain(|local| marked.insert((to, *local)));
+            batches.retain(|position| marked.insert((to, *position)));
             batches.truncate(READS_MAX);
         }
         let disk = &self.nodes[from].disk;
         // Batches that expired in the meantime are safe to skip.
         let batches: Vec<_> =
-            batches.iter().filter_map(|local| disk.batch(*local).cloned()).collect();
+            batches.iter().filter_map(|position| disk.batch(*position).cloned()).collect();
         for frame in pack_events(batches, true, true, None) {
             self.send(from, to, None, Class::Event, frame);
         }
@@ -425,7 +431,7 @@ fn needs_disk(body: &Body) -> bool {
     }
 }
 
-fn kind(body: &Body) -> u64 {
+fn trace_hash(body: &Body) -> u64 {
     match body {
         Body::Hello(_) => 0,
         Body::Swim(bytes) => 1 ^ hash_bytes(bytes),
@@ -444,7 +450,7 @@ fn kind(body: &Body) -> u64 {
         Body::BlobChunk { offset, .. } => 12 + (u64::from(*offset) << 8),
         Body::BlobNotFound { .. } => 13,
         Body::Durable(streams) => 15 + ((streams.len() as u64) << 8),
-        // For all other frames, the order and path that the trace already has are enough.
+        // For other frames, the order and path in the trace are enough.
         _ => 16,
     }
 }

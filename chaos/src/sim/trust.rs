@@ -1,5 +1,4 @@
-//! Signatures for simulations: a keyed hash, a thousand times cheaper than ed25519 and checked
-//! in the same places.
+//! Simulated signatures: a keyed hash, a thousand times cheaper than ed25519.
 
 use bytes::Bytes;
 use cairn_gossip::notice::Signed;

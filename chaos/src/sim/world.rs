@@ -27,7 +27,7 @@ use super::{Counts, Report};
 use crate::history::{History, Observation};
 use crate::invariant::Violation;
 
-/// A scheduled simulation event. One with a `boot` is ignored if that process has since ended.
+/// A scheduled simulation event. Events with a `boot` are ignored once that process has ended.
 #[derive(Debug)]
 pub(super) enum SimEvent {
     Timer {
@@ -147,8 +147,7 @@ pub(super) enum SimEvent {
     Settle,
 }
 
-/// Maximum mean number of events per node and virtual second; about ten is typical. Exceeding it fails the
-/// run.
+/// A run fails above this mean number of events per node and virtual second; ten is typical.
 const EVENT_RATE_MAX: u64 = 150;
 
 /// Maximum number of queued events per node. Exceeding it fails the run.
@@ -172,8 +171,7 @@ pub(super) struct World {
     pub(super) queue: Queue<SimEvent>,
     pub(super) network: Network,
     pub(super) nodes: Vec<Node>,
-    /// The number of the newest host.
-    pub(super) hosts: u32,
+    pub(super) last_host: u32,
     pub(super) publishers: Vec<Publisher>,
     pub(super) consumers: Vec<Consumer>,
     pub(super) coordinator: Coordinator,
@@ -197,7 +195,7 @@ pub(super) struct World {
     pub(super) history: History,
     pub(super) trace: Trace,
     pub(super) counts: Counts,
-    pub(super) largest: Sizes,
+    pub(super) peak_sizes: Sizes,
     pub(super) violations: Vec<Violation>,
     /// Reused between calls of a core.
     pub(super) outputs: Vec<cairn_core::Output>,
@@ -219,7 +217,7 @@ impl World {
             None if config.has_disasters => Faults::disasters(&mut rng),
             None => Faults::draw(&mut rng),
         };
-        let mut world = World::unstarted(seed, config, faults, rng);
+        let mut world = World::with_stopped_nodes(seed, config, faults, rng);
         for node in 0..world.nodes.len() {
             // Stagger the starts: early nodes must not depend on late ones.
             let is_sidecar = config.is_elastic && world.is_ephemeral(node);
@@ -237,7 +235,12 @@ impl World {
     }
 
     /// Creates a fleet whose nodes have not started.
-    pub(super) fn unstarted(seed: u64, config: &SimConfig, faults: Faults, rng: Rng) -> World {
+    pub(super) fn with_stopped_nodes(
+        seed: u64,
+        config: &SimConfig,
+        faults: Faults,
+        rng: Rng,
+    ) -> World {
         let nodes = config.nodes.max(1) as usize;
         let mut injections = schedule(seed, &faults.intervals, config.duration);
         if let Some(only) = &config.only {
@@ -254,7 +257,7 @@ impl World {
             queue: Queue::new(),
             network: Network::new(nodes),
             nodes: fleet,
-            hosts: nodes as u32 - 1,
+            last_host: nodes as u32 - 1,
             publishers: Vec::new(),
             consumers: Vec::new(),
             coordinator: Coordinator::default(),
@@ -273,7 +276,7 @@ impl World {
             history: History::new(),
             trace: Trace::new(seed, config.verbose),
             counts: Counts::default(),
-            largest: Sizes::default(),
+            peak_sizes: Sizes::default(),
             violations: Vec::new(),
             outputs: Vec::new(),
             tap: None,
@@ -303,7 +306,7 @@ impl World {
         self.history.record(self.now, observation);
     }
 
-    pub(super) fn request(&mut self) -> u64 {
+    pub(super) fn next_request_id(&mut self) -> u64 {
         self.requests += 1;
         self.requests
     }
@@ -336,7 +339,7 @@ impl World {
             events: self.events,
             injections: self.injections,
             counts: self.counts,
-            largest: self.largest,
+            largest: self.peak_sizes,
             history: self.history,
         }
     }
@@ -367,17 +370,17 @@ impl World {
                 }
             }
             SimEvent::Dialled { node, boot, to, expected } => {
-                self.dialled(node, boot, to, expected)
+                self.complete_dial(node, boot, to, expected)
             }
             SimEvent::Arrived { connection, side, packet } => {
-                self.arrived(connection, side, *packet)
+                self.receive_packet(connection, side, *packet)
             }
             SimEvent::Idle { node, boot } => self.drain_inbox(node, boot),
             SimEvent::IdleCheck { connection } => self.close_if_idle(connection),
             SimEvent::LinkEnded { end, peer, connection } => self.link_ended(end, peer, connection),
-            SimEvent::Synced { node, boot } => self.synced(node, boot),
+            SimEvent::Synced { node, boot } => self.complete_sync(node, boot),
             SimEvent::Staged { node, boot, channel, generation, digest } => {
-                self.staged(node, boot, channel, generation, digest)
+                self.finish_staging(node, boot, channel, generation, digest)
             }
             SimEvent::Mapped { node, boot, channel, digest } => {
                 if self.nodes[node].is_running(boot) {
@@ -392,7 +395,7 @@ impl World {
             }
             SimEvent::Read { node, boot } => {
                 if self.nodes[node].is_running(boot) {
-                    self.read(node);
+                    self.record_game_read(node);
                 }
             }
             SimEvent::Publisher { index, wake } => self.wake_publisher(index, wake),
@@ -400,7 +403,7 @@ impl World {
             SimEvent::Deliver { index, session, delivery } => {
                 self.deliver(index, session, *delivery)
             }
-            SimEvent::Closed { session, reason } => self.closed(session, &reason),
+            SimEvent::Closed { session, reason } => self.on_session_closed(session, &reason),
             SimEvent::AckNow { index, session } => self.ack_now(index, session),
             SimEvent::CloseSession { node, boot, session } => {
                 if self.nodes[node].is_running(boot) {
@@ -435,7 +438,7 @@ impl World {
 }
 
 /// Returns the input that reports a durable transaction to its requester.
-pub(super) fn persisted(requester: Requester) -> cairn_core::Input {
+pub(super) fn persisted_input(requester: Requester) -> cairn_core::Input {
     match requester {
         Requester::Replica(ticket) => cairn_gossip::Input::Persisted { ticket }.into(),
         Requester::Agent(ticket) => cairn_core::Input::Persisted { ticket },

@@ -110,10 +110,11 @@ impl Timeline {
         &self,
         process: ProcessId,
         (from, to): (Time, Time),
-        holds: impl Fn(&Snapshot, &NodeState) -> bool,
+        condition: impl Fn(&Snapshot, &NodeState) -> bool,
     ) -> bool {
-        let holds = |fleet: &Snapshot| fleet.node(process).is_some_and(|node| holds(fleet, node));
-        self.during(from, to).iter().all(holds)
+        let condition =
+            |fleet: &Snapshot| fleet.node(process).is_some_and(|node| condition(fleet, node));
+        self.during(from, to).iter().all(condition)
     }
 
     #[must_use]
@@ -131,21 +132,20 @@ impl Timeline {
         std::iter::successors(Some(write), |write| self.parent(write))
     }
 
-    /// Returns the earliest time at which a causally later unkill or expiry, or a revocation, ended a kill
-    /// switch.
+    /// Returns when a kill switch was first ended by a causally later unkill, expiry or revocation.
     #[must_use]
     pub fn kill_ended(&self, id: &Digest) -> Option<Time> {
         // A later kill replaces this one, so revoking that kill's signer ends both.
         let successors =
             self.kills.iter().filter(|one| one.id == *id || one.predecessors.contains(id));
-        successors.filter_map(|one| if one.off { one.revoked } else { Some(one.at) }).min()
+        successors.filter_map(|one| if one.disables { one.revoked_at } else { Some(one.at) }).min()
     }
 
     /// Whether the content of a desired version is known to be lost at a time.
     #[must_use]
     pub fn is_lost(&self, digest: &Digest, at: Time) -> bool {
-        let mut periods = self.content_losses.iter().filter(|gone| gone.digest == *digest);
-        periods.any(|gone| gone.from <= at && gone.until.is_none_or(|until| at < until))
+        let mut periods = self.content_losses.iter().filter(|loss| loss.digest == *digest);
+        periods.any(|loss| loss.from <= at && loss.until.is_none_or(|until| at < until))
     }
 
     /// Whether no partition began or ended from `from` to `to`.

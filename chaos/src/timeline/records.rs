@@ -24,8 +24,7 @@ pub enum Writer {
 /// A directive that etcd stored, or that an agent accepted as break-glass.
 #[derive(Clone, Debug)]
 pub struct Write {
-    /// Time of the decision.
-    pub decided: Time,
+    pub decided_at: Time,
     /// Time of the commit.
     pub at: Time,
     pub writer: Writer,
@@ -36,7 +35,8 @@ pub struct Write {
     pub id: Digest,
     /// The purpose of the originating command.
     pub purpose: Purpose,
-    /// Index of the replaced write, even in a revoked record, or of the reapplied break-glass rollback.
+    /// Index of the write that this one replaces (even if revoked), or of the break-glass rollback that it
+    /// reapplies.
     pub parent: Option<usize>,
     /// The channel's line afterwards.
     pub line: Line,
@@ -82,12 +82,11 @@ pub struct KillRecord {
     pub at: Time,
     /// Digest of the record's body.
     pub id: Digest,
-    /// Whether the record disables its rule.
-    pub off: bool,
+    pub disables: bool,
     /// The records that had reached the author's agent, directly or through their successors.
     pub predecessors: BTreeSet<Digest>,
     /// Time at which the signer was revoked, unless the revocation kept this record valid.
-    pub revoked: Option<Time>,
+    pub revoked_at: Option<Time>,
 }
 
 /// A canary rejected a version or failed a gate.
@@ -137,7 +136,7 @@ pub struct Command {
     pub series: u32,
     pub purpose: Purpose,
     /// The key holder, command line and agent, for messages.
-    pub line: String,
+    pub description: String,
     pub channel: &'static str,
     /// The agent that served the command.
     pub agent: ProcessId,
@@ -148,8 +147,7 @@ pub struct Command {
     pub message: String,
     /// `None` until the command has resolved its target.
     pub claim: Option<Claim>,
-    /// The nodes that the command reported as done.
-    pub counted: Vec<NodeId>,
+    pub reported_done: Vec<NodeId>,
     /// Set for an immediate rollback to a working, retained version, with a current key within its scope.
     pub rollback: Option<Rollback>,
     /// Whether the target version was missing from the agent's disk at the start.
@@ -158,8 +156,8 @@ pub struct Command {
 
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Command { number, line, channel, exit, message, .. } = self;
-        write!(f, "command {number} ({line}, {channel}) exited with {}", *exit as u8)?;
+        let Command { number, description, channel, exit, message, .. } = self;
+        write!(f, "command {number} ({description}, {channel}) exited with {}", *exit as u8)?;
         if message.is_empty() { Ok(()) } else { write!(f, " ({message})") }
     }
 }

@@ -99,7 +99,7 @@ pub struct ChannelState {
 impl NodeState {
     /// Returns a channel, if this node is configured to serve it.
     #[must_use]
-    pub fn served(&self, channel: &str) -> Option<&ChannelState> {
+    pub fn served_channel(&self, channel: &str) -> Option<&ChannelState> {
         self.channels.get(channel).filter(|state| state.is_served)
     }
 
@@ -112,19 +112,20 @@ impl NodeState {
     /// Whether the node's games read this version.
     #[must_use]
     pub fn serves(&self, channel: &str, digest: &Digest) -> bool {
-        let serving = self.served(channel).and_then(|state| state.serving);
+        let serving = self.served_channel(channel).and_then(|state| state.serving);
         serving.is_some_and(|(_, served)| served == *digest)
     }
 
     #[must_use]
     pub fn disables(&self, channel: &str, rule: &str) -> bool {
-        self.served(channel).is_some_and(|state| state.disabled.iter().any(|name| name == rule))
+        self.served_channel(channel)
+            .is_some_and(|state| state.disabled.iter().any(|name| name == rule))
     }
 
     /// Whether the node can be a canary on a channel.
     #[must_use]
     pub fn is_eligible(&self, channel: &str) -> bool {
-        self.has_games && self.served(channel).is_some()
+        self.has_games && self.served_channel(channel).is_some()
     }
 
     /// Whether the node takes part in the current step of a rollout.

@@ -32,12 +32,11 @@ pub struct StoredRecord {
 #[derive(Clone, Debug)]
 pub struct Decision {
     pub subject: Subject,
-    /// Time of the decision.
-    pub made: Time,
+    pub decided_at: Time,
     /// Time at which the command exited.
-    pub acknowledged: Time,
+    pub acknowledged_at: Time,
     /// Time at which the command, or a later `status` at its agent, reported the decision as durable.
-    pub durable: Option<Time>,
+    pub durable_at: Option<Time>,
 }
 
 #[derive(Clone, Debug)]
@@ -71,7 +70,7 @@ pub enum Lost {
         /// The versions that were complete in etcd then, and that no node rejects.
         archived: BTreeSet<Digest>,
         /// A host that was powered off, and returns with its disk.
-        spared: Option<NodeId>,
+        spared_host: Option<NodeId>,
     },
 }
 

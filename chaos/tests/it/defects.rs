@@ -24,30 +24,30 @@ fn duplicate_and_loss_defects_are_detected() {
 }
 
 /// Split, so that a test runner keeps every core busy.
-fn part(index: usize) {
+fn check_shard(index: usize) {
     BUGS.iter().skip(index).step_by(4).for_each(assert_detected);
 }
 
 #[test]
 #[ignore = "slow: a search for each defect"]
 fn defects_are_detected_part_1_of_4() {
-    part(0);
+    check_shard(0);
 }
 
 #[test]
 #[ignore = "slow: a search for each defect"]
 fn defects_are_detected_part_2_of_4() {
-    part(1);
+    check_shard(1);
 }
 
 #[test]
 #[ignore = "slow: a search for each defect"]
 fn defects_are_detected_part_3_of_4() {
-    part(2);
+    check_shard(2);
 }
 
 #[test]
 #[ignore = "slow: a search for each defect"]
 fn defects_are_detected_part_4_of_4() {
-    part(3);
+    check_shard(3);
 }

@@ -1,5 +1,4 @@
-//! The integration tests, in one binary because each additional binary links all dependencies
-//! again.
+//! The integration tests, in one binary to save link time.
 //!
 //! `cargo test` runs a few seeds without optimisation. `cargo xtask verify` runs the ignored sweeps
 //! with the `sim` profile.

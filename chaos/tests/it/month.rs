@@ -19,7 +19,7 @@ const EPOCHS_KEPT: usize = 8;
 /// Returns the limits on node state. 5,000 restarts and 2,000 replaced hosts in 30 days are 20 incarnations
 /// and 6 hosts per two hours. The run has slightly more of both, and each of six nodes starts an incarnation
 /// per epoch.
-fn allowed(epoch: Duration) -> Sizes {
+fn size_limits(epoch: Duration) -> Sizes {
     let epochs = usize::try_from(epoch.as_secs() / SHORT.as_secs()).expect("the ratio fits");
     // With long epochs the workload replaces a host every 700 s, to make up for the weeks in which some are offline.
     let replaced = if epoch > SHORT { 10 } else { 8 };
@@ -38,8 +38,8 @@ fn allowed(epoch: Duration) -> Sizes {
     }
 }
 
-fn exceeded(report: &Report, epoch: Duration) -> Vec<&'static str> {
-    let (peak, allowed) = (report.largest, allowed(epoch));
+fn exceeded_limits(report: &Report, epoch: Duration) -> Vec<&'static str> {
+    let (peak, allowed) = (report.largest, size_limits(epoch));
     [
         ("vector", peak.vector > allowed.vector),
         ("cursor", peak.cursor > allowed.cursor),
@@ -62,7 +62,7 @@ fn check_month(epoch: Duration) {
     assert!(crashes - replaced >= 5_000, "{crashes} crashes, {replaced} of them permanent");
     assert!(replaced >= 2_000, "{replaced} replaced hosts");
     assert!(report.counts.expired > 0, "no expired batch was replayed");
-    assert_eq!(exceeded(&report, epoch), [""; 0], "{:?}", report.largest);
+    assert_eq!(exceeded_limits(&report, epoch), [""; 0], "{:?}", report.largest);
 }
 
 #[test]
@@ -83,6 +83,6 @@ fn state_stays_bounded_with_production_epochs() {
 fn state_exceeds_limits_without_epochs() {
     let duration = SHORT * 14;
     let report = run(1, &SimConfig { duration, has_leader: false, ..SimConfig::month(SHORT) });
-    let exceeded = exceeded(&report, SHORT);
+    let exceeded = exceeded_limits(&report, SHORT);
     assert!(exceeded.contains(&"vector") && exceeded.contains(&"cursor"), "{:?}", report.largest);
 }

@@ -1,5 +1,4 @@
-//! Simulates several hundred five-node fleets, for five or ten virtual minutes each, and expects no
-//! violation.
+//! Simulates several hundred five-node fleets, for five or ten virtual minutes each.
 //!
 //! Split into parts so that a test runner keeps every core busy.
 
@@ -64,7 +63,7 @@ fn seeds_with_disasters() {
     assert!(injected.iter().all(|count| *count > 10), "{injected:?}");
 }
 
-fn part(index: u64) {
+fn check_shard(index: u64) {
     let (first, end) = (SEEDS * index / PARTS, SEEDS * (index + 1) / PARTS);
     let counts = sweep(first..end);
     // Check coverage: every kind of fault and of work must have occurred.
@@ -75,7 +74,7 @@ fn part(index: u64) {
             counts.injected[fault]
         );
     }
-    for (name, count) in counts.named() {
+    for (name, count) in counts.labeled() {
         let minimum = match name {
             "alarms" | "replaced hosts" => 0,
             // Rare: the power must fail inside one of the few writes of files.
@@ -91,47 +90,47 @@ fn part(index: u64) {
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_part_1_of_8() {
-    part(0);
+    check_shard(0);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_part_2_of_8() {
-    part(1);
+    check_shard(1);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_part_3_of_8() {
-    part(2);
+    check_shard(2);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_part_4_of_8() {
-    part(3);
+    check_shard(3);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_part_5_of_8() {
-    part(4);
+    check_shard(4);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_part_6_of_8() {
-    part(5);
+    check_shard(5);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_part_7_of_8() {
-    part(6);
+    check_shard(6);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_part_8_of_8() {
-    part(7);
+    check_shard(7);
 }

@@ -11,7 +11,7 @@ use cairn_chaos::sim::spread;
 fn updates_reach_every_node_in_three_regions_about_once() {
     let spread = spread(1, 60);
     println!("{spread}");
-    assert!(spread.joined.is_some(), "membership never converged");
+    assert!(spread.join_time.is_some(), "membership never converged");
     for wave in &spread.waves {
         assert_eq!(wave.missed, 0, "{}", wave.name);
     }
@@ -19,6 +19,6 @@ fn updates_reach_every_node_in_three_regions_about_once() {
     let sends = next.expect("the `next event` wave").cost.payloads;
     assert!(sends <= 1.5, "a node sent the payload {sends:.2} times");
     assert!(spread.idle.total().1 <= 300.0, "{}", spread.idle);
-    let converged = spread.converged.expect("the survivors converge");
+    let converged = spread.recovery_time.expect("the survivors converge");
     assert!(converged <= Duration::from_secs(30), "{converged:?}");
 }

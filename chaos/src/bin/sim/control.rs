@@ -8,7 +8,6 @@ use cairn_chaos::sim::control::{self, BUGS, Config, Coverage, SeededDefect};
 
 use crate::{DEFECT_SEEDS_MAX, Options, Task};
 
-/// Looks up a seeded defect by name.
 pub(crate) fn find_defect(name: &str) -> Result<&'static SeededDefect, String> {
     BUGS.iter().find(|defect| defect.name == name).ok_or_else(|| {
         let known: Vec<&str> = BUGS.iter().map(|defect| defect.name).collect();
@@ -16,7 +15,6 @@ pub(crate) fn find_defect(name: &str) -> Result<&'static SeededDefect, String> {
     })
 }
 
-/// Runs the task selected on the command line.
 pub(crate) fn run(options: &Options) -> ExitCode {
     let default = Config::default();
     let config = Config {
@@ -89,7 +87,7 @@ fn work(options: &Options, config: &Config, next: &AtomicU64) -> Total {
         }
         if !report.violations.is_empty() {
             total.failed_count += 1;
-            println!("{report}{}", repeat_options(options));
+            println!("{report}{}", replay_flags(options));
             if options.control_defect.is_some() {
                 next.store(options.end, Ordering::Relaxed);
             }
@@ -97,7 +95,7 @@ fn work(options: &Options, config: &Config, next: &AtomicU64) -> Total {
     }
 }
 
-fn repeat_options(options: &Options) -> String {
+fn replay_flags(options: &Options) -> String {
     let nodes = options.nodes.map(|nodes| format!(" --nodes {nodes}"));
     let minutes =
         options.duration.map(|duration| format!(" --minutes {}", duration.as_secs() / 60));

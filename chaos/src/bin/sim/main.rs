@@ -66,7 +66,7 @@ struct Options {
     config: SimConfig,
 }
 
-fn options() -> Result<Options, String> {
+fn parse_options() -> Result<Options, String> {
     let mut seeds = None;
     let mut options = Options {
         task: Task::Check,
@@ -105,7 +105,7 @@ fn options() -> Result<Options, String> {
             _ => {
                 let value =
                     arguments.next().ok_or_else(|| format!("{argument} requires a value"))?;
-                option(&mut options, &mut seeds, &argument, &value)?;
+                parse_option(&mut options, &mut seeds, &argument, &value)?;
             }
         }
     }
@@ -123,7 +123,7 @@ fn options() -> Result<Options, String> {
     Ok(options)
 }
 
-fn option(
+fn parse_option(
     options: &mut Options,
     seeds: &mut Option<(u64, u64)>,
     argument: &str,
@@ -221,7 +221,7 @@ fn work(options: &Options, next: &AtomicU64) -> Total {
 }
 
 fn main() -> ExitCode {
-    let options = match options() {
+    let options = match parse_options() {
         Ok(options) => options,
         Err(message) => {
             if !message.is_empty() {
@@ -260,7 +260,7 @@ fn check(options: &Options) -> ExitCode {
     let wall = started.elapsed().as_secs_f64();
     total.failed.sort_by_key(|report| report.seed);
     for report in &total.failed {
-        println!("{report}{}", repeat_options(options));
+        println!("{report}{}", replay_flags(options));
     }
     // Only a violation that appears in a single run can be shrunk.
     let can_shrink = options.defect.is_none_or(|defect| defect.detection == Detection::InOneRun);
@@ -269,7 +269,7 @@ fn check(options: &Options) -> ExitCode {
         && let Some(report) = total.failed.first()
         && let Some(shrunk) = sim::shrink(report, &options.config)
     {
-        println!("{shrunk}{}", repeat_options(options));
+        println!("{shrunk}{}", replay_flags(options));
     }
     if options.is_single {
         let report = sim_hash(options);
@@ -296,7 +296,7 @@ fn check(options: &Options) -> ExitCode {
 fn print_spread_rows(spread: &Spread) {
     let nodes = spread.nodes;
     for wave in &spread.waves {
-        let [_, p99, last] = wave.times.map(|time| time.as_millis());
+        let [_, p99, last] = wave.latencies.map(|time| time.as_millis());
         let mut cells = format!("p99 {p99} ms, max {last} ms");
         if wave.missed > 0 {
             cells += &format!(", {} missed", wave.missed);
@@ -306,7 +306,7 @@ fn print_spread_rows(spread: &Spread) {
         }
         println!("figure: {nodes} nodes: {} | {cells}", wave.name);
     }
-    let converged = spread.converged.map_or("never".to_owned(), |time| format!("{time:?}"));
+    let converged = spread.recovery_time.map_or("never".to_owned(), |time| format!("{time:?}"));
     println!("figure: {nodes} nodes: convergence after a fifth is lost | {converged}");
 }
 
@@ -350,7 +350,7 @@ fn sim_hash(options: &Options) -> u64 {
     sim::run(options.first, &config).trace_hash
 }
 
-fn repeat_options(options: &Options) -> String {
+fn replay_flags(options: &Options) -> String {
     let mut text = String::new();
     if let Some(nodes) = options.nodes {
         text += &format!(" --nodes {nodes}");

@@ -56,7 +56,6 @@ pub struct SeededDefect {
     pub bug: Bug,
     /// The name on the command line.
     pub name: &'static str,
-    /// The invariant that the defect must violate.
     pub violates: &'static str,
     /// The first seed to try. With games, the seed also selects the scenario.
     pub seed: u64,

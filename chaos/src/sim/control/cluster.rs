@@ -160,7 +160,7 @@ impl Cluster {
     pub(super) fn vacant(seed: u64, config: &Config, environment: Faults, mut rng: Rng) -> Cluster {
         let nodes = config.nodes_max.max(1) + 1;
         let sizes = SimConfig { nodes, ..SimConfig::default() };
-        let mut world = World::unstarted(seed, &sizes, environment, Rng::new(seed, 1));
+        let mut world = World::with_stopped_nodes(seed, &sizes, environment, Rng::new(seed, 1));
         world.tap = Some(Default::default());
         world.ignores_fleets = config.bug == Some(Bug::HandshakeIgnoresFleet);
         Cluster {
@@ -235,7 +235,7 @@ impl Cluster {
             Event::Publish(publish) => self.poll_publish(*publish),
             Event::Confirm { agent, index } => self.confirm(agent, index),
             Event::Frame => {}
-            Event::Work => self.work(),
+            Event::Work => self.run_workload(),
             Event::Repeat(series, request) => self.repeat(series, *request),
             Event::Emergency => self.emergency(),
             Event::Helm => self.run_helm(),
@@ -262,11 +262,13 @@ impl Cluster {
             ProcessEvent::Pass(pass) => self.run_pass(slot, pass),
             ProcessEvent::Restore(digest) => self.restore_content(slot, digest),
             ProcessEvent::Staged { channel, generation, digest } => {
-                self.staged(slot, channel, generation, digest)
+                self.on_staged(slot, channel, generation, digest)
             }
-            ProcessEvent::GateFails { channel, digest } => self.gate_fails(slot, channel, digest),
+            ProcessEvent::GateFails { channel, digest } => {
+                self.start_gate_failure(slot, channel, digest)
+            }
             ProcessEvent::GateFailed { channel, digest } => {
-                self.gate_failed(slot, &channel, digest)
+                self.sample_gate_failure(slot, &channel, digest)
             }
             ProcessEvent::Leave { restarts } => self.leave(slot, restarts),
             ProcessEvent::Exit { restarts } => self.exit(slot, restarts),
@@ -278,7 +280,7 @@ impl Cluster {
         self.queue.add(self.world.now.plus(delay), event);
     }
 
-    pub(super) fn after_at(&mut self, delay: Duration, slot: usize, event: ProcessEvent) {
+    pub(super) fn schedule_on(&mut self, delay: Duration, slot: usize, event: ProcessEvent) {
         if let Some(process) = self.processes[slot].as_ref().map(Process::id) {
             self.after(delay, Event::At(slot, process, event));
         }

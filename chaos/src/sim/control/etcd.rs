@@ -104,7 +104,6 @@ impl Etcd {
         self.backup = Some(self.data.clone());
     }
 
-    /// Returns the latest backup.
     pub(super) fn backup(&self) -> Option<Data> {
         self.backup.clone()
     }
@@ -116,7 +115,7 @@ impl Etcd {
     }
 
     /// Stores a record, if the channel's entry still has the `expected` revision.
-    pub(super) fn swap(
+    pub(super) fn compare_and_swap(
         &mut self,
         channel: &str,
         expected: Option<u64>,

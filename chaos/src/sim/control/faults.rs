@@ -226,7 +226,7 @@ impl Cluster {
         let holder =
             if self.rng.percent(20) { Holder::Controller } else { self.pick(&Holder::ALL)? };
         self.keys.revoke(holder, keep);
-        self.observer.revoked(self.world.now, &self.keys);
+        self.observer.mark_revoked(self.world.now, &self.keys);
         self.log(format!("key list {} revokes {holder:?}", self.keys.serial));
         self.send_keys(slot);
         if holder == Holder::Controller {

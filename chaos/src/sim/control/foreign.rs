@@ -50,7 +50,7 @@ impl Cluster {
         disk.sync_one();
         self.start(slot);
         let stay = self.millis(8_000, 25_000);
-        self.after_at(stay, slot, ProcessEvent::Exit { restarts: false });
+        self.schedule_on(stay, slot, ProcessEvent::Exit { restarts: false });
         Some(())
     }
 

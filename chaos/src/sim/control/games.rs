@@ -22,10 +22,16 @@ impl Cluster {
         let is_cached = self.world.nodes[slot].images.contains_key(&digest);
         let (fastest, slowest) = self.world.faults.stage_delay;
         let delay = self.rng.duration((fastest, if is_cached { fastest } else { slowest }));
-        self.after_at(delay, slot, ProcessEvent::Staged { channel, generation, digest });
+        self.schedule_on(delay, slot, ProcessEvent::Staged { channel, generation, digest });
     }
 
-    pub(super) fn staged(&mut self, slot: usize, channel: String, generation: u64, digest: Digest) {
+    pub(super) fn on_staged(
+        &mut self,
+        slot: usize,
+        channel: String,
+        generation: u64,
+        digest: Digest,
+    ) {
         self.world.nodes[slot].images.insert(digest, true);
         let result = match self.flaw(slot, &digest) {
             Some(Flaw::Rejected) => Err(StageFault {
@@ -53,7 +59,7 @@ impl Cluster {
             "{} serves {} at {generation} on {channel}",
             process.truth.name, record.version
         );
-        if let Some(truth) = process.truth_of(&channel) {
+        if let Some(truth) = process.truth_mut(&channel) {
             truth.serving = Some((generation, digest));
             let desired = truth.directive.as_ref().map(|directive| directive.target.digest);
             if desired.is_some_and(|one| self.observer.timeline.is_lost(&one, self.world.now)) {
@@ -65,17 +71,17 @@ impl Cluster {
             process.host.failing_until.remove(&channel);
             process.host.serving_since.insert(channel.clone(), self.world.now);
             let delay = self.millis(100, 3_000);
-            self.after_at(delay, slot, ProcessEvent::GateFails { channel, digest });
+            self.schedule_on(delay, slot, ProcessEvent::GateFails { channel, digest });
         }
         self.log(line);
     }
 
-    pub(super) fn rejected(&mut self, slot: usize, channel: &str, digest: Digest) {
+    pub(super) fn on_rejected(&mut self, slot: usize, channel: &str, digest: Digest) {
         self.record_failure(slot, channel, digest, Flaw::Rejected);
     }
 
     /// Starts the failure of a gate, if the version that is being served has such a flaw.
-    pub(super) fn gate_fails(&mut self, slot: usize, channel: String, digest: Digest) {
+    pub(super) fn start_gate_failure(&mut self, slot: usize, channel: String, digest: Digest) {
         let (Some(flaw), Some(process), Some(machine)) =
             (self.flaw(slot, &digest), &mut self.processes[slot], &mut self.machines[slot])
         else {
@@ -92,10 +98,10 @@ impl Cluster {
             Time(u64::MAX)
         };
         process.host.failing_until.insert(channel.clone(), until);
-        self.after_at(GATE_SAMPLED, slot, ProcessEvent::GateFailed { channel, digest });
+        self.schedule_on(GATE_SAMPLED, slot, ProcessEvent::GateFailed { channel, digest });
     }
 
-    pub(super) fn gate_failed(&mut self, slot: usize, channel: &str, digest: Digest) {
+    pub(super) fn sample_gate_failure(&mut self, slot: usize, channel: &str, digest: Digest) {
         let (Some(flaw), Some(process)) = (self.flaw(slot, &digest), &self.processes[slot]) else {
             return;
         };
@@ -104,12 +110,12 @@ impl Cluster {
             && flaw == Flaw::FailsUntilRestart
         {
             let delay = self.rng.duration((REPORT_LATENCY / 2, REPORT_LATENCY * 2));
-            self.after_at(delay, slot, ProcessEvent::Leave { restarts: true });
+            self.schedule_on(delay, slot, ProcessEvent::Leave { restarts: true });
         }
     }
 
-    /// Records the failures of the gate `node.down` that outlast a canary's return: a long downtime, or a second
-    /// crash. Only a rollout that tolerates failures continues with such a canary.
+    /// Records a `node.down` gate failure that still counts after the canary returns: a long downtime, or a
+    /// second crash. Only a rollout that tolerates failures continues with such a canary.
     pub(super) fn record_crash(&mut self, slot: usize, downtime: Option<Duration>) {
         let (Some(process), Some(machine), Some(downtime)) =
             (&self.processes[slot], &mut self.machines[slot], downtime)
@@ -143,7 +149,7 @@ impl Cluster {
         let Some(node) = self.processes[slot].as_ref().map(|process| &process.truth) else {
             return false;
         };
-        let directive = node.served(channel).and_then(|state| state.directive.clone());
+        let directive = node.served_channel(channel).and_then(|state| state.directive.clone());
         let Some(directive) = directive.filter(|directive| {
             directive.target.digest == digest
                 && directive

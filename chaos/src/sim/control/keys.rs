@@ -120,8 +120,7 @@ impl KeyList {
         Key(*key).holder().is_some_and(is_valid) || self.kept.contains(&(*key, *digest))
     }
 
-    /// Whether a record has an unauthorized signature. This is the checkers' ground truth, so it does not use
-    /// [`authority`].
+    /// Whether a record has an unauthorized signature. As ground truth, this does not use [`authority`].
     pub(super) fn revokes(&self, record: &ChannelRecord) -> bool {
         record.chain.iter().any(|signed| self.revokes_directive(signed))
     }

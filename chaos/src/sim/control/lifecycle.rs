@@ -83,9 +83,9 @@ impl Cluster {
             (machine.census, machine.floor) = (None, None);
         }
         self.absent.take_if(|absent| *absent == slot);
-        self.world.hosts += 1;
-        let disk = Disk::new(node_key(self.world.seed, self.world.hosts));
-        self.world.nodes[slot].replace_disk(disk, self.world.hosts);
+        self.world.last_host += 1;
+        let disk = Disk::new(node_key(self.world.seed, self.world.last_host));
+        self.world.nodes[slot].replace_disk(disk, self.world.last_host);
         let delay =
             self.millis(0, 1_000) + if self.has_foreign_host() { DIAL_MAX } else { Duration::ZERO };
         self.after(delay, Event::Start(slot));
@@ -115,7 +115,7 @@ impl Cluster {
         let node = &mut self.world.nodes[slot];
         node.boot += 1;
         node.clock_offset = Duration::from_millis(self.rng.between(0, 3_600_000));
-        (node.disk_free, node.busy_until, node.sent_until) = (now, now, now);
+        (node.disk_busy_until, node.busy_until, node.sent_until) = (now, now, now);
         let recovered = node.disk.recover(self.rng.next() as u32);
         node.own = Peer { node: recovered.replica.node, boot: recovered.replica.boot };
         let notices = &recovered.replica.notices;
@@ -178,10 +178,10 @@ impl Cluster {
         self.refresh_kills(slot);
         let reads_registry = self.is_controller(slot) && self.identify(slot, false).is_ok();
         if reads_registry && self.seeds_of(slot) == [slot] {
-            self.coordinator(slot, election::Event::Alone);
+            self.notify_coordinator(slot, election::Event::Alone);
         }
-        self.after_at(Duration::ZERO, slot, ProcessEvent::Tick);
-        self.after_at(Duration::ZERO, slot, ProcessEvent::Bridge);
+        self.schedule_on(Duration::ZERO, slot, ProcessEvent::Tick);
+        self.schedule_on(Duration::ZERO, slot, ProcessEvent::Bridge);
     }
 
     /// Returns the running agents whose addresses a node knows.
@@ -240,7 +240,7 @@ impl Cluster {
         self.etcd.resign(process.id());
         self.report(slot);
         self.world.handle_gossip(slot, Input::Leaving);
-        self.after_at(DRAIN, slot, ProcessEvent::Exit { restarts });
+        self.schedule_on(DRAIN, slot, ProcessEvent::Exit { restarts });
     }
 
     /// Completes a graceful stop.

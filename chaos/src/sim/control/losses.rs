@@ -13,11 +13,10 @@ use crate::timeline::{Loss, Lost};
 
 /// Pause in the workload after most losses, because a new decision would mask a lost one.
 const WORKLOAD_PAUSE: Duration = Duration::from_secs(17);
-/// Delay before operators resend the newest key list after the loss of every disk. It may not have been
-/// durable.
+/// Delay before operators resend the newest key list, which may have been lost with every disk.
 const RESEND_AFTER: Duration = Duration::from_secs(30);
 /// Time for which replaced controllers and the agents are missing from each other's seeds.
-const UNLISTED: Duration = Duration::from_secs(3);
+const UNLISTED_PERIOD: Duration = Duration::from_secs(3);
 
 impl Cluster {
     /// Restarts every machine with an empty disk and the initial key list.
@@ -49,8 +48,8 @@ impl Cluster {
 
     fn replace_disks(&mut self, absent: Option<usize>) {
         let archived = self.versions.working().filter(|digest| self.is_in_etcd(digest)).collect();
-        let spared = absent.map(|slot| self.world.nodes[slot].own.node);
-        self.record_loss(Lost::Disks { archived, spared });
+        let spared_host = absent.map(|slot| self.world.nodes[slot].own.node);
+        self.record_loss(Lost::Disks { archived, spared_host });
         for slot in self.slots() {
             self.end_process(slot);
         }
@@ -72,7 +71,7 @@ impl Cluster {
             self.slots().filter(|slot| self.machines[*slot].is_none()).collect();
         vacant.first()?;
         self.observer.timeline.crashes.push(self.world.now);
-        self.unlisted_until = self.world.now.plus(UNLISTED);
+        self.unlisted_until = self.world.now.plus(UNLISTED_PERIOD);
         for slot in controllers {
             self.end_process(slot);
             if let (machine, Some(new)) = (self.machines[slot].take(), vacant.pop()) {
@@ -80,8 +79,8 @@ impl Cluster {
                 self.start_on_new_disk(new);
             }
         }
-        self.after(UNLISTED / 2, Event::Emergency);
-        self.after(UNLISTED, Event::AnnounceSeeds);
+        self.after(UNLISTED_PERIOD / 2, Event::Emergency);
+        self.after(UNLISTED_PERIOD, Event::AnnounceSeeds);
         Some(())
     }
 

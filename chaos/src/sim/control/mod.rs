@@ -91,7 +91,6 @@ impl Coverage {
         self.0.get(name).copied().unwrap_or(0)
     }
 
-    /// Adds another run's counts.
     pub fn add(&mut self, other: &Coverage) {
         for (name, count) in &other.0 {
             *self.0.entry(name.clone()).or_default() += count;

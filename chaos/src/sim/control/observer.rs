@@ -20,7 +20,6 @@ use crate::timeline::{KillRecord, ProcessId, Snapshot, StatusCheck, Stored, Time
 /// The mean time between two runs of `status --check`.
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
 
-/// The timeline, the counts and the trace of a run.
 #[derive(Debug)]
 pub(super) struct Observer {
     pub(super) timeline: Timeline,
@@ -58,7 +57,7 @@ impl Observer {
     }
 
     /// Records a kill record whose causal predecessors are the transitive closure of `predecessors`.
-    pub(super) fn submitted(
+    pub(super) fn record_kill(
         &mut self,
         at: Time,
         record: &Record,
@@ -82,14 +81,20 @@ impl Observer {
             ),
         );
         self.signers.insert(id, record.signed.key);
-        self.timeline.kills.push(KillRecord { at, id, off: kill.off, predecessors, revoked: None });
+        self.timeline.kills.push(KillRecord {
+            at,
+            id,
+            disables: kill.off,
+            predecessors,
+            revoked_at: None,
+        });
     }
 
     /// Marks the kill records that a new key list no longer authorises.
-    pub(super) fn revoked(&mut self, at: Time, keys: &KeyList) {
+    pub(super) fn mark_revoked(&mut self, at: Time, keys: &KeyList) {
         for kill in &mut self.timeline.kills {
             if self.signers.get(&kill.id).is_some_and(|key| !keys.authorises(key, &kill.id)) {
-                kill.revoked.get_or_insert(at);
+                kill.revoked_at.get_or_insert(at);
             }
         }
     }
@@ -139,7 +144,7 @@ impl Cluster {
     pub(super) fn refresh_record(&mut self, slot: usize, channel: &str) {
         let Some(Node { process, core, .. }) = self.node(slot) else { return };
         let (replica, keys) = (core.replica(), process.verifier.list());
-        let Some(truth) = process.truth_of(channel) else { return };
+        let Some(truth) = process.truth_mut(channel) else { return };
         truth.directive = replica.directive(channel).cloned().map(Arc::new);
         let revoked = replica.channel(channel).filter(|record| keys.revokes(record));
         truth.is_revoked = revoked.is_some();
@@ -154,7 +159,7 @@ impl Cluster {
             let disabled = process.control.kills().disabled(channel).names(|_, _| true);
             off.push(disabled.join("+"));
             process
-                .truth_of(channel)
+                .truth_mut(channel)
                 .into_iter()
                 .for_each(|truth| truth.disabled.clone_from(&disabled));
             for rule in RULES {

@@ -73,7 +73,7 @@ pub(super) struct Games {
     pub(super) running: u32,
     pub(super) vanished: u64,
     /// The oldest progress report among the games that are not idle.
-    pub(super) progressed: Option<Time>,
+    pub(super) oldest_progress: Option<Time>,
 }
 
 /// The games and facts that the control plane reads.
@@ -119,8 +119,8 @@ impl Host for SimHost {
     }
 
     fn liveness(&self, _channel: &str) -> Liveness {
-        let Games { running, vanished: unclean_exits, progressed } = self.games;
-        let quiet_for = progressed.map(|at| self.now.since(at)).unwrap_or_default();
+        let Games { running, vanished: unclean_exits, oldest_progress } = self.games;
+        let quiet_for = oldest_progress.map(|at| self.now.since(at)).unwrap_or_default();
         Liveness { running, quiet_for, unclean_exits, ..Liveness::default() }
     }
 
@@ -164,8 +164,7 @@ impl Process {
         self.truth.process
     }
 
-    /// Returns a channel's ground truth for updating.
-    pub(super) fn truth_of(&mut self, channel: &str) -> Option<&mut ChannelState> {
+    pub(super) fn truth_mut(&mut self, channel: &str) -> Option<&mut ChannelState> {
         Arc::make_mut(&mut self.truth).channels.get_mut(channel)
     }
 }

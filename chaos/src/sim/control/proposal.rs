@@ -145,7 +145,7 @@ impl Cluster {
             }
             Step::Swap { admitted, revision } => {
                 let record = &admitted.record;
-                if !self.etcd.swap(channel, *revision, record.clone()) {
+                if !self.etcd.compare_and_swap(channel, *revision, record.clone()) {
                     return Err(Failure::new(Exit::Conflict, "the channel changed in etcd"));
                 }
                 self.record_write(proposal, admitted);
@@ -192,9 +192,9 @@ impl Cluster {
                     return Ok(Step::AwaitContent(signed.clone()));
                 }
                 self.observer.coverage.count("refused without content");
-                return Err(refused(refusal));
+                return Err(refusal_failure(refusal));
             }
-            admitted => admitted.map_err(refused)?,
+            admitted => admitted.map_err(refusal_failure)?,
         };
         let replaced = known.record.iter().chain(stored);
         let mut replaced = replaced.filter_map(|one| Directive::decode(&one.newest()?.body).ok());
@@ -220,7 +220,7 @@ impl Cluster {
 
     fn record_write(&mut self, proposal: &InFlight, admitted: &Admitted) {
         let Admitted { ref record, replaced, changes_version, has_content } = *admitted;
-        let InFlight { writer, purpose, action, decided, .. } = *proposal;
+        let InFlight { writer, purpose, action, decided: decided_at, .. } = *proposal;
         let directive = proposal.directive.clone();
         let Directive { channel, generation, target, rollout, reason, freeze, .. } = &directive;
         let step = rollout.as_ref().map(|one| (one.step, &one.steps, one.bake_ms, one.paused));
@@ -243,7 +243,7 @@ impl Cluster {
             purpose,
             parent,
             line: line.then(&directive),
-            decided,
+            decided_at,
             at: self.world.now,
             writer,
             base,
@@ -254,7 +254,7 @@ impl Cluster {
     }
 }
 
-fn refused(refusal: Refusal) -> Failure {
+fn refusal_failure(refusal: Refusal) -> Failure {
     let exit = match refusal {
         Refusal::Conflict { .. } | Refusal::InUse { .. } => Exit::Conflict,
         Refusal::Outdated { .. } | Refusal::NoContent { .. } | Refusal::Invalid(_) => Exit::Usage,

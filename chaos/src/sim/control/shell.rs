@@ -51,11 +51,11 @@ impl Cluster {
                 return self.stage(slot, channel, generation, digest);
             }
             Output::Activate { channel, record } => self.activate(slot, channel, record),
-            Output::Rejected { channel, digest, .. } => self.rejected(slot, &channel, digest),
+            Output::Rejected { channel, digest, .. } => self.on_rejected(slot, &channel, digest),
             Output::Gossip(ChannelChanged { channel, record, .. }) => {
                 self.record_changed(slot, &channel, record)
             }
-            Output::Gossip(BundleStored { .. }) => return self.changed(slot, Pass::Content),
+            Output::Gossip(BundleStored { .. }) => return self.schedule_pass(slot, Pass::Content),
             Output::Gossip(NoticeApplied(notice)) => self.notice_applied(slot, &notice),
             Output::Gossip(NoticeRevoked(notice)) => self.notice_revoked(slot, &notice),
             _ => return,
@@ -75,7 +75,7 @@ impl Cluster {
     }
 
     fn notice_applied(&mut self, slot: usize, notice: &Notice) {
-        self.changed(slot, Pass::Records);
+        self.schedule_pass(slot, Pass::Records);
         let Some(Node { process, now, .. }) = self.node(slot) else { return };
         if let Some(list) = KeyList::of(notice) {
             self.apply_keys(slot, list);
@@ -151,7 +151,7 @@ impl Cluster {
         let due = process.control.next_poll().max(now);
         if process.poll_at.is_none_or(|armed| due < armed) {
             process.poll_at = Some(due);
-            self.after_at(due.since(now), slot, ProcessEvent::Poll);
+            self.schedule_on(due.since(now), slot, ProcessEvent::Poll);
         }
     }
 
@@ -165,11 +165,11 @@ impl Cluster {
 
     /// Serves the watch, releases overdue activations, and proposes the controller's decisions.
     pub(super) fn tick(&mut self, slot: usize) {
-        self.after_at(TICK, slot, ProcessEvent::Tick);
+        self.schedule_on(TICK, slot, ProcessEvent::Tick);
         self.watch(slot);
         let (key, replaces) = (self.controller_key(slot), !self.has(Bug::CanaryNotReplaced));
         let Some(Node { process, core, now }) = self.node(slot) else { return };
-        let held = process.barrier.expire(now);
+        let overdue = process.barrier.expire(now);
         let Agenda { mut decisions, to_load, to_store } =
             process.control.agenda(core, &process.host, now);
         decisions.retain(|decision| {
@@ -177,7 +177,7 @@ impl Cluster {
                 && process.proposing.insert(decision.directive.channel.clone())
         });
         let writer = (Writer::Controller(process.id()), Purpose::Other);
-        held.into_iter().for_each(|held| self.world.handle(slot, held));
+        overdue.into_iter().for_each(|overdue| self.world.handle(slot, overdue));
         self.sync_evidence(slot, to_load, to_store);
         for decision in decisions {
             match key.map(|key| key.sign_directive(&decision.directive)) {
@@ -199,7 +199,7 @@ impl Cluster {
                 Effect::Watch(watches) => {
                     process.watch = watches.then(Watch::default);
                     self.etcd.resign(process.id());
-                    self.after_at(CONNECT, slot, ProcessEvent::Watch);
+                    self.schedule_on(CONNECT, slot, ProcessEvent::Watch);
                 }
                 Effect::Candidacy(candidacy) => {
                     let is_candidate = candidacy == Candidacy::Candidate;
@@ -215,7 +215,7 @@ impl Cluster {
                 Effect::Countersign(record) => self.countersign(slot, &record),
                 Effect::Restore(digest) => {
                     let delay = self.millis(2, 60);
-                    self.after_at(delay, slot, ProcessEvent::Restore(digest));
+                    self.schedule_on(delay, slot, ProcessEvent::Restore(digest));
                 }
                 Effect::SaveCensus(census) => {
                     self.machines[slot]
@@ -256,23 +256,23 @@ impl Cluster {
         };
         let ended = kill.ends.clone().map(|body| Notice { kind: Notice::KILL, body });
         let ended = ended.and_then(|notice| Register::decode(&notice).ok());
-        let saw = ended.map(|one| Digest::of(&one.latest().signed.body));
+        let predecessor = ended.map(|one| Digest::of(&one.latest().signed.body));
         let record = Record { kill, signed: key.sign(body) };
         // The key, or the kill that it ends, may have been revoked.
         if authority::kill(&*process.verifier.list(), &record.notice()).is_ok() {
             self.observer.coverage.count("kill expired");
-            self.submit_kill(slot, &record, saw);
+            self.submit_kill(slot, &record, predecessor);
         }
     }
 
-    /// Passes a kill record to a node's core. `saw` lists its causal predecessors.
+    /// Passes a kill record, with its causal predecessors, to a node's core.
     pub(super) fn submit_kill(
         &mut self,
         slot: usize,
         record: &Record,
-        saw: impl IntoIterator<Item = Digest>,
+        predecessors: impl IntoIterator<Item = Digest>,
     ) {
-        self.observer.submitted(self.world.now, record, saw);
+        self.observer.record_kill(self.world.now, record, predecessors);
         self.world.handle_gossip(slot, Input::Notice(record.notice()));
     }
 }

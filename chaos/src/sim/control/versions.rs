@@ -85,7 +85,7 @@ impl Versions {
     }
 
     /// Returns every version of a channel's rule set, retained or not.
-    pub(super) fn of(&self, channel: &str) -> Vec<BundleRef> {
+    pub(super) fn for_channel(&self, channel: &str) -> Vec<BundleRef> {
         let heads = self.all.values().map(|version| &version.bundle.head);
         heads
             .filter(|head| head.ruleset == ruleset(channel))
@@ -95,11 +95,10 @@ impl Versions {
 
     /// Returns the versions that no node rejects.
     pub(super) fn working(&self) -> impl Iterator<Item = Digest> {
-        self.all.keys().copied().filter(|digest| self.stages(digest))
+        self.all.keys().copied().filter(|digest| self.is_stageable(digest))
     }
 
-    /// Whether no node rejects a version.
-    pub(super) fn stages(&self, digest: &Digest) -> bool {
+    pub(super) fn is_stageable(&self, digest: &Digest) -> bool {
         self.all.get(digest).is_some_and(|version| version.flaw != Some(Flaw::Rejected))
     }
 

@@ -21,14 +21,14 @@ pub(super) struct Watch {
     /// `None` before the first attempt.
     is_connected: Option<bool>,
     /// [`Etcd::losses`](super::etcd::Etcd::losses) at the last synchronisation; `None` before the first.
-    synced: Option<u64>,
+    synced_losses: Option<u64>,
     /// Each channel's entry and its order key, which is the minimum if the entry is unauthorized.
     records: BTreeMap<&'static str, (Entry, Order)>,
     next_probe: Time,
     is_candidate: bool,
     /// The leader that was last reported, if any report was made.
     leader: Option<Option<NodeId>>,
-    renewed: Time,
+    lease_renewed_at: Time,
 }
 
 impl Watch {
@@ -39,12 +39,12 @@ impl Watch {
 
     /// Whether the etcd prefix has been verified to belong to this fleet.
     pub(super) fn is_identified(&self) -> bool {
-        self.synced.is_some()
+        self.synced_losses.is_some()
     }
 }
 
 impl Cluster {
-    pub(super) fn coordinator(&mut self, slot: usize, event: Event) {
+    pub(super) fn notify_coordinator(&mut self, slot: usize, event: Event) {
         if let Some(process) = self.processes[slot].as_mut() {
             process.control.on_coordinator_event(event);
         }
@@ -60,7 +60,7 @@ impl Cluster {
             (self.etcd.is_reachable(self.world.network.side[slot]), self.etcd.losses);
         let Some(watch) = self.watch_of(slot) else { return };
         let is_new_link = watch.is_connected != Some(reachable);
-        let must_resync = is_new_link || watch.synced != Some(losses);
+        let must_resync = is_new_link || watch.synced_losses != Some(losses);
         // The key list and the kill switches come first. Otherwise a version could go live without them.
         if reachable && must_resync {
             if self.identify(slot, false).is_err() {
@@ -71,14 +71,16 @@ impl Cluster {
         if is_new_link {
             self.watch_of(slot).into_iter().for_each(|watch| watch.is_connected = Some(reachable));
             let lost = Event::Unreachable("connection refused".to_owned());
-            self.coordinator(slot, if reachable { Event::Reachable } else { lost });
+            self.notify_coordinator(slot, if reachable { Event::Reachable } else { lost });
         }
         if reachable {
             CHANNELS.into_iter().for_each(|channel| self.deliver(slot, channel));
             if must_resync {
-                self.watch_of(slot).into_iter().for_each(|watch| watch.synced = Some(losses));
-                self.coordinator(slot, Event::Synced);
-                self.all_changed(slot);
+                self.watch_of(slot)
+                    .into_iter()
+                    .for_each(|watch| watch.synced_losses = Some(losses));
+                self.notify_coordinator(slot, Event::Synced);
+                self.schedule_all_passes(slot);
                 self.write_back_all(slot);
             }
             self.probe(slot);
@@ -92,16 +94,17 @@ impl Cluster {
         let Some(watch) = self.watch_of(slot) else { return };
         if watch.records.get(channel).map(|(entry, _)| entry.revision) != revision {
             let (entry, verifier) = (self.etcd.entry(channel).cloned(), self.verifier(slot));
-            // A record that does not verify would be replaced by this node's. It may need a later key list.
+            // Load the newest key list first, or write-back would replace a record that is signed by a new
+            // key.
             if entry.iter().zip(verifier).any(|(entry, keys)| entry.record.check(&keys).is_err()) {
                 self.reconcile_notices(slot);
             }
-            self.received(slot, channel, entry);
+            self.apply_watched(slot, channel, entry);
             self.write_back(slot, channel);
         }
     }
 
-    fn received(&mut self, slot: usize, channel: &'static str, entry: Option<Entry>) {
+    fn apply_watched(&mut self, slot: usize, channel: &'static str, entry: Option<Entry>) {
         let Some(process) = self.processes[slot].as_mut() else { return };
         let Some(watch) = process.watch.as_mut() else { return };
         let stored =
@@ -116,14 +119,17 @@ impl Cluster {
             }
             watch.records.insert(channel, (entry, stored.unwrap_or_default()));
         }
-        self.stored(slot, durability::Event::Record { channel: channel.to_owned(), stored });
+        self.record_durability(
+            slot,
+            durability::Event::Record { channel: channel.to_owned(), stored },
+        );
     }
 
     /// Verifies the watched records again after the key list has changed.
     pub(super) fn recheck_watched(&mut self, slot: usize) {
         let records = self.watch_of(slot).map(|watch| std::mem::take(&mut watch.records));
         for (channel, (entry, _)) in records.into_iter().flatten() {
-            self.received(slot, channel, Some(entry));
+            self.apply_watched(slot, channel, Some(entry));
         }
     }
 
@@ -136,18 +142,18 @@ impl Cluster {
         self.write_back_all(slot);
         if !self.has(Bug::NoWriteProbe) {
             let refusal = is_full.then(|| "database space exceeded".to_owned());
-            self.coordinator(slot, Event::ReadOnly(refusal));
+            self.notify_coordinator(slot, Event::ReadOnly(refusal));
         }
     }
 
     fn campaign(&mut self, slot: usize, reachable: bool) {
         let (now, Some(process)) = (self.world.now, self.processes[slot].as_mut()) else { return };
         let (own, Some(watch)) = (&process.truth, process.watch.as_mut()) else { return };
-        if !watch.is_candidate || (!reachable && now.since(watch.renewed) < LEASE) {
+        if !watch.is_candidate || (!reachable && now.since(watch.lease_renewed_at) < LEASE) {
             return;
         }
         if reachable {
-            watch.renewed = now;
+            watch.lease_renewed_at = now;
             self.etcd.campaign(own.process, own.id, now);
         }
         // A lease held by this node's previous process does not make this process the leader.
@@ -161,14 +167,14 @@ impl Cluster {
             self.observer.coverage.count("leader elected");
             self.observer.log(now, format!("{} leads", own.name));
         }
-        self.coordinator(slot, Event::Leader(leader.map(|id| id.to_string())));
+        self.notify_coordinator(slot, Event::Leader(leader.map(|id| id.to_string())));
         self.leader_changed(slot);
     }
 
     /// Completes the writes that the previous leader left pending.
     pub(super) fn leader_changed(&mut self, slot: usize) {
         self.write_back_all(slot);
-        self.changed(slot, Pass::Content);
+        self.schedule_pass(slot, Pass::Content);
     }
 
     fn write_back_all(&mut self, slot: usize) {
@@ -191,7 +197,7 @@ impl Cluster {
             && self.etcd.is_reachable(self.world.network.side[slot])
             && (expected.is_some() || !self.has(Bug::EmptiedEtcdNotRefilled))
             && stored.unwrap_or_default() < order(Some(own))
-            && self.etcd.swap(channel, expected, own.clone())
+            && self.etcd.compare_and_swap(channel, expected, own.clone())
         {
             self.observer.coverage.count("write-back");
             self.notify_watchers();
@@ -202,7 +208,7 @@ impl Cluster {
     pub(super) fn notify_watchers(&mut self) {
         for slot in self.controllers() {
             let delay = self.millis(1, 40);
-            self.after_at(delay, slot, ProcessEvent::Watch);
+            self.schedule_on(delay, slot, ProcessEvent::Watch);
         }
     }
 }

@@ -68,7 +68,7 @@ impl Workload {
 
 impl Cluster {
     /// Starts a command, and sometimes a concurrent one on the same channel.
-    pub(super) fn work(&mut self) {
+    pub(super) fn run_workload(&mut self) {
         let is_over = self.world.now > Time::ZERO.plus(self.config.duration);
         let delay = self.rng.around(self.workload.period);
         self.after(delay, Event::Work);
@@ -77,7 +77,7 @@ impl Cluster {
         }
         let channel = CHANNELS[self.rng.below(CHANNELS.len())];
         for _ in 0..if self.rng.percent(15) { 2 } else { 1 } {
-            let Some(slot) = self.pick(&self.operable()) else { return };
+            let Some(slot) = self.pick(&self.command_targets()) else { return };
             if let Some(request) = self.request(slot, channel, is_over) {
                 self.submit(slot, request);
             }
@@ -107,14 +107,14 @@ impl Cluster {
 
     /// Returns the agents at which commands may run. After a loss, operators avoid nodes without a fleet id,
     /// because a release there would create a second fleet on an emptied etcd.
-    pub(super) fn operable(&self) -> Vec<usize> {
+    pub(super) fn command_targets(&self) -> Vec<usize> {
         let has_id = |slot: &usize| self.world.nodes[*slot].disk.fleet.is_some();
         let is_founded = !self.observer.timeline.losses.is_empty();
         self.running().into_iter().filter(|slot| !is_founded || has_id(slot)).collect()
     }
 
     pub(super) fn operable_controllers(&self) -> Vec<usize> {
-        self.operable().into_iter().filter(|slot| self.is_controller(*slot)).collect()
+        self.command_targets().into_iter().filter(|slot| self.is_controller(*slot)).collect()
     }
 
     /// Returns `slot` if its agent accepts the request, and otherwise a controller.
@@ -189,7 +189,7 @@ impl Cluster {
             1..=7 => by(holder, self.rollback(&current, is_bridge)?),
             // This version may no longer be retained.
             8 | 9 => {
-                let target = self.pick(&self.versions.of(channel))?;
+                let target = self.pick(&self.versions.for_channel(channel))?;
                 by(operator, Intent::Release { target, strategy: None, watch: false })
             }
             _ => {
@@ -208,8 +208,8 @@ impl Cluster {
     }
 
     fn rollback(&mut self, current: &Directive, is_bridge: bool) -> Option<Intent> {
-        let reach = if self.rng.percent(75) { 3 } else { usize::MAX };
-        let retained: Vec<BundleRef> = current.stable_versions().take(reach).cloned().collect();
+        let depth = if self.rng.percent(75) { 3 } else { usize::MAX };
+        let retained: Vec<BundleRef> = current.stable_versions().take(depth).cloned().collect();
         let target = self.pick(&retained)?;
         let is_blocked = self.etcd.health != EtcdHealth::Healthy;
         let break_glass = self.rng.percent(if is_blocked { 70 } else { 10 });
@@ -249,7 +249,7 @@ impl Cluster {
         strategy.paused = self.rng.percent(5);
         strategy.limits.progress_deadline_ms =
             self.rng.percent(75).then(|| self.rng.between(4_000, 15_000) as u32);
-        // A single canary needs twice the bake time for this.
+        // A single canary needs twice the bake time to reach this many evaluations.
         strategy.limits.evaluations_min =
             strategy.bake_ms.is_multiple_of(4).then_some(strategy.bake_ms / 50);
         match self.rng.below(10) {

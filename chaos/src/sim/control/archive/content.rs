@@ -42,7 +42,7 @@ impl Archiver {
 impl Cluster {
     /// Runs a watcher's pass, and returns the time until the next one.
     pub(super) fn maintain_content(&mut self, slot: usize) -> Duration {
-        if !self.is_archivist(slot) {
+        if !self.is_archiver(slot) {
             self.report_pass(slot, "content", Ok(Vec::new()));
             return BUSY_PERIOD;
         }
@@ -91,7 +91,7 @@ impl Cluster {
         if self.has(Bug::OverBudgetNotReported) {
             usage.desired_unstored = 0;
         }
-        self.stored(slot, Event::Content(usage));
+        self.record_durability(slot, Event::Content(usage));
         Some(plan.stored)
     }
 
@@ -119,7 +119,7 @@ impl Cluster {
             Some((blob, content::assemble(blob, &chunks).ok()?))
         };
         let blobs = blobs.into_iter().map(fragment).collect::<Option<_>>()?;
-        Some(Bundle { head, envelope, blobs, stages: true })
+        Some(Bundle { head, envelope, blobs, is_stageable: true })
     }
 }
 

@@ -25,8 +25,7 @@ use super::etcd::OutOfSpace;
 use super::process::Node;
 use super::watch::Watch;
 
-/// Delay before other watchers store changed records, so that the node responsible for the archive goes
-/// first.
+/// Delay before other watchers store changed records, so that the archiver goes first.
 const HEAD_START: Duration = Duration::from_millis(500);
 
 /// The passes that a watcher runs after each change and periodically.
@@ -76,7 +75,7 @@ impl Cluster {
         Some(&mut self.processes[slot].as_mut()?.archiver)
     }
 
-    fn is_archivist(&self, slot: usize) -> bool {
+    fn is_archiver(&self, slot: usize) -> bool {
         self.processes[slot].as_ref().is_some_and(|one| one.control.election().is_archiver())
     }
 
@@ -86,23 +85,23 @@ impl Cluster {
     }
 
     /// Schedules a pass soon, if the node watches etcd.
-    pub(super) fn changed(&mut self, slot: usize, pass: Pass) {
-        let waits = pass == Pass::Records && !self.is_archivist(slot);
+    pub(super) fn schedule_pass(&mut self, slot: usize, pass: Pass) {
+        let waits = pass == Pass::Records && !self.is_archiver(slot);
         let delay = self.millis(2, 60) + if waits { HEAD_START } else { Duration::ZERO };
         self.arm_pass(slot, pass, delay);
     }
 
     pub(super) fn channel_changed(&mut self, slot: usize, channel: &str) {
         self.archiver(slot).map(|archiver| archiver.histories.remove(channel));
-        self.changed(slot, Pass::Records);
-        self.changed(slot, Pass::Content);
+        self.schedule_pass(slot, Pass::Records);
+        self.schedule_pass(slot, Pass::Content);
     }
 
     /// Schedules all passes, after etcd has recovered or was emptied.
-    pub(super) fn all_changed(&mut self, slot: usize) {
+    pub(super) fn schedule_all_passes(&mut self, slot: usize) {
         self.archiver(slot).into_iter().for_each(|archiver| archiver.histories.clear());
-        self.changed(slot, Pass::Records);
-        self.changed(slot, Pass::Content);
+        self.schedule_pass(slot, Pass::Records);
+        self.schedule_pass(slot, Pass::Content);
     }
 
     /// Whether the node watches etcd and has verified the fleet identity there.
@@ -116,7 +115,7 @@ impl Cluster {
         let Some(archiver) = self.archiver(slot).filter(|_| maintains) else { return };
         if archiver.due.get(&pass).is_none_or(|armed| due < *armed) {
             archiver.due.insert(pass, due);
-            self.after_at(delay, slot, ProcessEvent::Pass(pass));
+            self.schedule_on(delay, slot, ProcessEvent::Pass(pass));
         }
     }
 
@@ -163,19 +162,19 @@ impl Cluster {
     }
 
     fn claim(&mut self, slot: usize, has_release: bool) -> Result<Outcome, FleetMismatch> {
-        let founds = has_release || self.has(Bug::NewControllerFounds);
-        let founding = founds.then(|| FleetId(self.rng.bytes16()));
+        let creates_fleet = has_release || self.has(Bug::NewControllerFounds);
+        let new_id = creates_fleet.then(|| FleetId(self.rng.bytes16()));
         loop {
             let (own, stored) =
                 (self.world.nodes[slot].disk.fleet, self.etcd.list(identity::PREFIX));
             let Claim { fleet, create, skipped } =
-                identity::claim(Digest::of(b"root key"), own, founding, &stored)?;
+                identity::claim(Digest::of(b"root key"), own, new_id, &stored)?;
             self.world.join_fleet(slot, fleet)?;
             let Some((key, value)) = create else { return Ok(Ok(skipped)) };
             if let Err(refused) = self.etcd.write(&[(key, Some(value))]) {
                 return Ok(Err(refused));
             }
-            self.all_changed(slot);
+            self.schedule_all_passes(slot);
         }
     }
 
@@ -186,10 +185,10 @@ impl Cluster {
                 .violate("C5", format!("the archive's own record {key} is skipped: {reason}"));
         }
         let result = outcome.map_err(|OutOfSpace| "database space exceeded".to_owned());
-        self.stored(slot, durability::Event::Checked { part: part.to_owned(), result });
+        self.record_durability(slot, durability::Event::Checked { part: part.to_owned(), result });
     }
 
-    pub(super) fn stored(&mut self, slot: usize, event: durability::Event) {
+    pub(super) fn record_durability(&mut self, slot: usize, event: durability::Event) {
         if let Some(process) = self.processes[slot].as_mut() {
             process.control.on_storage_event(event);
         }

@@ -74,7 +74,7 @@ impl Cluster {
         let is_written = written.is_ok() || self.has(Bug::DurableWhenRefused);
         let marks =
             StateDigests::of(&snapshot.notices, if is_written { &[] } else { &plan.writes });
-        self.stored(slot, Event::Notices(marks));
+        self.record_durability(slot, Event::Notices(marks));
         self.report_pass(slot, "notices", written.map(|()| plan.skipped));
     }
 

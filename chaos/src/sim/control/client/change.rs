@@ -152,9 +152,9 @@ impl Cluster {
         if !is_on_line && (current.freeze || policy_strategy(request.holder).is_some()) {
             return None;
         }
-        let held = self.world.nodes[slot].agent.as_ref()?.replica().bundle(&target.digest);
+        let progress = self.world.nodes[slot].agent.as_ref()?.replica().bundle(&target.digest);
         let is_retained = (current.stable_versions().any(|version| version == target)
-            || (is_on_line && held.is_some_and(|held| held.complete)))
+            || (is_on_line && progress.is_some_and(|progress| progress.complete)))
             && holders.any(|holder| self.is_on_disk(holder, &target.digest));
         // Only an operator may release a version again that was itself rolled back.
         let is_forbidden = request.holder.role() == Role::Bridge
@@ -162,8 +162,8 @@ impl Cluster {
         let is_served = self.processes[self.slots()]
             .iter()
             .flatten()
-            .any(|one| one.truth.served(request.channel).is_some());
-        let works = is_retained && is_served && self.versions.stages(&target.digest);
+            .any(|one| one.truth.served_channel(request.channel).is_some());
+        let works = is_retained && is_served && self.versions.is_stageable(&target.digest);
         (works && !is_forbidden && request.holder.may_write(request.channel)).then_some(kind)
     }
 }

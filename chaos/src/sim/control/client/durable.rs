@@ -31,12 +31,12 @@ impl Cluster {
     pub(in crate::sim::control) fn acknowledge(
         &mut self,
         subject: Subject,
-        made: Time,
+        decided_at: Time,
         agent: Option<ProcessId>,
     ) {
-        let (acknowledged, decisions) = (self.world.now, &mut self.observer.timeline.decisions);
-        let (index, durable) = (decisions.len(), agent.is_none().then_some(acknowledged));
-        decisions.push(Decision { subject, made, acknowledged, durable });
+        let (acknowledged_at, decisions) = (self.world.now, &mut self.observer.timeline.decisions);
+        let (index, durable_at) = (decisions.len(), agent.is_none().then_some(acknowledged_at));
+        decisions.push(Decision { subject, decided_at, acknowledged_at, durable_at });
         agent.into_iter().for_each(|agent| self.confirm(agent, index));
     }
 
@@ -51,12 +51,12 @@ impl Cluster {
             Subject::Kill { .. } => StateKind::Kills,
             Subject::Revocation { .. } => StateKind::Keys,
         };
-        let has_warned = now.since(decision.acknowledged) >= TIMEOUT;
+        let has_warned = now.since(decision.acknowledged_at) >= TIMEOUT;
         if pending.contains(&kind) {
             let period = if has_warned { STATUS_PERIOD } else { POLL_PERIOD };
             return self.after(period, Event::Confirm { agent, index });
         }
-        decision.durable = Some(now);
+        decision.durable_at = Some(now);
         let when = if has_warned { "later" } else { "at once" };
         let line = format!("{:?} is durable {when}", decision.subject);
         self.observer.coverage.count(format!("{kind:?} durable {when}"));

@@ -52,14 +52,14 @@ impl Cluster {
         let id = Digest::of(&record.signed.body);
         entry.claim =
             Some(Claim::Kill { id, rule: record.kill.rule.clone(), off: record.kill.off });
-        let saw = self.machines[slot].as_ref().map(|machine| machine.kills_seen.clone());
-        self.submit_kill(slot, &record, saw.unwrap_or_default());
+        let predecessors = self.machines[slot].as_ref().map(|machine| machine.kills_seen.clone());
+        self.submit_kill(slot, &record, predecessors.unwrap_or_default());
         Ok(Some(Phase::Storing(Box::new(record))))
     }
 }
 
 /// Waits until the agent has stored a record.
-pub(super) fn stored(node: &Node<'_>, record: Box<Record>) -> Next {
+pub(super) fn poll_stored(node: &Node<'_>, record: Box<Record>) -> Next {
     match node.process.control.kills().outcome(&record) {
         None => Ok(Some(Phase::Storing(record))),
         Some(Ok(())) => Ok(Some(Phase::Confirming(record))),
@@ -69,7 +69,11 @@ pub(super) fn stored(node: &Node<'_>, record: Box<Record>) -> Next {
     }
 }
 
-pub(super) fn confirmed(node: &mut Node<'_>, record: Box<Record>, entry: &mut Command) -> Next {
+pub(super) fn poll_confirmed(
+    node: &mut Node<'_>,
+    record: Box<Record>,
+    entry: &mut Command,
+) -> Next {
     let known = list_kills(node, &record.kill.channel);
     let progress = kill::progress(&known, &record.kill)?;
     entry.message = progress.behind.join(", ");

@@ -63,8 +63,7 @@ pub(super) struct Client {
 }
 
 impl Cluster {
-    /// Starts a command at the agent in `slot`. With `series`, it reuses that earlier command's actor and
-    /// reason.
+    /// Starts a command at the agent in `slot`. With `series`, reuses that command's actor and reason.
     pub(super) fn run_command(&mut self, slot: usize, request: Request, series: Option<u32>) {
         let Some(agent) = self.processes[slot].as_ref().map(|process| &process.truth) else {
             return;
@@ -76,7 +75,7 @@ impl Cluster {
             number,
             series,
             purpose: self.purpose(&request, series),
-            line: format!("{request} at {}", agent.name),
+            description: format!("{request} at {}", agent.name),
             channel: request.channel,
             agent: agent.process,
             started: now,
@@ -84,13 +83,13 @@ impl Cluster {
             exit: Exit::Ok,
             message: String::new(),
             claim: None,
-            counted: Vec::new(),
+            reported_done: Vec::new(),
             rollback: None,
             must_fetch: false,
         };
         self.log(format!(
             "command {} starts: {}, {}",
-            command.number, command.line, command.channel
+            command.number, command.description, command.channel
         ));
         let author = self.author(&request, series);
         let next = match request.intent {
@@ -154,7 +153,7 @@ impl Cluster {
             (Ok(()), phase) => {
                 if let (Intent::Apply(_, author), Phase::Proposed(goal)) = (&request.intent, &phase)
                 {
-                    self.released(command.agent, &author.reason, goal.generation);
+                    self.on_released(command.agent, &author.reason, goal.generation);
                 }
                 let phase =
                     if let Phase::Proposed(goal) = phase { request.wait_for(goal) } else { phase };

@@ -48,7 +48,7 @@ impl Cluster {
             admitted => admitted.map_err(Failure::from),
         };
         if let Err(failure) = registered {
-            return self.published(publish, Err(failure));
+            return self.finish_publish(publish, Err(failure));
         }
         bundle.iter().for_each(|bundle| self.add_bundle(slot, bundle));
         let delay = self.millis(5, 60);
@@ -67,7 +67,7 @@ impl Cluster {
 
     pub(in crate::sim::control) fn poll_publish(&mut self, mut publish: Publish) {
         match self.make_durable(&mut publish).transpose() {
-            Some(result) => self.published(publish, result),
+            Some(result) => self.finish_publish(publish, result),
             None => self.after(POLL_PERIOD, Event::Publish(Box::new(publish))),
         }
     }
@@ -102,7 +102,7 @@ impl Cluster {
         Ok(None)
     }
 
-    fn published(&mut self, publish: Publish, result: Result<Storage, Failure>) {
+    fn finish_publish(&mut self, publish: Publish, result: Result<Storage, Failure>) {
         let Publish { agent, version, then, .. } = publish;
         self.log(format!("publish {} ends: {result:?}", version.version));
         let outcome = match &result {

@@ -68,7 +68,8 @@ impl Cluster {
             }
             _ => {}
         }
-        if let Some(slot) = self.pick(&self.operable()).and_then(|slot| self.route(slot, &request))
+        if let Some(slot) =
+            self.pick(&self.command_targets()).and_then(|slot| self.route(slot, &request))
         {
             self.observer.coverage.count(format!("repeated {}", request.intent.name()));
             self.log(format!("command {series} is repeated"));

@@ -56,8 +56,8 @@ pub(super) fn poll(
             entry.message.clone_from(&report.message);
             (!report.is_settled()).then_some(Phase::Reconciling(version))
         }
-        Phase::Storing(record) => kill::stored(node, record)?,
-        Phase::Confirming(record) => kill::confirmed(node, record, entry)?,
+        Phase::Storing(record) => kill::poll_stored(node, record)?,
+        Phase::Confirming(record) => kill::poll_confirmed(node, record, entry)?,
     })
 }
 
@@ -79,7 +79,7 @@ fn is_reached(
 }
 
 fn count(tally: &Tally, entry: &mut Command) {
-    entry.counted = tally.nodes.iter().filter_map(|node| node.node.parse().ok()).collect();
+    entry.reported_done = tally.nodes.iter().filter_map(|node| node.node.parse().ok()).collect();
 }
 
 /// Makes every digest match, so that only generations decide.

@@ -32,12 +32,12 @@ pub(super) struct Game {
     pub(super) since: Time,
     /// Scheduled end of the current state.
     until: Option<Time>,
-    pub(super) progressed: Time,
+    pub(super) last_progress: Time,
 }
 
 impl Game {
     pub(super) fn starting_at(at: Time) -> Game {
-        Game { state: State::Down, since: Time::ZERO, until: Some(at), progressed: at }
+        Game { state: State::Down, since: Time::ZERO, until: Some(at), last_progress: at }
     }
 
     pub(super) fn enter(&mut self, state: State, until: Option<Time>, now: Time) {
@@ -57,12 +57,12 @@ impl Game {
         if self.state != State::Ticking {
             if is_over {
                 self.enter(State::Ticking, Some(now.plus(rng.around(period))), now);
-                self.progressed = now;
+                self.last_progress = now;
             }
             return false;
         }
-        if now.since(self.progressed) >= REPORT_PERIOD {
-            self.progressed = now;
+        if now.since(self.last_progress) >= REPORT_PERIOD {
+            self.last_progress = now;
         }
         let is_triggered = rng.duration((Duration::ZERO, period)) < FRAME;
         let (state, duration) = match behavior {

@@ -127,7 +127,7 @@ impl GameRollout {
             self.run_for(delay);
             self.restart_controllers();
         }
-        let may_be_held = self.scenario.allowed().contains(&Ending::Held);
+        let may_be_held = self.scenario.allowed_endings().contains(&Ending::Held);
         self.run_for(if may_be_held { self.bake * 4 } else { ROLLOUT_MAX });
     }
 
@@ -190,7 +190,7 @@ impl GameRollout {
         let running = self.games[slot].iter().filter(|game| game.state != State::Down);
         process.host.games.running = running.clone().count() as u32;
         let awake = running.filter(|game| game.state != State::Idle);
-        process.host.games.progressed = awake.map(|game| game.progressed).min();
+        process.host.games.oldest_progress = awake.map(|game| game.last_progress).min();
     }
 
     fn count_crash(&mut self, slot: usize) {
@@ -224,7 +224,7 @@ impl GameRollout {
         observer.timeline.rollout_result = Some(RolloutResult {
             at: self.cluster.world.now,
             version: self.target.clone(),
-            allowed: self.scenario.allowed(),
+            allowed: self.scenario.allowed_endings(),
             ending,
             description: format!("{name}: {reason}"),
         });

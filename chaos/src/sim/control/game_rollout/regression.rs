@@ -16,7 +16,9 @@ const VICTIM: usize = CONTROLLERS;
 impl GameRollout {
     /// Applies the scenario's regression on a host, if it is due.
     pub(super) fn apply_regression(&mut self, slot: usize) {
-        let (Some(regression), Some(served)) = (self.scenario.regression, self.served(slot)) else {
+        let (Some(regression), Some(served)) =
+            (self.scenario.regression, self.served_duration(slot))
+        else {
             return;
         };
         if served < self.onset {
@@ -40,7 +42,7 @@ impl GameRollout {
             }
             Regression::Hang if is_first => {
                 self.games[slot][0].enter(State::Hung, None, now);
-                self.record(slot, "a game hung", None);
+                self.record_outage(slot, "a game hung", None);
             }
             Regression::AgentCrash if is_first => self.crash_agent(slot),
             Regression::AgentCrashLoop if slot == VICTIM => self.crash_agent(slot),
@@ -50,7 +52,7 @@ impl GameRollout {
     }
 
     /// Returns the time for which a host's agent has served the new version, if it does.
-    fn served(&self, slot: usize) -> Option<Duration> {
+    fn served_duration(&self, slot: usize) -> Option<Duration> {
         let process = self.cluster.processes[slot].as_ref()?;
         let since = *process.host.serving_since.get(CHANNEL)?;
         let serves = process.truth.serves(CHANNEL, &self.target.digest);
@@ -64,12 +66,16 @@ impl GameRollout {
         self.count_crash(slot);
         // Only the crash itself counts while the host's other games run.
         let is_alone = self.games[slot].len() == 1;
-        self.record(slot, "a game crashed", until.map(|until| if is_alone { until } else { now }));
+        self.record_outage(
+            slot,
+            "a game crashed",
+            until.map(|until| if is_alone { until } else { now }),
+        );
     }
 
     fn crash_agent(&mut self, slot: usize) {
         let restart_at = self.power_cycle(slot);
-        self.record(slot, "the agent crashed", Some(restart_at));
+        self.record_outage(slot, "the agent crashed", Some(restart_at));
     }
 
     fn fail_around_restart(&mut self, slot: usize) {
@@ -93,7 +99,7 @@ impl GameRollout {
         self.cluster.record_failure(slot, CHANNEL, self.target.digest, Flaw::FailsUntilRestart);
     }
 
-    fn record(&mut self, slot: usize, fault: &str, until: Option<Time>) {
+    fn record_outage(&mut self, slot: usize, fault: &str, until: Option<Time>) {
         let description = format!("{fault} on {}", self.cluster.name(slot));
         self.cluster.log(description.clone());
         let (digest, from) = (self.target.digest, self.cluster.world.now);

@@ -64,7 +64,7 @@ const ALL: [(Behavior, Option<Regression>); 16] = [
     (Behavior::Steady, Some(Regression::FailuresAroundRestart)),
 ];
 
-/// The number of scenarios with games. As many consecutive seeds cover them all.
+/// Number of scenarios with games. This many consecutive seeds cover them all.
 pub const SCENARIOS_COUNT: u64 = ALL.len() as u64;
 
 impl Scenario {
@@ -80,7 +80,7 @@ impl Scenario {
         }
     }
 
-    pub(super) fn allowed(self) -> &'static [Ending] {
+    pub(super) fn allowed_endings(self) -> &'static [Ending] {
         match self.regression {
             None => &[Ending::Completed],
             Some(

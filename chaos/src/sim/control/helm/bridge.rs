@@ -48,8 +48,8 @@ impl Cluster {
     pub(in crate::sim::control) fn tick_bridge(&mut self, slot: usize) {
         let release = self.helm.as_ref().filter(|_| self.has_bridge(slot));
         let Some(holder) = release.map(|release| release.holder) else { return };
-        self.after_at(POLL_PERIOD, slot, ProcessEvent::Bridge);
-        if self.operable().contains(&slot) {
+        self.schedule_on(POLL_PERIOD, slot, ProcessEvent::Bridge);
+        if self.command_targets().contains(&slot) {
             for intent in [self.reconcile(slot), self.withdraw(slot)].into_iter().flatten() {
                 self.run_command(slot, Request { holder, channel: CHANNEL, intent }, None);
             }
@@ -87,7 +87,7 @@ impl Cluster {
         None
     }
 
-    /// Exchanges the state of the queue with the object's status, and returns whether the agent must be polled.
+    /// Syncs the task's queue state with the object's status, and returns whether to poll the agent.
     fn has_work(&mut self, slot: usize) -> Option<bool> {
         let (object, process) =
             (self.helm.as_mut()?.object.as_mut()?, self.processes[slot].as_mut()?);
@@ -108,7 +108,7 @@ impl Cluster {
     }
 
     /// Notifies the bridge at `agent` that its request with this reason is committed.
-    pub(in crate::sim::control) fn released(
+    pub(in crate::sim::control) fn on_released(
         &mut self,
         agent: ProcessId,
         reason: &str,
@@ -135,11 +135,11 @@ impl Cluster {
         let is_recent = |step: &Step| step.generation > view.generation || step.step.is_some();
         let history: Vec<Step> = history.take_while(is_recent).collect();
         let site = &self.processes[slot].as_ref()?.bridge.as_ref()?.site;
-        let starter = site.initiator(&view, &history)?;
+        let initiator = site.initiator(&view, &history)?;
         let requested =
             self.helm.as_ref()?.object.as_ref().map(|one| (CHANNEL, &*one.request.version));
         let (mut change, author) =
-            site.withdrawal(&view, &starter, requested, wall_ms(self.world.now))?;
+            site.withdrawal(&view, &initiator, requested, wall_ms(self.world.now))?;
         if breaking::is_unconfirmed(&view, &self.node(slot)?.status()) {
             return None;
         }
