@@ -73,7 +73,6 @@ impl<Mode: Clone> Runner<Mode> {
         self.with(|cli| cli.directory = Some(directory.as_ref().to_owned()))
     }
 
-    /// Sets an environment variable.
     pub fn env(&self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
         self.with(|cli| cli.environment.push((name.as_ref().into(), Some(value.as_ref().into()))))
     }
@@ -82,7 +81,6 @@ impl<Mode: Clone> Runner<Mode> {
         self.with(|cli| cli.environment.push((name.into(), None)))
     }
 
-    /// Removes every environment variable.
     pub fn env_clear(&self) -> Self {
         let removed = std::env::vars_os().map(|(name, _)| (name, None));
         self.with(|cli| cli.environment = removed.collect())
@@ -98,7 +96,6 @@ impl<Mode: Clone> Runner<Mode> {
         self.env("CAIRN_KEYS", directory)
     }
 
-    /// Sets `CAIRN_CHANNEL`.
     pub fn channel(&self, channel: &str) -> Self {
         self.env("CAIRN_CHANNEL", channel)
     }

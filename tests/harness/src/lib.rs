@@ -28,6 +28,5 @@ pub use output::Output;
 pub use poll::{eventually, eventually_within, until};
 pub use process::Process;
 
-/// The default limit on a wait. It only bounds a hang, so it is generous enough for an unoptimised
-/// build on a busy machine.
+/// Default timeout. It only bounds a hang, so it allows for a debug build on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(180);

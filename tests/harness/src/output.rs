@@ -34,7 +34,6 @@ impl Output {
         Ok(self)
     }
 
-    /// Parses standard output as JSON.
     pub fn try_json(&self) -> Result<Value> {
         serde_json::from_str(&self.stdout).with_context(|| format!("expected JSON, but {self}"))
     }
