@@ -47,15 +47,15 @@ async fn main() -> Result<()> {
     for agent in &agents {
         wait_for_events(agent).await?;
     }
-    let late = start(directory.path(), &trust, &agents).await?;
+    let joiner = start(directory.path(), &trust, &agents).await?;
     let joined = Instant::now();
-    let longest = wait_for_events(&late).await?;
+    let longest = wait_for_events(&joiner).await?;
     println!(
         "figure: a new agent catches up on {EVENTS} events | {:.2} s, longest stall {:.1} ms",
         joined.elapsed().as_secs_f64(),
         longest.as_secs_f64() * 1e3
     );
-    for agent in agents.into_iter().chain([late]) {
+    for agent in agents.into_iter().chain([joiner]) {
         agent.shutdown().await;
     }
     Ok(())

@@ -36,13 +36,13 @@ fn main() -> Result<()> {
     let mut sources = cairn::sources::read(&example())?;
     // This benchmark covers rules only; `large.rs` measures content.
     sources.retain(|source| source.name != "content.rules.hcl");
-    sizes(&sources)?;
+    bench_sizes(&sources)?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    runtime.block_on(fleet(5, &sources))?;
-    runtime.block_on(fleet(50, &sources))?;
-    runtime.block_on(memory())?;
-    simulation();
+    runtime.block_on(bench_fleet(5, &sources))?;
+    runtime.block_on(bench_fleet(50, &sources))?;
+    runtime.block_on(bench_memory())?;
+    bench_simulation();
     Ok(())
 }
 
@@ -51,7 +51,7 @@ fn build(sources: &[Source], version: &str) -> Result<Built> {
     Ok(emit::bundle(&program, version, Provenance::default())?)
 }
 
-fn sizes(sources: &[Source]) -> Result<()> {
+fn bench_sizes(sources: &[Source]) -> Result<()> {
     let mut times = Vec::new();
     for _ in 0..15 {
         let started = Instant::now();
@@ -70,8 +70,8 @@ fn sizes(sources: &[Source]) -> Result<()> {
     let source_bytes: usize = sources.iter().map(|source| source.text.len()).sum();
     println!("example: {} files, {source_bytes} source bytes", sources.len());
     println!("figure: the example compiled to a bundle | {}", summarize(&mut times));
-    println!("code fragments: {} of together {} bytes", totals(true).0, totals(true).1);
-    println!("data fragments: {} of together {} bytes", totals(false).0, totals(false).1);
+    println!("code fragments: {} totaling {} bytes", totals(true).0, totals(true).1);
+    println!("data fragments: {} totaling {} bytes", totals(false).0, totals(false).1);
     println!("image: {} bytes", image.len());
     Ok(())
 }
@@ -196,7 +196,7 @@ async fn wait_until_active(handle: AgentHandle, generation: u64) -> Result<Insta
     }
 }
 
-async fn fleet(count: usize, sources: &[Source]) -> Result<()> {
+async fn bench_fleet(count: usize, sources: &[Source]) -> Result<()> {
     let agents = start(count).await?;
     let first = agents.publish(build(sources, "1.0.0")?).await?;
     let mut times = agents.activate(&first).await?;
@@ -207,7 +207,7 @@ async fn fleet(count: usize, sources: &[Source]) -> Result<()> {
     let mut rollbacks = Vec::new();
     let mut previous = first;
     for round in 1..=ROUNDS {
-        let edited = edit(sources, round)?;
+        let edited = with_changed_weight(sources, round)?;
         let next = agents.publish(build(&edited, &format!("1.0.{round}"))?).await?;
         let mut times = agents.activate(&next).await?;
         times.sort();
@@ -227,8 +227,7 @@ async fn fleet(count: usize, sources: &[Source]) -> Result<()> {
     Ok(())
 }
 
-/// Returns the sources with one loot weight changed.
-fn edit(sources: &[Source], round: usize) -> Result<Vec<Source>> {
+fn with_changed_weight(sources: &[Source], round: usize) -> Result<Vec<Source>> {
     let mut sources = sources.to_vec();
     for source in &mut sources {
         if let Some(at) = source.text.find("weight") {
@@ -246,7 +245,7 @@ fn edit(sources: &[Source], round: usize) -> Result<Vec<Source>> {
 }
 
 /// Measures the memory of one agent process that serves the example.
-async fn memory() -> Result<()> {
+async fn bench_memory() -> Result<()> {
     let builder = cairn_tests::fleet::Fleet::builder(env!("CARGO_BIN_EXE_cairn-under-test"));
     let fleet = builder.etcd(&[]).quiet().start(1).await?;
     fleet.deploy(&example(), "1.0.0").await?;
@@ -265,7 +264,7 @@ async fn memory() -> Result<()> {
     Ok(())
 }
 
-fn simulation() {
+fn bench_simulation() {
     let config = cairn_chaos::sim::SimConfig::default();
     let started = Instant::now();
     let hours: f64 = (0..100).map(|seed| cairn_chaos::sim::run(seed, &config).node_hours()).sum();

@@ -12,7 +12,7 @@ use cairn_harness::{Cli, http};
 use cairn_tests::agent::Agent;
 use cairn_tests::catalog::{BYTES_PER_ROW, Catalog};
 use cairn_tests::fleet::{Fleet, Node, Role, memory_directory};
-use cairn_tests::shutdown::unless_stopped;
+use cairn_tests::shutdown::run_until_signal;
 use flate2::Compression;
 use flate2::read::DeflateEncoder;
 
@@ -33,8 +33,7 @@ const COPIES_MAX: f64 = 6.0;
 struct Traffic {
     /// Between the command line and the controller.
     uploaded: f64,
-    /// Sent by the controller.
-    served: f64,
+    controller_sent: f64,
     /// Sent by all nodes, divided by the number of fetching agents.
     per_agent: f64,
 }
@@ -49,7 +48,7 @@ struct Bench {
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> Result<()> {
-    unless_stopped(async {
+    run_until_signal(async {
         measure(FEW_ROWS).await?;
         measure(ROWS).await
     })
@@ -70,12 +69,12 @@ async fn measure(rows: usize) -> Result<()> {
         failed = bench.sample(&mut anonymous) => return failed,
     };
     let total = bench.memory("VmHWM:")?;
-    let of_agents = |all: &[f64]| all[1..].iter().copied().fold(0.0, f64::max);
+    let agent_max = |all: &[f64]| all[1..].iter().copied().fold(0.0, f64::max);
     println!(
         "figure: {name}: peak memory, the highest of the agents | {:.0} MB anonymous ({:.0} MB before), {:.0} MB total",
-        of_agents(&anonymous),
-        of_agents(&idle),
-        of_agents(&total)
+        agent_max(&anonymous),
+        agent_max(&idle),
+        agent_max(&total)
     );
     println!(
         "figure: {name}: peak memory of the publishing node | {:.0} MB anonymous ({:.0} MB before), {:.0} MB total",
@@ -85,7 +84,7 @@ async fn measure(rows: usize) -> Result<()> {
         return Ok(());
     }
 
-    let copies = full.served / compressed;
+    let copies = full.controller_sent / compressed;
     println!(
         "figure: {name}: size | {:.1} MB; {:.1} MB compressed as one stream, {:.1} MB uploaded, {:.1} MB for each agent",
         content.len() as f64 / 1e6,
@@ -141,7 +140,7 @@ impl Bench {
 
     /// Publishes the bundle file, and waits until every node serves it.
     async fn release(&self, version: &str) -> Result<Traffic> {
-        let (before, forwarded) = (self.sent().await?, self.api.forwarded_bytes());
+        let (before, forwarded) = (self.sent_bytes().await?, self.api.forwarded_bytes());
         self.operator.ok(&["publish", self.bundle().to_str().context("a path in UTF-8")?]).await?;
         let uploaded = (self.api.forwarded_bytes() - forwarded) as f64;
         let options = ["--channel", CHANNEL, "--reason", "bench", "--timeout", "5m"];
@@ -150,13 +149,17 @@ impl Bench {
             let live = agent.get("/v1/ruleset").await?;
             ensure!(live["version"] == version, "{} serves {}", agent.name(), live["version"]);
         }
-        let after = self.sent().await?;
+        let after = self.sent_bytes().await?;
         let all = after.iter().sum::<f64>() - before.iter().sum::<f64>();
-        Ok(Traffic { uploaded, served: after[0] - before[0], per_agent: all / (AGENTS - 1) as f64 })
+        Ok(Traffic {
+            uploaded,
+            controller_sent: after[0] - before[0],
+            per_agent: all / (AGENTS - 1) as f64,
+        })
     }
 
     /// Returns the bytes that each node has sent to its peers.
-    async fn sent(&self) -> Result<Vec<f64>> {
+    async fn sent_bytes(&self) -> Result<Vec<f64>> {
         let mut sent = Vec::new();
         for agent in &self.fleet.agents {
             let metrics = http::send(agent.api()?, "GET", "/metrics", &[], "").await?.body;

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use crate::check::until;
 
-/// An agent of a [`Fleet`](crate::fleet::Fleet), running or stopped.
+/// An agent of a [`Fleet`](crate::bench_fleet::Fleet), running or stopped.
 pub struct Agent {
     pub(crate) name: String,
     pub(crate) binary: PathBuf,
@@ -98,7 +98,7 @@ impl Agent {
     }
 
     /// Returns the exit status if the agent exited unexpectedly.
-    pub fn crashed(&mut self) -> Option<ExitStatus> {
+    pub fn crash_status(&mut self) -> Option<ExitStatus> {
         self.process.as_mut()?.try_wait().ok()?
     }
 
@@ -107,7 +107,6 @@ impl Agent {
         self.state.with_extension("log")
     }
 
-    /// Returns the last 40 lines of the log.
     pub fn log_tail(&self) -> String {
         let text = std::fs::read(self.log()).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -205,7 +204,6 @@ impl Agent {
         response.ok().with_context(|| format!("POST {path} at {}", self.name))
     }
 
-    /// Reads `/v1/status`.
     pub async fn status(&self) -> Result<Value> {
         self.get("/v1/status").await
     }

@@ -9,8 +9,7 @@ use serde_json::Value;
 /// Long enough for failure detection to run twice on a loaded machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Polls `is_reached` until it returns true. Unlike in [`cairn_harness::eventually`], an error
-/// ends the wait.
+/// Polls `is_reached` until it returns true. Unlike [`cairn_harness::eventually`], stops on error.
 pub async fn until(goal: &str, mut is_reached: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
     eventually_within(TIMEOUT, async || match is_reached().await {
         Ok(false) => bail!("waiting until {goal}"),

@@ -155,12 +155,12 @@ async fn channels_change_by_compare_and_swap(open: Open<'_>) {
 
 fn assert_conflict(
     result: Result<Revision, CoordinatorError>,
-    expect_expected: Option<Revision>,
-    expect_actual: Option<Revision>,
+    want_expected: Option<Revision>,
+    want_actual: Option<Revision>,
 ) {
     match result {
         Err(CoordinatorError::Conflict { expected, actual, .. }) => {
-            assert_eq!((expected, actual), (expect_expected, expect_actual));
+            assert_eq!((expected, actual), (want_expected, want_actual));
         }
         other => panic!("a conflict was expected: {other:?}"),
     }
@@ -279,7 +279,7 @@ async fn leadership_fails_over_on_resignation(open: Open<'_>) {
     let mut second = two.campaign("two".to_owned());
     let leader = until(&mut second, "two follows", |event| match event {
         Leadership::Follower { leader } => Some(leader),
-        Leadership::Leader { .. } => panic!("two leads while one does"),
+        Leadership::Leader { .. } => panic!("`two` was elected while `one` was the leader"),
         Leadership::Lost { .. } => None,
     })
     .await;

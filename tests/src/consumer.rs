@@ -45,9 +45,9 @@ impl Delivery {
 
 /// A consumer's received events, in delivery order. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Effects(Arc<Mutex<Vec<Delivery>>>);
+pub struct DeliveryLog(Arc<Mutex<Vec<Delivery>>>);
 
-impl Effects {
+impl DeliveryLog {
     #[must_use]
     pub fn all(&self) -> Vec<Delivery> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
@@ -63,15 +63,15 @@ impl Effects {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).last().cloned()
     }
 
-    fn push(&self, seen: Delivery) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(seen);
+    fn push(&self, delivery: Delivery) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(delivery);
     }
 }
 
 /// A running consumer, which stops on drop.
 #[derive(Debug)]
 pub struct Consumer {
-    pub effects: Effects,
+    pub deliveries: DeliveryLog,
     polls: watch::Receiver<()>,
     task: JoinHandle<()>,
 }
@@ -84,23 +84,23 @@ impl Consumer {
         api: watch::Receiver<Option<Endpoint>>,
         recorder: Recorder,
     ) -> Consumer {
-        let effects = Effects::default();
+        let deliveries = DeliveryLog::default();
         let (polled, polls) = watch::channel(());
         let worker = Worker {
             number,
-            effects: effects.clone(),
+            deliveries: deliveries.clone(),
             polled,
             recorder,
             cursor: cairn::api::cursor::encode(&Cursor::new()),
             known: VersionVector::new(),
         };
         let task = tokio::spawn(worker.run(api));
-        Consumer { effects, polls, task }
+        Consumer { deliveries, polls, task }
     }
 
     /// Waits until more than `count` events have been received, and returns the total.
     pub async fn await_more(&mut self, count: usize) -> Result<usize> {
-        let effects = &self.effects;
+        let effects = &self.deliveries;
         self.polls.wait_for(|()| effects.count() > count).await.context("the consumer ended")?;
         Ok(effects.count())
     }
@@ -108,8 +108,8 @@ impl Consumer {
     /// Waits until all of `events` have been received.
     pub async fn await_all(&mut self, events: &VersionVector) -> Result<()> {
         loop {
-            let count = self.effects.count();
-            let known = self.effects.last().map(|seen| seen.known).unwrap_or_default();
+            let count = self.deliveries.count();
+            let known = self.deliveries.last().map(|seen| seen.known).unwrap_or_default();
             if known.dominates(events) {
                 return Ok(());
             }
@@ -120,7 +120,7 @@ impl Consumer {
     /// Waits for `event`, and thus for everything that its origin agent had delivered before it.
     pub async fn await_event(&mut self, event: &Dot) -> Result<()> {
         loop {
-            let seen = self.effects.all();
+            let seen = self.deliveries.all();
             if seen.iter().any(|seen| seen.dot == *event) {
                 return Ok(());
             }
@@ -138,7 +138,7 @@ impl Drop for Consumer {
 /// The consumer's state, which a real consumer would update in one transaction.
 struct Worker {
     number: u32,
-    effects: Effects,
+    deliveries: DeliveryLog,
     polled: watch::Sender<()>,
     recorder: Recorder,
     /// The opaque cursor from the agent.
@@ -183,18 +183,18 @@ impl Worker {
         let cursor = response["cursor"].as_str().context("no cursor in the response")?;
 
         let session = *session.get_or_insert_with(|| self.recorder.open_session(self.number));
-        let after: Arc<str> = cursor.into();
+        let shared_cursor: Arc<str> = cursor.into();
         for event in events {
-            let seen = parse_event(event, &mut self.known, Arc::clone(&after))?;
+            let delivery = parse_event(event, &mut self.known, Arc::clone(&shared_cursor))?;
             self.recorder.record(Observation::Delivered {
                 consumer: self.number,
                 session,
-                dot: seen.dot,
-                payload: payload_hash(&seen.payload),
-                topic: seen.topic.clone(),
-                key: seen.key.clone(),
+                dot: delivery.dot,
+                payload: payload_hash(&delivery.payload),
+                topic: delivery.topic.clone(),
+                key: delivery.key.clone(),
             });
-            self.effects.push(seen);
+            self.deliveries.push(delivery);
         }
         cursor.clone_into(&mut self.cursor);
         self.polled.send_replace(());

@@ -125,13 +125,11 @@ impl EtcdServer {
         format!("https://127.0.0.1:{}", self.secure_port)
     }
 
-    /// The client address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.client_port))
     }
 
-    /// The process id, if the server is running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().and_then(Child::id)
@@ -145,8 +143,7 @@ impl EtcdServer {
         Ok(())
     }
 
-    /// Starts the server with its existing ports and data, and waits until it is ready. An error includes the
-    /// log.
+    /// Starts the server with its existing ports and data, and waits until it is ready.
     pub async fn start_again(&mut self) -> Result<()> {
         ensure!(self.child.is_none(), "etcd is already running");
         let program = program()?;

@@ -80,7 +80,7 @@ impl Network {
     }
 
     /// Closes all connections between this host and others, and returns their number.
-    pub fn cut(&self, host: u8) -> Result<usize> {
+    pub fn close_connections(&self, host: u8) -> Result<usize> {
         let mut command = self.enter(Some(host)).command("ss -Htn -K dst 10.77.0.0/24");
         let output = command.output().context("run `ss` (Debian: iproute2)")?;
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -120,8 +120,7 @@ impl Drop for Network {
     }
 }
 
-/// Returns the bytes sent through a device in a process's network namespace, including IP and transport
-/// headers.
+/// Returns the bytes, with headers, sent through a device in a process's network namespace.
 pub fn sent_bytes(process: u32, device: &str) -> Result<u64> {
     let devices = std::fs::read_to_string(format!("/proc/{process}/net/dev"))?;
     let rest = devices.lines().find_map(|line| line.trim_start().strip_prefix(device));

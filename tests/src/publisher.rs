@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::consumer::{Delivery, Effects};
+use crate::consumer::{Delivery, DeliveryLog};
 use crate::recorder::{Recorder, payload_hash};
 
 /// Number of concurrent requests of an unthrottled publisher.
@@ -42,7 +42,7 @@ pub struct Plan {
     /// Padding added to each payload.
     pub filler_bytes: usize,
     /// Deliveries to the publisher's own consumer. Each event cites the latest as its cause.
-    pub seen: Effects,
+    pub deliveries: DeliveryLog,
     pub recorder: Recorder,
 }
 
@@ -89,7 +89,7 @@ impl Worker {
                 tokio::time::sleep_until(due).await;
             }
             self.plan.recorder.record_request(self.attempt(number));
-            let cause = self.plan.seen.last();
+            let cause = self.plan.deliveries.last();
             let payload = json!({
                 "publisher": self.plan.node,
                 "number": number,

@@ -7,7 +7,7 @@ use cairn_merkle::Digest;
 use crate::fleet::CHANNEL;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Served {
+pub struct ActiveVersion {
     pub version: String,
     pub generation: u64,
     pub digest: Digest,
@@ -16,7 +16,7 @@ pub struct Served {
 /// Calls `on_version` for each version that an agent activates, until the connection or the callback fails.
 pub async fn read_versions(
     agent: Endpoint,
-    mut on_version: impl FnMut(Served) -> Result<()>,
+    mut on_version: impl FnMut(ActiveVersion) -> Result<()>,
 ) -> Result<()> {
     let mut connection = Connection::new(agent);
     let mut etag = String::new();
@@ -32,7 +32,7 @@ pub async fn read_versions(
         tag.to_str()?.clone_into(&mut etag);
         let body = response.json()?;
         let text = |field: &str| body[field].as_str().with_context(|| format!("no {field}"));
-        on_version(Served {
+        on_version(ActiveVersion {
             version: text("version")?.to_owned(),
             generation: body["generation"].as_u64().context("no generation")?,
             digest: text("digest")?.parse()?,

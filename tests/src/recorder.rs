@@ -1,5 +1,4 @@
-//! Records what an observer outside the agents saw, for the checker that the simulation and
-//! real-process tests share.
+//! Records external observations for the invariant checker, which the simulation also uses.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -55,7 +54,7 @@ impl Recorder {
 
     /// Returns the start time of each attempt.
     #[must_use]
-    pub fn requested(&self) -> BTreeMap<u128, Time> {
+    pub fn request_times(&self) -> BTreeMap<u128, Time> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).requested.clone()
     }
 
@@ -79,7 +78,7 @@ impl Recorder {
     }
 
     /// Adds the final state of a node from its `GET /v1/status`.
-    pub fn settle(&self, node: u32, status: &Value) -> Result<()> {
+    pub fn record_final_state(&self, node: u32, status: &Value) -> Result<()> {
         let mut live = BTreeMap::new();
         for channel in status["channels"].as_array().context("no channels in the status")? {
             let text = |field: &str| {

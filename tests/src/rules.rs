@@ -36,8 +36,7 @@ impl Rules {
         copy(&example(), folder)
     }
 
-    /// Copies the example to `folder` and slows its one-second timer to an hour, so that the fleet stays
-    /// idle.
+    /// Copies the example to `folder`, with its one-second timer slowed to an hour.
     pub fn idle(folder: PathBuf) -> Result<Rules> {
         let rules = Rules::example(folder)?;
         rules.replace(TIMER, r#""1h""#)?;
@@ -75,10 +74,7 @@ impl Rules {
         self.replace(("treasure_hunt.rules.hcl", last), &format!("{last}\n    luck = int(0, 9)"))
     }
 
-    /// Replaces the first `old` in a file.
-    ///
-    /// # Errors
-    /// The file cannot be written, or does not contain `old`.
+    /// Replaces the first `old` in a file. Fails if there is none.
     pub fn replace(&self, (file, old): (&str, &str), new: &str) -> Result<()> {
         let file = self.folder.join(file);
         let text = std::fs::read_to_string(&file)?;

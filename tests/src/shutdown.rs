@@ -5,7 +5,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Runs a task, or fails on SIGINT, SIGTERM or SIGHUP. A signal drops the task, which cleans up its hosts,
 /// processes and files.
-pub async fn unless_stopped<T>(task: impl Future<Output = Result<T>>) -> Result<T> {
+pub async fn run_until_signal<T>(task: impl Future<Output = Result<T>>) -> Result<T> {
     let listen = |kind| signal(kind).context("install a signal handler");
     let mut sigterm = listen(SignalKind::terminate())?;
     let mut sighup = if ignores_hangup() { None } else { Some(listen(SignalKind::hangup())?) };

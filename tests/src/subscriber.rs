@@ -13,7 +13,6 @@ pub struct Subscriber {
     pub cursor: String,
     /// The received events, in order.
     pub events: Vec<Value>,
-    /// The gaps that agents reported.
     pub gaps: Vec<Value>,
 }
 

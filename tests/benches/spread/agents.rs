@@ -17,7 +17,7 @@ use crate::machine::Machine;
 use crate::messages::{Messages, Publisher, listen};
 
 /// The target of every rollback.
-const FIRST: &str = "1.0.0";
+const FIRST_VERSION: &str = "1.0.0";
 /// Generous enough that only a bug exceeds it.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -27,7 +27,7 @@ pub(crate) struct Releases {
     /// The rules of the first release.
     rules: Rules,
     /// Activations: node, version and time.
-    live: mpsc::UnboundedReceiver<(usize, String, Instant)>,
+    activations: mpsc::UnboundedReceiver<(usize, String, Instant)>,
     nodes: usize,
 }
 
@@ -38,8 +38,8 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
     let builder = builder.directory(memory_directory("cairn-spread")?).settings(&["RUST_LOG=off"]);
     let mut fleet = builder.quiet().build().await?;
 
-    let (sender, arrived) = mpsc::unbounded_channel();
-    let (live_tx, live) = mpsc::unbounded_channel();
+    let (sender, deliveries) = mpsc::unbounded_channel();
+    let (live_tx, activations) = mpsc::unbounded_channel();
     for number in 0..count {
         let node = Node::new(Role::AllKeys, &[CHANNEL]).unlabelled();
         fleet.prepare(node.on_host(machine.on_fleet(), ([127, 0, 0, 1], 0))).await?;
@@ -58,9 +58,9 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
     let publisher = Publisher::Agent(Connection::new(fleet.agents[0].socket()));
     let operator = fleet.cli(0)?;
     machine.keep(fleet);
-    let messages = Messages { publisher, arrived, nodes: count };
+    let messages = Messages { publisher, deliveries, nodes: count };
     let rules = Rules::idle(machine.directory().join("rules"))?.without_content()?;
-    let mut releases = Releases { operator, rules, live, nodes: count };
+    let mut releases = Releases { operator, rules, activations, nodes: count };
     releases.release_first().await?;
     Ok((machine, messages, releases))
 }
@@ -68,8 +68,9 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
 impl Releases {
     /// Releases the first version as soon as the coordinator is available.
     async fn release_first(&mut self) -> Result<()> {
-        eventually_within(TIMEOUT, async || self.publish_as(&self.rules, FIRST).await).await?;
-        self.roll_out(FIRST).await?;
+        eventually_within(TIMEOUT, async || self.publish_as(&self.rules, FIRST_VERSION).await)
+            .await?;
+        self.roll_out(FIRST_VERSION).await?;
         Ok(())
     }
 
@@ -93,11 +94,11 @@ impl Releases {
 
     /// Makes a version live; the time runs from the command's start to the last agent's swap.
     pub(crate) async fn roll_out(&mut self, version: &str) -> Result<Duration> {
-        self.until_live(&["rollout", version], version).await
+        self.time_activation(&["rollout", version], version).await
     }
 
-    /// Changes a weight that several tables with a pity depend on, which is the costliest kind to summarize.
-    /// The time runs until `cairn rollout` has printed its summary and exited.
+    /// Times `cairn rollout` until it exits, for the change that is costliest to summarize: a weight on which
+    /// several loot tables with pity depend.
     pub(crate) async fn roll_out_nested(&mut self, round: usize) -> Result<Duration> {
         let topaz = |weight: usize| format!("\"topaz\"    {{ weight = {weight} }}");
         let (file, version) = ("loot/common.rules.hcl", format!("2.0.{round}"));
@@ -110,11 +111,11 @@ impl Releases {
 
     /// Rolls back to the previous version, which is always the first.
     pub(crate) async fn roll_back(&mut self) -> Result<Duration> {
-        self.until_live(&["rollback"], FIRST).await
+        self.time_activation(&["rollback"], FIRST_VERSION).await
     }
 
-    async fn until_live(&mut self, subcommand: &[&str], version: &str) -> Result<Duration> {
-        while self.live.try_recv().is_ok() {}
+    async fn time_activation(&mut self, subcommand: &[&str], version: &str) -> Result<Duration> {
+        while self.activations.try_recv().is_ok() {}
         // The first version takes long: fifty agents compile it on the processors of one machine.
         let options = ["--channel", CHANNEL, "--reason", "bench", "--timeout", "2m"];
         let command = [subcommand, &options].concat();
@@ -123,7 +124,7 @@ impl Releases {
         let everywhere = async {
             let (mut missing, mut last) = (vec![true; self.nodes], started);
             while missing.contains(&true) {
-                let (node, served, at) = self.live.recv().await.context("a reader ended")?;
+                let (node, served, at) = self.activations.recv().await.context("a reader ended")?;
                 if served == version {
                     missing[node] = false;
                     last = at;

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use agents::Releases;
 use anyhow::{Context, Result, ensure};
-use cairn_tests::shutdown::unless_stopped;
+use cairn_tests::shutdown::run_until_signal;
 use machine::{Cost, Machine};
 use messages::Messages;
 use rand::SeedableRng as _;
@@ -74,7 +74,7 @@ async fn main() -> Result<()> {
     ensure!(unknown.is_none(), "{unknown:?} is not one of {}", PARTS.join(", "));
     let is_selected = |part: &str| arguments.is_empty() || arguments.iter().any(|arg| arg == part);
 
-    let table = unless_stopped(measure(is_selected)).await?;
+    let table = run_until_signal(measure(is_selected)).await?;
     table.print();
     table.print_doc_rows(NODES);
     let chart = Path::new(env!("CARGO_TARGET_TMPDIR")).join("spread.svg");
@@ -127,11 +127,11 @@ async fn compare(
     if is_selected("event") {
         let rounds = if is_cairn { EVENT_ROUNDS } else { BASELINE_ROUNDS };
         for size in EVENT_BYTES {
-            events(&mut contenders, started, size, rounds, table).await?;
+            measure_events(&mut contenders, started, size, rounds, table).await?;
         }
     }
     if is_selected("weight") && is_cairn {
-        weights(&mut contenders, started, table).await?;
+        measure_weights(&mut contenders, started, table).await?;
     }
     Ok(())
 }
@@ -181,7 +181,7 @@ fn costs(contenders: &[Contender], since: Instant) -> Result<Vec<Cost>> {
     contenders.iter().map(|fleet| fleet.machine.cost(since)).collect()
 }
 
-async fn events(
+async fn measure_events(
     contenders: &mut [Contender],
     since: Instant,
     (bytes, size): (usize, &str),
@@ -248,7 +248,11 @@ const STEPS: [(Step, &str); 3] = [
     (Step::RollBack, "rollback, live everywhere"),
 ];
 
-async fn weights(contenders: &mut [Contender], since: Instant, table: &mut Table) -> Result<()> {
+async fn measure_weights(
+    contenders: &mut [Contender],
+    since: Instant,
+    table: &mut Table,
+) -> Result<()> {
     let none: [Vec<Duration>; STEPS.len()] = Default::default();
     let mut times = vec![none; contenders.len()];
     let mut spent = vec![[Cost::default(); STEPS.len()]; contenders.len()];
@@ -279,10 +283,10 @@ async fn weights(contenders: &mut [Contender], since: Instant, table: &mut Table
         total.add(rollout);
         fleet.put_cost("one changed weight, published and live", total, WEIGHT_ROUNDS, table);
     }
-    nested_weights(contenders, table).await
+    measure_nested_weights(contenders, table).await
 }
 
-async fn nested_weights(contenders: &mut [Contender], table: &mut Table) -> Result<()> {
+async fn measure_nested_weights(contenders: &mut [Contender], table: &mut Table) -> Result<()> {
     let mut times = vec![Vec::new(); contenders.len()];
     for round in 1..=WEIGHT_ROUNDS {
         for (fleet, times) in contenders.iter_mut().zip(&mut times) {

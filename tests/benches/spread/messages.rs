@@ -17,7 +17,6 @@ const DIGITS: usize = 8;
 /// A message that has not reached every node by this timeout counts as lost.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The entry point for messages.
 pub(crate) enum Publisher {
     /// A Cairn agent.
     Agent(Connection),
@@ -29,7 +28,7 @@ pub(crate) enum Publisher {
 pub(crate) struct Messages {
     pub(crate) publisher: Publisher,
     /// The number of each message, once from every node.
-    pub(crate) arrived: mpsc::UnboundedReceiver<usize>,
+    pub(crate) deliveries: mpsc::UnboundedReceiver<usize>,
     pub(crate) nodes: usize,
 }
 
@@ -46,7 +45,7 @@ impl Messages {
         let rest = bytes - PREFIX.len() - DIGITS - 1;
         let message = format!("round-{number:08}-{}", Alphanumeric.sample_string(rng, rest));
         let started = Instant::now();
-        let (arrived, nodes) = (&mut self.arrived, self.nodes);
+        let (arrived, nodes) = (&mut self.deliveries, self.nodes);
         let everywhere = async {
             for _ in 0..nodes {
                 while arrived.recv().await.context("a listener ended")? != number {}

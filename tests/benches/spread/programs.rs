@@ -18,7 +18,7 @@ const GOSSIP_PORT: usize = 7_000;
 /// Starts `count` nodes of a program whose arguments are its own address and a seed address.
 pub(crate) async fn start(program: &Path, count: usize) -> Result<(Machine, Messages)> {
     let mut machine = Machine::new()?;
-    let (sender, arrived) = mpsc::unbounded_channel();
+    let (sender, deliveries) = mpsc::unbounded_channel();
     let mut publisher = None;
     let address = |number: usize| format!("127.0.0.1:{}", GOSSIP_PORT + number);
     for number in 0..count {
@@ -31,7 +31,7 @@ pub(crate) async fn start(program: &Path, count: usize) -> Result<(Machine, Mess
         machine.keep(node);
     }
     let publisher = publisher.context("no nodes")?;
-    Ok((machine, Messages { publisher, arrived, nodes: count }))
+    Ok((machine, Messages { publisher, deliveries, nodes: count }))
 }
 
 /// Starts a program and waits for its first line. Then forwards each number that it prints to `sender`.

@@ -51,11 +51,11 @@ pub(crate) async fn start(program: &Path, count: usize) -> Result<(Machine, Mess
     }
     let listener =
         machine.on_auxiliary().arg(std::env::current_exe()?).arg(LISTENER).args(&clients);
-    let (sender, arrived) = mpsc::unbounded_channel();
+    let (sender, deliveries) = mpsc::unbounded_channel();
     let mut listener = programs::spawn(&listener, &sender).await?;
     let publisher = programs::publisher(&mut listener)?;
     machine.keep(listener);
-    Ok((machine, Messages { publisher, arrived, nodes: count }))
+    Ok((machine, Messages { publisher, deliveries, nodes: count }))
 }
 
 /// Publishes each line of standard input at the first agent, and prints a message's number once for every

@@ -68,8 +68,7 @@ impl Table {
         }
     }
 
-    /// Prints the budgeted rows for `docs/benchmarks.md`, with the other contenders as multiples of the
-    /// first.
+    /// Prints the budgeted rows for `docs/benchmarks.md`, with baselines as ratios to this version.
     pub(crate) fn print_doc_rows(&self, nodes: usize) {
         for (label, budget) in BUDGETS {
             let Some(row) = self.rows.iter().find(|row| row.label == label) else { continue };

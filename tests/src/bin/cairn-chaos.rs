@@ -11,7 +11,7 @@ use cairn_tests::chaos::outcome::{Outcome, Unfinished, format_time};
 use cairn_tests::chaos::report;
 use cairn_tests::chaos::run::{Settings, run};
 use cairn_tests::chaos::scenario::Scenario;
-use cairn_tests::shutdown::unless_stopped;
+use cairn_tests::shutdown::run_until_signal;
 use clap::{Parser, Subcommand};
 
 const EXAMPLES: &str = "Examples:
@@ -74,7 +74,7 @@ async fn main() -> ExitCode {
             return ExitCode::from(EXIT_USAGE);
         }
     };
-    match unless_stopped(run_all(&args, scenarios, &settings)).await {
+    match run_until_signal(run_all(&args, scenarios, &settings)).await {
         Ok(exit) => ExitCode::from(exit),
         Err(error) => {
             eprintln!("error: {}", text::sanitize_lines(&format!("{error:#}")));
@@ -83,8 +83,7 @@ async fn main() -> ExitCode {
     }
 }
 
-/// Runs the scenarios sequentially. Rewrites the report after each, so that an interrupted run keeps its
-/// results.
+/// Runs the scenarios, rewriting the report after each so that an interrupted run keeps it.
 async fn run_all(
     args: &RunArgs,
     scenarios: Vec<(PathBuf, Scenario)>,
@@ -100,7 +99,7 @@ async fn run_all(
             Ok(outcome) => {
                 let outcome = Outcome { command, ..outcome };
                 exit = exit.max(if outcome.passed() { EXIT_OK } else { EXIT_VIOLATED });
-                let summary = print_summary(&name, &outcome);
+                let summary = format_summary(&name, &outcome);
                 runs.push(Ok(outcome));
                 summary
             }
@@ -147,7 +146,7 @@ fn load(args: &RunArgs) -> Result<(Vec<(PathBuf, Scenario)>, Settings)> {
     for file in files {
         let scenario = Scenario::read(&file)?;
         let scenario = match args.small {
-            true => scenario.small().with_context(|| file.display().to_string())?,
+            true => scenario.scale_down().with_context(|| file.display().to_string())?,
             false => scenario,
         };
         scenarios.push((file, scenario));
@@ -182,7 +181,7 @@ fn repro_command(file: &Path, args: &RunArgs, settings: &Settings) -> String {
     )
 }
 
-fn print_summary(name: &str, outcome: &Outcome) -> String {
+fn format_summary(name: &str, outcome: &Outcome) -> String {
     let verdict = if outcome.passed() { "held" } else { "BROKEN" };
     let (events, deliveries) = (outcome.published, outcome.delivered);
     let median = outcome.latency_quantile(0.5).map(format_time).unwrap_or_default();

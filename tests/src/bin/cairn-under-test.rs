@@ -1,5 +1,4 @@
-//! The shipped binary plus seeded defects, which reintroduce fixed bugs to prove that the tests
-//! detect them.
+//! The shipped binary plus seeded defects, which prove that the tests detect known bugs.
 //!
 //! `CAIRN_TEST_DEFECT` names one defect. The shipped `cairn` reads no such setting.
 

@@ -7,41 +7,44 @@ use cairn_harness::{Cli, exit};
 use serde_json::Value;
 
 use super::rollout::{EndState, Rollout};
-use super::scenario::Staged;
+use super::scenario::StagedOptions;
 use crate::fleet::CHANNEL;
 use crate::rules::Rules;
 
 /// The version that is live when the load begins.
-pub(super) const FIRST: &str = "1.0.0";
+pub(super) const FIRST_VERSION: &str = "1.0.0";
 /// Options of every command that changes the channel.
-const CHANGE: [&str; 6] = ["--channel", CHANNEL, "--reason", "chaos", "--timeout", "2m"];
+const CHANGE_OPTIONS: [&str; 6] = ["--channel", CHANNEL, "--reason", "chaos", "--timeout", "2m"];
 /// Delay between attempts to reach an agent.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The state of the channel, as the exit codes of the commands so far report it.
 #[derive(Debug)]
-pub(super) struct Reported {
+pub(super) struct ReportedState {
     pub(super) live: String,
-    /// The version that was live before.
     previous: String,
     /// The staged rollouts that ended.
     pub(super) rollouts: Vec<Rollout>,
 }
 
-impl Default for Reported {
-    fn default() -> Reported {
-        Reported { live: FIRST.to_owned(), previous: FIRST.to_owned(), rollouts: Vec::new() }
+impl Default for ReportedState {
+    fn default() -> ReportedState {
+        ReportedState {
+            live: FIRST_VERSION.to_owned(),
+            previous: FIRST_VERSION.to_owned(),
+            rollouts: Vec::new(),
+        }
     }
 }
 
-impl Reported {
+impl ReportedState {
     /// Publishes `rules` as `version` and rolls it out, at once or in stages.
     pub(super) async fn release(
         &mut self,
         operator: &Cli,
         rules: &Rules,
         version: String,
-        staged: Option<Staged>,
+        staged: Option<StagedOptions>,
     ) -> Result<EndState> {
         let folder = rules.folder().to_str().context("a path")?;
         retry(operator, &["publish", folder, "--version", &version]).await?;
@@ -51,7 +54,7 @@ impl Reported {
             self.rollouts.push(Rollout { version, reported: state, expected });
             state
         } else {
-            retry(operator, &[&["rollout", &version][..], &CHANGE].concat()).await?;
+            retry(operator, &[&["rollout", &version][..], &CHANGE_OPTIONS].concat()).await?;
             EndState::Completed
         };
         if state == EndState::Completed {
@@ -63,17 +66,17 @@ impl Reported {
     /// Rolls back to the previous version, which is explicit so that a retry does not roll back twice.
     pub(super) async fn roll_back(&mut self, operator: &Cli) -> Result<EndState> {
         std::mem::swap(&mut self.previous, &mut self.live);
-        retry(operator, &[&["rollback", "--to", &self.live][..], &CHANGE].concat()).await?;
+        retry(operator, &[&["rollback", "--to", &self.live][..], &CHANGE_OPTIONS].concat()).await?;
         Ok(EndState::Completed)
     }
 }
 
 /// Starts a staged rollout and watches it to its end, also across restarts of the operator's agent.
-async fn watch(operator: &Cli, version: &str, staged: &Staged) -> Result<EndState> {
+async fn watch(operator: &Cli, version: &str, staged: &StagedOptions) -> Result<EndState> {
     let bake = format!("{}ms", staged.bake.as_millis());
     let max_failing = staged.max_failing.to_string();
     let options = ["--steps", &staged.steps, "--bake", &bake, "--max-failing", &max_failing];
-    let start = [&["rollout", version, "--watch"][..], &options, &CHANGE].concat();
+    let start = [&["rollout", version, "--watch"][..], &options, &CHANGE_OPTIONS].concat();
     let mut command = &start[..];
     loop {
         let output = operator.run(command).await?;

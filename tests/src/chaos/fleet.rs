@@ -63,8 +63,8 @@ impl Fleet {
             rules,
         };
         for host in 0..count {
-            // This process simulates the games of all hosts. With the CPU share of one agent, it would
-            // publish a tenth of the scenario's events.
+            // Run agents at low priority. Otherwise this process, which simulates all games, would get one
+            // agent's CPU share and publish only a tenth of the scenario's events.
             let enter = fleet.network.enter(Some(host + 1)).args("nice -n 19");
             let gossip = (fleet.network.address(host + 1), GOSSIP_PORT);
             let node = Node::new(Role::AllKeys, &[CHANNEL]).name(&format!("host-{host}"));
@@ -99,7 +99,6 @@ impl Fleet {
         self.inner.offline_cli().agent(Endpoint::Unix(self.agent(host).socket()))
     }
 
-    /// Reads an agent's `/v1/status`.
     pub async fn status(&self, host: u8) -> Result<Value> {
         self.get(host, "/v1/status").await
     }
@@ -142,7 +141,7 @@ impl Fleet {
 
     fn crash_report(&mut self, host: u8) -> Option<(u8, String)> {
         let agent = &mut self.inner.agents[usize::from(host)];
-        Some((host, format!("exited with {}\n{}", agent.crashed()?, agent.log_tail())))
+        Some((host, format!("exited with {}\n{}", agent.crash_status()?, agent.log_tail())))
     }
 
     /// Starts an agent unless it is already running.
@@ -179,16 +178,15 @@ impl Fleet {
         Ok(())
     }
 
-    /// Suspends (SIGSTOP) or resumes (SIGCONT) an agent.
-    pub async fn freeze(&self, host: u8, is_frozen: bool) -> Result<()> {
+    pub async fn set_suspended(&self, host: u8, is_suspended: bool) -> Result<()> {
         // The agent may have been killed in the meantime.
         let Some(process) = self.agent(host).process() else { return Ok(()) };
-        let signal = if is_frozen { Signal::STOP } else { Signal::CONT };
+        let signal = if is_suspended { Signal::STOP } else { Signal::CONT };
         signal::send(process, signal).with_context(|| format!("send {signal:?} to host {host}"))
     }
 
     /// Fills a host's disk, or frees the space again. The host must have a small disk.
-    pub fn fill(&self, host: u8, is_full: bool) -> Result<()> {
+    pub fn set_disk_full(&self, host: u8, is_full: bool) -> Result<()> {
         let file = self.agent(host).state().join("filler");
         if !is_full {
             return match std::fs::remove_file(&file) {
@@ -214,8 +212,8 @@ impl Fleet {
     }
 
     /// Closes all connections of a host, and returns their number.
-    pub fn cut(&self, host: u8) -> Result<usize> {
-        self.network.cut(host + 1)
+    pub fn close_connections(&self, host: u8) -> Result<usize> {
+        self.network.close_connections(host + 1)
     }
 
     pub(super) fn agent(&self, host: u8) -> &Agent {
@@ -230,8 +228,7 @@ impl Drop for Fleet {
             let _ = agent.process.as_ref().map(|process| process.signal(Signal::KILL));
         }
         for &host in &self.small_disks {
-            // Unmount lazily, since the agent may still be exiting. The process group shields `umount` from
-            // Ctrl-C.
+            // Unmount lazily, as the agent may still be exiting. A new process group ignores Ctrl-C.
             let mut unmount = std::process::Command::new("umount");
             let _ = unmount.arg("--lazy").arg(self.agent(host).state()).process_group(0).status();
         }

@@ -13,7 +13,7 @@ pub(super) struct Loss {
     /// The lost agents that had published.
     origins: BTreeSet<NodeId>,
     /// The events of all other agents at the time of the loss.
-    survived: VersionVector,
+    surviving_events: VersionVector,
 }
 
 impl Loss {
@@ -23,21 +23,25 @@ impl Loss {
         hosts: &BTreeSet<u8>,
         history: &History,
     ) -> Result<Loss> {
-        let mut survived = VersionVector::new();
+        let mut surviving_events = VersionVector::new();
         for host in (0..fleet.count()).filter(|host| !hosts.contains(host)) {
             let status = fleet.status(host).await.context("lose needs all other agents running")?;
-            survived.join(&vector(&status)?);
+            surviving_events.join(&vector(&status)?);
         }
         let is_lost = |node: u32| u8::try_from(node).is_ok_and(|host| hosts.contains(&host));
         let origins = history.entries().iter().filter_map(|entry| match entry.observation {
             Observation::Published { node, dot, .. } if is_lost(node) => Some(dot.stream.origin),
             _ => None,
         });
-        Ok(Loss { origins: origins.collect(), survived })
+        Ok(Loss { origins: origins.collect(), surviving_events })
     }
 
-    /// The lost agents' events that no other agent had, then or in the `settled` fleet.
-    pub(super) fn destroyed(mut self, history: &History, settled: &VersionVector) -> Vec<DotRange> {
+    /// Returns the lost agents' events that no other agent had, at the loss or after convergence.
+    pub(super) fn destroyed_events(
+        mut self,
+        history: &History,
+        settled: &VersionVector,
+    ) -> Vec<DotRange> {
         let mut published = VersionVector::new();
         for entry in history.entries() {
             if let Observation::Published { dot, .. } | Observation::Delivered { dot, .. } =
@@ -47,8 +51,8 @@ impl Loss {
                 published.advance(dot.stream, dot.seq);
             }
         }
-        self.survived.join(settled);
-        published.missing_from(&self.survived)
+        self.surviving_events.join(settled);
+        published.missing_from(&self.surviving_events)
     }
 }
 

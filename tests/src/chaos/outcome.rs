@@ -72,7 +72,7 @@ pub struct StepRecord {
 #[derive(Clone, Copy, Debug)]
 pub struct Latency {
     /// Time of the first publish attempt, relative to the start of the load.
-    pub requested: Duration,
+    pub requested_at: Duration,
     /// Latency to the median consumer.
     pub median: Duration,
     /// Latency to the last consumer that received the event.
@@ -93,9 +93,9 @@ impl Outcome {
 
     /// Returns the time from the end of a fault until every consumer had all earlier events.
     #[must_use]
-    pub fn recovery(&self, fault: &StepRecord) -> Duration {
-        let before = self.latencies.iter().filter(|event| event.requested <= fault.to);
-        let last = before.map(|event| event.requested + event.last).max().unwrap_or_default();
+    pub fn recovery_time(&self, fault: &StepRecord) -> Duration {
+        let before = self.latencies.iter().filter(|event| event.requested_at <= fault.to);
+        let last = before.map(|event| event.requested_at + event.last).max().unwrap_or_default();
         last.saturating_sub(fault.to)
     }
 
@@ -149,12 +149,12 @@ pub fn latencies(history: &History, requested: &BTreeMap<u128, Time>, start: Tim
         // Deliveries are in chronological order.
         let (median, last) = (deliveries[deliveries.len() / 2], *deliveries.last()?);
         Some(Latency {
-            requested: requested.since(start),
+            requested_at: requested.since(start),
             median: median.since(requested),
             last: last.since(requested),
         })
     });
     let mut events: Vec<_> = events.collect();
-    events.sort_by_key(|event| event.requested);
+    events.sort_by_key(|event| event.requested_at);
     events
 }

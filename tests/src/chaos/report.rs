@@ -29,7 +29,6 @@ const SCALE: [(f64, &str); 6] = [
     (100.0, "100 s"),
 ];
 
-/// Renders the report as HTML.
 #[must_use]
 pub fn page(runs: &[Result<Outcome, Unfinished>]) -> String {
     html! {
@@ -49,8 +48,8 @@ pub fn page(runs: &[Result<Outcome, Unfinished>]) -> String {
                 @for (number, run) in runs.iter().enumerate() {
                     section id=(format!("s{number}")) {
                         @match run {
-                            Ok(outcome) => { (finished(outcome)) }
-                            Err(run) => { (unfinished(run)) }
+                            Ok(outcome) => { (outcome_section(outcome)) }
+                            Err(run) => { (error_section(run)) }
                         }
                     }
                 }
@@ -98,7 +97,7 @@ fn contents(runs: &[Result<Outcome, Unfinished>]) -> Markup {
                     @match run {
                         Ok(outcome) => {
                             @let faults = outcome.timeline.iter().filter(|record| record.is_fault);
-                            @let slowest = faults.map(|fault| outcome.recovery(fault)).max();
+                            @let slowest = faults.map(|fault| outcome.recovery_time(fault)).max();
                             td { (slowest.map_or_else(|| "–".to_owned(), format_time)) }
                             td { (verdict(outcome.passed())) }
                         }
@@ -110,7 +109,7 @@ fn contents(runs: &[Result<Outcome, Unfinished>]) -> Markup {
     }
 }
 
-fn unfinished(run: &Unfinished) -> Markup {
+fn error_section(run: &Unfinished) -> Markup {
     html! {
         h2 { (run.scenario.name) }
         p { (run.scenario.about) }
@@ -121,7 +120,7 @@ fn unfinished(run: &Unfinished) -> Markup {
     }
 }
 
-fn finished(outcome: &Outcome) -> Markup {
+fn outcome_section(outcome: &Outcome) -> Markup {
     let latency =
         |quantile| outcome.latency_quantile(quantile).map_or_else(|| "–".to_owned(), format_time);
     html! {
@@ -169,13 +168,12 @@ fn invariants(outcome: &Outcome) -> Markup {
     }
 }
 
-/// Returns the end of the time axis.
-fn end(outcome: &Outcome) -> Duration {
+fn axis_end(outcome: &Outcome) -> Duration {
     outcome.timeline.iter().map(|record| record.to).fold(outcome.scenario.end(), Duration::max)
 }
 
 fn timeline(outcome: &Outcome) -> Markup {
-    let end = end(outcome).as_secs_f64();
+    let end = axis_end(outcome).as_secs_f64();
     let position = |record: &StepRecord| {
         let (from, to) = (record.from.as_secs_f64(), record.to.as_secs_f64());
         format!("left:{:.2}%;width:{:.2}%", from / end * 100.0, (to - from).max(0.0) / end * 100.0)
@@ -190,7 +188,7 @@ fn timeline(outcome: &Outcome) -> Markup {
                     @if !record.hosts.is_empty() { "; " (hosts(&record.hosts)) }
                     @if !record.result.is_empty() { "; " (record.result) }
                     @if record.is_fault {
-                        @match outcome.recovery(record) {
+                        @match outcome.recovery_time(record) {
                             Duration::ZERO => { "; no consumer was behind afterwards" }
                             recovery => { "; all consumers caught up " (format_time(recovery)) " later" }
                         }
@@ -214,7 +212,7 @@ fn height(time: f64) -> f64 {
 }
 
 fn chart(outcome: &Outcome) -> Markup {
-    let end = end(outcome).as_secs_f64();
+    let end = axis_end(outcome).as_secs_f64();
     let at = |time: Duration| format!("{:.1}", time.as_secs_f64() / end * WIDTH);
     let faults = outcome.timeline.iter().filter(|record| record.is_fault);
     html! {
@@ -249,7 +247,7 @@ fn line(events: &[Latency], end: f64, time: impl Fn(&Latency) -> Duration) -> St
     let mut slowest = vec![None; BUCKETS];
     for event in events {
         // In range, because no event is published after the end.
-        let bucket = (event.requested.as_secs_f64() / end * BUCKETS as f64) as usize;
+        let bucket = (event.requested_at.as_secs_f64() / end * BUCKETS as f64) as usize;
         let bucket = &mut slowest[bucket.min(BUCKETS - 1)];
         *bucket = (*bucket).max(Some(time(event)));
     }
@@ -280,7 +278,7 @@ mod tests {
             result: String::new(),
             is_fault: true,
         };
-        let event = Latency { requested: second * 2, median: second, last: second * 5 };
+        let event = Latency { requested_at: second * 2, median: second, last: second * 5 };
         Outcome {
             scenario,
             seed: 1,
@@ -311,7 +309,7 @@ mod tests {
     fn reports_recovery_time() {
         let good = outcome("idle", Vec::new());
         // Published at 2 s and delivered everywhere at 7 s; the fault ended at 4 s.
-        assert_eq!(good.recovery(&good.timeline[0]), Duration::from_secs(3));
+        assert_eq!(good.recovery_time(&good.timeline[0]), Duration::from_secs(3));
         let page = page(&[Ok(good)]);
         assert!(page.contains("All invariants held") && page.contains("3.0 s later"), "{page}");
     }

@@ -19,7 +19,7 @@ use crate::recorder::{Recorder, payload_hash};
 const TIMEOUT: Duration = Duration::from_secs(30);
 const TOPIC: &str = "test.moved";
 
-pub(super) struct Roaming {
+pub(super) struct RoamingConsumer {
     pub(super) consumer: Consumer,
     endpoint: watch::Sender<Option<Endpoint>>,
     /// Updates `endpoint` when the current host's agent restarts.
@@ -28,12 +28,12 @@ pub(super) struct Roaming {
     move_count: u128,
 }
 
-impl Roaming {
+impl RoamingConsumer {
     /// Creates the consumer, which is not connected until its first move.
-    pub(super) fn new(number: u32, recorder: Recorder) -> Roaming {
+    pub(super) fn new(number: u32, recorder: Recorder) -> RoamingConsumer {
         let (endpoint, api) = watch::channel(None);
         let consumer = Consumer::start(number, api, recorder.clone());
-        Roaming { consumer, endpoint, follower: JoinSet::new(), recorder, move_count: 0 }
+        RoamingConsumer { consumer, endpoint, follower: JoinSet::new(), recorder, move_count: 0 }
     }
 
     /// Moves to `host`, and waits for an event that it publishes there. The cursor then names that

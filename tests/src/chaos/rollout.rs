@@ -37,23 +37,22 @@ pub(super) struct Rollout {
 
 /// One host's view of the channel.
 #[derive(Debug)]
-pub(super) struct Observed {
-    /// The active version.
-    served: String,
+pub(super) struct HostView {
+    active_version: String,
     has_rollout: bool,
     /// The versions in the host's history that went live on the whole channel.
     completed: Vec<String>,
 }
 
-impl Observed {
-    pub(super) async fn read(fleet: &Fleet, host: u8) -> Result<Observed> {
+impl HostView {
+    pub(super) async fn read(fleet: &Fleet, host: u8) -> Result<HostView> {
         let ruleset = fleet.get(host, &format!("/v1/ruleset?channel={CHANNEL}")).await?;
         let channel = fleet.get(host, &format!("/v1/channels/{CHANNEL}")).await?;
         let history = fleet.get(host, &format!("/v1/channels/{CHANNEL}/history")).await?;
         let generations = history["generations"].as_array().context("no generations")?;
         let unstaged = generations.iter().filter(|generation| generation["step"].is_null());
-        Ok(Observed {
-            served: ruleset["version"].as_str().context("no version")?.to_owned(),
+        Ok(HostView {
+            active_version: ruleset["version"].as_str().context("no version")?.to_owned(),
             has_rollout: !channel["rollout"].is_null(),
             completed: unstaged
                 .filter_map(|one| Some(one["version"].as_str()?.to_owned()))
@@ -67,8 +66,11 @@ impl Observed {
         if self.has_rollout {
             found.push("a staged rollout has not ended".to_owned());
         }
-        if self.served != live {
-            found.push(format!("it serves {}, but the exit codes report {live}", self.served));
+        if self.active_version != live {
+            found.push(format!(
+                "it serves {}, but the exit codes report {live}",
+                self.active_version
+            ));
         }
         // A host that was down may have skipped generations, so a missing one proves nothing.
         let rolled_back =
@@ -102,12 +104,14 @@ mod tests {
 
     #[test]
     fn host_must_agree_with_exit_code() {
-        let check = |reported, served: &str, has_rollout, completed: &str, expected: &[&str]| {
-            let (served, completed) = (served.to_owned(), vec![completed.to_owned()]);
-            let live = if reported == Completed { "2" } else { "1" };
-            let host = Observed { served, has_rollout, completed };
-            assert_eq!(host.contradictions(live, &[rollout(reported, None)]), expected);
-        };
+        let check =
+            |reported, active_version: &str, has_rollout, completed: &str, expected: &[&str]| {
+                let (active_version, completed) =
+                    (active_version.to_owned(), vec![completed.to_owned()]);
+                let live = if reported == Completed { "2" } else { "1" };
+                let host = HostView { active_version, has_rollout, completed };
+                assert_eq!(host.contradictions(live, &[rollout(reported, None)]), expected);
+            };
         check(Completed, "2", false, "2", &[]);
         check(RolledBack, "1", false, "1", &[]);
         check(Completed, "1", false, "1", &["it serves 1, but the exit codes report 2"]);

@@ -18,20 +18,20 @@ use tokio::sync::Mutex;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::commands::{FIRST, Reported};
+use super::commands::{FIRST_VERSION, ReportedState};
 use super::fleet::{Fleet, POLL_INTERVAL};
 use super::loss::{self, Loss};
 use super::outcome::{
     Finding, Outcome, REQUESTS, ROLLOUTS, StepRecord, check_invariants, format_time, latencies,
 };
-use super::roaming::Roaming;
+use super::roaming::RoamingConsumer;
 use super::roles;
-use super::rollout::{EndState, Observed, Rollout};
-use super::scenario::{Action, Scenario, Staged, Step};
+use super::rollout::{EndState, HostView, Rollout};
+use super::scenario::{Action, Scenario, StagedOptions, Step};
 use crate::consumer::Consumer;
 use crate::fleet::CHANNEL;
 use crate::publisher::{Plan, publish};
-use crate::reader::{Served, read_versions};
+use crate::reader::{ActiveVersion, read_versions};
 use crate::recorder::{Recorder, vector};
 use crate::rules::Rules;
 
@@ -49,10 +49,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A repetition of a step is skipped if it is later than this.
 const DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// Message for publishes and commands that timed out.
 const TIMED_OUT: &str = "timed out after the last fault";
 
-/// Options for running scenarios.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The `cairn` under test.
@@ -74,7 +72,7 @@ struct Run<'a> {
     log: &'a dyn Fn(&str),
     fleet: Fleet,
     /// The selected host groups of each step.
-    chosen: Vec<Vec<BTreeSet<u8>>>,
+    host_groups: Vec<Vec<BTreeSet<u8>>>,
     /// The active `partition` and `mute` steps.
     partitions: BTreeSet<usize>,
     started: Instant,
@@ -84,17 +82,17 @@ struct Run<'a> {
     /// Running commands. Each yields its step, end time and result.
     operators: JoinSet<(usize, Instant, Result<EndState>)>,
     /// Locked by the running command, so that the next command sees its result.
-    reported: Arc<Mutex<Reported>>,
+    reported: Arc<Mutex<ReportedState>>,
     /// Number of versions published after the first.
     versions: usize,
     /// Current node number of each host. Replacing a host changes its number.
     nodes: Vec<Arc<AtomicU32>>,
     recorder: Recorder,
     /// The publishers of the first hosts.
-    publishing: Vec<AbortHandle>,
+    publishers: Vec<AbortHandle>,
     /// Created by the first `roam` step.
-    roaming: Option<Roaming>,
-    /// The `apply_partitions` steps so far, by number.
+    roaming: Option<RoamingConsumer>,
+    /// The `lose` steps so far, by step number.
     losses: Vec<(usize, Loss)>,
 }
 
@@ -105,8 +103,8 @@ struct Run<'a> {
 pub async fn run(scenario: &Scenario, settings: &Settings, log: &dyn Fn(&str)) -> Result<Outcome> {
     let rng = &mut StdRng::seed_from_u64(settings.seed);
     let choose = |step: &Step| step.choose(scenario, rng);
-    let chosen = scenario.steps.iter().map(choose).collect::<Result<Vec<_>>>()?;
-    let fills = scenario.steps.iter().zip(&chosen);
+    let host_groups = scenario.steps.iter().map(choose).collect::<Result<Vec<_>>>()?;
+    let fills = scenario.steps.iter().zip(&host_groups);
     let fills = fills.filter(|(step, _)| matches!(step.action, Action::Fill { .. }));
     let small_disks = fills.flat_map(|(_, hosts)| hosts.iter().flatten().copied()).collect();
 
@@ -119,7 +117,7 @@ pub async fn run(scenario: &Scenario, settings: &Settings, log: &dyn Fn(&str)) -
     let run = Run {
         scenario,
         log,
-        chosen,
+        host_groups,
         partitions: BTreeSet::new(),
         started: Instant::now(),
         timeline: Vec::new(),
@@ -129,7 +127,7 @@ pub async fn run(scenario: &Scenario, settings: &Settings, log: &dyn Fn(&str)) -
         versions: 0,
         nodes: (0..u32::from(fleet.count())).map(|node| Arc::new(AtomicU32::new(node))).collect(),
         recorder: Recorder::default(),
-        publishing: Vec::new(),
+        publishers: Vec::new(),
         roaming: None,
         losses: Vec::new(),
         fleet,
@@ -145,14 +143,17 @@ impl Run<'_> {
         let operator = self.fleet.operator(0);
         let folder = self.fleet.rules.folder().to_str().context("a path")?;
         let started = Instant::now();
-        let publish = ["publish", folder, "--version", FIRST];
+        let publish = ["publish", folder, "--version", FIRST_VERSION];
         eventually_within(TIMEOUT, async || operator.ok(&publish).await).await?;
-        let rollout = ["rollout", FIRST, "--channel", CHANNEL, "--reason", "first"];
+        let rollout = ["rollout", FIRST_VERSION, "--channel", CHANNEL, "--reason", "first"];
         operator.ok(&[&rollout[..], &["--timeout", FIRST_TIMEOUT]].concat()).await?;
         // The rollout waited only for the members that host 0 knew.
         for host in 0..self.fleet.count() {
-            while self.fleet.status(host).await?["channels"][0]["active"] != FIRST {
-                ensure!(started.elapsed() < 2 * TIMEOUT, "host {host} did not activate {FIRST}");
+            while self.fleet.status(host).await?["channels"][0]["active"] != FIRST_VERSION {
+                ensure!(
+                    started.elapsed() < 2 * TIMEOUT,
+                    "host {host} did not activate {FIRST_VERSION}"
+                );
                 sleep(POLL_INTERVAL).await;
             }
         }
@@ -205,7 +206,7 @@ impl Run<'_> {
         let delivered = |event: &Observation| matches!(event, Observation::Delivered { .. });
         let delivered = history.entries().iter().filter(|entry| delivered(&entry.observation));
         let delivered = delivered.count();
-        let latencies = latencies(&history, &self.recorder.requested(), since);
+        let latencies = latencies(&history, &self.recorder.request_times(), since);
         Ok(Outcome {
             scenario: self.scenario.clone(),
             seed: settings.seed,
@@ -228,7 +229,7 @@ impl Run<'_> {
             loop {
                 let now = api.wait_for(Option::is_some).await.map(|now| now.clone());
                 let Ok(Some(endpoint)) = now else { return };
-                let record = |now: Served| {
+                let record = |now: ActiveVersion| {
                     recorder.record(Observation::Activated {
                         node: node.load(Ordering::Relaxed),
                         channel: CHANNEL.to_owned(),
@@ -260,11 +261,11 @@ impl Run<'_> {
                 event_count: usize::try_from(load.duration.as_nanos() / interval.as_nanos())?,
                 interval,
                 filler_bytes: load.bytes,
-                seen: consumer.effects.clone(),
+                deliveries: consumer.deliveries.clone(),
                 recorder: self.recorder.clone(),
             };
             let publisher = publish(plan, self.fleet.api_watch(host), Arc::clone(done));
-            self.publishing.push(publishers.spawn(publisher));
+            self.publishers.push(publishers.spawn(publisher));
         }
         Ok(publishers)
     }
@@ -346,15 +347,15 @@ impl Run<'_> {
     }
 
     async fn roam(&mut self, host: u8) -> Result<()> {
-        let start = || Roaming::new(self.fleet.count().into(), self.recorder.clone());
+        let start = || RoamingConsumer::new(self.fleet.count().into(), self.recorder.clone());
         self.roaming.get_or_insert_with(start).move_to(&self.fleet, host).await
     }
 
-    /// Kills the agents and the publishers of a `apply_partitions` step.
+    /// Kills the agents and the publishers of a `lose` step.
     async fn destroy(&mut self, number: usize) -> Result<()> {
         let hosts = self.hosts(number);
         for &host in &hosts {
-            if let Some(publisher) = self.publishing.get(usize::from(host)) {
+            if let Some(publisher) = self.publishers.get(usize::from(host)) {
                 publisher.abort();
             }
             self.fleet.kill_agent(host).await?;
@@ -365,9 +366,9 @@ impl Run<'_> {
     }
 
     fn record_losses(&mut self, settled: &VersionVector) {
-        let last = self.roaming.as_ref().and_then(|roaming| roaming.consumer.effects.last());
+        let last = self.roaming.as_ref().and_then(|roaming| roaming.consumer.deliveries.last());
         for (number, loss) in self.losses.drain(..) {
-            let events = loss.destroyed(&self.recorder.history(), settled);
+            let events = loss.destroyed_events(&self.recorder.history(), settled);
             self.timeline[number].result =
                 loss::describe(&events, last.as_ref().map(|seen| &seen.known));
             self.recorder.record(Observation::Destroyed { events });
@@ -375,17 +376,17 @@ impl Run<'_> {
     }
 
     fn hosts(&self, step: usize) -> BTreeSet<u8> {
-        self.chosen[step].iter().flatten().copied().collect()
+        self.host_groups[step].iter().flatten().copied().collect()
     }
 
     /// Resolves the step's roles and adds those hosts to its selection. Returns the time spent waiting.
     async fn resolve_roles(&mut self, number: usize, step: &Step) -> Result<Duration> {
-        let (named, started) = (step.roles(), Instant::now());
-        if named.is_empty() {
+        let (selectors, started) = (step.roles(), Instant::now());
+        if selectors.is_empty() {
             return Ok(Duration::ZERO);
         }
-        let hosts = roles::resolve(&self.fleet, &named, &self.latest_version()).await;
-        self.chosen[number][0].extend(hosts.with_context(|| step.to_string())?);
+        let hosts = roles::resolve(&self.fleet, &selectors, &self.latest_version()).await;
+        self.host_groups[number][0].extend(hosts.with_context(|| step.to_string())?);
         self.timeline[number].hosts = self.hosts(number).into_iter().collect();
         Ok(started.elapsed())
     }
@@ -401,14 +402,16 @@ impl Run<'_> {
                 self.apply_partitions()?;
             }
             Action::Cut { .. } => self.cut(number)?,
-            Action::Release { host, .. } => self.release(number, host, step.action.staged())?,
+            Action::Release { host, .. } => {
+                self.release(number, host, step.action.staged_options())?
+            }
             Action::Back { host } => self.roll_back(number, host),
             Action::Lose { .. } => self.destroy(number).await?,
             _ => {
                 for host in self.hosts(number) {
                     match step.action {
-                        Action::Pause { .. } => self.fleet.freeze(host, true).await?,
-                        Action::Fill { .. } => self.fleet.fill(host, true)?,
+                        Action::Pause { .. } => self.fleet.set_suspended(host, true).await?,
+                        Action::Fill { .. } => self.fleet.set_disk_full(host, true)?,
                         _ => self.fleet.kill_agent(host).await?,
                     }
                 }
@@ -427,8 +430,8 @@ impl Run<'_> {
             _ => {
                 for host in self.hosts(number) {
                     match step.action {
-                        Action::Pause { .. } => self.fleet.freeze(host, false).await?,
-                        Action::Fill { .. } => self.fleet.fill(host, false)?,
+                        Action::Pause { .. } => self.fleet.set_suspended(host, false).await?,
+                        Action::Fill { .. } => self.fleet.set_disk_full(host, false)?,
                         Action::Replace { .. } | Action::Lose { .. } => {
                             self.fleet.wipe(host).await?;
                             let count = u32::from(self.fleet.count());
@@ -445,7 +448,7 @@ impl Run<'_> {
 
     fn cut(&mut self, number: usize) -> Result<()> {
         for host in self.hosts(number) {
-            self.cut_counts[number] += self.fleet.cut(host)?;
+            self.cut_counts[number] += self.fleet.close_connections(host)?;
         }
         self.timeline[number].result = format!("{} connections closed", self.cut_counts[number]);
         Ok(())
@@ -458,8 +461,8 @@ impl Run<'_> {
             others
                 .filter(|other| {
                     self.partitions.iter().any(|step| match self.scenario.steps[*step].action {
-                        Action::Mute { .. } => self.chosen[*step][0].contains(&host),
-                        _ => !self.chosen[*step]
+                        Action::Mute { .. } => self.host_groups[*step][0].contains(&host),
+                        _ => !self.host_groups[*step]
                             .iter()
                             .any(|group| group.contains(&host) && group.contains(other)),
                     })
@@ -469,7 +472,7 @@ impl Run<'_> {
     }
 
     /// Starts a release in the background, so that faults continue while the command waits for nodes.
-    fn release(&mut self, number: usize, host: u8, staged: Option<Staged>) -> Result<()> {
+    fn release(&mut self, number: usize, host: u8, staged: Option<StagedOptions>) -> Result<()> {
         self.versions += 1;
         let version = self.latest_version();
         let rules = self.fleet.rules.with_weight(400 + self.versions)?;
@@ -518,10 +521,10 @@ impl Run<'_> {
 
     /// Compares the exit codes of staged rollouts with the scenario and with every host.
     async fn check_rollouts(&self) -> Vec<Finding> {
-        let Reported { live, rollouts, .. } = &*self.reported.lock().await;
+        let ReportedState { live, rollouts, .. } = &*self.reported.lock().await;
         let mut found: Vec<_> = rollouts.iter().filter_map(Rollout::mismatch).collect();
         for host in 0..self.fleet.count() {
-            let contradictions = match Observed::read(&self.fleet, host).await {
+            let contradictions = match HostView::read(&self.fleet, host).await {
                 Ok(observed) => observed.contradictions(live, rollouts),
                 Err(error) => vec![format!("{error:#}")],
             };
@@ -555,7 +558,7 @@ impl Run<'_> {
         for (host, status) in (0..).zip(&states) {
             match status {
                 Ok(status) => {
-                    self.recorder.settle(host.into(), status)?;
+                    self.recorder.record_final_state(host.into(), status)?;
                     all.join(&vector(status)?);
                 }
                 Err(_) if crashed.iter().any(|(ended, _)| *ended == host) => {}
@@ -584,7 +587,7 @@ impl Run<'_> {
 async fn await_publishers(publishers: &mut JoinSet<Result<()>>, end: Instant) -> Vec<Finding> {
     let mut findings = Vec::new();
     while let Ok(Some(finished)) = timeout_at(end, publishers.join_next()).await {
-        // A `apply_partitions` step destroyed this publisher's host.
+        // A `lose` step destroyed this publisher's host.
         if finished.as_ref().is_err_and(JoinError::is_cancelled) {
             continue;
         }

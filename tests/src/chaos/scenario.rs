@@ -19,9 +19,9 @@ use super::rollout::EndState;
 pub const HOSTS_MAX: u8 = 250;
 /// Convergence is meaningless with fewer hosts.
 const HOSTS_MIN: u8 = 2;
-/// Maximum number of hosts after [`Scenario::small`].
+/// Maximum number of hosts after [`Scenario::scale_down`].
 const SMALL_HOSTS: u8 = 8;
-/// Divisor that [`Scenario::small`] applies to all times.
+/// Divisor that [`Scenario::scale_down`] applies to all times.
 const SMALL_DIVISOR: u32 = 4;
 /// Maximum duration of a scenario, to catch typos.
 const DURATION_MAX: Duration = Duration::from_secs(3_600);
@@ -142,7 +142,7 @@ pub enum Action {
 
 /// The options of a staged rollout; see [`Action::Release`].
 #[derive(Clone, Debug)]
-pub(super) struct Staged {
+pub(super) struct StagedOptions {
     pub(super) steps: String,
     pub(super) bake: Duration,
     pub(super) max_failing: u16,
@@ -159,7 +159,7 @@ pub(super) enum Role {
 }
 
 impl Role {
-    fn named(name: &str) -> Option<Role> {
+    fn from_name(name: &str) -> Option<Role> {
         match name {
             "leader" => Some(Role::Leader),
             "canary" => Some(Role::Canary),
@@ -260,14 +260,14 @@ impl Scenario {
 
     #[must_use]
     pub fn has_staged_rollout(&self) -> bool {
-        self.steps.iter().any(|step| step.action.staged().is_some())
+        self.steps.iter().any(|step| step.action.staged_options().is_some())
     }
 
     /// Scales the scenario down for a smoke test: few hosts and a quarter of the time.
     ///
     /// # Errors
     /// Fails if a step selects a host that no longer exists.
-    pub fn small(mut self) -> Result<Scenario> {
+    pub fn scale_down(mut self) -> Result<Scenario> {
         let total = u32::from(self.hosts);
         self.hosts = self.hosts.min(SMALL_HOSTS);
         self.rest /= SMALL_DIVISOR;
@@ -353,7 +353,8 @@ impl Step {
         );
         let releases = scenario.steps.iter().filter(|step| step.at < self.at);
         let releases = releases.filter(|step| matches!(step.action, Action::Release { .. }));
-        let staged = releases.max_by_key(|step| step.at).and_then(|step| step.action.staged());
+        let staged =
+            releases.max_by_key(|step| step.at).and_then(|step| step.action.staged_options());
         ensure!(
             staged.is_some() || !roles.contains(&Role::Canary),
             "there is no canary: the latest release before this step must have steps"
@@ -364,7 +365,7 @@ impl Step {
     /// Returns the roles among the step's selectors.
     pub(super) fn roles(&self) -> Vec<Role> {
         let names = self.action.hosts().iter().flat_map(|hosts| &hosts.0);
-        names.filter_map(|name| Role::named(name)).collect()
+        names.filter_map(|name| Role::from_name(name)).collect()
     }
 
     /// Resolves each of the step's host groups, in order. Roles are skipped.
@@ -377,7 +378,8 @@ impl Step {
         let (hosts, publishers) = (scenario.hosts, scenario.load.publishers);
         let replaces = matches!(self.action, Action::Replace { .. });
         let eligible = if replaces { publishers..hosts } else { 0..hosts };
-        let chosen = self.action.hosts().iter().map(|named| named.choose(&eligible, rng));
+        let chosen =
+            self.action.hosts().iter().map(|hosts_selector| hosts_selector.choose(&eligible, rng));
         let chosen = chosen.collect::<Result<Vec<_>>>();
         let chosen = match replaces {
             true => {
@@ -396,7 +398,6 @@ impl Step {
         Ok(chosen)
     }
 
-    /// Returns whether the step selects hosts at random.
     #[must_use]
     pub fn is_random(&self) -> bool {
         self.action.hosts().iter().flat_map(|hosts| &hosts.0).any(|name| name.starts_with(ANY))
@@ -428,10 +429,10 @@ impl fmt::Display for Step {
 }
 
 impl Action {
-    pub(super) fn staged(&self) -> Option<Staged> {
+    pub(super) fn staged_options(&self) -> Option<StagedOptions> {
         let Action::Release { steps, bake, max_failing, expect, .. } = self else { return None };
         let max_failing = max_failing.unwrap_or(0);
-        Some(Staged { steps: steps.clone()?, bake: *bake, max_failing, expect: *expect })
+        Some(StagedOptions { steps: steps.clone()?, bake: *bake, max_failing, expect: *expect })
     }
 
     fn hosts(&self) -> &[Hosts] {
@@ -453,7 +454,7 @@ impl Hosts {
     /// Resolves the selectors within `eligible`. The coordinator's host is `eligible.end`.
     fn choose(&self, eligible: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSet<u8>> {
         let mut chosen = BTreeSet::new();
-        for name in self.0.iter().filter(|name| Role::named(name).is_none()) {
+        for name in self.0.iter().filter(|name| Role::from_name(name).is_none()) {
             let more = resolve(name, eligible, rng);
             chosen.extend(more.with_context(|| {
                 format!(
@@ -469,7 +470,7 @@ impl Hosts {
 
 fn resolve(name: &str, eligible: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSet<u8>> {
     let count = eligible.end;
-    let named: BTreeSet<u8> = if let Some(amount) = name.strip_prefix(ANY) {
+    let matched: BTreeSet<u8> = if let Some(amount) = name.strip_prefix(ANY) {
         let amount = match amount.strip_suffix('%') {
             Some(percent) => percent_of(percent, count)?.max(1),
             None => amount.parse()?,
@@ -490,9 +491,10 @@ fn resolve(name: &str, eligible: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSe
             number => [number.parse()?].into(),
         }
     };
-    let named: BTreeSet<u8> = named.into_iter().filter(|host| eligible.contains(host)).collect();
-    ensure!(!named.is_empty(), "none of {} to {}", eligible.start, count - 1);
-    Ok(named)
+    let matched: BTreeSet<u8> =
+        matched.into_iter().filter(|host| eligible.contains(host)).collect();
+    ensure!(!matched.is_empty(), "none of {} to {}", eligible.start, count - 1);
+    Ok(matched)
 }
 
 /// A percentage of the hosts, rounded down.
@@ -537,7 +539,7 @@ host = 9
         let rng = &mut StdRng::seed_from_u64(1);
         let [one, other] = [0, 1].map(|group: usize| groups[group].choose(&(0..10), rng).unwrap());
         assert_eq!((one, other), ([0, 1, 2, 3, 4, 10].into(), (5..10).collect()));
-        let small = scenario.small().unwrap();
+        let small = scenario.scale_down().unwrap();
         assert_eq!((small.hosts, small.end()), (8, Duration::from_secs(15)));
     }
 
@@ -573,9 +575,12 @@ host = 9
         let combined = format!("{staged}{kill}");
         let scenario =
             Scenario::parse("it".to_owned(), &VALID.replace("host = 9", &combined)).unwrap();
-        assert_eq!(scenario.steps[1].action.staged().unwrap().expect, Some(EndState::RolledBack));
+        assert_eq!(
+            scenario.steps[1].action.staged_options().unwrap().expect,
+            Some(EndState::RolledBack)
+        );
         assert_eq!(scenario.steps[2].roles(), [Role::Leader, Role::Canary]);
-        let small = scenario.small().unwrap().steps[1].action.staged().unwrap();
+        let small = scenario.scale_down().unwrap().steps[1].action.staged_options().unwrap();
         assert_eq!((small.bake, small.expect), (Duration::from_secs(2), None));
 
         for (old, new, message) in [
@@ -596,7 +601,7 @@ host = 9
         let replace = "\"replace\"\nhosts = [\"any 70%\", \"0%-50%\"]";
         let text = VALID.replace("\"release\"\nhost = 9", replace);
         let scenario = Scenario::parse("it".to_owned(), &text).unwrap();
-        for scenario in [scenario.clone(), scenario.small().unwrap()] {
+        for scenario in [scenario.clone(), scenario.scale_down().unwrap()] {
             let chosen =
                 scenario.steps[1].choose(&scenario, &mut StdRng::seed_from_u64(1)).unwrap();
             let first = chosen[0].first().copied().unwrap();

@@ -95,7 +95,8 @@ impl Fleet {
         .await
     }
 
-    /// Waits until each running agent's live members are the other running agents, with channels.
+    /// Waits until every running agent sees exactly the other running agents as alive, and knows their
+    /// channels.
     pub async fn await_membership(&self) -> Result<()> {
         eventually_within(self.timeout, async || {
             for agent in self.running() {

@@ -13,7 +13,6 @@ impl Fleet {
         self.agents[agent].get(path).await
     }
 
-    /// Reads an agent's `/v1/status`.
     pub async fn status(&self, agent: usize) -> Result<Value> {
         self.get(agent, "/v1/status").await
     }

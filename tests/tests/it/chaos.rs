@@ -181,7 +181,7 @@ fn bundled_scenarios_parse_and_scale_down() -> Result<()> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../chaos/scenarios");
     let mut count = 0;
     for entry in std::fs::read_dir(folder)? {
-        Scenario::read(&entry?.path())?.small()?;
+        Scenario::read(&entry?.path())?.scale_down()?;
         count += 1;
     }
     ensure!(count >= 10, "{count} scenarios");

@@ -225,8 +225,7 @@ async fn corrupt_values_are_reported_and_skipped() -> Result<()> {
         );
     }
 
-    // Overwrite a valid value: the key is reported, the last valid value stays in effect, and a proposal can
-    // repair it.
+    // A corrupted value is reported, its last valid value stays in effect, and a proposal repairs it.
     raw.put(format!("/cairn/v1/channel/{CHANNEL}"), "garbage", None).await?;
     let key = until(&mut watch, "corrupt", |event| match event {
         WatchEvent::Corrupt { key, .. } => Some(key),

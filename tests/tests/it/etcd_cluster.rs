@@ -193,7 +193,7 @@ async fn two_endpoints(server: &EtcdServer) -> Result<([Proxy; 2], Vec<String>)>
 }
 
 /// Returns the only proxy that has accepted a connection.
-fn used(proxies: &[Proxy; 2]) -> Result<&Proxy> {
+fn active_proxy(proxies: &[Proxy; 2]) -> Result<&Proxy> {
     let used: Vec<_> = proxies.iter().filter(|proxy| proxy.accepted_count() > 0).collect();
     ensure!(used.len() == 1, "{} endpoints were used", used.len());
     Ok(used[0])
@@ -212,7 +212,7 @@ async fn unresponsive_endpoint_delays_only_one_request() -> Result<()> {
         ..EtcdConfig::new(endpoints)
     })?;
     store.register_version(version("hunt", "1.0.0", b"a")).await?;
-    used(&proxies)?.pause();
+    active_proxy(&proxies)?.pause();
     with_timeout("thirty requests with a hung endpoint", async {
         for patch in 1..=30 {
             store.register_version(version("hunt", &format!("1.0.{patch}"), b"a")).await?;
@@ -235,7 +235,7 @@ async fn idle_watch_stays_connected_and_fails_over_silently() -> Result<()> {
     ensure!(event.is_err(), "{event:?}");
 
     // The current endpoint fails, and the other is still available.
-    let failed = used(&proxies)?;
+    let failed = active_proxy(&proxies)?;
     failed.pause();
     failed.cut_all();
     let event = with_timeout("the other endpoint", watch.next()).await;

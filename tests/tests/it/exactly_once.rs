@@ -44,7 +44,7 @@ struct Run {
     /// The history up to the converged state.
     history: History,
     /// Each consumer's deliveries up to the converged state, in order.
-    seen: Vec<Vec<Delivery>>,
+    deliveries: Vec<Vec<Delivery>>,
     cut_count: u64,
 }
 
@@ -63,7 +63,7 @@ impl Coordinator for EtcdServer {
         let leader = fleet.leader().await?;
         fleet.agents[leader].kill().await?;
         let witness = &mut consumers[(leader + 1) % NODE_COUNT as usize];
-        let before = last_tick(&witness.effects.all());
+        let before = last_tick(&witness.deliveries.all());
         await_tick_after(witness, before).await?;
         fleet.agents[leader].start().await
     }
@@ -79,7 +79,7 @@ impl Coordinator for Embedded {
     /// The timer must continue when the leader returns.
     async fn lose_leader(fleet: &mut Fleet, consumers: &mut [Consumer]) -> Result<()> {
         Self::restart(fleet).await?;
-        let before = last_tick(&consumers[1].effects.all());
+        let before = last_tick(&consumers[1].deliveries.all());
         await_tick_after(&mut consumers[1], before).await
     }
 
@@ -161,7 +161,7 @@ async fn run_with_faults<C: Coordinator>(mut fleet: Fleet, event_count: usize) -
             event_count: share + rest,
             interval: Duration::ZERO,
             filler_bytes: 0,
-            seen: consumer.effects.clone(),
+            deliveries: consumer.deliveries.clone(),
             recorder: recorder.clone(),
         };
         publishers.spawn(publish(plan, agent.api_watch(), Arc::clone(&done)));
@@ -179,11 +179,10 @@ async fn run_with_faults<C: Coordinator>(mut fleet: Fleet, event_count: usize) -
     while let Some(publisher) = publishers.join_next().await {
         publisher.context("a publisher")??;
     }
-    // A tick after the last restart proves that there is a leader again. Keep cutting connections for further
-    // ticks until enough were cut.
+    // Wait for ticks, which prove that there is a leader again, until enough connections were cut.
     let mut cut_count = 0;
     for _ in 0..SETTLE_TICKS_MAX {
-        let before = last_tick(&consumers[0].effects.all());
+        let before = last_tick(&consumers[0].deliveries.all());
         await_tick_after(&mut consumers[0], before).await?;
         cut_count = fleet.agents.iter().map(|agent| agent.proxy().cut_count()).sum();
         if cut_count >= CUT_COUNT_MIN {
@@ -203,18 +202,18 @@ async fn run_with_faults<C: Coordinator>(mut fleet: Fleet, event_count: usize) -
     for consumer in &mut consumers {
         consumer.await_event(&last).await?;
     }
-    let within = |seen: &Delivery| settled.contains(&seen.dot);
-    let seen = consumers
+    let within = |deliveries: &Delivery| settled.contains(&deliveries.dot);
+    let deliveries = consumers
         .iter()
-        .map(|consumer| consumer.effects.all().into_iter().filter(within).collect())
+        .map(|consumer| consumer.deliveries.all().into_iter().filter(within).collect())
         .collect();
-    Ok(Run { history: recorder.history_until(&settled), seen, cut_count })
+    Ok(Run { history: recorder.history_until(&settled), deliveries, cut_count })
 }
 
 /// Waits until `count` events are acked, checking after every delivery.
 async fn await_progress(done: &AtomicUsize, count: usize, consumer: &mut Consumer) -> Result<()> {
     while done.load(Ordering::Relaxed) < count {
-        let received = consumer.effects.count();
+        let received = consumer.deliveries.count();
         consumer.await_more(received).await?;
     }
     Ok(())
@@ -224,18 +223,17 @@ async fn await_progress(done: &AtomicUsize, count: usize, consumer: &mut Consume
 const TICK_TIMER: &str = "tide_tick";
 
 /// Returns the scheduled time of a tick in milliseconds, or `None` for other events.
-fn tick(seen: &Delivery) -> Option<u64> {
-    seen.key.as_ref().filter(|key| key.scope.contains(TICK_TIMER)).map(|key| key.n)
+fn tick_ms(delivery: &Delivery) -> Option<u64> {
+    delivery.key.as_ref().filter(|key| key.scope.contains(TICK_TIMER)).map(|key| key.n)
 }
 
 fn last_tick(seen: &[Delivery]) -> Option<u64> {
-    seen.iter().filter_map(tick).max()
+    seen.iter().filter_map(tick_ms).max()
 }
 
-/// Waits for a tick later than `before`.
 async fn await_tick_after(consumer: &mut Consumer, before: Option<u64>) -> Result<()> {
     loop {
-        let seen = consumer.effects.all();
+        let seen = consumer.deliveries.all();
         if last_tick(&seen) > before {
             return Ok(());
         }
@@ -267,13 +265,13 @@ async fn settle(
         if distinct.len() == 1 {
             break;
         }
-        let received = consumer.effects.count();
+        let received = consumer.deliveries.count();
         consumer.await_more(received).await?;
     }
     // If the nodes did not converge, invariant I10 reports their states.
     let mut all = VersionVector::default();
     for (node, status) in (0..).zip(&states) {
-        recorder.settle(node, status)?;
+        recorder.record_final_state(node, status)?;
         all.join(&vector(status)?);
     }
     Ok(all)
@@ -295,21 +293,20 @@ fn count(history: &History) -> (usize, usize) {
     (published.len(), delivered)
 }
 
-/// Returns a description of every violation in a run.
 fn check_run(run: &Run) -> Vec<String> {
     let mut violations: Vec<_> =
         invariant::check(&run.history).iter().map(ToString::to_string).collect();
-    violations.extend(check_causes(&run.seen));
-    violations.extend(check_ticks(&run.seen));
+    violations.extend(check_causes(&run.deliveries));
+    violations.extend(check_ticks(&run.deliveries));
     violations
 }
 
 /// Checks that each event follows the cause in its payload, independently of version vectors.
-fn check_causes(seen: &[Vec<Delivery>]) -> Vec<String> {
+fn check_causes(deliveries: &[Vec<Delivery>]) -> Vec<String> {
     let mut violations = Vec::new();
-    for (number, seen) in seen.iter().enumerate() {
+    for (number, deliveries) in deliveries.iter().enumerate() {
         let mut delivered = BTreeSet::new();
-        for event in seen {
+        for event in deliveries {
             delivered.insert(event.identity());
             if let Some(cause) = event.payload["cause"].as_str()
                 && !delivered.contains(cause)
@@ -323,20 +320,19 @@ fn check_causes(seen: &[Vec<Delivery>]) -> Vec<String> {
     violations
 }
 
-/// Checks that no tick is missing (the timer has `missed = "fire"`) and that all consumers get equal
-/// payloads.
-fn check_ticks(seen: &[Vec<Delivery>]) -> Vec<String> {
+/// Checks that no tick is missing (`missed = "fire"`) and that all consumers get equal payloads.
+fn check_ticks(deliveries: &[Vec<Delivery>]) -> Vec<String> {
     let mut violations = Vec::new();
     let mut payloads: BTreeMap<u64, &serde_json::Value> = BTreeMap::new();
-    for (number, seen) in seen.iter().enumerate() {
-        let instants: BTreeSet<u64> = seen.iter().filter_map(tick).collect();
+    for (number, deliveries) in deliveries.iter().enumerate() {
+        let instants: BTreeSet<u64> = deliveries.iter().filter_map(tick_ms).collect();
         for (at, next) in instants.iter().zip(instants.iter().skip(1)) {
             if next - at != 1_000 {
                 violations.push(format!("consumer {number}: no tick between {at} and {next}"));
             }
         }
-        for event in seen {
-            if let Some(instant) = tick(event) {
+        for event in deliveries {
+            if let Some(instant) = tick_ms(event) {
                 let first = payloads.entry(instant).or_insert(&event.payload);
                 if **first != event.payload {
                     violations.push(format!("the tick at {instant} has two payloads"));

@@ -39,7 +39,7 @@ impl Hosts {
             [("CA", "ca.pem"), ("CERT", "etcd.pem"), ("KEY", "etcd.key")].map(|(kind, file)| {
                 format!("CAIRN_ETCD_{kind}_FILE={}", directory.path().join(file).display())
             });
-        let builder = Fleet::builder(packaged(directory.path())?).directory(directory);
+        let builder = Fleet::builder(package_binary(directory.path())?).directory(directory);
         let builder = builder.external_etcd(&["--etcd", &endpoints.join(",")]).settings(&tls);
         Ok(Hosts { fleet: builder.build().await?, network })
     }
@@ -129,7 +129,7 @@ fn longest_printable(bytes: &[u8]) -> &[u8] {
 }
 
 /// Packages the binary under test, and returns the path of the packaged copy.
-fn packaged(into: &Path) -> Result<PathBuf> {
+fn package_binary(into: &Path) -> Result<PathBuf> {
     let mut package = std::process::Command::new(env!("CARGO"));
     package.current_dir(env!("CARGO_MANIFEST_DIR")).args(["xtask", "package", "tar"]);
     let output = package.args(["--binary", BINARY, "--into"]).arg(into).output()?;

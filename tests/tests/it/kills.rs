@@ -46,8 +46,8 @@ async fn rejoining_agent_applies_kill_switches_before_new_version() -> Result<()
     }
     fleet.cli(0)?.ok("rollout 1.0.0 --reason first").await?;
 
-    // Roll out a version that the agent must fetch, then one that it already has. In the second case etcd,
-    // which is faster than gossip, would suffice to activate the version.
+    // Roll out a version that the agent must fetch, then a cached one, which the agent could activate from
+    // etcd before gossip delivers the kill switch.
     for (generation, number) in [(2, 1), (3, 0)] {
         fleet.agents[2].kill().await?;
         let (rule, version) = (format!("drop_{number}"), format!("1.0.{number}"));
@@ -59,8 +59,8 @@ async fn rejoining_agent_applies_kill_switches_before_new_version() -> Result<()
 
         let log = fleet.agents[2].log();
         let before = std::fs::read(&log)?.len();
-        let late = number == 0;
-        fleet.agents.iter().filter(|_| late).for_each(|agent| agent.proxy().pause());
+        let delays_gossip = number == 0;
+        fleet.agents.iter().filter(|_| delays_gossip).for_each(|agent| agent.proxy().pause());
         fleet.agents[2].start().await?;
         // Until the directive is accepted, a rollout through this agent is a conflict.
         let accepted = format!("generation={generation} version=");

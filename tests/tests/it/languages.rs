@@ -27,7 +27,7 @@ const MANUAL: &str = include_str!("../../../docs/games.md");
 /// Timeout for a change to become visible.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Flags under which the C++ header must compile: warnings as errors, no exceptions, no RTTI.
-const STRICT: [&str; 8] = [
+const STRICT_FLAGS: [&str; 8] = [
     "-std=c++17",
     "-fno-exceptions",
     "-fno-rtti",
@@ -99,20 +99,19 @@ fn program(variable: &str, name: &str, package: &str) -> Result<PathBuf> {
 }
 
 /// Creates the starter rule set that the manual uses.
-fn my_game(folder: &Path) -> Result<PathBuf> {
+fn starter_rules(folder: &Path) -> Result<PathBuf> {
     Cli::new(BINARY).dir(folder).ok("init my-game");
     Ok(folder.join("my-game"))
 }
 
-/// Returns the rule set of the shared cases.
-fn shared(_: &Path) -> Result<PathBuf> {
+fn shared_rules(_: &Path) -> Result<PathBuf> {
     Ok(cases().join("rules"))
 }
 
 #[test]
 #[ignore = "needs c++ and tar"]
 fn cpp_passes_shared_cases() -> Result<()> {
-    let project = Project::start(shared)?;
+    let project = Project::start(shared_rules)?;
     project.package("c")?;
     let package = project.unpack("cairn-c-")?;
     project.generate("cpp", ["cases.hpp", "earlier.hpp"])?;
@@ -122,7 +121,10 @@ fn cpp_passes_shared_cases() -> Result<()> {
     let mut compile = project.command(compiler)?;
     // The driver uses exceptions to parse numbers, so check the headers separately without exceptions.
     project.write("unreal.cpp", include_str!("languages/unreal.cpp"))?;
-    compile.args(STRICT).args(["-fsyntax-only", "unreal.cpp", "-I"]).arg(package.join("include"));
+    compile
+        .args(STRICT_FLAGS)
+        .args(["-fsyntax-only", "unreal.cpp", "-I"])
+        .arg(package.join("include"));
     run(&mut compile)?;
     let compiler = std::env::var_os("CXX").unwrap_or_else(|| "c++".into());
     let mut compile = project.command(compiler)?;
@@ -131,7 +133,10 @@ fn cpp_passes_shared_cases() -> Result<()> {
     run(&mut compile)?;
     project.write("events.cpp", include_str!("languages/events.cpp"))?;
     let mut compile = project.command(compile.get_program())?;
-    compile.args(STRICT).args(["events.cpp", "-o", "events", "-I"]).arg(package.join("include"));
+    compile
+        .args(STRICT_FLAGS)
+        .args(["events.cpp", "-o", "events", "-I"])
+        .arg(package.join("include"));
     run(compile.arg("-L").arg(package.join("lib")).arg("-lcairn"))?;
     events::check_wrapper(&project, &|| {
         let mut driver = project.command(project.path().join("events"))?;
@@ -148,7 +153,7 @@ fn cpp_passes_shared_cases() -> Result<()> {
 #[test]
 #[ignore = "needs mono and tar"]
 fn csharp_passes_shared_cases() -> Result<()> {
-    let project = Project::start(shared)?;
+    let project = Project::start(shared_rules)?;
     project.package("csharp")?;
     let package = project.unpack("cairn-csharp-")?;
     project.generate("csharp", ["Cases.cs", "Earlier.cs"])?;
@@ -180,7 +185,7 @@ fn csharp_passes_shared_cases() -> Result<()> {
 #[test]
 #[ignore = "needs python3"]
 fn python_passes_shared_cases() -> Result<()> {
-    let project = Project::start(shared)?;
+    let project = Project::start(shared_rules)?;
     project.package("wheel")?;
     let wheel = project.file("cairn_game-", ".whl")?;
     let site = project.path().join("site");
@@ -231,11 +236,11 @@ fn python_passes_shared_cases() -> Result<()> {
 /// Runs `go` offline in the project.
 fn go(project: &Project, arguments: &[&str]) -> Result<()> {
     let mut command = project.command(program("CAIRN_GO", "go", "golang")?)?;
-    command.envs(GO.iter().copied()).args(arguments);
+    command.envs(GO_ENV.iter().copied()).args(arguments);
     run(&mut command).map(drop)
 }
 
-const GO: [(&str, &str); 4] = [
+const GO_ENV: [(&str, &str); 4] = [
     ("GOCACHE", concat!(env!("CARGO_TARGET_TMPDIR"), "/go-cache")),
     ("GOPROXY", "off"),
     ("GOTOOLCHAIN", "local"),
@@ -245,7 +250,7 @@ const GO: [(&str, &str); 4] = [
 #[test]
 #[ignore = "needs go and tar"]
 fn go_passes_shared_cases() -> Result<()> {
-    let project = Project::start(shared)?;
+    let project = Project::start(shared_rules)?;
     project.package("go")?;
     let module = project.unpack("cairn-go-")?;
     let replaced = format!("cairn.example/cairn={}", module.display());
@@ -285,7 +290,7 @@ fn go_passes_shared_cases() -> Result<()> {
 #[test]
 #[ignore = "needs node and npm"]
 fn typescript_passes_shared_cases() -> Result<()> {
-    let project = Project::start(shared)?;
+    let project = Project::start(shared_rules)?;
     project.package("npm")?;
     project.write("package.json", "{\"type\": \"module\"}")?;
     let mut install = project.command("npm")?;
@@ -337,10 +342,10 @@ fn node() -> OsString {
 #[test]
 #[ignore = "needs go and tar"]
 fn go_doc_examples_work() -> Result<()> {
-    let project = Project::start(my_game)?;
+    let project = Project::start(starter_rules)?;
     project.package("go")?;
     let go = program("CAIRN_GO", "go", "golang")?;
-    let environment = GO.map(|(name, value)| (name, value.into()));
+    let environment = GO_ENV.map(|(name, value)| (name, value.into()));
     let folders = [go.parent().context("a folder")?];
     project.run_docs("Go", &environment, &folders)?;
     project.run_docs_in(events::MANUAL, "Go", &environment, &folders)
@@ -349,7 +354,7 @@ fn go_doc_examples_work() -> Result<()> {
 #[test]
 #[ignore = "needs node and npm"]
 fn node_doc_examples_work() -> Result<()> {
-    let project = Project::start(my_game)?;
+    let project = Project::start(starter_rules)?;
     project.package("npm")?;
     project.run_docs("Node", &[], &[])?;
     project.run_docs_in(events::MANUAL, "Node", &[], &[])
@@ -359,7 +364,7 @@ fn node_doc_examples_work() -> Result<()> {
 #[test]
 #[ignore = "needs node and python3"]
 fn stock_clients_read_a_parameter_and_a_rule() -> Result<()> {
-    let project = Project::start(my_game)?;
+    let project = Project::start(starter_rules)?;
     let folder = tools("openfeature-node");
     // Node looks for packages beside the script.
     std::os::unix::fs::symlink(folder.join("node_modules"), project.path().join("node_modules"))?;
@@ -401,7 +406,7 @@ fn stock_clients_read_a_parameter_and_a_rule() -> Result<()> {
 #[test]
 #[ignore = "needs c++ and tar"]
 fn c_and_cpp_doc_examples_work() -> Result<()> {
-    let project = Project::start(my_game)?;
+    let project = Project::start(starter_rules)?;
     project.package("c")?;
     project.run_docs("C", &[], &[])?;
     project.run_docs("C++", &[], &[])?;
@@ -412,7 +417,7 @@ fn c_and_cpp_doc_examples_work() -> Result<()> {
 #[test]
 #[ignore = "needs mono and tar"]
 fn csharp_doc_examples_work() -> Result<()> {
-    let project = Project::start(my_game)?;
+    let project = Project::start(starter_rules)?;
     project.package("csharp")?;
     let programs = [program("CAIRN_MCS", "mcs", "mono")?, program("CAIRN_MONO", "mono", "mono")?];
     let folders: Vec<_> = programs.iter().filter_map(|program| program.parent()).collect();
@@ -423,7 +428,7 @@ fn csharp_doc_examples_work() -> Result<()> {
 #[test]
 #[ignore = "needs python3"]
 fn python_doc_examples_work() -> Result<()> {
-    let project = Project::start(my_game)?;
+    let project = Project::start(starter_rules)?;
     project.package("wheel")?;
     let site = project.path().join("site").into_os_string();
     let environment = [("PIP_TARGET", site.clone()), ("PYTHONPATH", site)];
@@ -440,7 +445,7 @@ fn rust_doc_example_works() -> Result<()> {
     let (_, program) = program.context("no program in Rust")?;
     ensure!(program == include_str!("../../src/bin/game-in-rust.rs"), "the manual differs");
     let (_, console) = blocks.iter().find(|(info, _)| info == "console").context("no commands")?;
-    let project = Project::start(my_game)?;
+    let project = Project::start(starter_rules)?;
     let stdout = run(&mut project.command(env!("CARGO_BIN_EXE_game-in-rust"))?)?;
     ensure!(commands(console).iter().any(|(_, expected)| *expected == stdout), "got {stdout}");
     Ok(())

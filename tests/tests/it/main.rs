@@ -1,4 +1,4 @@
-//! The integration tests. They form one binary, because each extra binary would link all dependencies again.
+//! The integration tests, in one binary to save link time.
 
 mod chaos;
 mod content_api;

@@ -125,8 +125,7 @@ impl Fixture {
         found.with_context(|| format!("no agent {agent}"))?.api()
     }
 
-    /// Checks that each consumer resumes after its last ack, and also gets events that its agent had not
-    /// stored.
+    /// Checks that each consumer resumes after its last ack, including events that its agent missed.
     async fn unread_events_arrive_once(&self) -> Result<()> {
         for consumer in &self.expected.consumers {
             let mut session = Session::new(self.api(&consumer.agent)?, &consumer.name);
@@ -192,8 +191,8 @@ impl Fixture {
                 );
             }
             if !event.key.is_null() {
-                // Republish at another agent, as after a failover. A later check shows that it is not
-                // delivered.
+                // Republish at another agent, as after a failover. A later check shows that it is
+                // deduplicated.
                 let other = self.fleet.agents.iter().find(|agent| agent.name() != event.agent);
                 publish(other.context("another agent")?.api()?, &body, None).await?;
             }

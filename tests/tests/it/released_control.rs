@@ -79,9 +79,10 @@ impl Cluster {
             agent.kill().await?;
             agent.start().await?;
             agent.ready().await?;
-            serves_as_stored(agent, &self.expected).await?;
+            check_served(agent, &self.expected).await?;
         }
-        // A leader that missed the canary would roll the paused rollout back.
+        // Wait before starting etcd: a leader that does not yet see the canary would roll the paused rollout
+        // back.
         self.until("/v1/status", "all members are alive", |status| {
             let members = status["members"].as_array().into_iter().flatten();
             members.filter(|member| member["alive"] == true).count() == AGENTS.len() - 1
@@ -95,8 +96,10 @@ impl Cluster {
         .await?;
 
         for agent in &self.fleet.agents {
-            serves_as_stored(agent, &self.expected).await?;
-            self.has_stored_records(agent).await.with_context(|| format!("at {}", agent.name()))?;
+            check_served(agent, &self.expected).await?;
+            self.check_stored_records(agent)
+                .await
+                .with_context(|| format!("at {}", agent.name()))?;
         }
         self.revoked_key_is_refused().await.context("the revoked key")?;
         self.bridge_key_releases_and_rolls_back().await.context("the bridge key")?;
@@ -104,19 +107,23 @@ impl Cluster {
         self.kill_switches_still_work().await.context("the kill switches")
     }
 
-    async fn has_stored_records(&self, agent: &Agent) -> Result<()> {
+    async fn check_stored_records(&self, agent: &Agent) -> Result<()> {
         for (name, channel) in &self.expected.channels {
             let record = agent.get(&format!("/v1/channels/{name}")).await?;
-            includes(&record, &channel.record).with_context(|| format!("the record of {name}"))?;
+            assert_includes(&record, &channel.record)
+                .with_context(|| format!("the record of {name}"))?;
             ensure!(record["revoked"] != true, "{name} no longer verifies: {record}");
-            let history = self.succeeds(OPERATOR, agent.name(), name, "history -o json").await?;
-            includes(&serde_json::from_str::<Value>(&history)?["generations"], &channel.history)
-                .with_context(|| format!("the history of {name}"))?;
+            let history = self.run_ok(OPERATOR, agent.name(), name, "history -o json").await?;
+            assert_includes(
+                &serde_json::from_str::<Value>(&history)?["generations"],
+                &channel.history,
+            )
+            .with_context(|| format!("the history of {name}"))?;
         }
         let versions = agent.get(&format!("/v1/versions?channel={PROD}")).await?;
-        includes(&versions["versions"], &self.expected.versions).context("the versions")?;
-        let kills = self.succeeds(OPERATOR, agent.name(), PROD, "kill -o json").await?;
-        includes(&serde_json::from_str::<Value>(&kills)?["kills"], &self.expected.kills)
+        assert_includes(&versions["versions"], &self.expected.versions).context("the versions")?;
+        let kills = self.run_ok(OPERATOR, agent.name(), PROD, "kill -o json").await?;
+        assert_includes(&serde_json::from_str::<Value>(&kills)?["kills"], &self.expected.kills)
             .context("the kill switches")
     }
 
@@ -124,16 +131,16 @@ impl Cluster {
         for command in
             ["rollout 1.2.0 --reason test", "rollback --reason test", "kill drop --reason test"]
         {
-            self.is_refused(REVOKED, LEGACY, command, "revoked").await?;
+            self.assert_refused(REVOKED, LEGACY, command, "revoked").await?;
         }
         for agent in &self.fleet.agents {
-            serves_as_stored(agent, &self.expected).await?;
+            check_served(agent, &self.expected).await?;
         }
         // A valid key supersedes the directive that was kept, and can return to its version.
-        self.succeeds(OPERATOR, "beta", LEGACY, "rollout 1.2.0 --reason test").await?;
-        self.all_serve(LEGACY, "1.2.0").await?;
-        self.succeeds(OPERATOR, "gamma", LEGACY, "rollback --reason test").await?;
-        self.all_serve(LEGACY, "1.1.0").await
+        self.run_ok(OPERATOR, "beta", LEGACY, "rollout 1.2.0 --reason test").await?;
+        self.await_version(LEGACY, "1.2.0").await?;
+        self.run_ok(OPERATOR, "gamma", LEGACY, "rollback --reason test").await?;
+        self.await_version(LEGACY, "1.1.0").await
     }
 
     async fn bridge_key_releases_and_rolls_back(&self) -> Result<()> {
@@ -142,34 +149,34 @@ impl Cluster {
             ("beta", "rollout 1.3.0 --reason test", "1.3.0"),
             ("gamma", "rollback --reason test", "1.1.0"),
         ] {
-            self.succeeds(BRIDGE, agent, KUBE, command).await?;
-            self.all_serve(KUBE, version).await?;
+            self.run_ok(BRIDGE, agent, KUBE, command).await?;
+            self.await_version(KUBE, version).await?;
         }
         // The bridge's policy covers only one channel.
-        self.is_refused(BRIDGE, LEGACY, "rollout 1.3.0 --reason test", "policy").await
+        self.assert_refused(BRIDGE, LEGACY, "rollout 1.3.0 --reason test", "policy").await
     }
 
     async fn paused_rollout_completes(&self) -> Result<()> {
-        self.succeeds(OPERATOR, "gamma", PROD, "rollout resume --reason test").await?;
-        self.succeeds(OPERATOR, "gamma", PROD, "rollout status --watch").await?;
+        self.run_ok(OPERATOR, "gamma", PROD, "rollout resume --reason test").await?;
+        self.run_ok(OPERATOR, "gamma", PROD, "rollout status --watch").await?;
         let path = format!("/v1/channels/{PROD}");
         self.until(&path, "the rollout has ended", |record| record["rollout"].is_null()).await?;
-        self.all_serve(PROD, "1.3.0").await?;
+        self.await_version(PROD, "1.3.0").await?;
         // The version that was rolled back is still quarantined.
-        self.is_refused(OPERATOR, PROD, "rollout 1.2.0 --reason test", "--override").await
+        self.assert_refused(OPERATOR, PROD, "rollout 1.2.0 --reason test", "--override").await
     }
 
     async fn kill_switches_still_work(&self) -> Result<()> {
-        self.all_fire(&["bonus"]).await?;
-        self.succeeds(OPERATOR, "alpha", PROD, "unkill drop --reason test").await?;
-        self.all_fire(&["bonus", "drop"]).await?;
+        self.assert_fired(&["bonus"]).await?;
+        self.run_ok(OPERATOR, "alpha", PROD, "unkill drop --reason test").await?;
+        self.assert_fired(&["bonus", "drop"]).await?;
         // A new kill supersedes the stored unkill.
-        self.succeeds(OPERATOR, "beta", PROD, "kill bonus --reason test").await?;
-        self.all_fire(&["drop"]).await
+        self.run_ok(OPERATOR, "beta", PROD, "kill bonus --reason test").await?;
+        self.assert_fired(&["drop"]).await
     }
 
     /// Checks which rules fire on [`PROD`] for a request that matches all of them.
-    async fn all_fire(&self, rules: &[&str]) -> Result<()> {
+    async fn assert_fired(&self, rules: &[&str]) -> Result<()> {
         let request =
             json!({ "requests": [{ "trigger": "boss_kill", "context": { "level": 50 } }] });
         for agent in &self.fleet.agents {
@@ -180,7 +187,7 @@ impl Cluster {
     }
 
     /// Waits until every agent serves the stored bundle of `version`.
-    async fn all_serve(&self, channel: &str, version: &str) -> Result<()> {
+    async fn await_version(&self, channel: &str, version: &str) -> Result<()> {
         let mut versions = self.expected.versions.as_array().into_iter().flatten();
         let stored = versions.find(|stored| stored["version"] == version).context("no version")?;
         let path = format!("/v1/ruleset?channel={channel}");
@@ -201,13 +208,19 @@ impl Cluster {
         Ok(())
     }
 
-    async fn succeeds(&self, keys: &str, agent: &str, channel: &str, line: &str) -> Result<String> {
+    async fn run_ok(&self, keys: &str, agent: &str, channel: &str, line: &str) -> Result<String> {
         let agent = AGENTS.iter().position(|name| *name == agent).context("no such agent")?;
         self.fleet.cli(agent)?.keys(keys).args(line).ok(&["--channel", channel]).await
     }
 
     /// The command must fail with `cause` in its message, and must write no generation.
-    async fn is_refused(&self, keys: &str, channel: &str, line: &str, cause: &str) -> Result<()> {
+    async fn assert_refused(
+        &self,
+        keys: &str,
+        channel: &str,
+        line: &str,
+        cause: &str,
+    ) -> Result<()> {
         let (agent, path) = (&self.fleet.agents[0], format!("/v1/channels/{channel}"));
         let before = agent.get(&path).await?;
         let output = self.fleet.cli(0)?.keys(keys).args(line).run(&["--channel", channel]).await?;
@@ -219,12 +232,12 @@ impl Cluster {
 }
 
 /// On every channel the agent serves the stored version, with the same kill switches and results.
-async fn serves_as_stored(agent: &Agent, expected: &Expected) -> Result<()> {
+async fn check_served(agent: &Agent, expected: &Expected) -> Result<()> {
     for (name, channel) in &expected.channels {
         let (stored, label) =
             (&channel.served[agent.name()], format!("{name} at {}", agent.name()));
         let ruleset = agent.get(&format!("/v1/ruleset?channel={name}")).await?;
-        includes(&ruleset, &stored.ruleset).context(label.clone())?;
+        assert_includes(&ruleset, &stored.ruleset).context(label.clone())?;
         let off = ruleset.get("off").cloned().unwrap_or_else(|| json!([]));
         ensure!(off == stored.off, "{label}: {off} are disabled, not {}", stored.off);
         let results = evaluate(agent, name, &expected.request).await?;
@@ -233,15 +246,16 @@ async fn serves_as_stored(agent: &Agent, expected: &Expected) -> Result<()> {
     Ok(())
 }
 
-/// Equality, except that objects in `found` may have more fields: a later version may add some.
-pub(crate) fn includes(found: &Value, expected: &Value) -> Result<()> {
+/// Checks for equality, except that objects in `found` may have extra fields from a later version.
+pub(crate) fn assert_includes(found: &Value, expected: &Value) -> Result<()> {
     match (found, expected) {
-        (Value::Object(_), Value::Object(fields)) => fields
+        (Value::Object(_), Value::Object(fields)) => fields.iter().try_for_each(|(name, field)| {
+            assert_includes(&found[name], field).context(name.clone())
+        }),
+        (Value::Array(found), Value::Array(expected)) if found.len() == expected.len() => found
             .iter()
-            .try_for_each(|(name, field)| includes(&found[name], field).context(name.clone())),
-        (Value::Array(found), Value::Array(expected)) if found.len() == expected.len() => {
-            found.iter().zip(expected).try_for_each(|(found, expected)| includes(found, expected))
-        }
+            .zip(expected)
+            .try_for_each(|(found, expected)| assert_includes(found, expected)),
         _ => {
             ensure!(found == expected, "found {found}, expected {expected}");
             Ok(())

@@ -90,7 +90,7 @@ async fn publish(fleet: &Fleet, rules: &Path, version: &str) -> Result<()> {
 
 /// Waits until all running agents serve `version` at the newest generation. The version alone is not enough,
 /// because some agents may never have left it.
-async fn all_serve(fleet: &Fleet, version: &str) -> Result<()> {
+async fn await_live(fleet: &Fleet, version: &str) -> Result<()> {
     let served = |all: &[(usize, Value)]| {
         let channels = || all.iter().map(|(_, status)| &status["channels"][0]);
         let newest = channels().filter_map(|one| one["generation"].as_u64()).max();
@@ -121,7 +121,7 @@ async fn aggregator(fleet: &Fleet) -> Result<usize> {
 }
 
 /// Returns the agents whose logs show that they activated `version`.
-fn ever_served(fleet: &Fleet, version: &str) -> Result<Vec<usize>> {
+fn activated_by(fleet: &Fleet, version: &str) -> Result<Vec<usize>> {
     let mut found = Vec::new();
     for (index, agent) in fleet.agents.iter().enumerate() {
         let log = std::fs::read_to_string(agent.log())?;
@@ -142,7 +142,7 @@ async fn incompatible_version_rolls_back_in_first_step() -> Result<()> {
     let _serial = deadline::lock();
     let fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(AGENTS).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
-    all_serve(&fleet, "1.0.0").await?;
+    await_live(&fleet, "1.0.0").await?;
     await_members(&fleet).await?;
     let games = Games::start(&fleet)?;
 
@@ -161,8 +161,8 @@ async fn incompatible_version_rolls_back_in_first_step() -> Result<()> {
     for part in ["2.0.0 was rolled back to 1.0.0", "`luck` is missing", "step 1 of 3 (10%)"] {
         ensure!(stderr.contains(part), "no {part:?} in: {stderr}");
     }
-    all_serve(&fleet, "1.0.0").await?;
-    let canaries = ever_served(&fleet, "2.0.0")?;
+    await_live(&fleet, "1.0.0").await?;
+    let canaries = activated_by(&fleet, "2.0.0")?;
     ensure!(canaries.len() == 1, "expected one canary, got {canaries:?}");
 
     // The version is quarantined, and the history records the automatic rollback.
@@ -190,7 +190,7 @@ async fn incompatible_version_rolls_back_in_first_step() -> Result<()> {
     until("the signal causes a rollback", is_rolled_back).await?;
     let reason = history(&fleet).await?["generations"][0]["reason"].to_string();
     ensure!(reason.contains("players leave"), "{reason}");
-    ensure!(ever_served(&fleet, "1.1.0")?.len() == 1, "expected one canary");
+    ensure!(activated_by(&fleet, "1.1.0")?.len() == 1, "expected one canary");
     ensure!(games.stop().await? > 0, "no evaluation succeeded");
     Ok(())
 }
@@ -202,7 +202,7 @@ async fn dead_canary_triggers_rollback() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(20).start(3).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
-    all_serve(&fleet, "1.0.0").await?;
+    await_live(&fleet, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
     await_members(&fleet).await?;
     let canary = aggregator(&fleet).await?;
@@ -210,7 +210,7 @@ async fn dead_canary_triggers_rollback() -> Result<()> {
     let steps = ["--steps", &steps, "--bake", "10m", "--reason", "more"];
     fleet.cli(canary)?.ok(&[&["rollout", "1.1.0"][..], &steps].concat()).await?;
     fleet.agents[canary].kill().await?;
-    let canaries = ever_served(&fleet, "1.1.0")?;
+    let canaries = activated_by(&fleet, "1.1.0")?;
     ensure!(canaries == [canary], "expected canary {canary}, got {canaries:?}");
     let other = usize::from(canary == 0);
     let cli = fleet.cli(other)?.timeout(TIMEOUT);
@@ -219,7 +219,7 @@ async fn dead_canary_triggers_rollback() -> Result<()> {
     // A later query reports the same result.
     let stderr = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
     ensure!(stderr.contains("has been down"), "{stderr}");
-    all_serve(&fleet, "1.0.0").await
+    await_live(&fleet, "1.0.0").await
 }
 
 /// An isolated agent makes a break-glass rollback, and the other agent releases without having seen it.
@@ -231,7 +231,7 @@ async fn superseded_break_glass_is_reapplied_and_freezes_channel() -> Result<()>
     for (amount, version) in [("+ 2", "1.0.0"), ("+ 3", "1.1.0")] {
         fleet.deploy(&rules(&fleet, version, ("+ 1", amount))?, version).await?;
     }
-    all_serve(&fleet, "1.1.0").await?;
+    await_live(&fleet, "1.1.0").await?;
     fleet.agents[0].kill().await?;
     fleet.etcd()?.stop().await?;
     fleet.cli(1)?.ok(&["rollback", "--break-glass", "--reason", "drops twice"]).await?;
@@ -247,7 +247,7 @@ async fn superseded_break_glass_is_reapplied_and_freezes_channel() -> Result<()>
         fleet.deploy(&rules(&fleet, version, ("+ 1", amount))?, version).await?;
     }
     fleet.agents[1].start().await?;
-    all_serve(&fleet, "1.0.0").await?;
+    await_live(&fleet, "1.0.0").await?;
     let newest = history(&fleet).await?["generations"][0].clone();
     let is_reapplied = newest["writer"] == "controller" && newest["reason"] == "drops twice";
     ensure!(is_reapplied && newest["plan"].is_string(), "{newest}");
@@ -261,7 +261,7 @@ async fn rollout_continues_after_leader_dies() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(19).start(4).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
-    all_serve(&fleet, "1.0.0").await?;
+    await_live(&fleet, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
     await_members(&fleet).await?;
     // The leader may be in the current step. Its death then counts as one failure, and one canary remains.
@@ -272,9 +272,9 @@ async fn rollout_continues_after_leader_dies() -> Result<()> {
     fleet.agents[leader].kill().await?;
     let other = usize::from(leader == 0);
     fleet.cli(other)?.timeout(TIMEOUT).ok("rollout status --watch").await?;
-    all_serve(&fleet, "1.1.0").await?;
+    await_live(&fleet, "1.1.0").await?;
     fleet.agents[leader].start().await?;
-    all_serve(&fleet, "1.1.0").await?;
+    await_live(&fleet, "1.1.0").await?;
     await_members(&fleet).await?;
 
     // A manual rollout starts paused, is promoted and is aborted. Then the channel is frozen.
@@ -288,14 +288,14 @@ async fn rollout_continues_after_leader_dies() -> Result<()> {
         "{progress}"
     );
     fleet.cli(1)?.ok("rollout abort --reason no").await?;
-    all_serve(&fleet, "1.1.0").await?;
-    ensure!(ever_served(&fleet, "1.2.0")?.len() == 2, "expected two canaries");
+    await_live(&fleet, "1.1.0").await?;
+    ensure!(activated_by(&fleet, "1.2.0")?.len() == 2, "expected two canaries");
     fleet.cli(1)?.ok("rollout freeze --reason tournament").await?;
     let status = fleet.cli(1)?.ok("status").await?;
     ensure!(status.contains(&format!("{CHANNEL} is frozen")), "{status}");
     fleet.cli(0)?.exits(exit::CONFLICT, "rollout 1.2.0 --override --reason no").await?;
     fleet.cli(1)?.ok(&["rollback", "--reason", "still works"]).await?;
-    all_serve(&fleet, "1.0.0").await?;
+    await_live(&fleet, "1.0.0").await?;
     let history = history(&fleet).await?;
     let generations = history["generations"].as_array().context("generations")?;
     ensure!(generations.len() > 8, "{CHANNEL} has too few generations: {history}");

@@ -8,13 +8,13 @@ use cairn_harness::deadline;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
-use super::{LEVELS, Served, map};
+use super::{ContentAgent, LEVELS, map_bytes};
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// The lines that a reader prints for one version. A cell is its text, or else its raw value.
 fn snapshot(version: &str, damage: i64, file: &str) -> String {
-    let map_sum: u64 = map().into_iter().map(u64::from).sum();
+    let map_sum: u64 = map_bytes().into_iter().map(u64::from).sum();
     format!(
         "{version}\n\
          Bienvenue 🎉 [-1500000 10000000]\n\
@@ -32,14 +32,14 @@ fn snapshot(version: &str, damage: i64, file: &str) -> String {
 
 /// A reader prints `ready`, waits for 1.0.1, and prints its first snapshot, the new one, and the tables and
 /// the number of files of a connection that selects only `tiers`.
-async fn check(served: &Served, mut reader: Command) -> Result<()> {
-    reader.env("CAIRN_ADDR", format!("http://{}", served.fleet.agents[0].api()?));
+async fn check(agent: &ContentAgent, mut reader: Command) -> Result<()> {
+    reader.env("CAIRN_ADDR", format!("http://{}", agent.fleet.agents[0].api()?));
     let mut reader = reader.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
     let mut lines = BufReader::new(reader.stdout.take().context("no stdout")?).lines();
     ensure!(lines.next_line().await?.as_deref() == Some("ready"), "the reader did not start");
-    served.write_weapons(8)?;
-    served.write("config/server.txt", "second")?;
-    served.release("1.0.1").await?;
+    agent.write_weapons(8)?;
+    agent.write("config/server.txt", "second")?;
+    agent.release("1.0.1").await?;
     let mut printed = String::new();
     while let Some(line) = lines.next_line().await? {
         printed += &format!("{line}\n");
@@ -64,8 +64,8 @@ fn program(variable: &str, name: &str) -> Command {
 #[ignore = "needs go"]
 async fn go_snapshot_keeps_its_content() -> Result<()> {
     let _serial = deadline::lock();
-    let served = Served::start().await?;
-    let project = served.fleet.path("game");
+    let agent = ContentAgent::start().await?;
+    let project = agent.fleet.path("game");
     std::fs::create_dir(&project)?;
     std::fs::write(project.join("main.go"), include_str!("reader.go"))?;
     let module = format!(
@@ -79,15 +79,15 @@ async fn go_snapshot_keeps_its_content() -> Result<()> {
         go.envs([("GOPROXY", "off"), ("GOTOOLCHAIN", "local"), ("GOFLAGS", "")]);
         run(go.current_dir(&project).args(arguments)).await?;
     }
-    check(&served, Command::new(project.join("reader"))).await
+    check(&agent, Command::new(project.join("reader"))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs node, and the TypeScript compiler that `cargo xtask tools` fetches"]
 async fn node_snapshot_keeps_its_content() -> Result<()> {
     let _serial = deadline::lock();
-    let served = Served::start().await?;
-    let project = served.fleet.path("game");
+    let agent = ContentAgent::start().await?;
+    let project = agent.fleet.path("game");
     let modules = Path::new(WORKSPACE).join("target/tools/node-package/node_modules");
     let mut compile = program("CAIRN_NODE", "node");
     compile.arg(modules.join("typescript/bin/tsc")).arg("--typeRoots").arg(modules.join("@types"));
@@ -97,5 +97,5 @@ async fn node_snapshot_keeps_its_content() -> Result<()> {
     std::fs::write(project.join("reader.mjs"), include_str!("reader.mjs"))?;
     let mut reader = program("CAIRN_NODE", "node");
     reader.arg(project.join("reader.mjs"));
-    check(&served, reader).await
+    check(&agent, reader).await
 }

@@ -22,26 +22,26 @@ const STORY_BYTES: usize = 500;
 const PAGE: &str = "<script>fetch('/v1/status')</script>";
 
 /// One agent that serves the rule set of these tests as 1.0.0.
-struct Served {
+struct ContentAgent {
     fleet: Fleet,
 }
 
-impl Served {
-    async fn start() -> Result<Served> {
-        let served = Served { fleet: Fleet::builder(BINARY).seed(1).start(1).await? };
-        std::fs::create_dir_all(served.rules().join("config/web"))?;
-        served.write("content.rules.hcl", include_str!("content.rules.hcl"))?;
-        served.write("config/server.txt", "first")?;
-        served.write("config/empty", "")?;
-        served.write("config/web/a page.html", PAGE)?;
-        served.write("config/map.bin", map())?;
-        served.write("tiers.csv", "rarity,cooldown,tradable\nrare,90s,false\ncommon,1s,true\n")?;
+impl ContentAgent {
+    async fn start() -> Result<ContentAgent> {
+        let agent = ContentAgent { fleet: Fleet::builder(BINARY).seed(1).start(1).await? };
+        std::fs::create_dir_all(agent.rules().join("config/web"))?;
+        agent.write("content.rules.hcl", include_str!("content.rules.hcl"))?;
+        agent.write("config/server.txt", "first")?;
+        agent.write("config/empty", "")?;
+        agent.write("config/web/a page.html", PAGE)?;
+        agent.write("config/map.bin", map_bytes())?;
+        agent.write("tiers.csv", "rarity,cooldown,tradable\nrare,90s,false\ncommon,1s,true\n")?;
         let story = "x".repeat(STORY_BYTES);
         let levels: String = LEVELS.map(|level| format!("{level},{story}\n")).collect();
-        served.write("levels.csv", format!("level,story\n{levels}"))?;
-        served.write_weapons(7)?;
-        served.release("1.0.0").await?;
-        Ok(served)
+        agent.write("levels.csv", format!("level,story\n{levels}"))?;
+        agent.write_weapons(7)?;
+        agent.release("1.0.0").await?;
+        Ok(agent)
     }
 
     fn rules(&self) -> PathBuf {
@@ -52,7 +52,7 @@ impl Served {
         Ok(std::fs::write(self.rules().join(file), bytes)?)
     }
 
-    /// The last two keys have one order in UTF-8 and the other in UTF-16.
+    /// The last two keys sort differently in UTF-8 and UTF-16.
     fn write_weapons(&self, damage: i64) -> Result<()> {
         let plain = |id| json!({"id": id, "damage": -5, "price": 2, "tags": ["old"], "steps": [0]});
         let axe = json!({
@@ -83,7 +83,7 @@ impl Served {
     }
 
     /// The status, code and hint of an error response.
-    async fn refusal(&self, path: &str) -> Result<String> {
+    async fn error_summary(&self, path: &str) -> Result<String> {
         let problem = self.get(path, &[]).await?.json()?;
         let text = |field: &str| problem[field].as_str().unwrap_or_default();
         Ok(format!("{} {}: {}", problem["status"], text("code"), text("hint")))
@@ -91,7 +91,7 @@ impl Served {
 }
 
 /// A binary file that spans several socket frames.
-fn map() -> Vec<u8> {
+fn map_bytes() -> Vec<u8> {
     (0..200_000_u32).map(|at| (at % 251) as u8).collect()
 }
 

@@ -4,15 +4,15 @@ use anyhow::{Context, Result};
 use cairn_harness::{deadline, http};
 use serde_json::json;
 
-use super::{Served, header};
+use super::{ContentAgent, header};
 
 const MOTD: &str = "=1+1 <b>\u{1b}[31m\n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn text_and_lists_are_resolved_by_scope_over_http_and_ofrep() -> Result<()> {
     let _serial = deadline::lock();
-    let served = Served::start().await?;
-    let all = served.read("/v1/params?zone=eu", "Params").await?;
+    let agent = ContentAgent::start().await?;
+    let all = agent.read("/v1/params?zone=eu", "Params").await?;
     let expected = json!({
         "motd": {
             "type": "text", "value": "Bienvenue 🎉", "origin": "zone", "default": MOTD,
@@ -24,10 +24,13 @@ async fn text_and_lists_are_resolved_by_scope_over_http_and_ofrep() -> Result<()
         }
     });
     assert_eq!(all["params"], expected);
-    assert_eq!(served.read("/v1/params/rates?shard=s1", "NamedParam").await?["value"], json!([]));
-    assert_eq!(served.refusal("/v1/params/mtod").await?, "404 unknown-param: did you mean `motd`?");
+    assert_eq!(agent.read("/v1/params/rates?shard=s1", "NamedParam").await?["value"], json!([]));
+    assert_eq!(
+        agent.error_summary("/v1/params/mtod").await?,
+        "404 unknown-param: did you mean `motd`?"
+    );
 
-    let api = served.fleet.agents[0].api()?;
+    let api = agent.fleet.agents[0].api()?;
     let context = r#"{"context":{"cairn.zone":"eu"}}"#;
     let motd =
         http::send(api, "POST", "/ofrep/v1/evaluate/flags/motd", &[], context).await?.ok()?;
@@ -36,14 +39,14 @@ async fn text_and_lists_are_resolved_by_scope_over_http_and_ofrep() -> Result<()
     let values = [0, 1].map(|at| &flags["flags"][at]["value"]);
     assert_eq!(values, [&json!(MOTD), &json!({"items": [-1.5, 10.0]})]);
 
-    let before = served.get("/v1/params/motd?zone=eu", &[]).await?;
+    let before = agent.get("/v1/params/motd?zone=eu", &[]).await?;
     let known = [("if-none-match", header(&before, "etag")?)];
-    served.write(
+    agent.write(
         "content.rules.hcl",
         include_str!("content.rules.hcl").replace("Bienvenue", "Salut"),
     )?;
-    let poll = served.get("/v1/params/motd?zone=eu&wait=60s", &known);
-    let (after, ()) = tokio::try_join!(poll, served.release("1.0.1"))?;
+    let poll = agent.get("/v1/params/motd?zone=eu&wait=60s", &known);
+    let (after, ()) = tokio::try_join!(poll, agent.release("1.0.1"))?;
     assert_eq!(after.ok()?["value"], "Salut 🎉");
     Ok(())
 }
@@ -51,11 +54,11 @@ async fn text_and_lists_are_resolved_by_scope_over_http_and_ofrep() -> Result<()
 #[tokio::test(flavor = "multi_thread")]
 async fn text_is_escaped_for_terminals_and_spreadsheets() -> Result<()> {
     let _serial = deadline::lock();
-    let served = Served::start().await?;
-    let rules = served.rules();
+    let agent = ContentAgent::start().await?;
+    let rules = agent.rules();
     let local = ["--rules", rules.to_str().context("a path in UTF-8")?];
     for (source, version) in [(&[][..], "1.0.0"), (&local, "0.0.0")] {
-        let cairn = async |line: &str| served.fleet.cli(0)?.args(line).ok(source).await;
+        let cairn = async |line: &str| agent.fleet.cli(0)?.args(line).ok(source).await;
         let motd = format!("\"=1+1 <b>\\u001b[31m\\n\" (default, version {version})\n");
         assert_eq!(cairn("eval param.motd").await?, motd);
         let rates = cairn("eval param.rates --shard s1").await?;

@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::Served;
+use super::ContentAgent;
 
 const VERSION: u32 = 16;
 const PIECE: u32 = 20;
 
-async fn open(served: &Served, headers: &str) -> Result<TcpStream> {
-    let mut stream = TcpStream::connect(served.fleet.agents[0].api()?).await?;
+async fn open(agent: &ContentAgent, headers: &str) -> Result<TcpStream> {
+    let mut stream = TcpStream::connect(agent.fleet.agents[0].api()?).await?;
     let request = format!(
         "GET /v1/socket HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\n\
          upgrade: cairn/1\r\n{headers}\r\n"
@@ -30,7 +30,7 @@ async fn open(served: &Served, headers: &str) -> Result<TcpStream> {
 }
 
 /// The next version, and the names of the tables and files that were sent before it.
-async fn next(stream: &mut TcpStream) -> Result<(Value, Vec<String>)> {
+async fn next_version(stream: &mut TcpStream) -> Result<(Value, Vec<String>)> {
     let mut parts = BTreeMap::<Vec<u8>, Vec<u8>>::new();
     let version: Value = loop {
         let (length, kind) = (stream.read_u32_le().await?, stream.read_u32_le().await?);
@@ -59,28 +59,28 @@ async fn next(stream: &mut TcpStream) -> Result<(Value, Vec<String>)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn client_receives_only_selected_and_missing_content() -> Result<()> {
     let _serial = deadline::lock();
-    let served = Served::start().await?;
-    // Released clients send no such header, and fail on a frame or a parameter type that they do not know.
-    let mut released = open(&served, "").await?;
-    let mut tables = open(&served, "cairn-content: weapons, tiers\r\n").await?;
-    let mut all = open(&served, "cairn-content: *\r\n").await?;
-    let (version, _) = next(&mut released).await?;
+    let agent = ContentAgent::start().await?;
+    // Older clients send no `cairn-content` header, and fail on unknown frames and parameter types.
+    let mut old_client = open(&agent, "").await?;
+    let mut tables = open(&agent, "cairn-content: weapons, tiers\r\n").await?;
+    let mut all = open(&agent, "cairn-content: *\r\n").await?;
+    let (version, _) = next_version(&mut old_client).await?;
     assert_eq!((version.get("content"), &version["params"]), (None, &json!([])));
-    assert_eq!(next(&mut tables).await?.1, ["tiers", "weapons"]);
-    assert_eq!(next(&mut all).await?.1.len(), 7);
+    assert_eq!(next_version(&mut tables).await?.1, ["tiers", "weapons"]);
+    assert_eq!(next_version(&mut all).await?.1.len(), 7);
 
-    // The second round returns to parts that the client has dropped.
+    // The second release restores content that the client has discarded, so it is sent again.
     for (version, damage, text) in [("1.0.1", 8, "second"), ("1.0.2", 7, "first")] {
-        served.write_weapons(damage)?;
-        served.write("config/server.txt", text)?;
-        served.release(version).await?;
-        assert_eq!(next(&mut released).await?.0["version"], version);
-        assert_eq!(next(&mut tables).await?.1, ["weapons"]);
-        assert_eq!(next(&mut all).await?.1, ["weapons", "config/server.txt"]);
+        agent.write_weapons(damage)?;
+        agent.write("config/server.txt", text)?;
+        agent.release(version).await?;
+        assert_eq!(next_version(&mut old_client).await?.0["version"], version);
+        assert_eq!(next_version(&mut tables).await?.1, ["weapons"]);
+        assert_eq!(next_version(&mut all).await?.1, ["weapons", "config/server.txt"]);
     }
 
-    served.fleet.cli(0)?.ok("kill cheer --reason test").await?;
-    let (version, sent) = next(&mut all).await?;
+    agent.fleet.cli(0)?.ok("kill cheer --reason test").await?;
+    let (version, sent) = next_version(&mut all).await?;
     assert_eq!((&version["off"], sent.len()), (&json!(["cheer"]), 0));
     assert_eq!(version["content"]["files"][1]["path"], "config/map.bin");
     Ok(())

@@ -4,13 +4,13 @@ use anyhow::{Context, Result};
 use cairn_harness::deadline;
 use serde_json::json;
 
-use super::{LEVELS, Served, header};
+use super::{ContentAgent, LEVELS, header};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_are_read_by_key_and_encoded_like_parameters() -> Result<()> {
     let _serial = deadline::lock();
-    let served = Served::start().await?;
-    let weapons = &served.read("/v1/tables", "Tables").await?["tables"]["weapons"];
+    let agent = ContentAgent::start().await?;
+    let weapons = &agent.read("/v1/tables", "Tables").await?["tables"]["weapons"];
     assert_eq!((&weapons["key"], &weapons["row_count"]), (&json!("id"), &json!(3)));
     let steps = json!({
         "name": "steps", "type": "list", "items": "int", "min": 0, "max": 70_000, "optional": false
@@ -30,14 +30,14 @@ async fn rows_are_read_by_key_and_encoded_like_parameters() -> Result<()> {
         ("tiers/rare", r#"{"rarity":"rare","cooldown":90000,"tradable":false}"#),
     ] {
         let path = format!("/v1/tables/{path}");
-        served.read(&path, "KeyedRow").await?;
-        let response = served.get(&path, &[]).await?;
+        agent.read(&path, "KeyedRow").await?;
+        let response = agent.get(&path, &[]).await?;
         let body = String::from_utf8_lossy(&response.body);
         assert!(body.ends_with(&format!("\"row\":{row}}}")), "{body}");
-        let again = served.get(&path, &[("if-none-match", header(&response, "etag")?)]).await?;
+        let again = agent.get(&path, &[("if-none-match", header(&response, "etag")?)]).await?;
         assert_eq!(again.status, 304);
     }
-    assert_eq!(served.read("/v1/tables/levels/-100", "KeyedRow").await?["row"]["level"], -100);
+    assert_eq!(agent.read("/v1/tables/levels/-100", "KeyedRow").await?["row"]["level"], -100);
 
     for (path, refusal) in [
         ("waepons", "404 unknown-table: did you mean `weapons`?"),
@@ -47,7 +47,7 @@ async fn rows_are_read_by_key_and_encoded_like_parameters() -> Result<()> {
         ("levels?limit=0", "400 bad-query: follow the response's `cursor` to read more rows"),
         ("levels?cursor=5", "400 bad-cursor: pass the `cursor` of the previous page unchanged"),
     ] {
-        assert_eq!(served.refusal(&format!("/v1/tables/{path}")).await?, refusal);
+        assert_eq!(agent.error_summary(&format!("/v1/tables/{path}")).await?, refusal);
     }
     Ok(())
 }
@@ -55,13 +55,13 @@ async fn rows_are_read_by_key_and_encoded_like_parameters() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_are_bounded_and_never_mix_versions() -> Result<()> {
     let _serial = deadline::lock();
-    let served = Served::start().await?;
+    let agent = ContentAgent::start().await?;
     // The second limit exceeds the table, so only the size ends that page.
     for (limit, page_count) in [(1_000, 3), (10_000, 2)] {
         let (mut keys, mut pages, mut cursor) = (Vec::new(), 0, Some(String::new()));
         while let Some(query) = cursor {
             let page =
-                served.read(&format!("/v1/tables/levels?limit={limit}{query}"), "Rows").await?;
+                agent.read(&format!("/v1/tables/levels?limit={limit}{query}"), "Rows").await?;
             let rows = page["rows"].as_array().context("rows")?;
             keys.extend(rows.iter().filter_map(|row| row["level"].as_i64()));
             cursor = page["cursor"].as_str().map(|cursor| format!("&cursor={cursor}"));
@@ -70,15 +70,15 @@ async fn pages_are_bounded_and_never_mix_versions() -> Result<()> {
         assert_eq!((pages, keys), (page_count, LEVELS.collect()));
     }
 
-    let first = served.read("/v1/tables/levels?limit=1", "Rows").await?;
+    let first = agent.read("/v1/tables/levels?limit=1", "Rows").await?;
     let digest = first["digest"].as_str().context("a digest")?;
     let beyond = format!("/v1/tables/levels?cursor={}.{digest}", usize::MAX);
-    assert_eq!(served.read(&beyond, "Rows").await?["rows"], json!([]));
-    served.write_weapons(8)?;
-    served.release("1.0.1").await?;
+    assert_eq!(agent.read(&beyond, "Rows").await?["rows"], json!([]));
+    agent.write_weapons(8)?;
+    agent.release("1.0.1").await?;
     let cursor = first["cursor"].as_str().context("a cursor")?;
     for path in [format!("levels?cursor={cursor}"), format!("tiers/rare?digest={digest}")] {
-        let refusal = served.refusal(&format!("/v1/tables/{path}")).await?;
+        let refusal = agent.error_summary(&format!("/v1/tables/{path}")).await?;
         assert!(refusal.starts_with("409 version-changed"), "{refusal}");
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Whatever would block a release or a rollback is visible to monitoring, until it is fixed.
+//! Every blocker of a release or a rollback is visible to monitoring until it is fixed.
 //!
 //! `progress` covers the stalled rollout.
 #![allow(clippy::disallowed_methods, reason = "certificates expire by the real clock")]
@@ -137,8 +137,7 @@ async fn expiring_certificate_is_a_blocker_until_it_is_renewed() -> Result<()> {
     Ok(())
 }
 
-/// Writes a CA and a node certificate that is 30 days old and valid for `remaining` more. Returns
-/// its expiry as a Unix timestamp.
+/// Writes a CA and a 30-day-old node certificate that expires in `remaining`. Returns the expiry.
 fn issue_certificate(cluster: &Cluster, remaining: Duration) -> Result<f64> {
     let (ca_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
     let mut ca = CertificateParams::new(Vec::new())?;

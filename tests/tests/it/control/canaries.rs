@@ -21,7 +21,7 @@ async fn complete_reference_rollout(cluster: &Cluster) -> Result<()> {
 
 /// Starts a rollout of 2.0.0 whose first step has one node. The leader has no games, so agent 1 or
 /// 2 is the canary. Returns the cluster, the canary and the other of the two.
-async fn one_canary() -> Result<(Cluster, usize, usize)> {
+async fn start_single_canary() -> Result<(Cluster, usize, usize)> {
     let mut cluster = Cluster::embedded().await?;
     for settings in [&[NO_GAMES][..], &[], &[]] {
         cluster.add_agent(&[PROD, REFERENCE], settings).await?;
@@ -54,7 +54,7 @@ async fn await_replacement(cluster: &Cluster, spare: usize) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_replaces_a_canary_that_stops_gracefully() -> Result<()> {
     let _serial = deadline::lock();
-    let (mut cluster, canary, spare) = one_canary().await?;
+    let (mut cluster, canary, spare) = start_single_canary().await?;
     cluster.stop(canary).await?;
     await_replacement(&cluster, spare).await
 }
@@ -62,7 +62,7 @@ async fn leader_replaces_a_canary_that_stops_gracefully() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn canary_is_not_replaced_until_a_paused_rollout_resumes() -> Result<()> {
     let _serial = deadline::lock();
-    let (mut cluster, canary, spare) = one_canary().await?;
+    let (mut cluster, canary, spare) = start_single_canary().await?;
     let cli = cluster.cli(0)?.channel(PROD);
     cli.ok("rollout pause --reason test").await?;
     let paused = cluster.generation(PROD).await?;
@@ -92,7 +92,7 @@ async fn rejoin(cluster: &mut Cluster, canary: usize) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn canary_survives_graceful_restarts_and_one_crash_but_not_a_second() -> Result<()> {
     let _serial = deadline::lock();
-    let (mut cluster, canary, _) = one_canary().await?;
+    let (mut cluster, canary, _) = start_single_canary().await?;
     for _ in 0..2 {
         cluster.agents[canary].stop().await?;
         ensure!(!cluster.state(canary).join("running").exists(), "the stop is not recorded");
@@ -114,7 +114,7 @@ async fn canary_survives_graceful_restarts_and_one_crash_but_not_a_second() -> R
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Result<()> {
     let _serial = deadline::lock();
-    let (mut cluster, canary, _) = one_canary().await?;
+    let (mut cluster, canary, _) = start_single_canary().await?;
     let cli = cluster.cli(0)?.channel(PROD);
     cli.ok("rollout freeze --reason test").await?;
     cluster.agents[canary].kill().await?;
@@ -132,7 +132,7 @@ async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Resul
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_gate_survives_restarts_of_the_canary_and_the_only_controller() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     for _ in 0..2 {
         cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
     }

@@ -6,7 +6,7 @@ use cairn_harness::deadline;
 use super::fixture::{Cluster, PROD, eventually, items};
 
 async fn assert_fired(cluster: &Cluster, agent: usize, expected: &[&str]) -> Result<()> {
-    let fired = cluster.fired(agent).await?;
+    let fired = cluster.fired_rules(agent).await?;
     ensure!(fired == expected, "node-{agent} fires {fired:?}, not {expected:?}");
     Ok(())
 }
@@ -14,7 +14,7 @@ async fn assert_fired(cluster: &Cluster, agent: usize, expected: &[&str]) -> Res
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kill_wins_over_concurrent_unkill() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(2).await?;
+    let mut cluster = Cluster::with_agents(2).await?;
     cluster.publish_files("hunt", "1.0.0", &[("rewards", "pay"), ("chat", "greet")]).await?;
     cluster.release(PROD, "1.0.0").await?;
 
@@ -41,7 +41,7 @@ async fn kill_wins_over_concurrent_unkill() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_fragment_stays_disabled_when_its_file_is_renamed() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     cluster.publish_files("hunt", "1.0.0", &[("rewards", "pay"), ("chat", "greet")]).await?;
     cluster.publish_files("hunt", "2.0.0", &[("loot", "pay"), ("chat", "greet")]).await?;
     cluster.release(PROD, "1.0.0").await?;

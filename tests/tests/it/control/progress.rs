@@ -5,8 +5,8 @@ use cairn_harness::deadline;
 
 use super::fixture::{Cluster, PROD, eventually, exit, find};
 
-async fn baseline(agents: usize) -> Result<Cluster> {
-    let cluster = Cluster::of(agents).await?;
+async fn cluster_with_baseline(agents: usize) -> Result<Cluster> {
+    let cluster = Cluster::with_agents(agents).await?;
     cluster.publish(3).await?;
     cluster.release(PROD, "1.0.0").await?;
     Ok(cluster)
@@ -15,7 +15,7 @@ async fn baseline(agents: usize) -> Result<Cluster> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn step_is_reported_as_stalled_after_its_progress_deadline() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = baseline(2).await?;
+    let mut cluster = cluster_with_baseline(2).await?;
     let cli = cluster.cli(0)?;
     // The rollout starts paused, so that the step cannot pass before its only node has stopped.
     let rollout = "rollout 2.0.0 --steps label=node-1,100% --bake 1s --progress-deadline 2s \
@@ -41,7 +41,7 @@ async fn step_is_reported_as_stalled_after_its_progress_deadline() -> Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn progress_deadline_does_not_include_bake_time() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(1).await?;
+    let cluster = cluster_with_baseline(1).await?;
     let rollout = "rollout 2.0.0 --steps 100% --bake 4s --progress-deadline 3s --watch";
     cluster.cli(0)?.ok(&format!("{rollout} --reason test")).await?;
     cluster.await_live(PROD, "2.0.0").await
@@ -50,7 +50,7 @@ async fn progress_deadline_does_not_include_bake_time() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn max_failing_percentage_is_a_share_of_the_step_rounded_down() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(3).await?;
+    let cluster = cluster_with_baseline(3).await?;
     let cli = cluster.cli(0)?;
     let gates = "--max-failing 50% --bake 10m --reason test";
 

@@ -1,4 +1,4 @@
-//! What `status`, `history` and the leader's log report about a rollout.
+//! Rollout reporting in `status`, `history` and the leader's log.
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
@@ -10,7 +10,7 @@ const QUICK_ROLLOUT: &str = "rollout 2.0.0 --steps 1%,100% --bake 1ms --watch --
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_shows_the_version_of_each_member_during_a_canary() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = Cluster::of(3).await?;
+    let cluster = Cluster::with_agents(3).await?;
     cluster.publish(2).await?;
     cluster.release(PROD, "1.0.0").await?;
     cluster.start_canary(1, "2.0.0").await?;
@@ -68,7 +68,7 @@ async fn history_shows_signing_key_and_actor() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_logs_each_outcome_of_a_step() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = Cluster::of(1).await?;
+    let cluster = Cluster::with_agents(1).await?;
     cluster.publish(3).await?;
     cluster.release(PROD, "1.0.0").await?;
     cluster.cli(0)?.ok(QUICK_ROLLOUT).await?;

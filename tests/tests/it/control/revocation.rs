@@ -5,8 +5,7 @@ use cairn_harness::deadline;
 
 use super::fixture::{Cluster, PROD, eventually};
 
-/// Each way to supersede a revoked record has its own channel: the channel, the key directory, the
-/// command and the version that it makes live.
+/// Ways to supersede a revoked record: channel, key directory, command and resulting version.
 const CASES: [(&str, &str, &str, &str); 6] = [
     ("hunt/a", "keys", "rollback", "1.0.0"),
     ("hunt/b", "keys", "rollback --to 1.0.0", "1.0.0"),
@@ -16,8 +15,7 @@ const CASES: [(&str, &str, &str, &str); 6] = [
     ("hunt/f", "bridge", "rollout 3.0.0", "3.0.0"),
 ];
 
-/// Releases 2.0.0 on every channel with a key that is then revoked. Also returns the generations
-/// of those releases.
+/// Releases 2.0.0 on every channel with a key that is then revoked. Returns the generations too.
 async fn revoked_releases() -> Result<(Cluster, Vec<u64>)> {
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("leaked", "operator", "").await?;
@@ -89,7 +87,7 @@ async fn valid_keys_supersede_revoked_records_after_a_restart() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollout_goes_live_under_a_new_root() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(2).await?;
+    let mut cluster = Cluster::with_agents(2).await?;
     cluster.publish(2).await?;
     cluster.release(PROD, "1.0.0").await?;
     cluster.release(PROD, "2.0.0").await?;

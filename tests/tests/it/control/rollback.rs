@@ -1,4 +1,4 @@
-//! `cairn rollback` reaches the intended version and never goes one too far.
+//! `cairn rollback` reaches the intended version, and a retry does not roll back twice.
 
 use anyhow::{Context as _, Result, ensure};
 use cairn_harness::deadline;
@@ -7,8 +7,8 @@ use cairn_harness::signal::{self, Signal};
 use super::fixture::{Cluster, PROD, assert_contains, eventually, exit, find};
 
 /// A cluster on which `count` major versions were released in order, and one more is published.
-async fn releases(agents: usize, count: usize) -> Result<Cluster> {
-    let cluster = Cluster::of(agents).await?;
+async fn cluster_with_releases(agents: usize, count: usize) -> Result<Cluster> {
+    let cluster = Cluster::with_agents(agents).await?;
     cluster.publish(count + 1).await?;
     for major in 1..=count {
         cluster.release(PROD, &format!("{major}.0.0")).await?;
@@ -28,14 +28,14 @@ async fn assert_no_change(cluster: &Cluster, code: i32, command: &str) -> Result
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_to_the_live_version_succeeds_and_changes_nothing() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = releases(1, 2).await?;
+    let cluster = cluster_with_releases(1, 2).await?;
     assert_no_change(&cluster, exit::OK, "rollback --to 2.0.0 --reason test").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_after_an_automatic_rollback_keeps_the_good_version() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = releases(1, 2).await?;
+    let cluster = cluster_with_releases(1, 2).await?;
     cluster.start_canary(0, "3.0.0").await?;
     cluster.signal_failure(0, PROD).await?;
     cluster.await_live(PROD, "2.0.0").await?;
@@ -43,7 +43,7 @@ async fn rollback_after_an_automatic_rollback_keeps_the_good_version() -> Result
     assert_no_change(&cluster, exit::CONFLICT, "rollback --reason test").await?;
     assert_no_change(&cluster, exit::OK, "rollback --to 2.0.0 --reason test").await?;
 
-    // An operator who names the older version still gets it.
+    // An explicit `--to` can still select the older version.
     cluster.cli(0)?.ok("rollback --to 1.0.0 --reason test").await?;
     cluster.assert_live(PROD, "1.0.0").await
 }
@@ -51,7 +51,7 @@ async fn rollback_after_an_automatic_rollback_keeps_the_good_version() -> Result
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_to_the_baseline_aborts_a_running_rollout() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = releases(2, 2).await?;
+    let cluster = cluster_with_releases(2, 2).await?;
     cluster.start_canary(1, "3.0.0").await?;
 
     // Agent 0 serves 2.0.0 already, which must not be mistaken for "nothing to do".
@@ -63,7 +63,7 @@ async fn rollback_to_the_baseline_aborts_a_running_rollout() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_abandons_later_versions_and_freeze_allows_only_rollbacks() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = releases(1, 4).await?;
+    let cluster = cluster_with_releases(1, 4).await?;
     let cli = cluster.cli(0)?;
     cli.ok("rollback --from 4.0.0 --to 2.0.0 --reason test").await?;
     assert_no_change(&cluster, exit::OK, "rollback --from 4.0.0 --reason test").await?;
@@ -95,7 +95,7 @@ async fn interrupt(cluster: &Cluster, command: &str, target: &str) -> Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_completes_rollback_but_second_rollback_goes_further() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = releases(2, 4).await?;
+    let mut cluster = cluster_with_releases(2, 4).await?;
     cluster.start_canary(1, "5.0.0").await?;
     for (command, retried_at, target) in [
         ("rollout abort --reason test", 0, "4.0.0"),

@@ -41,7 +41,7 @@ async fn step_flags_require_steps() -> Result<()> {
         "--max-p99 1s",
         "--progress-deadline 1m",
     ];
-    let cluster = Cluster::of(1).await?;
+    let cluster = Cluster::with_agents(1).await?;
     cluster.publish(3).await?;
     cluster.release(PROD, "1.0.0").await?;
     cluster.release(PROD, "2.0.0").await?;

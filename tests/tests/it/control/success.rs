@@ -1,4 +1,4 @@
-//! A command exits with 0 only for its own version, and counts every node of the channel.
+//! A command exits with 0 only if its own version went live, and counts every node of the channel.
 
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
@@ -8,8 +8,8 @@ use super::fixture::{Cluster, PROD, eventually, exit, items};
 /// Stays at its first step, on agent 0, until something else ends it.
 const CANARY: &str = "rollout 2.0.0 --steps label=node-0,100% --bake 10m --reason test";
 
-async fn baseline() -> Result<Cluster> {
-    let cluster = Cluster::of(1).await?;
+async fn cluster_with_baseline() -> Result<Cluster> {
+    let cluster = Cluster::with_agents(1).await?;
     cluster.publish(3).await?;
     cluster.release(PROD, "1.0.0").await?;
     Ok(cluster)
@@ -53,7 +53,7 @@ async fn nodes_and_failures_are_counted_on_all_of_64_channels() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_exits_with_a_conflict_when_another_rollout_replaces_its_own() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline().await?;
+    let cluster = cluster_with_baseline().await?;
     let cli = cluster.cli(0)?;
     let watch = cli.spawn(&format!("{CANARY} --watch"))?;
     cluster.await_version(0, PROD, "2.0.0").await?;
@@ -66,7 +66,7 @@ async fn watch_exits_with_a_conflict_when_another_rollout_replaces_its_own() -> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeating_a_rollout_command_follows_the_running_rollout() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline().await?;
+    let cluster = cluster_with_baseline().await?;
     let cli = cluster.cli(0)?;
     cli.ok(CANARY).await?;
     let generation = cluster.generation(PROD).await?;

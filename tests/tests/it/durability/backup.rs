@@ -32,7 +32,7 @@ async fn etcd_snapshot_restores_a_fleet_and_survivors_add_what_is_newer() -> Res
     let backed_up = Decisions::make(&cluster).await?;
     etcdctl(&cluster, "snapshot save snapshot.db").await?;
     decisions::release(&cluster, "7.0.0").await?;
-    let newer = Decisions::once_durable(&cluster).await?;
+    let newer = Decisions::read_when_durable(&cluster).await?;
     let record = cluster.etcd_entries("/cairn/v1/channel/").await?;
 
     restore_snapshot(&mut cluster).await?;
@@ -65,7 +65,7 @@ async fn copy_of_an_embedded_controller_restores_a_fleet() -> Result<()> {
     cluster.copy(cluster.state(0), "backup").await?;
     cluster.start(0).await?;
     decisions::release(&cluster, "7.0.0").await?;
-    let newer = Decisions::once_durable(&cluster).await?;
+    let newer = Decisions::read_when_durable(&cluster).await?;
 
     // The agents have survived, and bring the restored controller up to date.
     cluster.stop(0).await?;
@@ -83,7 +83,7 @@ async fn copy_of_an_embedded_controller_restores_a_fleet() -> Result<()> {
 }
 
 /// Stops a node, and starts it with a copy of `backup` or with an empty disk.
-async fn replace(cluster: &mut Cluster, node: usize, backup: Option<&str>) -> Result<()> {
+async fn replace_disk(cluster: &mut Cluster, node: usize, backup: Option<&str>) -> Result<()> {
     cluster.stop(node).await?;
     match backup {
         Some(backup) => cluster.copy(&cluster.path(backup), &format!("node-{node}")).await?,
@@ -92,8 +92,9 @@ async fn replace(cluster: &mut Cluster, node: usize, backup: Option<&str>) -> Re
     cluster.start(node).await
 }
 
-/// Node 1 misses two restores of a backup of 1.0.0, each followed by a release, and a third without one.
-async fn host_returns(
+/// Restores a backup of 1.0.0 three times while node 1 is offline, with a new release after the first two.
+/// The returning node must not undo a release.
+async fn check_returning_host(
     cluster: &mut Cluster,
     restore: impl AsyncFn(&mut Cluster) -> Result<()>,
 ) -> Result<()> {
@@ -132,8 +133,8 @@ async fn returning_host_undoes_no_release_after_an_etcd_restore() -> Result<()> 
     etcdctl(&cluster, "snapshot save snapshot.db").await?;
     cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
     cluster.await_durable().await?;
-    replace(&mut cluster, 0, None).await?;
-    host_returns(&mut cluster, async |cluster| {
+    replace_disk(&mut cluster, 0, None).await?;
+    check_returning_host(&mut cluster, async |cluster| {
         cluster.stop(0).await?;
         std::fs::remove_dir_all(cluster.state(0))?;
         restore_snapshot(cluster).await?;
@@ -151,5 +152,8 @@ async fn returning_host_undoes_no_release_after_an_embedded_restore() -> Result<
     cluster.copy(cluster.state(0), "backup").await?;
     cluster.start(0).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
-    host_returns(&mut cluster, async |cluster| replace(cluster, 0, Some("backup")).await).await
+    check_returning_host(&mut cluster, async |cluster| {
+        replace_disk(cluster, 0, Some("backup")).await
+    })
+    .await
 }

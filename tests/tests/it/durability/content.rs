@@ -6,13 +6,21 @@ use serde_json::{Value, json};
 
 use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, exit};
 
-const RESTORED: &str = "version restored from etcd";
+const RESTORED_LOG: &str = "version restored from etcd";
 
 /// Waits until an agent reports that etcd has this many versions, and returns the usage.
-async fn await_usage(cluster: &Cluster, agent: usize, stored: u32, over: u32) -> Result<Value> {
+async fn await_usage(
+    cluster: &Cluster,
+    agent: usize,
+    stored: u32,
+    over_budget: u32,
+) -> Result<Value> {
     eventually(async || {
         let usage = cluster.status(agent).await?["durability"]["content"].take();
-        ensure!(usage["versions"] == stored && usage["over_budget"] == over, "usage: {usage}");
+        ensure!(
+            usage["versions"] == stored && usage["over_budget"] == over_budget,
+            "usage: {usage}"
+        );
         Ok(usage)
     })
     .await
@@ -49,11 +57,14 @@ async fn large_fragment_is_stored_once_and_read_only_when_no_peer_has_it() -> Re
     ensure!((chunk_bytes..one_copy.end).contains(&bytes), "usage: {usage}");
     ensure!(usage["budget_bytes"] == 64 << 20, "usage: {usage}");
     assert_contains(&cluster.cli(2)?.ok("status").await?, &["etcd stores 2 versions"])?;
-    ensure!(!cluster.log(1)?.contains(RESTORED), "etcd was read although a peer had the version");
+    ensure!(
+        !cluster.log(1)?.contains(RESTORED_LOG),
+        "etcd was read although a peer had the version"
+    );
 
     cluster.lose_all_disks().await?;
     cluster.await_live(PROD, "2.0.0").await?;
-    assert_contains(&(cluster.log(0)? + &cluster.log(1)?), &[RESTORED])?;
+    assert_contains(&(cluster.log(0)? + &cluster.log(1)?), &[RESTORED_LOG])?;
     cluster.cli(0)?.ok("rollback --reason test").await?;
     cluster.assert_live(PROD, "1.0.0").await
 }

@@ -57,20 +57,19 @@ impl Decisions {
             ensure!(report["durable"] == true, "{command}: {report}");
         }
         cluster.revoke(0, "leaked", "").await?;
-        let decisions = Decisions::once_durable(cluster).await?;
+        let decisions = Decisions::read_when_durable(cluster).await?;
         ensure!(items(&decisions.history).len() == 6, "{decisions:?}");
         Ok(decisions)
     }
 
-    /// Waits until the fleet reports that its decisions are durable, and returns them.
-    pub(super) async fn once_durable(cluster: &Cluster) -> Result<Decisions> {
+    pub(super) async fn read_when_durable(cluster: &Cluster) -> Result<Decisions> {
         cluster.await_durable().await?;
-        let decisions = Decisions::at(cluster, 0).await?;
+        let decisions = Decisions::read(cluster, 0).await?;
         ensure!(decisions.fleet.is_string() && !decisions.kills.is_empty(), "{decisions:?}");
         Ok(decisions)
     }
 
-    async fn at(cluster: &Cluster, agent: usize) -> Result<Decisions> {
+    async fn read(cluster: &Cluster, agent: usize) -> Result<Decisions> {
         let (status, cli) = (cluster.status(agent).await?, cluster.cli(agent)?);
         let kill = |kill: &Value| json!([kill["rule"], kill["off"], kill["time_ms"]]);
         Ok(Decisions {
@@ -87,13 +86,13 @@ impl Decisions {
         for agent in cluster.running() {
             cluster.await_version(agent, PROD, version).await?;
             // No wait here: a version must never be served without its kill switches.
-            let fired = cluster.fired(agent).await?;
+            let fired = cluster.fired_rules(agent).await?;
             ensure!(fired == ["greet"], "node-{agent} fires {fired:?}");
         }
         for agent in cluster.running() {
             let is_controller = cluster.status(agent).await?["controller"] == true;
             eventually(async || {
-                let mut found = Decisions::at(cluster, agent).await?;
+                let mut found = Decisions::read(cluster, agent).await?;
                 if !is_controller {
                     // Only controllers have the whole history.
                     found.history = self.history.clone();
@@ -116,7 +115,7 @@ pub(super) async fn roll_back(cluster: &Cluster, version: &str) -> Result<()> {
     cluster.cli(0)?.ok("rollback --reason test").await?;
     cluster.assert_live(PROD, version).await?;
     for agent in cluster.running() {
-        let fired = cluster.fired(agent).await?;
+        let fired = cluster.fired_rules(agent).await?;
         ensure!(fired == ["greet"], "node-{agent} fires {fired:?}");
     }
     Ok(())

@@ -8,7 +8,7 @@ use crate::control::fixture::{
     Cluster, Node, PROD, Role, assert_contains, eventually, exit, find, items,
 };
 
-async fn fleet(cluster: &Cluster, agent: usize) -> Result<String> {
+async fn fleet_id(cluster: &Cluster, agent: usize) -> Result<String> {
     let status = cluster.status(agent).await?;
     Ok(status["fleet"].as_str().with_context(|| format!("node-{agent} has no fleet id"))?.into())
 }
@@ -28,7 +28,7 @@ async fn assert_undisturbed(cluster: &Cluster) -> Result<()> {
 }
 
 /// One controller that serves 1.0.0.
-async fn production() -> Result<Cluster> {
+async fn start_production() -> Result<Cluster> {
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &[]).await?;
     decisions::release(&cluster, "1.0.0").await?;
@@ -41,14 +41,14 @@ async fn production() -> Result<Cluster> {
 async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()> {
     let _serial = deadline::lock();
     const FIX: &str = "delete its state directory";
-    let mut prod = production().await?;
+    let mut prod = start_production().await?;
     // The same keys and channel, at a higher generation.
     let mut staging = prod.neighbour("/staging").await?;
     staging.copy(&prod.path("keys"), "keys").await?;
     staging.add(Role::Controller, &[PROD], &[]).await?;
     decisions::release(&staging, "2.0.0").await?;
     decisions::release(&staging, "3.0.0").await?;
-    let (ours, theirs) = (fleet(&prod, 0).await?, fleet(&staging, 0).await?);
+    let (ours, theirs) = (fleet_id(&prod, 0).await?, fleet_id(&staging, 0).await?);
     staging.stop(0).await?;
 
     let moved = prod.prepare(Node::new(Role::Controller, &[PROD])).await?;
@@ -86,7 +86,7 @@ async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()
     std::fs::remove_dir_all(prod.state(moved))?;
     prod.start(moved).await?;
     prod.await_live(PROD, "1.0.0").await?;
-    ensure!(fleet(&prod, moved).await? == ours, "the host did not join the fleet");
+    ensure!(fleet_id(&prod, moved).await? == ours, "the host did not join the fleet");
     Ok(())
 }
 
@@ -94,7 +94,7 @@ async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()
 #[ignore = "needs etcd"]
 async fn second_cluster_on_a_prefix_is_refused() -> Result<()> {
     let _serial = deadline::lock();
-    let first = production().await?;
+    let first = start_production().await?;
     first.await_durable().await?;
     let stored = first.etcd_entries("/cairn/v2/notice/").await?;
 
@@ -117,7 +117,7 @@ async fn second_cluster_on_a_prefix_is_refused() -> Result<()> {
 #[ignore = "needs etcd"]
 async fn fleet_with_all_new_keys_continues_on_an_emptied_prefix() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = production().await?;
+    let mut cluster = start_production().await?;
     cluster.stop_all().await?;
     std::fs::remove_dir_all(cluster.path("keys"))?;
     cluster.offline_cli().ok("keys new keys").await?;

@@ -1,5 +1,4 @@
-//! The etcd data of release 0.3.0 restores a fleet in the binary under test. `tests/samples/README.md`
-//! describes the sample.
+//! Release 0.3.0's etcd data restores a fleet in this version. See `tests/samples/README.md`.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -10,7 +9,7 @@ use cairn_tests::sample;
 use serde_json::{Value, json};
 
 use crate::control::fixture::{Cluster, Node, PROD, Role, assert_contains, exit};
-use crate::released_control::includes;
+use crate::released_control::assert_includes;
 
 const SAMPLE: &str = "0.3.0";
 
@@ -49,7 +48,7 @@ async fn archive_of_0_3_0_restores_a_fleet() -> Result<()> {
         "history": cli.json("history").await?["generations"],
         "kills": cli.json("kill").await?["kills"],
     });
-    includes(&found, &expected)?;
+    assert_includes(&found, &expected)?;
     let error = cli.keys("alice").stderr(exit::USAGE, "rollback --reason test").await?;
     assert_contains(&error, &["revoked"])?;
     cli.ok("rollback --reason test").await?;

@@ -76,7 +76,7 @@ async fn fleet_refills_an_emptied_etcd_and_then_survives_the_loss_of_every_disk(
         Ok(())
     })
     .await?;
-    let decided = Decisions::once_durable(&cluster).await?;
+    let decided = Decisions::read_when_durable(&cluster).await?;
 
     cluster.lose_all_disks().await?;
     decided.await_restored(&cluster).await?;

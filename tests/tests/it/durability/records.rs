@@ -43,15 +43,15 @@ async fn decisions_at_an_agent_during_an_etcd_outage_are_stored_when_it_ends() -
     .await?;
 
     cluster.etcd()?.start_again().await?;
-    let decided = Decisions::once_durable(&cluster).await?;
+    let decided = Decisions::read_when_durable(&cluster).await?;
     cluster.await_unblocked(1).await?;
     cluster.lose_all_disks().await?;
     decided.await_restored(&cluster).await?;
     cluster.assert_live(PROD, "1.0.0").await
 }
 
-/// A record under `part` that another cluster has written, at the key that it would have in this one.
-async fn foreign(cluster: &Cluster, part: &str) -> Result<(String, Vec<u8>)> {
+/// Returns one of the other cluster's records under `part`, with its key moved to this cluster's prefix.
+async fn foreign_record(cluster: &Cluster, part: &str) -> Result<(String, Vec<u8>)> {
     let entry = cluster.etcd_entries(&format!("/other/v2/{part}/")).await?.pop_last();
     let (key, value) = entry.with_context(|| format!("the other cluster has no {part}"))?;
     Ok((key.replacen("/other/", "/cairn/", 1), value))
@@ -92,12 +92,12 @@ async fn junk_oversized_and_foreign_records_are_skipped_reported_and_kept() -> R
     let notices = BTreeMap::from([
         ("/cairn/v2/notice/kill/junk".to_owned(), b"junk".to_vec()),
         ("/cairn/v2/notice/keys/oversized".to_owned(), vec![1; 1 << 20]),
-        foreign(&cluster, "notice/kill").await?,
+        foreign_record(&cluster, "notice/kill").await?,
     ]);
     let others = BTreeMap::from([
-        foreign(&cluster, "notice/keys").await?,
-        foreign(&cluster, "history").await?,
-        foreign(&cluster, "bundle").await?,
+        foreign_record(&cluster, "notice/keys").await?,
+        foreign_record(&cluster, "history").await?,
+        foreign_record(&cluster, "bundle").await?,
     ]);
     for (key, value) in &notices {
         cluster.etcd_put(key, value).await?;

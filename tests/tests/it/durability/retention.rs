@@ -20,7 +20,7 @@ async fn assert_refused(cluster: &Cluster, channel: &str, command: &str) -> Resu
     Ok(())
 }
 
-/// Waits until no agent has a blocker, and all report that only the desired version is not in etcd.
+/// Waits until no agent has a blocker, and only the desired version's content is missing from etcd.
 async fn await_only_content_pending(cluster: &Cluster) -> Result<()> {
     eventually(async || {
         for agent in cluster.running() {

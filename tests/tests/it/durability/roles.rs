@@ -31,8 +31,8 @@ async fn agents_fetch_only_their_own_channels_even_if_no_neighbour_has_them() ->
     for agent in 1..=AGENTS {
         let record = cluster.record(&format!("hunt/shard-{agent}")).await?;
         let own = record["digest"].as_str().context("no digest")?.to_owned();
-        let held = cluster.bundles(agent)?;
-        ensure!(held == BTreeSet::from([own]), "node-{agent} holds {held:?}");
+        let stored = cluster.bundles(agent)?;
+        ensure!(stored == BTreeSet::from([own]), "node-{agent} holds {stored:?}");
     }
     ensure!(cluster.bundles(0)?.len() == AGENTS, "the controller lacks a version");
     Ok(())
@@ -71,8 +71,8 @@ async fn agent_refers_to_controller_that_operates_unserved_channel() -> Result<(
     agent.ok(&format!("rollback --reason test --addr {api} --channel {PROD}")).await?;
     cluster.assert_serves(1, PROD, "1.0.0").await?;
     controller.ok("kill pay --unchecked --reason test").await?;
-    ensure!(cluster.fired(1).await?.is_empty(), "the kill did not take effect");
+    ensure!(cluster.fired_rules(1).await?.is_empty(), "the kill did not take effect");
     let report = agent.json("unkill pay --reason test").await?;
-    ensure!(report["durable"] == true && cluster.fired(1).await? == ["pay"], "{report}");
+    ensure!(report["durable"] == true && cluster.fired_rules(1).await? == ["pay"], "{report}");
     Ok(())
 }

@@ -22,7 +22,7 @@ async fn await_signer(cluster: &Cluster, channel: &str, key: &str) -> Result<()>
 #[ignore = "needs etcd"]
 async fn controller_key_is_rotated_in_the_middle_of_a_rollout() -> Result<()> {
     let _serial = deadline::lock();
-    /// A channel whose rollout the old key has completed.
+    /// A channel whose rollout was completed with the old key.
     const DONE: &str = "hunt/done";
     let mut cluster = Cluster::with_etcd(&[]).await?;
     for _ in 0..2 {
@@ -56,7 +56,7 @@ async fn controller_key_is_rotated_in_the_middle_of_a_rollout() -> Result<()> {
     }
     cluster.await_unblocked(0).await?;
 
-    // The first trust files do not list the new key: the key list in etcd does.
+    // The new key is only in etcd's key list, not in the original trust files.
     cluster.await_durable().await?;
     cluster.lose_all_disks().await?;
     cluster.await_live(PROD, "2.0.0").await?;

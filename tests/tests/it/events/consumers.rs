@@ -1,4 +1,4 @@
-//! Consumer names, and where a new consumer starts.
+//! Consumer names, and the start position of a new consumer.
 
 use anyhow::{Result, ensure};
 use cairn_harness::{deadline, http};
@@ -9,7 +9,7 @@ use crate::control::fixture::{Cluster, Node, PROD, Role, eventually, exit, find,
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_are_flagged_when_new_and_can_be_listed_and_deleted() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     for name in ["game", "match-1"] {
         assert_eq!(cluster.subscribe(0, name).await?["new_consumer"], true);
         assert!(cluster.subscribe(0, name).await?["new_consumer"].is_null());
@@ -29,8 +29,8 @@ async fn names_are_flagged_when_new_and_can_be_listed_and_deleted() -> Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_host_refuses_consumers_until_synced_and_replays_nothing() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
-    cluster.emit(0, "old").await?;
+    let mut cluster = Cluster::with_agents(1).await?;
+    cluster.publish_event(0, "old").await?;
     cluster.agents[0].proxy().pause();
     let new = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     cluster.launch(new).await?;
@@ -46,7 +46,7 @@ async fn new_host_refuses_consumers_until_synced_and_replays_nothing() -> Result
         Ok(())
     })
     .await?;
-    cluster.emit(0, "last").await?;
+    cluster.publish_event(0, "last").await?;
     assert_eq!(cluster.payloads(new, "game").await?, json!(["last"]));
     Ok(())
 }

@@ -55,7 +55,7 @@ async fn publishes_survive_the_loss_of_either_controller_and_are_delivered_once(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn multi_frame_batch_arrives_complete_and_in_order() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;
     cluster.subscribe(0, "game").await?;
     let payloads = (0..60).map(|n| format!("{n:>9000}")).chain(["last".to_owned()]);

@@ -26,7 +26,7 @@ impl Cluster {
         http::send(self.api(agent)?, "POST", path, header.as_slice(), body.to_string()).await
     }
 
-    async fn emit(&self, agent: usize, payload: &str) -> Result<Value> {
+    async fn publish_event(&self, agent: usize, payload: &str) -> Result<Value> {
         self.post(agent, "/v1/events", None, &json!({"topic": "t", "payload": payload})).await?.ok()
     }
 

@@ -37,7 +37,7 @@ async fn stream<S: AsyncRead + AsyncWrite + Unpin>(
 async fn stream_limit_does_not_block_short_requests() -> Result<()> {
     let _serial = deadline::lock();
     cairn_harness::descriptors::raise_limit()?;
-    let cluster = Cluster::of(1).await?;
+    let cluster = Cluster::with_agents(1).await?;
     let api = cluster.api(0)?;
     let open = async |n: usize| stream(TcpStream::connect(api).await?, &format!("game-{n}")).await;
     let mut streams = Vec::new();
@@ -48,7 +48,7 @@ async fn stream_limit_does_not_block_short_requests() -> Result<()> {
     let refused = http::send(api, "GET", "/v1/events?consumer=late&wait=5s", &[], "").await?;
     assert_eq!((refused.status, refused.json()?["code"].as_str()), (503, Some("too-many-streams")));
     assert_eq!(http::send(api, "GET", "/livez", &[], "").await?.status, 200);
-    cluster.emit(0, "served").await?;
+    cluster.publish_event(0, "served").await?;
 
     streams.pop();
     eventually(async || open(STREAMS_MAX).await.map(drop)).await
@@ -58,7 +58,7 @@ async fn stream_limit_does_not_block_short_requests() -> Result<()> {
 #[ignore = "needs nginx"]
 async fn stream_works_through_nginx_with_default_buffering() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = Cluster::of(1).await?;
+    let cluster = Cluster::with_agents(1).await?;
     let (home, api) = (cluster.path("nginx"), cluster.api(0)?);
     fs::create_dir(&home)?;
     let paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
@@ -77,7 +77,7 @@ async fn stream_works_through_nginx_with_default_buffering() -> Result<()> {
     // A buffered stream delivers nothing, which fails the check with a timeout.
     eventually(async || {
         let mut lines = stream(UnixStream::connect(home.join("http.sock")).await?, "game").await?;
-        cluster.emit(0, "dragon").await?;
+        cluster.publish_event(0, "dragon").await?;
         while !lines.next_line().await?.context("the stream ended")?.contains("dragon") {}
         Ok(())
     })

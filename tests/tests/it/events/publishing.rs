@@ -13,7 +13,7 @@ fn batch(payloads: &[&str]) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_is_idempotent_ordered_and_atomic() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = Cluster::of(1).await?;
+    let cluster = Cluster::with_agents(1).await?;
     cluster.subscribe(0, "game").await?;
     let post = async |key, body| cluster.post(0, "/v1/events/batch", key, &body).await;
 
@@ -27,7 +27,7 @@ async fn batch_is_idempotent_ordered_and_atomic() -> Result<()> {
     assert_eq!((oversized.status, &oversized.json()?["field"]), (413, &json!("events[1]")));
     assert_eq!(post(None, batch(&["x"; 257])).await?.status, 413);
 
-    cluster.emit(0, "last").await?;
+    cluster.publish_event(0, "last").await?;
     let events = cluster.receive(0, "game", |event| event["payload"] == "last").await?;
     let field = |name: &str| events.iter().map(|event| event[name].clone()).collect::<Vec<_>>();
     assert_eq!(field("payload"), ["a", "b", "c", "last"]);
@@ -60,7 +60,7 @@ async fn channel_event_reaches_only_that_channels_consumers() -> Result<()> {
         })
         .await?;
     }
-    cluster.emit(0, "last").await?;
+    cluster.publish_event(0, "last").await?;
     for (agent, query, expected) in consumers {
         assert_eq!(cluster.payloads(agent, query).await?, expected, "{query}");
     }
@@ -70,12 +70,12 @@ async fn channel_event_reaches_only_that_channels_consumers() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn publish_with_cursor_ahead_is_retryable() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     let behind = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     cluster.start(behind).await?;
     cluster.stop(behind).await?;
     cluster.subscribe(0, "game").await?;
-    cluster.emit(0, "cause").await?;
+    cluster.publish_event(0, "cause").await?;
     let cursor = &cluster.receive(0, "game", |_| true).await?[0]["cursor"];
     cluster.agents[0].kill().await?;
     cluster.agents[behind].start().await?;

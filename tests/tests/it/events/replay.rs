@@ -1,4 +1,4 @@
-//! No replay and no false gap at agents that lack a part of the fleet's history.
+//! Agents that miss part of the fleet's history neither replay events nor report false gaps.
 
 use std::fs;
 use std::time::UNIX_EPOCH;
@@ -113,7 +113,7 @@ async fn new_sidecar_knows_keys_and_topics_of_evicted_events() -> Result<()> {
 
     cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;
     cluster.agents[0].post("/v1/events", &payout).await?;
-    cluster.emit(0, "last").await?;
+    cluster.publish_event(0, "last").await?;
     let sidecar = &cluster.agents[1];
     quiet.read_through(sidecar, "last").await?;
     assert_eq!(quiet.payloads(), ["payout", "last"]);
@@ -124,8 +124,8 @@ async fn new_sidecar_knows_keys_and_topics_of_evicted_events() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn agent_started_alone_delivers_only_events_since_subscription() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
-    cluster.emit(0, "history").await?;
+    let mut cluster = Cluster::with_agents(1).await?;
+    cluster.publish_event(0, "history").await?;
     let second = now_ms()? / 1_000;
     until("a later era can start", async || Ok(now_ms()? / 1_000 > second)).await?;
     let alone = Node::new(Role::SeedsOnly, &[PROD]).trust("keys").settings(&["--embedded"]);
@@ -133,13 +133,13 @@ async fn agent_started_alone_delivers_only_events_since_subscription() -> Result
     cluster.agents[new].set_seeds(Vec::new());
     cluster.agents[new].start().await?;
     let mut game = Subscriber::new(&cluster.agents[new], "game").await?;
-    cluster.emit(new, "local").await?;
-    cluster.emit(0, "before meeting").await?;
+    cluster.publish_event(new, "local").await?;
+    cluster.publish_event(0, "before meeting").await?;
 
     // The older agent restarts with the new one as its seed.
     cluster.stop(0).await?;
     cluster.start(0).await?;
-    cluster.emit(0, "last").await?;
+    cluster.publish_event(0, "last").await?;
     game.read_through(&cluster.agents[new], "last").await?;
     assert_eq!(game.payloads(), ["local", "before meeting", "last"]);
     ensure!(game.gaps.is_empty(), "a false gap: {game:?}");
@@ -149,7 +149,7 @@ async fn agent_started_alone_delivers_only_events_since_subscription() -> Result
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_ages_instances_and_scopes_get_400() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = Cluster::of(1).await?;
+    let cluster = Cluster::with_agents(1).await?;
     let api = cluster.api(0)?;
     let check =
         async |method: &str, path: &str, headers: &[(&str, &str)], body: &str, code: &str| {

@@ -27,7 +27,7 @@ fn subscribe(agent: &str) -> Result<Consumer> {
 }
 
 /// Requires the next message to have this payload, and returns its sequence number.
-fn expect(consumer: &Consumer, payload: &str) -> Result<u64> {
+fn expect_event(consumer: &Consumer, payload: &str) -> Result<u64> {
     match next(consumer)? {
         Message { kind: Kind::Event(event), sequence, .. } if event.payload == payload => {
             Ok(sequence)
@@ -36,7 +36,7 @@ fn expect(consumer: &Consumer, payload: &str) -> Result<u64> {
     }
 }
 
-fn outcome(publisher: &Publisher) -> Result<String> {
+fn next_outcome(publisher: &Publisher) -> Result<String> {
     Ok(match publisher.wait(TIMEOUT).context("no receipt")?.outcome {
         Outcome::Stored(_) => "stored".to_owned(),
         Outcome::Failed(problem) => format!("failed {}", problem.code),
@@ -64,7 +64,7 @@ async fn full_queue_refuses_events_and_drains_when_agent_starts() -> Result<()> 
 
     let short_timeout = Publisher::open_with(&agent, 0, Duration::from_millis(100))?;
     short_timeout.publish(Event::new("t", "1"))?;
-    assert!(outcome(&short_timeout)?.starts_with("failed"));
+    assert!(next_outcome(&short_timeout)?.starts_with("failed"));
 
     cluster.add_agent(&[PROD], &[]).await?;
     publisher.close(TIMEOUT)?;
@@ -84,18 +84,20 @@ async fn every_publish_has_its_own_result() -> Result<()> {
     assert!(matches!(publisher.flush(TIMEOUT), Err(Error::Unconfirmed { ticket: 2, .. })));
     publisher.flush(TIMEOUT)?;
     for expected in ["stored", "failed unknown-channel", "stored", "stored"] {
-        assert_eq!(outcome(&publisher)?, expected);
+        assert_eq!(next_outcome(&publisher)?, expected);
     }
 
     // The agent has no peer, so it stores the event but cannot confirm it.
     let replicated = Publisher::open_with(&agent, 1, Duration::from_secs(2))?;
     replicated.publish(Event::new("t", "1"))?;
-    assert_eq!(outcome(&replicated)?, "unknown outcome-unknown");
+    assert_eq!(next_outcome(&replicated)?, "unknown outcome-unknown");
     replicated.close(Duration::ZERO)?;
 
     publisher.publish(Event::new("t", "2"))?;
     drop(publisher);
-    [multiline, "null", "1", "2"].iter().try_for_each(|text| expect(&consumer, text).map(drop))
+    [multiline, "null", "1", "2"]
+        .iter()
+        .try_for_each(|text| expect_event(&consumer, text).map(drop))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -105,7 +107,7 @@ async fn successor_receives_unacked_events() -> Result<()> {
     let mut sequences = Vec::new();
     for payload in ["1", "2", "3"] {
         publisher.publish(Event::new("t", payload))?;
-        sequences.push(expect(&consumer, payload)?);
+        sequences.push(expect_event(&consumer, payload)?);
     }
     consumer.ack(sequences[0])?;
     consumer.flush(TIMEOUT)?;
@@ -117,8 +119,8 @@ async fn successor_receives_unacked_events() -> Result<()> {
     assert!(matches!(consumer.close(Duration::from_millis(200)), Err(Error::Timeout(_))));
 
     let successor = subscribe(&agent)?;
-    expect(&successor, "2")?;
-    expect(&successor, "3")?;
+    expect_event(&successor, "2")?;
+    expect_event(&successor, "3")?;
     let _replacement = subscribe(&agent)?;
     let Err(Error::Ended(problem)) = successor.wait(TIMEOUT) else { bail!("still subscribed") };
     assert_eq!(problem.code, "consumer-replaced");
@@ -199,7 +201,7 @@ async fn full_log_delays_publisher_and_late_consumer_gets_gap() -> Result<()> {
         let consumer = Consumer::open(&agent, Subscription::new("late").cursor(&cursor))?;
         let Kind::Gap { missed: Some(missed) } = next(&consumer)?.kind else { bail!("no gap") };
         ensure!(matches!(next(&consumer)?.kind, Kind::Subscribed { .. }));
-        (missed..COUNT).try_for_each(|n| expect(&consumer, &payload(n)).map(drop))
+        (missed..COUNT).try_for_each(|n| expect_event(&consumer, &payload(n)).map(drop))
     })
     .await
 }

@@ -38,7 +38,7 @@ async fn staging_timer_does_not_reach_production() -> Result<()> {
     }
     release_timer(&cluster, STAGING, "").await?;
     assert_eq!(cluster.receive(0, "game", |_| true).await?[0]["channel"], STAGING);
-    cluster.emit(0, "last").await?;
+    cluster.publish_event(0, "last").await?;
     assert_eq!(cluster.payloads(1, "game").await?, json!(["last"]));
     Ok(())
 }
@@ -46,7 +46,7 @@ async fn staging_timer_does_not_reach_production() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_controller_the_long_lived_agent_fires_the_timers() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
     for _ in 0..3 {
         cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;
@@ -64,7 +64,7 @@ async fn without_a_controller_the_long_lived_agent_fires_the_timers() -> Result<
 async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
     const PAUSE: Duration = Duration::from_secs(8);
     let _serial = deadline::lock();
-    let cluster = Cluster::of(1).await?;
+    let cluster = Cluster::with_agents(1).await?;
     cluster.subscribe(0, "game").await?;
     release_timer(&cluster, PROD, "").await?;
     let first_ms = instant_ms(&cluster.receive(0, "game", |_| true).await?[0]);
@@ -86,7 +86,7 @@ async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
 async fn leader_memory_per_fragment_is_bounded() -> Result<()> {
     const FRAGMENTS: u64 = 300;
     let _serial = deadline::lock();
-    let cluster = Cluster::of(1).await?;
+    let cluster = Cluster::with_agents(1).await?;
     cluster.subscribe(0, "game").await?;
     let status = format!("/proc/{}/status", cluster.agents[0].process().context("the agent runs")?);
     let anonymous_mib = || -> Result<u64> {

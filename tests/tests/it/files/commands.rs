@@ -11,7 +11,7 @@ const CANARY: &str = "--steps label=node-1,100% --bake 100ms --reason test";
 
 /// Agent 1 has scripted commands, and the motd `one` is live.
 async fn cluster(motds: &[&str], timeout: &str) -> Result<Cluster> {
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     cluster.add_scripted(1, timeout).await?;
     cluster.publish_motds(motds).await?;
     cluster.release(PROD, "1.0.0").await?;
@@ -24,7 +24,7 @@ async fn failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Resu
     let _serial = deadline::lock();
     let cluster = cluster(&["one", "two", "three"], "1m").await?;
     let cli = cluster.cli(0)?;
-    cluster.script(1, "reload", "seq 1000; echo port in use >&2; exit 7")?;
+    cluster.set_script(1, "reload", "seq 1000; echo port in use >&2; exit 7")?;
 
     let error = cli.stderr(exit::ROLLED_BACK, "rollout 2.0.0 --reason test").await?;
     let reason = ["--on-activate failed (exit status: 7)", "1000; port in use (reload.failed)"];
@@ -44,7 +44,11 @@ async fn failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Resu
     ensure!(cluster.motd(1)? == "one");
     cluster.assert_calls(1, "check two, reload two, reload one")?;
 
-    cluster.script(1, "reload", r#"test "$CAIRN_CHANNEL $CAIRN_VERSION" = "hunt/prod 1.0.0""#)?;
+    cluster.set_script(
+        1,
+        "reload",
+        r#"test "$CAIRN_CHANNEL $CAIRN_VERSION" = "hunt/prod 1.0.0""#,
+    )?;
     let error = cli.stderr(exit::ROLLED_BACK, &format!("rollout 3.0.0 {CANARY} --watch")).await?;
     assert_contains(&error, &["3.0.0 was rolled back to 1.0.0", "reload.failed"])?;
     cli.ok("rollback --to 1.0.0 --reason test").await?;
@@ -79,7 +83,7 @@ async fn rollback_bypasses_hung_reload_and_broken_check() -> Result<()> {
     let rollout = cli.spawn("rollout 2.0.0 --reason test")?;
     let child = cluster.await_hang(1).await?;
 
-    cluster.script(1, "check", "false")?;
+    cluster.set_script(1, "check", "false")?;
     cli.ok("rollback --reason test").await?;
     rollout.exits(exit::CONFLICT).await?;
     await_exit(child).await?;
@@ -94,7 +98,7 @@ async fn rollback_bypasses_hung_reload_and_broken_check() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_to_unchecked_files_obeys_only_a_working_check() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     cluster.publish_motds(&["one", "two", "three"]).await?;
     for version in ["1.0.0", "2.0.0", "3.0.0"] {
         cluster.release(PROD, version).await?;
@@ -105,10 +109,10 @@ async fn rollback_to_unchecked_files_obeys_only_a_working_check() -> Result<()> 
     cluster.assert_calls(1, "check three, reload three")?;
     let cli = cluster.cli(0)?;
 
-    cluster.script(1, "check", "grep -q three config/motd")?;
+    cluster.set_script(1, "check", "grep -q three config/motd")?;
     cli.exits(exit::ROLLED_BACK, "rollback --to 2.0.0 --reason test").await?;
     cluster.assert_calls(1, "check two, check three")?;
-    cluster.script(1, "check", "false")?;
+    cluster.set_script(1, "check", "false")?;
     cli.ok("rollback --to 1.0.0 --reason test").await?;
     cluster.assert_calls(1, "check one, check three, reload one")
 }

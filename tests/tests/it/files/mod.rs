@@ -44,12 +44,12 @@ impl Cluster {
         self.path(format!("host-{agent}.{extension}"))
     }
 
-    fn current(&self, agent: usize) -> PathBuf {
+    fn current_link(&self, agent: usize) -> PathBuf {
         self.host_path(agent, "files").join(PROD).join("current")
     }
 
     fn motd(&self, agent: usize) -> Result<String> {
-        Ok(fs::read_to_string(self.current(agent).join("config/motd"))?)
+        Ok(fs::read_to_string(self.current_link(agent).join("config/motd"))?)
     }
 
     /// Adds an agent with `--files`, these two commands and a timeout.
@@ -68,16 +68,16 @@ impl Cluster {
         self.add_agent(&[PROD], &settings.each_ref().map(String::as_str)).await
     }
 
-    /// Adds an agent whose commands log their calls, and then do what [`Cluster::script`] has set.
+    /// Adds an agent whose commands log their calls, and then do what [`Cluster::set_script`] has set.
     async fn add_scripted(&mut self, agent: usize, timeout: &str) -> Result<()> {
         let host = self.path(format!("host-{agent}"));
         let command = |step| format!("HOST='{}' STEP={step}\n{SCRIPT}", host.display());
         self.add_with_files(agent, ["check", "reload"].map(command), timeout).await
     }
 
-    fn script(&self, agent: usize, step: &str, script: &str) -> Result<()> {
+    fn set_script(&self, agent: usize, step: &str, set_script: &str) -> Result<()> {
         let draft = self.host_path(agent, "draft");
-        fs::write(&draft, script)?;
+        fs::write(&draft, set_script)?;
         Ok(fs::rename(draft, self.host_path(agent, step))?)
     }
 
@@ -99,7 +99,7 @@ impl Cluster {
     fn hang_next_reload(&self, agent: usize) -> Result<()> {
         let script = r#"rm "$HOST.reload"
             (while test -e "$HOST.calls"; do sleep 0.1; done) & echo $! > "$HOST.child"; wait"#;
-        self.script(agent, "reload", script)
+        self.set_script(agent, "reload", script)
     }
 
     /// Waits until a reload hangs, and returns the id of its child process.
@@ -111,7 +111,6 @@ impl Cluster {
     }
 }
 
-/// Waits until a process has ended.
 async fn await_exit(process: u32) -> Result<()> {
     eventually(async || {
         // A zombie has no command line.

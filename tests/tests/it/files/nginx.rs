@@ -71,7 +71,7 @@ async fn await_served(cluster: &Cluster, version: &str) -> Result<()> {
     .await
 }
 
-/// The version of the two files behind a resolved `current`, which must be the same.
+/// The version of the two files behind a resolved `current_link`, which must be the same.
 fn version_in(folder: &Path) -> Result<String> {
     let site = fs::read_to_string(folder.join("config/site.conf"))?;
     let version = site.trim_end_matches("\";\n").rsplit(' ').next().unwrap_or_default();
@@ -80,8 +80,7 @@ fn version_in(folder: &Path) -> Result<String> {
     Ok(version.to_owned())
 }
 
-/// Repeatedly resolves every link and rereads every folder resolved so far, until `stop` disconnects. Returns
-/// the versions seen.
+/// Rereads every folder that a link has pointed to until `stop` closes. Returns the versions seen.
 fn read_until(links: &[PathBuf], stop: &mpsc::Receiver<()>) -> Result<BTreeSet<String>> {
     let (mut folders, mut versions) = (BTreeSet::new(), BTreeSet::new());
     loop {
@@ -117,7 +116,7 @@ async fn nginx_applies_good_config_and_bad_config_stops_at_canary() -> Result<()
         publish(&cluster, version, directive).await?;
     }
     cluster.release(PROD, "1.0.0").await?;
-    let links: Vec<_> = (0..AGENTS).map(|agent| cluster.current(agent)).collect();
+    let links: Vec<_> = (0..AGENTS).map(|agent| cluster.current_link(agent)).collect();
     let mut servers = Vec::new();
     for (agent, link) in links.iter().enumerate() {
         let home = cluster.host_path(agent, "nginx");
@@ -138,7 +137,7 @@ async fn nginx_applies_good_config_and_bad_config_stops_at_canary() -> Result<()
     cli.ok("rollback --to 2.0.0 --reason test").await?;
     await_served(&cluster, "2.0.0").await?;
     for agent in 0..AGENTS {
-        let sets = fs::read_dir(cluster.current(agent).with_file_name("versions"))?.count();
+        let sets = fs::read_dir(cluster.current_link(agent).with_file_name("versions"))?.count();
         ensure!(sets == if agent == 1 { 3 } else { 2 }, "node-{agent} has {sets} sets of files");
     }
 

@@ -10,7 +10,7 @@ use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     let files = format!("CAIRN_FILES={}", cluster.host_path(1, "files").display());
     let probe = "CAIRN_HEALTH_COMMAND=! grep broken config/motd";
     let settings = [&files, probe, "CAIRN_HEALTH_INTERVAL=100ms", "CAIRN_HEALTH_GRACE=1s"];
@@ -40,7 +40,7 @@ async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_that_are_deleted_after_a_crash_fail_the_canary() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     for pod in 1..=3 {
         let log = cluster.host_path(pod, "probes").display().to_string();
         let probe = format!("CAIRN_HEALTH_COMMAND=echo $CAIRN_VERSION | tee -a '{log}' | grep ^1");

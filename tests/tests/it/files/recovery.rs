@@ -10,7 +10,7 @@ use crate::control::fixture::{Cluster, eventually};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     cluster.add_scripted(1, "10m").await?;
     cluster.publish_motds(&["one"]).await?;
     cluster.hang_next_reload(1)?;
@@ -18,9 +18,9 @@ async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
     cluster.await_hang(1).await?;
     cluster.agents[1].ready().await?;
     cluster.assert_calls(1, "check one, reload one")?;
-    cluster.script(1, "check", "false")?;
+    cluster.set_script(1, "check", "false")?;
 
-    let (state, motd) = (cluster.state(1).to_owned(), cluster.current(1).join("config/motd"));
+    let (state, motd) = (cluster.state(1).to_owned(), cluster.current_link(1).join("config/motd"));
     let files = cluster.host_path(1, "files");
     let faults: [(&dyn Fn() -> std::io::Result<()>, &str); 4] = [
         // The first crash is between the swap and the end of the reload.
@@ -43,8 +43,8 @@ async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
     fs::remove_dir_all(&files)?;
     cluster.launch(1).await?;
     await_channel(&cluster, "/rejected/code", "stage.check").await?;
-    ensure!(!cluster.current(1).exists());
-    cluster.script(1, "check", "true")?;
+    ensure!(!cluster.current_link(1).exists());
+    cluster.set_script(1, "check", "true")?;
     await_channel(&cluster, "/progress", "active").await?;
     ensure!(cluster.motd(1)? == "one");
     Ok(())
@@ -53,10 +53,10 @@ async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_that_cannot_be_written_are_retried_and_reject_nothing() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = Cluster::of(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     cluster.add_scripted(1, "1m").await?;
     cluster.publish_motds(&["one"]).await?;
-    let obstacle = cluster.current(1).with_file_name("versions");
+    let obstacle = cluster.current_link(1).with_file_name("versions");
     fs::write(&obstacle, "")?;
 
     let rollout = cluster.cli(0)?.spawn("rollout 1.0.0 --reason test")?;

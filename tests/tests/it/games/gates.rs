@@ -4,14 +4,14 @@ use anyhow::{Result, ensure};
 use cairn_harness::{Output, deadline, http};
 use serde_json::json;
 
-use super::{ADD_FIELD, Game, await_progress, await_users, baseline, publish};
+use super::{ADD_FIELD, Game, await_progress, await_users, cluster_with_baseline, publish};
 use crate::control::fixture::{PROD, assert_contains, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn breaking_change_to_used_trigger_is_refused_or_fails_canary() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(&[&[]]).await?;
-    let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 1)?);
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    let (cli, mut game) = (cluster.cli(0)?, Game::connect(&cluster, 1)?);
     ensure!(game.play(0..20) == 0);
     await_users(&cluster, 1).await?;
 
@@ -23,7 +23,7 @@ async fn breaking_change_to_used_trigger_is_refused_or_fails_canary() -> Result<
 
     cli.ok("rollout 2.0.0 --allow-breaking --steps label=node-1,100% --bake 10m --reason test")
         .await?;
-    game.follow("2.0.0").await?;
+    game.await_version("2.0.0").await?;
     cluster.assert_serves(0, PROD, "1.0.0").await?;
     ensure!(game.play(0..20) == 20);
     let Output { stdout: out, stderr: err, .. } =
@@ -35,8 +35,8 @@ async fn breaking_change_to_used_trigger_is_refused_or_fails_canary() -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forced_canary_does_not_exempt_unstaged_release() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(&[&[], &[]]).await?;
-    let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 2)?);
+    let cluster = cluster_with_baseline(&[&[], &[]]).await?;
+    let (cli, mut game) = (cluster.cli(0)?, Game::connect(&cluster, 2)?);
     game.play(0..20);
     await_users(&cluster, 1).await?;
     publish(&cluster, "2.0.0", &[ADD_FIELD]).await?;
@@ -53,8 +53,8 @@ async fn forced_canary_does_not_exempt_unstaged_release() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unused_breaking_change_warns_and_rollback_is_never_refused() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(&[&[]]).await?;
-    let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 1)?);
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    let (cli, mut game) = (cluster.cli(0)?, Game::connect(&cluster, 1)?);
     game.play(0..20);
     await_users(&cluster, 1).await?;
     let edits = [("afk = bool", "afk = bool, away = bool"), ("weight = 2 ", "weight = 2000 ")];
@@ -77,13 +77,13 @@ async fn unused_breaking_change_warns_and_rollback_is_never_refused() -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_step_waits_for_its_own_traffic() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(&[&[]]).await?;
-    let (mut other, mut canary) = (Game::at(&cluster, 0)?, Game::at(&cluster, 1)?);
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    let (mut other, mut canary) = (Game::connect(&cluster, 0)?, Game::connect(&cluster, 1)?);
     publish(&cluster, "2.0.0", &[]).await?;
     let rollout =
         "rollout 2.0.0 --steps label=node-1,100% --bake 1s --min-evaluations 30 --reason test";
     cluster.cli(0)?.ok(rollout).await?;
-    canary.follow("2.0.0").await?;
+    canary.await_version("2.0.0").await?;
     // These games have no main loop, which would look like a hang.
     canary.0.idle();
     other.play(0..100);
@@ -92,7 +92,7 @@ async fn each_step_waits_for_its_own_traffic() -> Result<()> {
     cluster.assert_serves(0, PROD, "1.0.0").await?;
 
     canary.play(0..1);
-    other.follow("2.0.0").await?;
+    other.await_version("2.0.0").await?;
     other.0.idle();
     await_progress(&cluster, &[" 0 of 30 evaluations"]).await?;
     other.play(0..15);
@@ -103,14 +103,14 @@ async fn each_step_waits_for_its_own_traffic() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn alarm_is_cleared_only_by_its_game_and_survives_agent_restart() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = baseline(&[&[], &[]]).await?;
+    let mut cluster = cluster_with_baseline(&[&[], &[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     publish(&cluster, "3.0.0", &[]).await?;
 
     // Stop the leader, so that the agent restarts before anything acts on the alarm.
     cluster.start_canary(1, "2.0.0").await?;
     cluster.stop(0).await?;
-    let [mut failing, mut healthy] = [Game::at(&cluster, 1)?, Game::at(&cluster, 1)?];
+    let [mut failing, mut healthy] = [Game::connect(&cluster, 1)?, Game::connect(&cluster, 1)?];
     failing.0.signal(false, "chests are empty");
     cluster.stop(1).await?;
     cluster.start(1).await?;

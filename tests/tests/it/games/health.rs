@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 
-use super::{Game, await_evaluations, await_progress, baseline, publish};
+use super::{Game, await_evaluations, await_progress, cluster_with_baseline, publish};
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 const STAGED: &str = "rollout 2.0.0 --steps label=node-1,100% --reason test";
@@ -19,7 +19,7 @@ async fn await_games(cluster: &Cluster, count: u32) -> Result<()> {
 
 /// Starts the only game of node-1, and waits until the agent knows of it.
 async fn start_game(cluster: &Cluster) -> Result<Game> {
-    let mut game = Game::at(cluster, 1)?;
+    let mut game = Game::connect(cluster, 1)?;
     game.0.tick()?;
     await_games(cluster, 1).await?;
     Ok(game)
@@ -38,7 +38,7 @@ async fn crash_until(cluster: &Cluster, check: impl AsyncFn() -> Result<()>) -> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crash_loop_fails_canary_despite_freeze_and_agent_restarts() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = baseline(&[&[]]).await?;
+    let mut cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     cluster.start_canary(1, "2.0.0").await?;
     let cli = cluster.cli(0)?;
@@ -62,7 +62,7 @@ async fn crash_loop_fails_canary_despite_freeze_and_agent_restarts() -> Result<(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_game_gates_a_crash_loop_is_only_a_finding() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(&[&[]]).await?;
+    let cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     let cli = cluster.cli(0)?;
     cli.ok(&format!("{STAGED} --bake 10m --no-game-gates")).await?;
@@ -80,7 +80,7 @@ async fn without_game_gates_a_crash_loop_is_only_a_finding() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_game_blocks_step_until_marked_idle() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(&[&[]]).await?;
+    let cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     let (cli, mut game) = (cluster.cli(0)?, start_game(&cluster).await?);
     cli.ok(&format!("{STAGED} --bake 2s")).await?;
@@ -97,12 +97,12 @@ async fn stalled_game_blocks_step_until_marked_idle() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clean_exits_pass_and_evaluations_accumulate() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = baseline(&[&[]]).await?;
+    let mut cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     cluster.cli(0)?.ok(&format!("{STAGED} --bake 1s --min-evaluations 40")).await?;
     let play = async |cluster: &Cluster, total: u32| {
         let mut game = start_game(cluster).await?;
-        game.follow("2.0.0").await?;
+        game.await_version("2.0.0").await?;
         ensure!(game.play(0..10) == 0);
         game.0.close();
         await_evaluations(cluster, 1, total).await?;

@@ -45,8 +45,8 @@ async fn publish(cluster: &Cluster, version: &str, edits: &[(&str, &str)]) -> Re
 }
 
 /// A controller, and one agent for each list of settings, on version 1.0.0.
-async fn baseline(agents: &[&[&str]]) -> Result<Cluster> {
-    let mut cluster = Cluster::of(1).await?;
+async fn cluster_with_baseline(agents: &[&[&str]]) -> Result<Cluster> {
+    let mut cluster = Cluster::with_agents(1).await?;
     for settings in agents {
         cluster.add(Role::SeedsOnly, &[PROD], settings).await?;
     }
@@ -59,7 +59,7 @@ async fn baseline(agents: &[&[&str]]) -> Result<Cluster> {
 struct Game(Reader);
 
 impl Game {
-    fn at(cluster: &Cluster, agent: usize) -> Result<Game> {
+    fn connect(cluster: &Cluster, agent: usize) -> Result<Game> {
         Game::open(&cluster.path(format!("node-{agent}")))
     }
 
@@ -67,7 +67,7 @@ impl Game {
         Ok(Game(Reader::open(directory, PROD)?))
     }
 
-    async fn follow(&mut self, version: &str) -> Result<()> {
+    async fn await_version(&mut self, version: &str) -> Result<()> {
         let reader = std::cell::RefCell::new(&mut self.0);
         eventually(async || {
             let mut reader = reader.borrow_mut();
@@ -95,7 +95,7 @@ fn level(seed: u64) -> i64 {
     (seed % 100 + 1) as i64
 }
 
-/// The input that [`Game::run_frame`] evaluates, as a request of the API.
+/// Returns the input that [`Game::play`] evaluates, as an API request.
 fn request(seed: u64) -> Value {
     json!({"trigger": "open", "context": {"level": level(seed)}, "seed": seed, "player": seed % 7, "now_ms": NOW_MS})
 }

@@ -6,7 +6,9 @@ use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 use serde_json::{Value, json};
 
-use super::{ADD_FIELD, Game, await_evaluations, await_users, baseline, publish, request};
+use super::{
+    ADD_FIELD, Game, await_evaluations, await_users, cluster_with_baseline, publish, request,
+};
 use crate::control::fixture::{Cluster, PROD, assert_contains, exit, items};
 
 /// The decisions of a version's source for `inputs.jsonl`.
@@ -16,7 +18,7 @@ async fn decisions(cluster: &Cluster, version: &str) -> Result<Vec<Value>> {
     lines.lines().map(|line| Ok(serde_json::from_str::<Value>(line)?["outcomes"].take())).collect()
 }
 
-fn dropped(outcomes: &Value) -> BTreeSet<&str> {
+fn dropped_items(outcomes: &Value) -> BTreeSet<&str> {
     let loot = items(outcomes).iter().flat_map(|outcome| items(&outcome["loot"]));
     loot.filter_map(|drop| drop["item"].as_str()).collect()
 }
@@ -24,7 +26,7 @@ fn dropped(outcomes: &Value) -> BTreeSet<&str> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn preview_totals_match_batch_evaluation() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(&[&[], &["--no-sampling"]]).await?;
+    let cluster = cluster_with_baseline(&[&[], &["--no-sampling"]]).await?;
     let cli = cluster.cli(0)?;
     publish(&cluster, "2.0.0", &[("weight = 2 ", "weight = 2000 "), (">= 10", ">= 20")]).await?;
     publish(&cluster, "3.0.0", &[ADD_FIELD]).await?;
@@ -37,7 +39,7 @@ async fn preview_totals_match_batch_evaluation() -> Result<()> {
     };
     write(0..100)?;
     cli.ok("eval --batch inputs.jsonl").await?;
-    let mut games = [Game::at(&cluster, 1)?, Game::at(&cluster, 2)?];
+    let mut games = [Game::connect(&cluster, 1)?, Game::connect(&cluster, 2)?];
     for (game, agent) in games.iter_mut().zip(1..) {
         game.play(100..200);
         await_evaluations(&cluster, agent, 100).await?;
@@ -51,7 +53,7 @@ async fn preview_totals_match_batch_evaluation() -> Result<()> {
             both.each_ref().map(|all| all.iter().filter(|one| predicate(one)).count());
         json!({"live": live, "candidate": candidate})
     };
-    let item = |name| pair(&|outcomes| dropped(outcomes).contains(name));
+    let item = |name| pair(&|outcomes| dropped_items(outcomes).contains(name));
     let expected = json!({"open": {
         "inputs": 200, "refused": 0, "causes": {},
         "differing": both[0].iter().zip(&both[1]).filter(|(live, candidate)| live != candidate).count(),
@@ -74,7 +76,7 @@ async fn preview_totals_match_batch_evaluation() -> Result<()> {
     assert_contains(&output, &["100 % would be refused", "missing field `luck`"])?;
     cli.ok("preview 1.0.0 --max-differing 0% --max-refused 0% --min-inputs 200").await?;
 
-    // No recent input shows a timer that has yet to fire, or a trigger that no game has sent.
+    // Recent inputs cover neither a timer that has not fired yet nor an unused trigger.
     let added = r#"
 timer "feast" {
   cron     = "0 20 29 2 *"

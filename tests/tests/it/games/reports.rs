@@ -6,7 +6,7 @@ use cairn_sdk::report::{self, Batch, Count, Report, socket_path};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-use super::{Game, await_evaluations, baseline, publish};
+use super::{Game, await_evaluations, cluster_with_baseline, publish};
 use crate::control::fixture::{PROD, assert_contains, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -15,7 +15,7 @@ async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<
     let shared = tempfile::tempdir()?;
     // Exceeds the length limit of a Unix socket path.
     let games = shared.path().join("g".repeat(120));
-    let cluster = baseline(&[&[&format!("CAIRN_GAMES={}", games.display())]]).await?;
+    let cluster = cluster_with_baseline(&[&[&format!("CAIRN_GAMES={}", games.display())]]).await?;
     let mut game = eventually(async || Game::open(&games)).await?;
     game.play(0..1_000);
     await_evaluations(&cluster, 1, 1_000).await?;
@@ -35,7 +35,7 @@ async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<
     cluster.release(PROD, "2.0.0").await?;
     status(&["STUCK on 1.0.0", concat!("rust ", env!("CARGO_PKG_VERSION"))]).await?;
     ensure!(cluster.metric(1, "cairn_games_stuck").await? == 1.0);
-    game.follow("2.0.0").await?;
+    game.await_version("2.0.0").await?;
     let gauge = async |series: &str| {
         eventually(async || {
             ensure!(cluster.metric(1, series).await? == 0.0, "{series} is not 0");
@@ -51,14 +51,14 @@ async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn garbage_closes_connection_and_label_cardinality_is_bounded() -> Result<()> {
     let _serial = deadline::lock();
-    let cluster = baseline(&[]).await?;
-    let (socket, mut game) = (socket_path(&cluster.path("node-0")), Game::at(&cluster, 0)?);
+    let cluster = cluster_with_baseline(&[]).await?;
+    let (socket, mut game) = (socket_path(&cluster.path("node-0")), Game::connect(&cluster, 0)?);
     for garbage in
         [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 4], &[3, 0, 0, 0, report::FORMAT, 0xff, 0xff]]
     {
         let mut stream = UnixStream::connect(&socket).await?;
         stream.write_all(garbage).await?;
-        // A close with unread bytes is a reset.
+        // Closing a socket with unread bytes causes a reset instead of EOF.
         ensure!(!matches!(stream.read(&mut [0]).await, Ok(1..)));
     }
     let mut stalled = UnixStream::connect(&socket).await?;

@@ -43,7 +43,7 @@ async fn three_bridges_release_each_change_once_across_the_loss_of_all_pods() ->
     start_pods(&mut env, OBJECT).await?;
     env.await_reason(OBJECT, "Live").await?;
 
-    // A second object shows when the new bridges run, and when they see the fleet.
+    // A second object's status shows when the new bridges have started and reached the fleet.
     delete_pods(&mut env).await?;
     let probe = "apiVersion: cairn.rules/v1\nkind: RulesetRelease\nmetadata: {name: probe}\n\
                  spec: {channel: treasure_hunt/prod, version: 9.0.0}\n";
@@ -116,7 +116,7 @@ async fn rollout_reverts_when_its_object_changes_or_is_deleted() -> Result<()> {
 
     stage(&env).await?;
     env.kill_bridges().await?;
-    // These push the bridge's directive out of the channel's record.
+    // These commands evict the bridge's directive from the channel's record.
     for subcommand in ["pause", "resume", "promote", "freeze"] {
         env.fleet.cli(0)?.ok(&["rollout", subcommand, "--reason", "by hand"]).await?;
     }

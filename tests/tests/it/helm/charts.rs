@@ -9,13 +9,13 @@ use super::{HELMS, Helm, charts};
 use crate::BINARY;
 
 /// The minimal values for `helm/cairn`.
-const CAIRN: [&str; 4] = [
+const CAIRN_VALUES: [&str; 4] = [
     "channels={treasure_hunt/prod}",
     "trust.secret=cairn-trust",
     "etcd.endpoints={http://etcd.cairn:2379}",
     "bridge.secret=cairn-bridge",
 ];
-const RULESET: [&str; 1] = ["channel=treasure_hunt/prod"];
+const RULESET_VALUES: [&str; 1] = ["channel=treasure_hunt/prod"];
 
 /// Runs `helm SUBCOMMAND CHART` with these values, isolated from the machine's configuration.
 pub(super) fn helm(helm: Helm, subcommand: &[&str], chart: &str, settings: &[&str]) -> Output {
@@ -37,7 +37,7 @@ pub(super) fn text(bytes: &[u8]) -> String {
 }
 
 #[track_caller]
-pub(super) fn rendered(version: Helm, chart: &str, settings: &[&str]) -> String {
+pub(super) fn render(version: Helm, chart: &str, settings: &[&str]) -> String {
     let output = helm(version, &["template", "one", "--namespace", "games"], chart, settings);
     assert!(output.status.success(), "{version:?} {chart}: {}", text(&output.stderr));
     text(&output.stdout)
@@ -47,7 +47,7 @@ pub(super) fn rendered(version: Helm, chart: &str, settings: &[&str]) -> String 
 #[ignore = "needs helm"]
 fn charts_pass_strict_lint() {
     for version in HELMS {
-        for (chart, settings) in [("cairn", &CAIRN[..]), ("ruleset", &RULESET)] {
+        for (chart, settings) in [("cairn", &CAIRN_VALUES[..]), ("ruleset", &RULESET_VALUES)] {
             let output = helm(version, &["lint", "--strict"], chart, settings);
             assert!(output.status.success(), "{version:?} {chart}: {}", text(&output.stdout));
         }
@@ -57,14 +57,14 @@ fn charts_pass_strict_lint() {
 #[test]
 #[ignore = "needs helm"]
 fn helm_versions_render_identically_and_containers_are_unprivileged() {
-    for (chart, settings) in [("cairn", &CAIRN[..]), ("ruleset", &RULESET)] {
-        let [three, four] = HELMS.map(|version| rendered(version, chart, settings));
+    for (chart, settings) in [("cairn", &CAIRN_VALUES[..]), ("ruleset", &RULESET_VALUES)] {
+        let [three, four] = HELMS.map(|version| render(version, chart, settings));
         // Helm 4.2 keeps the blank line at the end of a document, and Helm 3 drops it.
         let [three, four] =
             [&three, &four].map(|all| all.split("\n---\n").map(str::trim_end).collect::<Vec<_>>());
         assert_eq!(three, four);
     }
-    let all = rendered(Helm::Four, "cairn", &CAIRN);
+    let all = render(Helm::Four, "cairn", &CAIRN_VALUES);
     let count = |part: &str| all.matches(part).count();
     let containers = count("image: ");
     assert_eq!(containers, 3, "{all}");
@@ -102,7 +102,7 @@ fn every_container_variable_is_a_known_setting() {
         "etcd.budget=1GiB",
         "metrics.enabled=true",
     ];
-    let all = rendered(Helm::Four, "cairn", &[&CAIRN[..], &optional].concat());
+    let all = render(Helm::Four, "cairn", &[&CAIRN_VALUES[..], &optional].concat());
     let help = |subcommand: &str| Cli::new(BINARY).ok(&[subcommand, "--help"]);
     let known = help("agent") + &help("bridge");
     let names = all.split(r#"{"name":""#).skip(1).filter_map(|rest| rest.split('"').next());
@@ -118,7 +118,7 @@ fn every_container_variable_is_a_known_setting() {
 #[test]
 #[ignore = "needs helm"]
 fn ruleset_chart_renders_one_object_with_chart_version() {
-    let all = rendered(Helm::Three, "ruleset", &RULESET);
+    let all = render(Helm::Three, "ruleset", &RULESET_VALUES);
     assert_eq!(all.matches("kind: ").count(), 1, "{all}");
     assert!(all.contains("kind: RulesetRelease"));
     assert!(all.contains("channel: \"treasure_hunt/prod\"\n  version: \"0.0.0\"\n"), "{all}");
@@ -151,8 +151,9 @@ fn invalid_or_missing_values_are_rejected_by_name() {
     ];
     let ruleset =
         [("channel=", "/channel"), ("version=1.0.0", "version"), ("steps={all}", "/steps/0")];
-    let cairn = cairn.map(|(invalid, expected)| ("cairn", &CAIRN[..], invalid, expected));
-    let ruleset = ruleset.map(|(invalid, expected)| ("ruleset", &RULESET[..], invalid, expected));
+    let cairn = cairn.map(|(invalid, expected)| ("cairn", &CAIRN_VALUES[..], invalid, expected));
+    let ruleset =
+        ruleset.map(|(invalid, expected)| ("ruleset", &RULESET_VALUES[..], invalid, expected));
     for version in HELMS {
         for (chart, valid, invalid, expected) in cairn.iter().chain(&ruleset) {
             let output =

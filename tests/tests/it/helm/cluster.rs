@@ -19,8 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of start attempts when another process takes the chosen port.
 const PORT_ATTEMPTS_MAX: usize = 10;
-/// Bearer token of the cluster administrator.
-const ADMIN: &str = "admin-of-this-test";
+const ADMIN_TOKEN: &str = "admin-of-this-test";
 
 /// An API server and its etcd. Dropping it kills both processes and removes all data.
 pub(super) struct Cluster {
@@ -38,7 +37,7 @@ impl Cluster {
         std::fs::write(dir.path().join("account.pub"), key.public_key_pem())?;
         std::fs::write(
             dir.path().join("tokens.csv"),
-            format!("{ADMIN},admin,1,\"system:masters\"\n"),
+            format!("{ADMIN_TOKEN},admin,1,\"system:masters\"\n"),
         )?;
         let etcd = EtcdServer::start().await?;
         let mut cluster = Cluster { etcd, dir, port: 0, server: None };
@@ -78,7 +77,7 @@ impl Cluster {
         format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: it\n\
              contexts: [{{name: it, context: {{cluster: it, user: it}}}}]\n\
-             users: [{{name: it, user: {{token: {ADMIN}}}}}]\n\
+             users: [{{name: it, user: {{token: {ADMIN_TOKEN}}}}}]\n\
              clusters: [{{name: it, cluster: {{server: \"{}\", certificate-authority: {}}}}}]\n",
             self.url(),
             ca_file.display()

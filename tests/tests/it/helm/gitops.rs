@@ -29,13 +29,13 @@ async fn check_rollout(env: &TestEnv, expected: Value) -> Result<()> {
     Ok(())
 }
 
-fn lua(value: &Value) -> String {
+fn to_lua(value: &Value) -> String {
     let table = |fields: Vec<String>| format!("{{{}}}", fields.join(","));
     match value {
         Value::Null => "nil".to_owned(),
-        Value::Array(items) => table(items.iter().map(lua).collect()),
+        Value::Array(items) => table(items.iter().map(to_lua).collect()),
         Value::Object(map) => table(
-            map.iter().map(|(key, value)| format!("[{}]={}", json!(key), lua(value))).collect(),
+            map.iter().map(|(key, value)| format!("[{}]={}", json!(key), to_lua(value))).collect(),
         ),
         scalar => scalar.to_string(),
     }
@@ -57,7 +57,7 @@ async fn health(script: &str, object: &Value) -> Result<String> {
     let text = format!(
         "string, math, io, os = nil\ngetmetatable('').__index = nil\nobj = {}\n\
          local health = (function()\n{script}\nend)()\nprint(health.status .. ' ' .. health.message)",
-        lua(object)
+        to_lua(object)
     );
     let output = Command::new(program("CAIRN_LUA")).args(["-e", &text]).output().await?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -14,7 +14,6 @@ mod roles;
 
 use std::path::{Path, PathBuf};
 
-/// A major version of Helm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Helm {
     Three,

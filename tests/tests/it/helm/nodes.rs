@@ -20,26 +20,26 @@ const TIMEOUT: Duration = Duration::from_secs(240);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// A running cluster, which is removed on drop.
-pub(super) struct Nodes {
+pub(super) struct KubeCluster {
     /// Removes the cluster when its input closes, so also when the test is killed.
     guard: Child,
     dir: TempDir,
 }
 
-impl Nodes {
+impl KubeCluster {
     /// Starts three nodes that have the images of `docs/kubernetes.md`. The shell's directory has the
     /// charts and examples of the checkout.
-    pub(super) fn start() -> Result<Nodes> {
+    pub(super) fn start() -> Result<KubeCluster> {
         let dir = TempDir::with_prefix("cairn-pods-")?;
         let mut guard = Command::new("sh");
         guard.args(["-c", r#"read -r _; exec "$0" down"#, SCRIPT]).process_group(0);
         let guard = guard.env("CLUSTER_DIR", dir.path().join("cluster")).stdin(Stdio::piped());
-        let nodes = Nodes { guard: guard.spawn()?, dir };
+        let nodes = KubeCluster { guard: guard.spawn()?, dir };
         nodes.cluster(&["up", "3"])?;
 
         let cairn = format!("registry.example/cairn:{}", env!("CARGO_PKG_VERSION"));
-        nodes.cluster(&["load-cairn", &nodes.stripped(CAIRN)?, &cairn])?;
-        let game = nodes.stripped(env!("CARGO_BIN_EXE_game-in-pod"))?;
+        nodes.cluster(&["load-cairn", &nodes.stripped_copy(CAIRN)?, &cairn])?;
+        let game = nodes.stripped_copy(env!("CARGO_BIN_EXE_game-in-pod"))?;
         nodes.cluster(&["load-program", &game, "registry.example/game:1"])?;
 
         fs::create_dir(nodes.path("bin"))?;
@@ -49,7 +49,10 @@ impl Nodes {
         symlink(charts().join("../examples"), nodes.path("examples"))?;
         fs::write(nodes.path("exports"), "")?;
         // A copy, because Helm writes a chart's dependencies into it.
-        succeeded("cp", &Command::new("cp").arg("-r").arg(charts()).arg(nodes.path("")).output()?)?;
+        checked_stdout(
+            "cp",
+            &Command::new("cp").arg("-r").arg(charts()).arg(nodes.path("")).output()?,
+        )?;
         Ok(nodes)
     }
 
@@ -58,9 +61,9 @@ impl Nodes {
     }
 
     /// A copy without debug information, which every node would otherwise unpack.
-    fn stripped(&self, binary: &str) -> Result<String> {
+    fn stripped_copy(&self, binary: &str) -> Result<String> {
         let copy = self.path("stripped").display().to_string();
-        succeeded("strip", &Command::new("strip").args([binary, "-o", &copy]).output()?)?;
+        checked_stdout("strip", &Command::new("strip").args([binary, "-o", &copy]).output()?)?;
         Ok(copy)
     }
 
@@ -72,10 +75,10 @@ impl Nodes {
 
     /// Runs a subcommand of the script, which must succeed.
     pub(super) fn cluster(&self, arguments: &[&str]) -> Result<String> {
-        succeeded(&arguments.join(" "), &self.script().args(arguments).output()?)
+        checked_stdout(&arguments.join(" "), &self.script().args(arguments).output()?)
     }
 
-    /// A shell that stops at the first failure and inherits what earlier ones exported.
+    /// Returns a shell that stops at the first failure and inherits the exports of earlier shells.
     pub(super) fn shell(&self, lines: &str) -> Command {
         let path = format!("{}:/usr/bin:/bin", self.path("bin").display());
         let lines = format!(". ./exports\n{lines}\nexport -p > exports");
@@ -90,7 +93,7 @@ impl Nodes {
 
     /// Runs shell lines, which must succeed, and returns their output.
     pub(super) fn run(&self, lines: &str) -> Result<String> {
-        succeeded(lines, &self.shell(lines).output()?)
+        checked_stdout(lines, &self.shell(lines).output()?)
     }
 
     /// Repeats a query until it prints `expected`.
@@ -135,7 +138,7 @@ impl Nodes {
     }
 }
 
-impl Drop for Nodes {
+impl Drop for KubeCluster {
     fn drop(&mut self) {
         // Waiting closes the input.
         let removed = self.guard.wait();
@@ -145,7 +148,7 @@ impl Drop for Nodes {
     }
 }
 
-fn succeeded(command: &str, output: &Output) -> Result<String> {
+fn checked_stdout(command: &str, output: &Output) -> Result<String> {
     let stdout = std::str::from_utf8(&output.stdout).context("the output is not UTF-8")?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{command}\nexited with {}:\n{stdout}{stderr}", output.status);

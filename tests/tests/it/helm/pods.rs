@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
 use serde_json::json;
 
-use super::nodes::Nodes;
+use super::nodes::KubeCluster;
 
 const PAGE: &str = include_str!("../../../../docs/kubernetes.md");
 
@@ -16,7 +16,7 @@ const SIDECAR: &str = "deployment/lobby --namespace games";
 const ON_NODE: &str = "deployment/arena";
 
 /// The version that ends the incident.
-const FIXED: &str = "1.1.2";
+const FIXED_VERSION: &str = "1.1.2";
 
 /// A stub for Agones, so that kubectl can extract a Fleet's pod template.
 const FLEET_CRD: &str = "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
@@ -33,7 +33,7 @@ const WEB_SERVER: &str = r#"config=/run/cairn/files/web/prod/current/config
 
 /// Runs the guide's shell blocks in order, as an operator would.
 struct Guide<'a> {
-    nodes: &'a Nodes,
+    nodes: &'a KubeCluster,
     /// The shell blocks that have not run yet.
     blocks: std::vec::IntoIter<&'static str>,
 }
@@ -82,24 +82,23 @@ impl Guide<'_> {
     }
 }
 
-/// A running `kubectl port-forward`.
-struct Forward {
+struct PortForward {
     timeout: Child,
     output: BufReader<ChildStdout>,
 }
 
-impl Forward {
-    fn start(nodes: &Nodes, block: &str) -> Result<Forward> {
+impl PortForward {
+    fn start(nodes: &KubeCluster, block: &str) -> Result<PortForward> {
         let mut timeout = nodes.shell(block).stdout(Stdio::piped()).spawn()?;
         let output = BufReader::new(timeout.stdout.take().context("no output")?);
-        let (mut forward, mut line) = (Forward { timeout, output }, String::new());
+        let (mut forward, mut line) = (PortForward { timeout, output }, String::new());
         forward.output.read_line(&mut line)?;
         ensure!(line.starts_with("Forwarding"), "{line:?}");
         Ok(forward)
     }
 }
 
-impl Drop for Forward {
+impl Drop for PortForward {
     fn drop(&mut self) {
         // `timeout` passes SIGTERM on to its process group.
         let stopped = Command::new("kill").arg(self.timeout.id().to_string()).status();
@@ -114,7 +113,7 @@ fn install(guide: &mut Guide<'_>) -> Result<&'static str> {
     (1..=3).try_for_each(|node| nodes.add_volume(node))?;
     guide.run_next("helm install cairn")?;
     let forward = guide.next("kubectl port-forward")?;
-    let _forward = Forward::start(nodes, forward)?;
+    let _forward = PortForward::start(nodes, forward)?;
     nodes.until("cairn status -o json | grep treasure_hunt/prod >&2 && echo joined", "joined")?;
     guide.run_next("--version 1.0.0")?;
     guide.run_next("helm install lobby")?;
@@ -193,7 +192,7 @@ fn incident(guide: &mut Guide<'_>) -> Result<()> {
         guide.await_reason("Frozen")?;
     }
     guide.run_next("rollout unfreeze")?;
-    guide.await_both(FIXED, "")?;
+    guide.await_both(FIXED_VERSION, "")?;
 
     for (game, last) in [(SIDECAR, "1.1.0 1.0.0 1.1.1 1.0.0 1.1.2"), (ON_NODE, "1.1.2")] {
         let read = nodes.run(&format!(
@@ -221,11 +220,11 @@ fn move_to_etcd_and_upgrade(guide: &mut Guide<'_>) -> Result<()> {
     )?;
     guide.await_both("1.0.1", "crypt_drop")?;
     guide.as_bridge("rollback --from 1.0.1 --reason 'drops twice'")?;
-    guide.await_both(FIXED, "crypt_drop")
+    guide.await_both(FIXED_VERSION, "crypt_drop")
 }
 
 /// Starts [`WEB_SERVER`] in the stock BusyBox image, beside a sidecar that has the label `name`.
-fn install_web_server(nodes: &Nodes, name: &str) -> Result<()> {
+fn install_web_server(nodes: &KubeCluster, name: &str) -> Result<()> {
     let values = json!({"image": "localhost/busybox:1", "replicas": 0, "cairn": {
         "channels": ["web/prod"],
         "env": [{"name": "CAIRN_FILES", "value": "/run/cairn/files"}],
@@ -242,7 +241,7 @@ fn install_web_server(nodes: &Nodes, name: &str) -> Result<()> {
 }
 
 /// A version that puts an unmodified container into `CrashLoopBackOff` stops at the canary and is rolled back.
-fn crash_loop(nodes: &Nodes) -> Result<()> {
+fn crash_loop(nodes: &KubeCluster) -> Result<()> {
     let servers = ["web-canary", "web-baseline"];
     servers.iter().try_for_each(|name| install_web_server(nodes, name))?;
     nodes.run(
@@ -262,7 +261,7 @@ fn crash_loop(nodes: &Nodes) -> Result<()> {
     };
     servers.into_iter().try_for_each(listens)?;
 
-    // The bake time ends before the probe reaches its threshold, so the step must also be held.
+    // The bake time ends before the probe reaches its threshold, so a failing probe must also block the step.
     let staged = "--steps label=web-canary,100% --bake 10s --watch";
     let output = nodes.run(&format!("{rollout} 2.0.0 {staged} 2>&1 || echo exit $?"))?;
     ensure!(output.contains("gate.probe") && output.ends_with("exit 4"), "{output}");
@@ -278,7 +277,7 @@ fn crash_loop(nodes: &Nodes) -> Result<()> {
     Ok(())
 }
 
-fn follow_guide(nodes: &Nodes) -> Result<()> {
+fn follow_guide(nodes: &KubeCluster) -> Result<()> {
     let blocks = PAGE.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let blocks = blocks.collect::<Vec<_>>().into_iter();
     let mut guide = Guide { nodes, blocks };
@@ -289,11 +288,11 @@ fn follow_guide(nodes: &Nodes) -> Result<()> {
     agones_examples(&guide)?;
     release_and_roll_back(&mut guide)?;
 
-    let forwarding = Forward::start(nodes, forward)?;
+    let forwarding = PortForward::start(nodes, forward)?;
     failing_canary(&mut guide)?;
     incident(&mut guide)?;
     nodes.run("cairn kill crypt_drop --reason 'drops twice'")?;
-    guide.await_both(FIXED, "crypt_drop")?;
+    guide.await_both(FIXED_VERSION, "crypt_drop")?;
     drop(forwarding);
     move_to_etcd_and_upgrade(&mut guide)?;
     ensure!(guide.blocks.len() == 0, "these blocks did not run: {:?}", guide.blocks);
@@ -305,7 +304,7 @@ fn follow_guide(nodes: &Nodes) -> Result<()> {
     ensure!(restarts.split(' ').all(|count| count == "0"), "containers restarted: {restarts}");
     ensure!(first_games.lines().count() == 2 && nodes.run(games)? == first_games, "{first_games}");
 
-    let _forwarding = Forward::start(nodes, forward)?;
+    let _forwarding = PortForward::start(nodes, forward)?;
     crash_loop(nodes)
 }
 
@@ -313,6 +312,6 @@ fn follow_guide(nodes: &Nodes) -> Result<()> {
 #[ignore = "needs root and cgroup v1"]
 fn the_kubernetes_page_works_on_real_pods() -> Result<()> {
     let _serial = deadline::lock();
-    let nodes = Nodes::start()?;
+    let nodes = KubeCluster::start()?;
     follow_guide(&nodes).inspect_err(|_| eprintln!("{}", nodes.describe()))
 }

@@ -81,8 +81,7 @@ async fn check_recovery(helm: Helm) -> Result<()> {
     env.helm(&["rollback", "rules", "--no-hooks"]).await?;
     env.apply("helm upgrade after a killed one", env.release(old), old).await?;
 
-    // The API server hangs, then crashes. The CLI still works, and the bridge does not revert its changes
-    // later.
+    // The API server hangs, then crashes. The CLI still works, and the bridge keeps its changes.
     env.cluster.etcd.freeze()?;
     let roll_back_to = async |version: &str| {
         env.fleet.cli(0)?.ok(&["rollback", "--to", version, "--reason", "Kubernetes is hung"]).await

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use super::charts::{helm, rendered, text};
+use super::charts::{helm, render, text};
 use super::{HELMS, Helm, charts};
 
 const REQUIRED: &str = "channels={treasure_hunt/prod},trust.secret=trust,bridge.secret=bridge";
@@ -28,7 +28,7 @@ fn uses_etcd(pod: &str) -> bool {
 }
 
 /// Renders `helm/game` with the chart of this checkout as its dependency.
-fn game(version: Helm, arguments: &[&str]) -> Output {
+fn render_game(version: Helm, arguments: &[&str]) -> Output {
     let dir = tempfile::tempdir().unwrap();
     assert!(Command::new("cp").arg("-r").arg(charts()).arg(dir.path()).status().unwrap().success());
     let run = |subcommand: &[&str], arguments: &[&str]| {
@@ -43,8 +43,8 @@ fn game(version: Helm, arguments: &[&str]) -> Output {
 }
 
 #[track_caller]
-fn game_with(version: Helm, settings: &str) -> String {
-    let output = game(version, &["--set", settings]);
+fn render_game_with(version: Helm, settings: &str) -> String {
+    let output = render_game(version, &["--set", settings]);
     assert!(output.status.success(), "{}", text(&output.stderr));
     text(&output.stdout)
 }
@@ -53,7 +53,7 @@ fn game_with(version: Helm, settings: &str) -> String {
 #[ignore = "needs helm"]
 fn only_controllers_get_the_controller_key_and_etcd() {
     for version in HELMS {
-        let all = rendered(version, "cairn", &[REQUIRED, ETCD]);
+        let all = render(version, "cairn", &[REQUIRED, ETCD]);
         let (controllers, agents) = (object(&all, "StatefulSet"), object(&all, "DaemonSet"));
         assert!(uses_etcd(controllers) && !uses_etcd(agents));
         assert!(controllers.contains("replicas: 3") && controllers.contains("args: [bridge]"));
@@ -67,7 +67,7 @@ fn only_controllers_get_the_controller_key_and_etcd() {
 fn controllers_serve_the_channels_unless_that_is_turned_off() {
     for (value, serves) in [("true", true), ("null", true), ("false", false)] {
         let setting = format!("controllers.serveChannels={value}");
-        let all = rendered(Helm::Four, "cairn", &[REQUIRED, &setting]);
+        let all = render(Helm::Four, "cairn", &[REQUIRED, &setting]);
         assert_eq!(object(&all, "StatefulSet").contains("CAIRN_CHANNELS"), serves);
         assert!(
             object(&all, "DaemonSet").contains("CAIRN_CHANNELS") && !all.contains("CAIRN_FLEET")
@@ -81,14 +81,15 @@ fn files_and_health_probes_reach_only_the_agents_of_games() {
     let env = "env[0].name=CAIRN_FILES,env[0].value=/run/cairn/files,\
                env[1].name=CAIRN_ON_ACTIVATE,env[1].value=reload,env[2].name=TZ,env[2].value=UTC";
     for version in HELMS {
-        let all = rendered(version, "cairn", &[REQUIRED, env, "agents.health.command=check"]);
+        let all = render(version, "cairn", &[REQUIRED, env, "agents.health.command=check"]);
         let (controllers, agents) = (object(&all, "StatefulSet"), object(&all, "DaemonSet"));
         for name in ["CAIRN_FILES", "CAIRN_ON_ACTIVATE", "CAIRN_HEALTH_COMMAND"] {
             assert!(agents.contains(name) && !controllers.contains(name), "{name}");
         }
         assert!(controllers.contains("CAIRN_NO_GAMES") && controllers.contains("UTC"));
 
-        let pod = game_with(version, &format!("{SEEDS},cairn.agents.health.url=tcp://game:1"));
+        let pod =
+            render_game_with(version, &format!("{SEEDS},cairn.agents.health.url=tcp://game:1"));
         for part in [r#"HEALTH_URL","value":"tcp://game:1""#, r#"HEALTH_FAILURES","value":"10""#] {
             assert!(pod.contains(part), "{pod}");
         }
@@ -99,14 +100,14 @@ fn files_and_health_probes_reach_only_the_agents_of_games() {
 #[ignore = "needs helm"]
 fn without_etcd_there_is_one_embedded_controller_on_a_volume() {
     for version in HELMS {
-        let all = rendered(version, "cairn", &[REQUIRED]);
+        let all = render(version, "cairn", &[REQUIRED]);
         for part in ["replicas: 1", "CAIRN_EMBEDDED", "volumeClaimTemplates"] {
             assert!(object(&all, "StatefulSet").contains(part), "{part}");
         }
         assert!(!object(&all, "DaemonSet").contains("CAIRN_EMBEDDED"));
         assert!(!all.contains("PodDisruptionBudget"), "it would block every node drain");
         let joining = "agents.seeds={other:7601},bridge.enabled=false";
-        assert!(!rendered(version, "cairn", &[REQUIRED, joining]).contains("CAIRN_EMBEDDED"));
+        assert!(!render(version, "cairn", &[REQUIRED, joining]).contains("CAIRN_EMBEDDED"));
         for (invalid, hint) in [
             ("controllers.replicas=3", "without etcd there is one embedded controller"),
             ("controllers.replicas=0", "the bridge needs a controller"),
@@ -123,21 +124,21 @@ fn without_etcd_there_is_one_embedded_controller_on_a_volume() {
 #[ignore = "needs helm"]
 fn without_controllers_agents_use_etcd_unless_they_have_seeds() {
     let none = [REQUIRED, ETCD, "controllers.replicas=0"];
-    let all = rendered(Helm::Four, "cairn", &none);
+    let all = render(Helm::Four, "cairn", &none);
     assert!(uses_etcd(object(&all, "DaemonSet")) && !all.contains("StatefulSet"));
-    let all = rendered(Helm::Four, "cairn", &[&none[..], &["agents.seeds={a:7601}"]].concat());
+    let all = render(Helm::Four, "cairn", &[&none[..], &["agents.seeds={a:7601}"]].concat());
     assert!(!uses_etcd(object(&all, "DaemonSet")));
     assert!(uses_etcd(object(&all, "Deployment")), "the bridge needs a controller");
 
     let etcd = ETCD.replace("etcd.e", "cairn.etcd.e").replace("etcd.s", "cairn.etcd.s");
-    assert!(uses_etcd(&game_with(Helm::Four, &etcd)));
-    assert!(!uses_etcd(&game_with(Helm::Four, &format!("{etcd},{SEEDS}"))));
+    assert!(uses_etcd(&render_game_with(Helm::Four, &etcd)));
+    assert!(!uses_etcd(&render_game_with(Helm::Four, &format!("{etcd},{SEEDS}"))));
     // A controller needs its own event stream, so it cannot be ephemeral.
     assert!(
-        !game_with(Helm::Four, &etcd).contains("CAIRN_EPHEMERAL")
+        !render_game_with(Helm::Four, &etcd).contains("CAIRN_EPHEMERAL")
             && !all.contains("CAIRN_EPHEMERAL")
     );
-    assert!(game_with(Helm::Four, SEEDS).contains("CAIRN_EPHEMERAL"));
+    assert!(render_game_with(Helm::Four, SEEDS).contains("CAIRN_EPHEMERAL"));
 }
 
 #[test]
@@ -148,16 +149,17 @@ fn game_waits_for_sidecar_rules_unless_opted_out() {
         probe.unwrap().to_owned()
     };
     for version in HELMS {
-        let all = game_with(version, SEEDS);
+        let all = render_game_with(version, SEEDS);
         assert_eq!(all.matches("\nkind: ").count(), 1, "the subchart adds no object: {all}");
         let offsets =
             ["initContainers:", "name: cairn-agent", "restartPolicy: Always", "name: game"];
         let offsets = offsets.map(|part| all.find(part));
         assert!(offsets.is_sorted() && offsets[0].is_some(), "{offsets:?}\n{all}");
         assert!(startup(&all).contains("/readyz"));
-        let eager = game_with(version, &format!("{SEEDS},cairn.agents.startWithoutRules=true"));
+        let eager =
+            render_game_with(version, &format!("{SEEDS},cairn.agents.startWithoutRules=true"));
         assert!(!eager.contains("/readyz") && startup(&eager).contains("/livez"));
-        let old = game(version, &["--set", SEEDS, "--kube-version", "1.28"]);
+        let old = render_game(version, &["--set", SEEDS, "--kube-version", "1.28"]);
         assert!(!old.status.success() && text(&old.stderr).contains("1.29"));
     }
 }
@@ -176,9 +178,9 @@ fn the_common_values_reach_every_pod() {
         "image.pullSecrets={registry}",
         &pinned,
     ];
-    let all = rendered(Helm::Four, "cairn", &[&[REQUIRED], &values[..]].concat());
+    let all = render(Helm::Four, "cairn", &[&[REQUIRED], &values[..]].concat());
     let game_values = values.map(|value| format!("cairn.{value}")).join(",");
-    let game = game_with(Helm::Four, &format!("{SEEDS},{game_values}"));
+    let game = render_game_with(Helm::Four, &format!("{SEEDS},{game_values}"));
     for (pod, containers) in
         [(object(&all, "StatefulSet"), 2), (object(&all, "DaemonSet"), 1), (&game, 1)]
     {
@@ -197,7 +199,7 @@ fn the_common_values_reach_every_pod() {
 fn the_monitoring_objects_embed_the_tested_files() {
     let enabled = "metrics.podMonitor.enabled=true,metrics.alerts.enabled=true,\
                    metrics.dashboard.enabled=true";
-    let all = rendered(Helm::Four, "cairn", &[REQUIRED, enabled]);
+    let all = render(Helm::Four, "cairn", &[REQUIRED, enabled]);
     for (kind, file, indent) in
         [("PrometheusRule", "alerts.yaml", 2), ("ConfigMap", "dashboard.json", 4)]
     {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
-use super::{Project, events, my_game, run, shared, tools};
+use super::{Project, events, run, shared_rules, starter_rules, tools};
 
 const NO_FEEDS: &str = "<configuration><packageSources><clear/></packageSources></configuration>";
 
@@ -14,7 +14,7 @@ const NO_FEEDS: &str = "<configuration><packageSources><clear/></packageSources>
 fn dotnet_passes_the_manual_the_shared_cases_and_events() -> Result<()> {
     let fetched = || tools("dotnet").join("bin/dotnet");
     let dotnet = std::env::var_os("CAIRN_DOTNET").map_or_else(fetched, PathBuf::from);
-    let manual = Project::start(my_game)?;
+    let manual = Project::start(starter_rules)?;
     manual.package("nuget")?;
     manual.write("nuget.config", NO_FEEDS)?;
     let environment = [
@@ -24,7 +24,7 @@ fn dotnet_passes_the_manual_the_shared_cases_and_events() -> Result<()> {
     ];
     manual.run_docs(".NET", &environment, &[dotnet.parent().context("a folder")?])?;
 
-    let project = Project::start(shared)?;
+    let project = Project::start(shared_rules)?;
     for file in ["Game.csproj", "nuget.config"] {
         std::fs::copy(manual.path().join(file), project.path().join(file))?;
     }

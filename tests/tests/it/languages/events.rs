@@ -104,7 +104,7 @@ fn block_on(test: impl Future<Output = Result<()>>) -> Result<()> {
 /// Sends 1,000 events through a faulty connection, then resumes from both kinds of cursor.
 pub(super) fn check(driver: Driver<'_>) -> Result<()> {
     block_on(async {
-        let mut cluster = Cluster::of(1).await?;
+        let mut cluster = Cluster::with_agents(1).await?;
         let proxy = Proxy::start(cluster.api(0)?).await?;
         let start = |arguments: &[&str]| Game::start(driver, ("CAIRN_ADDR", &proxy.url), arguments);
         let mut consumer = start(&["consume", "game", &COUNT.to_string()])?;

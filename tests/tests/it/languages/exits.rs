@@ -1,4 +1,4 @@
-//! Every SDK reports its failed reads, and reports a clean exit only after a clean exit.
+//! Every SDK reports failed reads, and never reports a crash as a clean exit.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -74,7 +74,7 @@ fn record(mut game: TcpStream, mut agent: TcpStream) -> io::Result<Vec<u8>> {
         all.extend(&buffer[..count]);
         agent.write_all(&buffer[..count])?;
     }
-    // The agent may have closed it first.
+    // The agent may already have closed the connection.
     let _ = agent.shutdown(Shutdown::Both);
     Ok(all)
 }
@@ -99,7 +99,7 @@ fn report_frames(bytes: &[u8]) -> Result<Vec<Frame>> {
     frames.collect()
 }
 
-/// Decodes kind 4 as docs/socket.md specifies it.
+/// Decodes the progress frames (kind 4 in docs/socket.md).
 fn progress_frames(bytes: &[u8]) -> Result<Vec<Frame>> {
     let head = bytes.windows(4).position(|four| four == b"\r\n\r\n").context("no request")?;
     let frames = split(&bytes[head + 4..], 4).filter_map(|frame| {

@@ -4,23 +4,23 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
-use super::{Project, cases, events, my_game, run, shared, tools};
+use super::{Project, cases, events, run, shared_rules, starter_rules, tools};
 
 const JAR: &str = concat!("cairn-game-", env!("CARGO_PKG_VERSION"), ".jar");
 /// Short-lived JVMs use less CPU without the optimizing compiler.
-const QUICK: (&str, &str) = ("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");
+const JVM_OPTIONS: (&str, &str) = ("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");
 
 /// One test, so that the package is built once.
 #[test]
 #[ignore = "needs a JDK"]
 fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
     let bin = std::env::var_os("CAIRN_JDK").map_or_else(|| tools("jdk"), PathBuf::from).join("bin");
-    let project = Project::start(shared)?;
+    let project = Project::start(shared_rules)?;
     project.package("java")?;
     project.generate("java", ["Cases.java", "Earlier.java"])?;
     let drivers = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/languages/java");
     let mut compile = project.command(bin.join("javac"))?;
-    compile.envs([QUICK]).args(["--release", "22", "-cp", JAR, "-d", "classes"]);
+    compile.envs([JVM_OPTIONS]).args(["--release", "22", "-cp", JAR, "-d", "classes"]);
     compile.args(["-Xlint:all", "-Xdoclint:all,-missing", "-Werror", "Cases.java", "Earlier.java"]);
     for file in std::fs::read_dir(drivers)? {
         compile.arg(file?.path());
@@ -31,7 +31,8 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
     std::fs::create_dir(&temporary)?;
     let java = |arguments: &[&str]| {
         let mut java = project.command(bin.join("java"))?;
-        java.envs([QUICK]).args(["--enable-native-access=ALL-UNNAMED", "-Djava.io.tmpdir=tmp"]);
+        java.envs([JVM_OPTIONS])
+            .args(["--enable-native-access=ALL-UNNAMED", "-Djava.io.tmpdir=tmp"]);
         java.args(["-cp", &format!("classes:{JAR}")]).args(arguments);
         anyhow::Ok(java)
     };
@@ -51,9 +52,9 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
     ensure!(temporary.read_dir()?.count() == 0, "the extracted library was left behind");
     events::check(&|| java(&["Events"]))?;
 
-    let manual = Project::start(my_game)?;
+    let manual = Project::start(starter_rules)?;
     std::fs::copy(project.path().join(JAR), manual.path().join(JAR))?;
-    let environment = [(QUICK.0, QUICK.1.into())];
+    let environment = [(JVM_OPTIONS.0, JVM_OPTIONS.1.into())];
     manual.run_docs("Java", &environment, &[&bin])?;
     manual.run_docs_in(events::MANUAL, "Java", &environment, &[&bin])
 }

@@ -68,7 +68,7 @@ fn expect_rollback(project: &Project, reason: &str) -> Result<()> {
 
 #[test]
 fn unknown_openfeature_flags_fail_a_canary() -> Result<()> {
-    let project = Project::start(super::shared)?;
+    let project = Project::start(super::shared_rules)?;
     let api = start_canary(&project, "30s")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     for _ in 0..20 {

@@ -9,7 +9,7 @@ use std::ops::Range;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{promtool, shipped};
+use super::{monitoring_file, promtool};
 
 /// The nodes of the faulty fleet.
 const FLEET: &[&str] = &["controller", "agent-1", "agent-2"];
@@ -159,7 +159,7 @@ fn test((name, faults, alerts): &Case) -> Value {
 #[test]
 #[ignore = "needs promtool"]
 fn each_fault_fires_only_its_alerts_once() -> Result<()> {
-    let rules = shipped("alerts.yaml");
+    let rules = monitoring_file("alerts.yaml");
     promtool("check rules --lint-fatal input", &std::fs::read_to_string(&rules)?)?;
     let tests: Vec<Value> = cases().iter().map(test).collect();
     promtool("test rules input", &json!({"rule_files": [rules], "tests": tests}).to_string())
@@ -167,8 +167,8 @@ fn each_fault_fires_only_its_alerts_once() -> Result<()> {
 
 #[test]
 fn every_alert_has_a_case_a_severity_an_action_and_documentation() -> Result<()> {
-    let rules = std::fs::read_to_string(shipped("alerts.yaml"))?;
-    let page = std::fs::read_to_string(shipped("../../../docs/monitoring.md"))?;
+    let rules = std::fs::read_to_string(monitoring_file("alerts.yaml"))?;
+    let page = std::fs::read_to_string(monitoring_file("../../../docs/monitoring.md"))?;
     let mut alerts = BTreeSet::new();
     for rule in rules.split("- alert: Cairn").skip(1) {
         let name = rule.lines().next().unwrap_or_default();

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use cairn_harness::{deadline, http};
 use serde_json::{Value, json};
 
-use super::{promtool, shipped};
+use super::{monitoring_file, promtool};
 use crate::control::fixture::{Cluster, NO_GAMES, PROD, Role, assert_contains, eventually, items};
 
 const CONTROLLER: usize = 0;
@@ -24,16 +24,16 @@ async fn exercise(cluster: &Cluster) -> Result<()> {
     cluster.publish(2).await?;
     cluster.release(PROD, "1.0.0").await?;
     cluster.start_canary(AGENT, "2.0.0").await?;
-    await_samples(cluster, AGENT, &[&active("2.0.0")]).await?;
+    await_samples(cluster, AGENT, &[&active_version_sample("2.0.0")]).await?;
     cluster.signal_failure(AGENT, PROD).await?;
     await_samples(cluster, CONTROLLER, &["cairn_automatic_rollbacks_total 1"]).await?;
-    await_samples(cluster, AGENT, &[&active("1.0.0")]).await?;
-    cluster.fired(AGENT).await?;
+    await_samples(cluster, AGENT, &[&active_version_sample("1.0.0")]).await?;
+    cluster.fired_rules(AGENT).await?;
     let event = r#"{"topic":"t","payload":1}"#;
     http::send(cluster.api(AGENT)?, "POST", "/v1/events", &[], event).await?.ok().map(drop)
 }
 
-fn active(version: &str) -> String {
+fn active_version_sample(version: &str) -> String {
     format!(r#"cairn_active_version_info{{channel="{PROD}",version="{version}"}} 1"#)
 }
 
@@ -55,7 +55,8 @@ async fn await_samples(cluster: &Cluster, agent: usize, samples: &[&str]) -> Res
 
 /// Returns the dashboard's queries, with Grafana's variables replaced.
 fn dashboard_queries() -> Result<Vec<String>> {
-    let dashboard: Value = serde_json::from_slice(&std::fs::read(shipped("dashboard.json"))?)?;
+    let dashboard: Value =
+        serde_json::from_slice(&std::fs::read(monitoring_file("dashboard.json"))?)?;
     let mut queries = Vec::new();
     for panel in items(&dashboard["panels"]) {
         ensure!(panel["datasource"]["uid"] == "${datasource}", "{panel}");
@@ -68,8 +69,7 @@ fn dashboard_queries() -> Result<Vec<String>> {
     Ok(queries)
 }
 
-/// Returns the metric names that occur in `text`.
-fn names(text: &str) -> BTreeSet<&str> {
+fn metric_names(text: &str) -> BTreeSet<&str> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     words.filter(|word| word.starts_with("cairn_") || word.starts_with("process_")).collect()
 }
@@ -84,7 +84,7 @@ async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
     let status = cluster.status(CONTROLLER).await?;
     let generation = cluster.generation(PROD).await?;
     let queries =
-        std::fs::read_to_string(shipped("alerts.yaml"))? + &dashboard_queries()?.join(" ");
+        std::fs::read_to_string(monitoring_file("alerts.yaml"))? + &dashboard_queries()?.join(" ");
     for (agent, role, is_leader) in [(CONTROLLER, "controller", 1), (AGENT, "agent", 0)] {
         let fleet = &status["fleet"];
         let samples = [
@@ -99,10 +99,14 @@ async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
             "cairn_ready 1",
         ];
         let text = await_samples(&cluster, agent, &samples).await?;
-        ensure!(!text.contains(&active("2.0.0")), "a replaced version is still exported");
+        ensure!(
+            !text.contains(&active_version_sample("2.0.0")),
+            "a replaced version is still exported"
+        );
         let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         let samples = samples.join("\n");
-        let missing: Vec<_> = names(&queries).difference(&names(&samples)).copied().collect();
+        let missing: Vec<_> =
+            metric_names(&queries).difference(&metric_names(&samples)).copied().collect();
         ensure!(missing.is_empty(), "the {role} does not export {missing:?}");
         for kinds in
             queries.split("cairn_blocked{").skip(1).filter_map(|rest| rest.split('"').nth(1))
@@ -118,14 +122,14 @@ async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
         }
     }
 
-    // The header of Prometheus selects OpenMetrics, in which a counter's metadata omits the suffix.
+    // Prometheus's `Accept` header selects OpenMetrics, in which a counter's metadata omits the suffix.
     let accept = [("accept", "application/openmetrics-text;version=1.0.0,text/plain;q=0.5")];
     assert_contains(&scrape(&cluster, AGENT, &accept).await?, &["# TYPE cairn_alarms counter"])?;
     assert_contains(&scrape(&cluster, AGENT, &[]).await?, &["# TYPE cairn_alarms_total counter"])?;
 
     cluster.stop(CONTROLLER).await?;
-    let alone = ["cairn_has_leader 0", "cairn_coordinator_reachable 0", "cairn_ready 1"];
-    await_samples(&cluster, AGENT, &alone).await.map(drop)
+    let isolated = ["cairn_has_leader 0", "cairn_coordinator_reachable 0", "cairn_ready 1"];
+    await_samples(&cluster, AGENT, &isolated).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

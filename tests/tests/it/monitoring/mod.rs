@@ -11,8 +11,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// Returns the path of a file in `helm/cairn/monitoring`.
-fn shipped(name: &str) -> PathBuf {
+fn monitoring_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/cairn/monitoring").join(name)
 }
 

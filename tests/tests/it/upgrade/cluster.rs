@@ -94,7 +94,7 @@ impl Cluster {
         agent.set_binary(binary);
         agent.start().await?;
         agent.ready().await?;
-        self.converged().await
+        self.await_convergence().await
     }
 
     /// Waits until all running agents agree on a leader among them, and returns its host.
@@ -110,7 +110,7 @@ impl Cluster {
     }
 
     /// Waits until every agent has activated the newest generation, and knows that all others have.
-    async fn converged(&self) -> Result<()> {
+    async fn await_convergence(&self) -> Result<()> {
         let converged = |statuses: &[(usize, Value)]| {
             let newest = &statuses[0].1["channels"][0]["generation"];
             statuses.iter().all(|(_, status)| {
@@ -162,8 +162,7 @@ impl Cluster {
         }
     }
 
-    /// The version that a host's evaluations come from.
-    pub(super) async fn served(&self, host: usize) -> Result<String> {
+    pub(super) async fn live_version(&self, host: usize) -> Result<String> {
         let result = self.evaluate(host).await?;
         let mut outcomes = result["outcomes"].as_array().into_iter().flatten();
         let coins = outcomes.find(|outcome| outcome["name"] == "coins").context("no coins")?;
@@ -172,16 +171,15 @@ impl Cluster {
 
     /// Once the agents have converged, all must evaluate with `version`.
     pub(super) async fn all_serve(&self, version: &str) -> Result<()> {
-        self.converged().await?;
+        self.await_convergence().await?;
         for host in 0..HOSTS {
-            let served = self.served(host).await?;
+            let served = self.live_version(host).await?;
             ensure!(served == version, "host {host} serves {served}, not {version}");
         }
         Ok(())
     }
 
-    /// Exactly these rules must fire on every host.
-    pub(super) async fn all_fire(&self, rules: &[&str]) -> Result<()> {
+    pub(super) async fn assert_fired(&self, rules: &[&str]) -> Result<()> {
         for host in 0..HOSTS {
             let result = self.evaluate(host).await?;
             ensure!(result["fired"] == json!(rules), "host {host} must fire {rules:?}: {result}");

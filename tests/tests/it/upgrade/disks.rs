@@ -49,7 +49,7 @@ async fn upgrade_and_lose_disks(cluster: &mut Cluster) -> Result<()> {
     for host in 0..HOSTS {
         cluster.restart(host, Release::Current).await?;
         cluster.all_serve("1.0.6").await?;
-        cluster.all_fire(&["reward"]).await?;
+        cluster.assert_fired(&["reward"]).await?;
     }
     let is_durable = |statuses: &[(usize, Value)]| {
         statuses.iter().all(|(_, status)| {
@@ -67,7 +67,7 @@ async fn upgrade_and_lose_disks(cluster: &mut Cluster) -> Result<()> {
         agent.ready().await?;
     }
     cluster.all_serve("1.0.6").await?;
-    cluster.all_fire(&["reward"]).await?;
+    cluster.assert_fired(&["reward"]).await?;
     for agent in &cluster.fleet.agents {
         ensure!(agent.status().await?["fleet"] == fleet, "{} is in another fleet", agent.name());
     }

@@ -44,7 +44,7 @@ impl Load {
                 event_count: usize::MAX,
                 interval: EVENT_INTERVAL,
                 filler_bytes: 100,
-                seen: consumer.effects.clone(),
+                deliveries: consumer.deliveries.clone(),
                 recorder: recorder.clone(),
             };
             let (published, evaluated) = (Arc::default(), Arc::default());
@@ -71,7 +71,7 @@ impl Load {
 
     fn counts(&self) -> Vec<usize> {
         let requests = self.counters.iter().map(|counter| counter.load(Ordering::Relaxed));
-        requests.chain(self.consumers.iter().map(|consumer| consumer.effects.count())).collect()
+        requests.chain(self.consumers.iter().map(|consumer| consumer.deliveries.count())).collect()
     }
 
     /// Stops the load and checks the simulation's invariants: no event was lost, duplicated or reordered.
@@ -86,7 +86,7 @@ impl Load {
         };
         let statuses = fleet.until("all agents have the same events", agree).await?;
         for (node, (_, status)) in (0..).zip(&statuses) {
-            self.recorder.settle(node, status)?;
+            self.recorder.record_final_state(node, status)?;
         }
         let events = vector(&statuses[0].1)?;
         for consumer in &mut self.consumers {

@@ -46,16 +46,16 @@ async fn upgrade_under_load(cluster: &mut Cluster) -> Result<()> {
     let leader = cluster.leader().await?;
     for host in (0..HOSTS).filter(|host| *host != leader) {
         upgrade_mid_rollout(cluster, host, leader).await?;
-        operate(cluster, &mut load, &[host, leader]).await?;
+        run_operations(cluster, &mut load, &[host, leader]).await?;
     }
     // Now an upgraded leader drives an old agent, which restarts on records of the new binary.
     let upgraded = (leader + 1) % HOSTS;
     cluster.restart(leader, Release::Old).await?;
     ensure!(cluster.leader().await? != leader, "the old agent is still the leader");
-    operate(cluster, &mut load, &[upgraded, leader]).await?;
+    run_operations(cluster, &mut load, &[upgraded, leader]).await?;
 
     upgrade_mid_rollout(cluster, leader, upgraded).await?;
-    operate(cluster, &mut load, &[leader]).await?;
+    run_operations(cluster, &mut load, &[leader]).await?;
     load.verify(&cluster.fleet).await
 }
 
@@ -63,26 +63,27 @@ async fn upgrade_under_load(cluster: &mut Cluster) -> Result<()> {
 async fn upgrade_mid_rollout(cluster: &mut Cluster, host: usize, canary: usize) -> Result<()> {
     let before = Via { cli: Release::Old, host };
     let after = Via { cli: Release::Current, host };
-    let baseline = cluster.served(host).await?;
+    let baseline = cluster.live_version(host).await?;
     let version = cluster.publish(before).await?;
     let steps = format!("--steps label={},100% --bake 1s --manual", cluster.name(canary));
     cluster.change(before, &format!("rollout {version} {steps}")).await?;
     cluster.change(before, "kill bonus").await?;
 
     cluster.restart(host, Release::Current).await?;
-    ensure!(cluster.served(host).await? == baseline, "host {host} left the baseline");
-    ensure!(cluster.served(canary).await? == version, "the canary left {version}");
-    cluster.all_fire(&["reward"]).await?;
+    ensure!(cluster.live_version(host).await? == baseline, "host {host} left the baseline");
+    ensure!(cluster.live_version(canary).await? == version, "the canary left {version}");
+    cluster.assert_fired(&["reward"]).await?;
 
     cluster.change(after, "unkill bonus").await?;
     cluster.change(after, "rollout resume").await?;
     cluster.cli(after)?.ok("rollout status --watch").await?;
     cluster.all_serve(&version).await?;
-    cluster.all_fire(&["bonus", "reward"]).await
+    cluster.assert_fired(&["bonus", "reward"]).await
 }
 
-/// Runs every operation with both CLIs at each of `hosts`. The other CLI, at the next of `hosts`, undoes it.
-async fn operate(cluster: &mut Cluster, load: &mut Load, hosts: &[usize]) -> Result<()> {
+/// Runs every operation with each release's CLI at each of `hosts`, and undoes it with the other CLI at the
+/// next host.
+async fn run_operations(cluster: &mut Cluster, load: &mut Load, hosts: &[usize]) -> Result<()> {
     for (index, &host) in hosts.iter().enumerate() {
         for (cli, other) in [(Release::Old, Release::Current), (Release::Current, Release::Old)] {
             let via = Via { cli, host };
@@ -98,17 +99,17 @@ async fn operate(cluster: &mut Cluster, load: &mut Load, hosts: &[usize]) -> Res
 async fn release_kill_and_roll_back(cluster: &mut Cluster, via: Via, undo: Via) -> Result<()> {
     let good = cluster.release(via).await?;
     cluster.change(via, "kill bonus").await?;
-    cluster.all_fire(&["reward"]).await?;
+    cluster.assert_fired(&["reward"]).await?;
 
     let bad = cluster.publish(via).await?;
     cluster.change(via, &format!("rollout {bad} --steps 50%,100% --bake 500ms --watch")).await?;
     cluster.all_serve(&bad).await?;
-    cluster.all_fire(&["reward"]).await?;
+    cluster.assert_fired(&["reward"]).await?;
 
     cluster.change(undo, "rollback").await?;
     cluster.all_serve(&good).await?;
     cluster.change(undo, "unkill bonus").await?;
-    cluster.all_fire(&["bonus", "reward"]).await
+    cluster.assert_fired(&["bonus", "reward"]).await
 }
 
 /// Options whose directives release 0.1.0 cannot read.

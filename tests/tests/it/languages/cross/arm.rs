@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{VERSION, check_wheel, compile, env_path, source, unpack};
 use crate::BINARY;
 use crate::control::fixture::items;
-use crate::languages::{Project, run, shared};
+use crate::languages::{Project, run, shared_rules};
 
 /// The variable that `arm.sh` reads. Commands of the harness do not inherit it.
 const QEMU: &str = "CAIRN_QEMU";
@@ -95,7 +95,7 @@ fn arm_game_passes_shared_cases() -> Result<()> {
     let _serial = deadline::lock();
     let installed = tempfile::tempdir()?;
     let cli = Cli::new(install(installed.path())?).env(QEMU, env_path(QEMU)?);
-    let project = Project::start_with(&cli, shared)?;
+    let project = Project::start_with(&cli, shared_rules)?;
     let package = unpack("cairn-c", "linux-aarch64.tar.gz", project.path())?;
     project.generate("cpp", ["cases.hpp", "earlier.hpp"])?;
     // The driver's sources must be beside the generated headers.

@@ -1,5 +1,4 @@
-//! The packages for other platforms. `cargo xtask cross` builds them, and names them and the emulators
-//! in environment variables.
+//! Packages for other platforms. `cargo xtask cross` builds them and sets the variables used here.
 
 mod arm;
 mod macos;

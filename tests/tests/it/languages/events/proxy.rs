@@ -14,8 +14,8 @@ const BUDGETS: [u64; 4] = [1, 40_000, 700, 25_000];
 
 struct State {
     target: Option<SocketAddr>,
-    /// By kind, the position in [`BUDGETS`].
-    turns: [usize; 3],
+    /// Next index into [`BUDGETS`], by request kind.
+    budget_indexes: [usize; 3],
     cuts: [usize; 3],
 }
 
@@ -28,8 +28,8 @@ pub(super) struct Proxy {
 impl Proxy {
     pub(super) async fn start(target: SocketAddr) -> Result<Proxy> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        // The first subscription gets its response, which alone has `new_consumer`.
-        let state = State { target: Some(target), turns: [1, 0, 0], cuts: [0; 3] };
+        // Let the first subscription's response through, because only that response has `new_consumer`.
+        let state = State { target: Some(target), budget_indexes: [1, 0, 0], cuts: [0; 3] };
         let state = Arc::new(Mutex::new(state));
         let proxy =
             Proxy { url: format!("http://{}", listener.local_addr()?), state: state.clone() };
@@ -59,7 +59,7 @@ async fn forward(mut game: TcpStream, state: Arc<Mutex<State>>) -> Result<()> {
     let target = state.lock().unwrap().target.context("the agent is down")?;
     let mut agent = TcpStream::connect(target).await?;
     let budget = {
-        let turn = &mut state.lock().unwrap().turns[kind];
+        let turn = &mut state.lock().unwrap().budget_indexes[kind];
         BUDGETS[std::mem::replace(turn, (*turn + 1) % BUDGETS.len())]
     };
     game.set_nodelay(true)?;

@@ -1,4 +1,4 @@
-//! A request that a consumer has abandoned reaches the agent after its retry, and replaces the retry's session.
+//! A consumer's abandoned request reaches the agent after the retry, and replaces the retry's session.
 
 use std::net::SocketAddr;
 
