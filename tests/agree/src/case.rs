@@ -110,7 +110,7 @@ impl Case {
 
     /// Returns the number of rules generated, and the number that the compiler accepted.
     #[must_use]
-    pub fn acceptance(&self) -> (usize, usize) {
+    pub fn rule_counts(&self) -> (usize, usize) {
         (Draft::generated_count(self.seed), self.draft.rule_count())
     }
 

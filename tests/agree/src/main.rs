@@ -20,7 +20,6 @@ Usage: cargo xtask agree [options]
   --threads N      (default: the number of CPUs)
 ";
 
-/// Upper limit of `--programs`.
 const PROGRAMS_MAX: usize = 10_000_000;
 
 struct Options {
@@ -116,7 +115,7 @@ fn agree(options: &Options) -> Result<usize, String> {
                 println!("{shrunk}\n");
             }
         }
-        rules.fetch_add(cases.iter().map(|case| case.acceptance().1).sum(), Ordering::Relaxed);
+        rules.fetch_add(cases.iter().map(|case| case.rule_counts().1).sum(), Ordering::Relaxed);
         evaluations.fetch_add(cases.iter().map(Case::evaluations).sum(), Ordering::Relaxed);
         let programs = done.fetch_add(cases.len(), Ordering::Relaxed) + cases.len();
         let seconds = started.elapsed().as_secs();

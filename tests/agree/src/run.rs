@@ -88,7 +88,7 @@ pub fn shrink(
     let mut draft = case.draft.clone();
     let mut tries = 0;
     'again: loop {
-        for smaller in draft.smaller() {
+        for smaller in draft.shrink_candidates() {
             if smaller.size() >= draft.size() || tries == TRIES_MAX {
                 continue;
             }

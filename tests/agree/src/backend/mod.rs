@@ -75,7 +75,7 @@ impl Backend {
 }
 
 /// Finds a tool through an environment variable, or else on `PATH`.
-fn tool(variable: &str, name: &str, hint: &str) -> Result<PathBuf, String> {
+fn find_tool(variable: &str, name: &str, hint: &str) -> Result<PathBuf, String> {
     if let Some(path) = std::env::var_os(variable) {
         let path = PathBuf::from(path);
         let found = path.is_file() || on_path(&path).is_some();

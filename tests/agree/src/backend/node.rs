@@ -2,15 +2,14 @@
 
 use std::process::Command;
 
+use super::find_tool;
 use super::process::{outputs as decode, read, requests, run, temp_dir, write};
-use super::tool;
 use crate::case::{Case, Output};
 
-/// Source of the driver script.
-const MAIN: &str = include_str!("node_main.cjs");
+const DRIVER_SOURCE: &str = include_str!("node_main.cjs");
 
 pub(super) fn evaluate(cases: &[Case]) -> Result<Vec<Output>, String> {
-    let node = tool(
+    let node = find_tool(
         "CAIRN_NODE",
         "node",
         "`cargo xtask verify` fetches one below target/tools; or install Node 18 or newer, or set CAIRN_NODE to one",
@@ -26,7 +25,7 @@ pub(super) fn evaluate(cases: &[Case]) -> Result<Vec<Output>, String> {
     }
     write(dir.path(), "modules", &modules)?;
     write(dir.path(), "requests", &requests(cases))?;
-    write(dir.path(), "main.cjs", MAIN.as_bytes())?;
+    write(dir.path(), "main.cjs", DRIVER_SOURCE.as_bytes())?;
     run(Command::new(node).current_dir(dir.path()).arg("main.cjs"))?;
     decode(&read(dir.path(), "answers")?)
 }

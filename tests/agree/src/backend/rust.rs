@@ -6,18 +6,17 @@ use std::process::Command;
 
 use cairn_ruleset::emit;
 
+use super::find_tool;
 use super::process::{outputs as decode, read, requests, run, temp_dir, write};
-use super::tool;
 use crate::case::{Case, Output};
 
-/// Source of the driver.
-const MAIN: &str = include_str!("rust_main.rs.txt");
+const DRIVER_SOURCE: &str = include_str!("rust_main.rs.txt");
 
 pub(super) fn evaluate(cases: &[Case]) -> Result<Vec<Output>, String> {
-    let rustc = tool("RUSTC", "rustc", "it is part of the Rust toolchain")?;
+    let rustc = find_tool("RUSTC", "rustc", "it is part of the Rust toolchain")?;
     let dir = temp_dir()?;
     write(dir.path(), "fragments.rs", library(cases).as_bytes())?;
-    write(dir.path(), "main.rs", MAIN.as_bytes())?;
+    write(dir.path(), "main.rs", DRIVER_SOURCE.as_bytes())?;
     write(dir.path(), "requests", &requests(cases))?;
     let compile = |arguments: &[&str]| {
         let mut command = Command::new(&rustc);

@@ -1,6 +1,6 @@
 //! Random declarations and expressions, well typed and inside what interval analysis can prove.
 //!
-//! The bounds tracked here are coarser than the compiler's. [`super::Draft::choose`] drops any rule that the
+//! The bounds tracked here are coarser than the compiler's. [`super::Draft::of`] drops any rule that the
 //! compiler still rejects, and a test checks that this is rare.
 
 use cairn_ruleset::ir::{DECIMAL_ONE, INSTANT_MAX};
@@ -107,7 +107,7 @@ fn type_text(ty: Ty, min: i64, max: i64) -> String {
 const OVERRIDES: u64 = 1 << 32;
 const SCOPE: u64 = OVERRIDES + 1;
 /// Zone and shard names. No override uses the last name of each list.
-const FLEET: [(&str, [&str; 3]); 2] =
+const SCOPE_NAMES: [(&str, [&str; 3]); 2] =
     [("zone", ["eu-west", "us \"éast\"", "moon"]), ("shard", ["eu-west-7", "7", "none"])];
 
 /// Generates random overrides of a parameter, with distinct scopes.
@@ -119,7 +119,7 @@ fn overrides(rng: &mut Rng, ty: Ty, min: i64, max: i64) -> String {
         }
         text.push_str("  override {\n");
         // The zone and the shard are each either unset or one of two names.
-        for ((key, names), index) in FLEET.iter().zip([at % 3, at / 3]) {
+        for ((key, names), index) in SCOPE_NAMES.iter().zip([at % 3, at / 3]) {
             if let Some(name) = names.iter().take(index).next_back() {
                 text.push_str(&format!("    {key} = {name:?}\n"));
             }
@@ -133,7 +133,7 @@ fn overrides(rng: &mut Rng, ty: Ty, min: i64, max: i64) -> String {
 pub(super) fn scope(seed: u64) -> Scope {
     let mut rng = Rng::new(seed, SCOPE);
     let [zone, shard] =
-        FLEET.map(|(_, names)| (!rng.one_in(4)).then(|| (*rng.choose(&names)).to_owned()));
+        SCOPE_NAMES.map(|(_, names)| (!rng.one_in(4)).then(|| (*rng.choose(&names)).to_owned()));
     Scope { zone, shard }
 }
 
@@ -204,7 +204,7 @@ pub(super) fn draft(seed: u64) -> Draft {
     generator.conditions = conditions.len();
     let count = 1 + generator.rng.below(RULES.len());
     let rules = RULES.iter().take(count).map(|name| generator.rule(name, depth)).collect();
-    Draft { blocks, conditions, entries, style: seed, rules }
+    Draft { blocks, conditions, entries, loot_flags: seed, rules }
 }
 
 impl Generator {

@@ -23,7 +23,7 @@ pub(crate) struct Draft {
     /// Entries of the loot table that have a condition.
     entries: Vec<Node>,
     /// Bit flags for optional loot table features; see [`Draft::text`].
-    style: u64,
+    loot_flags: u64,
     rules: Vec<Rule>,
 }
 
@@ -38,14 +38,14 @@ impl Draft {
         let mut kept = Draft {
             conditions: Vec::new(),
             entries: Vec::new(),
-            style: draft.style,
+            loot_flags: draft.loot_flags,
             rules: Vec::new(),
             blocks: draft.blocks.clone(),
         };
         for condition in &draft.conditions {
             kept.conditions.push(condition.clone());
             // A condition is checked where it is used.
-            kept.rules.push(Rule::user_of(condition.0));
+            kept.rules.push(Rule::with_condition(condition.0));
             if kept.compile().is_none() {
                 kept.conditions.pop();
             }
@@ -53,7 +53,7 @@ impl Draft {
         }
         for entry in &draft.entries {
             kept.entries.push(entry.clone());
-            kept.rules.push(Rule::user_of_loot());
+            kept.rules.push(Rule::with_loot_roll());
             if kept.compile().is_none() {
                 kept.entries.pop();
             }
@@ -70,7 +70,7 @@ impl Draft {
             }
         }
         if kept.rules.is_empty() {
-            kept.rules.push(Rule::plain());
+            kept.rules.push(Rule::minimal());
         }
         let program = kept.compile().unwrap_or_else(|| {
             panic!(
@@ -86,9 +86,10 @@ impl Draft {
     /// and therefore different random draws. Returns `None` if there are no such rules or they do not fit.
     pub(crate) fn wide(seed: u64, count: usize) -> Option<(Draft, Program)> {
         let (mut draft, _) = Draft::of(seed);
-        let own: Vec<Rule> = draft.rules.iter().filter(|rule| rule.on == "kill").cloned().collect();
+        let trigger_rules: Vec<Rule> =
+            draft.rules.iter().filter(|rule| rule.on == "kill").cloned().collect();
         draft.rules.clear();
-        for (number, rule) in own.iter().cycle().take(count).enumerate() {
+        for (number, rule) in trigger_rules.iter().cycle().take(count).enumerate() {
             // The compiler rejects names that look alike, so use visually distinct letters.
             let letter =
                 |shift: u32| ["a", "b", "c", "d", "e", "f", "g", "h"][(number >> shift) & 7];
@@ -126,7 +127,6 @@ impl Draft {
         format!("{:?}", lang::check(&[self.source()]).diagnostics)
     }
 
-    /// Renders the draft as source text.
     pub(crate) fn text(&self) -> String {
         let mut text = String::new();
         for block in &self.blocks {
@@ -136,7 +136,7 @@ impl Draft {
         for (name, when) in &self.conditions {
             let _ = writeln!(text, "condition \"{name}\" {{ when = {} }}", when.text());
         }
-        let has = |bit: u64| self.style >> bit & 1 == 1;
+        let has = |bit: u64| self.loot_flags >> bit & 1 == 1;
         text.push_str("loot_table \"rare\" {\n");
         if has(0) {
             text.push_str("  rolls = [1, 3]\n");
@@ -146,7 +146,7 @@ impl Draft {
             text.push_str("  entry \"copper\" { weight = 40 }\n");
         }
         if has(5) {
-            let (above, below) = (1 + self.style % 3, 3 + self.style % 126);
+            let (above, below) = (1 + self.loot_flags % 3, 3 + self.loot_flags % 126);
             let _ = writeln!(text, "  entry \"card\" {{ chance = {above} / {below} }}");
             text.push_str("  pity \"card\" { after = 7 }\n");
         }
@@ -190,15 +190,15 @@ impl Draft {
     }
 
     /// Returns shrink candidates, largest reduction first. Not all of them compile.
-    pub(crate) fn smaller(&self) -> Vec<Draft> {
+    pub(crate) fn shrink_candidates(&self) -> Vec<Draft> {
         let mut found = Vec::new();
         let mut with = |change: &dyn Fn(&mut Draft)| {
             let mut copy = self.clone();
             change(&mut copy);
             found.push(copy);
         };
-        if self.style != 0 {
-            with(&|draft| draft.style = 0);
+        if self.loot_flags != 0 {
+            with(&|draft| draft.loot_flags = 0);
         }
         for index in 0..self.rules.len() {
             with(&|draft| {
@@ -216,17 +216,17 @@ impl Draft {
             });
         }
         for (index, rule) in self.rules.iter().enumerate() {
-            for shrunk in rule.smaller() {
+            for shrunk in rule.shrink_candidates() {
                 with(&|draft| draft.rules[index] = shrunk.clone());
             }
         }
         for (index, (_, when)) in self.conditions.iter().enumerate() {
-            for shrunk in when.smaller() {
+            for shrunk in when.shrink_candidates() {
                 with(&|draft| draft.conditions[index].1 = shrunk.clone());
             }
         }
         for (index, when) in self.entries.iter().enumerate() {
-            for shrunk in when.smaller() {
+            for shrunk in when.shrink_candidates() {
                 with(&|draft| draft.entries[index] = shrunk.clone());
             }
         }

@@ -142,14 +142,14 @@ impl Node {
     }
 
     /// Returns shrink candidates of the same type, each with one node replaced by one of its operands.
-    pub(super) fn smaller(&self) -> Vec<Node> {
+    pub(super) fn shrink_candidates(&self) -> Vec<Node> {
         let mut found: Vec<Node> =
             self.children().into_iter().filter(|child| child.ty == self.ty).cloned().collect();
         if self.ty == Ty::Bool && !matches!(self.kind, Kind::Leaf(_)) {
             found.extend(self.children().into_iter().filter(|c| c.ty == Ty::Bool).cloned());
         }
         for (index, child) in self.children().into_iter().enumerate() {
-            for shrunk in child.smaller() {
+            for shrunk in child.shrink_candidates() {
                 let mut copy = self.clone();
                 if let Some(slot) = copy.children_mut().into_iter().nth(index) {
                     *slot = shrunk;

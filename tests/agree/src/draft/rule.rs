@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::node::{Node, Ty};
 
 /// Names of payload values; the compiler refuses names that look alike.
-const VALUES: [&str; 4] = ["alpha", "bravo", "charlie", "delta"];
+const VALUE_NAMES: [&str; 4] = ["alpha", "bravo", "charlie", "delta"];
 
 /// An `emit` or `broadcast` block.
 #[derive(Clone, Debug)]
@@ -16,7 +16,6 @@ pub(super) struct Emit {
     pub(super) values: Vec<Node>,
 }
 
-/// `rule "name" { … }`.
 #[derive(Clone, Debug)]
 pub(super) struct Rule {
     pub(super) name: String,
@@ -28,23 +27,22 @@ pub(super) struct Rule {
 
 impl Rule {
     /// A minimal rule that always compiles.
-    pub(super) fn plain() -> Rule {
+    pub(super) fn minimal() -> Rule {
         let emit = Emit { broadcast: false, loot: None, values: Vec::new() };
         let outcomes = vec![emit];
         Rule { name: "plain".into(), on: "kill", when: None, outcomes, strict: false }
     }
 
-    /// A rule that uses a named condition.
-    pub(super) fn user_of(condition: &str) -> Rule {
+    pub(super) fn with_condition(condition: &str) -> Rule {
         let when = Node::leaf(Ty::Bool, format!("condition.{condition}"), 0, 1);
-        Rule { when: Some(when), ..Rule::plain() }
+        Rule { when: Some(when), ..Rule::minimal() }
     }
 
     /// A rule that rolls the table with conditional entries.
-    pub(super) fn user_of_loot() -> Rule {
+    pub(super) fn with_loot_roll() -> Rule {
         let count = Node::leaf(Ty::Int, "1", 1, 1);
         let emit = Emit { broadcast: false, loot: Some(("rare", count)), values: Vec::new() };
-        Rule { outcomes: vec![emit], ..Rule::plain() }
+        Rule { outcomes: vec![emit], ..Rule::minimal() }
     }
 
     pub(super) fn write(&self, text: &mut String) {
@@ -54,12 +52,12 @@ impl Rule {
         }
         for (index, outcome) in self.outcomes.iter().enumerate() {
             let keyword = if outcome.broadcast { "broadcast" } else { "emit" };
-            let label = VALUES.get(index).unwrap_or(&"other");
+            let label = VALUE_NAMES.get(index).unwrap_or(&"other");
             let _ = writeln!(text, "  {keyword} \"out.{label}\" {{");
             if let Some((table, count)) = &outcome.loot {
                 let _ = writeln!(text, "    table = {table}\n    count = {}", count.text());
             }
-            for (name, value) in VALUES.iter().zip(&outcome.values) {
+            for (name, value) in VALUE_NAMES.iter().zip(&outcome.values) {
                 let _ = writeln!(text, "    {name} = {}", value.text());
             }
             text.push_str("  }\n");
@@ -87,7 +85,7 @@ impl Rule {
         1 + self.outcomes.len() + nodes
     }
 
-    pub(super) fn smaller(&self) -> Vec<Rule> {
+    pub(super) fn shrink_candidates(&self) -> Vec<Rule> {
         let mut found = Vec::new();
         let mut with = |change: &dyn Fn(&mut Rule)| {
             let mut copy = self.clone();
@@ -112,11 +110,11 @@ impl Rule {
                 });
             }
         }
-        for shrunk in self.when.iter().flat_map(Node::smaller) {
+        for shrunk in self.when.iter().flat_map(Node::shrink_candidates) {
             with(&|rule| rule.when = Some(shrunk.clone()));
         }
         for (at, outcome) in self.outcomes.iter().enumerate() {
-            for shrunk in outcome.loot.iter().flat_map(|(_, count)| count.smaller()) {
+            for shrunk in outcome.loot.iter().flat_map(|(_, count)| count.shrink_candidates()) {
                 with(&|rule| {
                     if let Some((_, count)) = &mut rule.outcomes[at].loot {
                         *count = shrunk.clone();
@@ -124,7 +122,7 @@ impl Rule {
                 });
             }
             for (value, node) in outcome.values.iter().enumerate() {
-                for shrunk in node.smaller() {
+                for shrunk in node.shrink_candidates() {
                     with(&|rule| rule.outcomes[at].values[value] = shrunk.clone());
                 }
             }

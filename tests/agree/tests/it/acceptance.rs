@@ -9,7 +9,7 @@ use cairn_ruleset::ir::{BinaryOp, Expr, Program, Type};
 fn most_rules_are_accepted() {
     let (mut generated, mut kept) = (0, 0);
     for seed in 0..200 {
-        let (all, accepted) = Case::new(seed, 0).acceptance();
+        let (all, accepted) = Case::new(seed, 0).rule_counts();
         generated += all;
         kept += accepted;
     }

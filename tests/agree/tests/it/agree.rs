@@ -5,7 +5,7 @@
 use cairn_agree::{Backend, Case, compare, shrink};
 
 /// Panics with a shrunk case if `backend` differs from the reference interpreter.
-fn agree(backend: Backend, cases: &[Case]) {
+fn assert_agrees(backend: Backend, cases: &[Case]) {
     let mut found = compare(backend, cases).unwrap_or_else(|error| panic!("{error}"));
     let Some(first) = found.pop() else { return };
     let case = cases.iter().find(|case| case.seed == first.seed).expect("a known seed");
@@ -24,8 +24,8 @@ fn two_hundred_programs_agree() {
         for seeds in [0..100, 100..200] {
             scope.spawn(move || {
                 let cases = cases(seeds);
-                agree(Backend::Wasmtime, &cases);
-                agree(Backend::Rust, &cases);
+                assert_agrees(Backend::Wasmtime, &cases);
+                assert_agrees(Backend::Rust, &cases);
             });
         }
     });
@@ -34,12 +34,12 @@ fn two_hundred_programs_agree() {
 #[test]
 #[ignore = "needs node"]
 fn node_agrees_with_reference() {
-    agree(Backend::Node, &cases(0..200));
+    assert_agrees(Backend::Node, &cases(0..200));
 }
 
 #[test]
 fn opcode_interpreter_agrees_with_reference() {
-    agree(Backend::Opcodes, &cases(0..200));
+    assert_agrees(Backend::Opcodes, &cases(0..200));
 }
 
 /// Returns cases with 130 rules in one fragment, which span three words of the fired-rule bit set.
@@ -60,12 +60,12 @@ fn wide_cases() -> Vec<Case> {
 fn every_word_of_the_bit_set_agrees() {
     let cases = wide_cases();
     for backend in Backend::ALL.into_iter().filter(|backend| *backend != Backend::Node) {
-        agree(backend, &cases);
+        assert_agrees(backend, &cases);
     }
 }
 
 #[test]
 #[ignore = "needs node"]
 fn every_word_of_the_bit_set_agrees_in_node() {
-    agree(Backend::Node, &wide_cases());
+    assert_agrees(Backend::Node, &wide_cases());
 }

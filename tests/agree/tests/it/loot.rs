@@ -1,4 +1,4 @@
-//! Back ends compute a roll's count and eligible entries; hosts roll it from one of three copies of the tables.
+//! The program, its image and the SDK each hold a copy of the loot tables, and must roll the same drops.
 
 use cairn_agree::Case;
 use cairn_ruleset::loot::{self, Roll};
@@ -27,11 +27,16 @@ fn program_image_and_sdk_roll_same_drops() {
             };
             let roll =
                 Roll { table, count: 3, seed, rule_hash: program, draw_base: 0, masks: &masks };
-            let (mut expected, mut of_image, mut of_sdk) = (Vec::new(), Vec::new(), Vec::new());
+            let (mut expected, mut from_image, mut from_sdk) = (Vec::new(), Vec::new(), Vec::new());
             loot::roll(tables, &roll, misses.counts_mut(), &mut expected).unwrap();
-            loot::roll(version.image(), &roll, mapped.counts_mut(), &mut of_image).unwrap();
-            version.roll_with(&roll, &mut pity, &mut of_sdk).unwrap();
-            assert_eq!([&of_image, &of_sdk], [&expected; 2], "seed {seed} of\n{}", case.source());
+            loot::roll(version.image(), &roll, mapped.counts_mut(), &mut from_image).unwrap();
+            version.roll_with(&roll, &mut pity, &mut from_sdk).unwrap();
+            assert_eq!(
+                [&from_image, &from_sdk],
+                [&expected; 2],
+                "seed {seed} of\n{}",
+                case.source()
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The integration tests, in one binary because each additional binary links all dependencies again.
+//! The integration tests, in one binary to save link time.
 
 mod acceptance;
 mod agree;

@@ -1,5 +1,4 @@
-//! Mutation tests: seeded miscompilations are detected in every back end, shrunk, and reported with a command
-//! that reproduces them.
+//! Seeded miscompilations are detected in every back end, shrunk, and reported reproducibly.
 
 use cairn_agree::{Backend, Case, compare, shrink};
 use cairn_ruleset::ir::{BinaryOp as B, Expr, Program};
