@@ -6,8 +6,7 @@ use std::process::Command;
 use crate::step::{cargo, root, run, tee};
 use crate::{bench_table, tools};
 
-/// The comparison with other rule engines. Not run by default, because building those takes longer than
-/// everything else together.
+/// The comparison with other rule engines. Not run by default, because they are slow to build.
 const BASELINES: &str = "rivals";
 /// The section of the comparison that runs the real binary.
 const SIM: &str = "sim";
@@ -38,7 +37,7 @@ const LONG_RUNS: [(&str, &str); 6] = [
     ("agree", "agree --programs 20000"),
 ];
 
-/// Runs the named benchmarks, or the default set. `baselines` and `spread` take section names as arguments.
+/// Runs the named benchmarks, or the default set. `rivals` and `spread` take section names as arguments.
 pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     match names.split_first() {
         Some((first, sections)) if first == BASELINES => return baselines(sections),

@@ -12,7 +12,7 @@ use crate::workspace::{self, Crate};
 use crate::{changes, lint, tools};
 
 /// Files and directories in the workspace root that apply to every crate.
-const SHARED: [&str; 6] =
+const SHARED_FILES: [&str; 6] =
     ["Cargo.toml", "Cargo.lock", ".cargo", ".config", "clippy.toml", "rustfmt.toml"];
 
 /// Checks the crates that changed since `revision`, or those of [`changes::latest`].
@@ -22,12 +22,12 @@ pub(crate) fn check(revision: Option<&str>) -> Result<(), String> {
         None => changes::latest(&root())?,
     };
     let crates = workspace::crates()?;
-    let Affected { names, outside } = affected(&crates, &changes.files);
-    if let Some(first) = outside.first() {
+    let Affected { names, unowned } = affected(&crates, &changes.files);
+    if let Some(first) = unowned.first() {
         eprintln!(
             "check: no crate contains {} of the changed files, such as {}; \
              `cargo xtask verify` tests them",
-            outside.len(),
+            unowned.len(),
             first.display()
         );
     }
@@ -52,20 +52,20 @@ struct Affected<'a> {
     /// The crates to check.
     names: BTreeSet<&'a str>,
     /// Changed files that belong to no crate.
-    outside: Vec<&'a Path>,
+    unowned: Vec<&'a Path>,
 }
 
 fn affected<'a>(crates: &'a [Crate], files: &'a BTreeSet<PathBuf>) -> Affected<'a> {
-    let mut affected = Affected { names: BTreeSet::new(), outside: Vec::new() };
+    let mut affected = Affected { names: BTreeSet::new(), unowned: Vec::new() };
     for file in files {
         // Crates nest: the innermost one owns the file.
         let owners = crates.iter().filter(|member| file.starts_with(&member.directory));
         match owners.max_by_key(|member| member.directory.components().count()) {
             Some(owner) => affected.names.extend([owner.name.as_str()]),
-            None if SHARED.iter().any(|shared| file.starts_with(shared)) => {
+            None if SHARED_FILES.iter().any(|shared| file.starts_with(shared)) => {
                 affected.names.extend(crates.iter().map(|member| member.name.as_str()));
             }
-            None => affected.outside.push(file),
+            None => affected.unowned.push(file),
         }
     }
     affected
@@ -86,7 +86,7 @@ mod tests {
         let files = files.iter().map(PathBuf::from).collect();
         let affected = affected(&crates, &files);
         assert_eq!(Vec::from_iter(affected.names), names);
-        assert_eq!(affected.outside.len(), outside_count);
+        assert_eq!(affected.unowned.len(), outside_count);
     }
 
     #[test]

@@ -7,10 +7,10 @@ use crate::fetch::{tools_dir, unpack_debian};
 use crate::step::{root, run};
 use crate::target::Target;
 use crate::toolchain;
-use crate::tools::launchers;
+use crate::tools::write_launchers;
 
 /// Unpacks Debian packages once, and returns their root. [`unpack_debian`] explains `parts`.
-fn unpacked(folder: &str, packages: &str, parts: &[&str]) -> Result<PathBuf, String> {
+fn ensure_unpacked(folder: &str, packages: &str, parts: &[&str]) -> Result<PathBuf, String> {
     let into = tools_dir().join(folder);
     // Written last, so that an interrupted download is repeated.
     let stamp = into.join("installed");
@@ -26,13 +26,13 @@ fn unpacked(folder: &str, packages: &str, parts: &[&str]) -> Result<PathBuf, Str
 pub(crate) fn linux_root(target: Target) -> Result<PathBuf, String> {
     let arch = target.debian_arch();
     let packages = format!("libc6-{arch}-cross libgcc-s1-{arch}-cross");
-    let root = unpacked(&format!("libc-{arch}"), &packages, &[])?;
+    let root = ensure_unpacked(&format!("libc-{arch}"), &packages, &[])?;
     Ok(root.join(format!("usr/{}-linux-gnu", target.arch)))
 }
 
 /// The user-mode emulator for a Linux target.
 pub(crate) fn qemu(target: Target) -> Result<PathBuf, String> {
-    let root = unpacked("qemu", "qemu-user-static", &["qemu"])?;
+    let root = ensure_unpacked("qemu", "qemu-user-static", &["qemu"])?;
     Ok(root.join(format!("usr/bin/qemu-{}-static", target.arch)))
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Wine {
 impl Wine {
     /// Starts the server, and creates the prefix if it is missing.
     pub(crate) fn start() -> Result<Wine, String> {
-        let into = unpacked("wine", "wine64", &["wine", "mingw"])?;
+        let into = ensure_unpacked("wine", "wine64", &["wine", "mingw"])?;
         let at = into.display();
         let launcher = |program: &str| {
             format!(
@@ -66,7 +66,10 @@ impl Wine {
             )
         };
         let (bin, system) = (into.join("launchers"), into.join("prefix/drive_c/windows/system32"));
-        launchers(&bin, &[("wine", launcher("wine64")), ("wineserver", launcher("wineserver64"))])?;
+        write_launchers(
+            &bin,
+            &[("wine", launcher("wine64")), ("wineserver", launcher("wineserver64"))],
+        )?;
         // The package's installation script would provide this library.
         let zlib = into.join("usr/x86_64-w64-mingw32/lib/zlib1.dll");
         std::fs::create_dir_all(&system)

@@ -1,7 +1,7 @@
 //! The ignored tests of the repository, classified by the reason in their `#[ignore]` attribute.
 //!
-//! `verify` runs every test and subtracts the ones that it must leave out. A test that this scan
-//! misses therefore runs, and a reason that fits no class is an error.
+//! `verify` runs all tests except those that it excludes by name, so a test that this scan misses still runs.
+//! An unrecognized reason is an error.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ pub(crate) enum Class {
 }
 
 impl Class {
-    fn of(reason: &str) -> Option<Class> {
+    fn from_reason(reason: &str) -> Option<Class> {
         let (first, rest) = reason.split_once(' ')?;
         match first {
             "needs" if rest.contains("cgroup v1") => Some(Class::Pods),
@@ -38,7 +38,6 @@ impl Class {
     }
 }
 
-/// An ignored test.
 #[derive(Debug)]
 pub(crate) struct Test {
     pub(crate) name: String,
@@ -84,7 +83,7 @@ fn scan(sources: &[(PathBuf, String)]) -> Result<Vec<Test>, String> {
         while let Some(attribute) = lines.find(|line| line.starts_with("#[ignore")) {
             let name = lines.find_map(function_name).unwrap_or_default().to_owned();
             let reason = attribute.split('"').nth(1).unwrap_or_default().to_owned();
-            let class = Class::of(&reason).ok_or_else(|| {
+            let class = Class::from_reason(&reason).ok_or_else(|| {
                 format!(
                     "{}: the reason for ignoring `{name}` must begin with `needs`, `slow:`, \
                      `long:`, `cross:` or `writes`; see CONTRIBUTING.md",
@@ -116,7 +115,7 @@ fn function_name(line: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn scanned(text: &str) -> Result<Vec<Test>, String> {
+    fn scan_text(text: &str) -> Result<Vec<Test>, String> {
         scan(&[("a.rs".into(), text.to_owned())])
     }
 
@@ -134,7 +133,7 @@ mod tests {
             ("writes the header", Class::Writes),
         ] {
             let text = format!("  #[ignore = \"{reason}\"]\n  #[tokio::test]\n  async fn a() {{}}");
-            let tests = scanned(&text).unwrap();
+            let tests = scan_text(&text).unwrap();
             assert_eq!((tests.len(), tests[0].name.as_str(), tests[0].class), (1, "a", class));
         }
     }
@@ -142,14 +141,14 @@ mod tests {
     #[test]
     fn a_missing_or_unknown_reason_is_an_error() {
         for attribute in ["#[ignore]", "#[ignore = \"flaky for now\"]"] {
-            let error = scanned(&format!("{attribute}\nfn a() {{}}")).unwrap_err();
+            let error = scan_text(&format!("{attribute}\nfn a() {{}}")).unwrap_err();
             assert!(error.starts_with("a.rs: the reason for ignoring `a`"), "{error}");
         }
     }
 
     #[test]
     fn excluded_test_name_must_be_unique() {
-        let error = scanned("#[ignore = \"long: a month\"]\nfn a() {}\nfn a() {}").unwrap_err();
+        let error = scan_text("#[ignore = \"long: a month\"]\nfn a() {}\nfn a() {}").unwrap_err();
         assert!(error.contains("must be unique"), "{error}");
     }
 

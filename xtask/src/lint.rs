@@ -8,13 +8,13 @@ use crate::step::{cargo, root, run, target_dir};
 use crate::tools;
 
 /// The separate workspaces, with the compiler flags that they need.
-const SEPARATE: [(&str, &str); 2] =
+const SEPARATE_WORKSPACES: [(&str, &str); 2] =
     [("tests/fuzz/Cargo.toml", "--cfg=fuzzing"), ("tests/rivals/Cargo.toml", "")];
 
 /// Runs rustfmt on everything, with these flags.
 pub(crate) fn format(flags: &[&str]) -> Result<(), String> {
     run("format", cargo().args(["fmt", "--all"]).args(flags))?;
-    for (manifest, _) in SEPARATE {
+    for (manifest, _) in SEPARATE_WORKSPACES {
         run("format", cargo().args(["fmt", "--manifest-path", manifest]).args(flags))?;
     }
     Ok(())
@@ -31,7 +31,7 @@ pub(crate) fn clippy() -> Result<(), String> {
 /// # Errors
 /// If one does not compile, or its lock file is out of date.
 pub(crate) fn separate_workspaces() -> Result<(), String> {
-    for (manifest, flags) in SEPARATE {
+    for (manifest, flags) in SEPARATE_WORKSPACES {
         let mut check = cargo();
         check.args(["check", "--workspace", "--all-targets", "--locked"]);
         check.args(["--manifest-path", manifest]).env("RUSTFLAGS", flags);

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::fetch::conda;
-use crate::tools::launchers;
+use crate::tools::write_launchers;
 
 /// The home directory of a JDK 22 or later: `CAIRN_JDK`, or fetched.
 pub(crate) fn jdk() -> Result<PathBuf, String> {
@@ -32,7 +32,7 @@ pub(crate) fn dotnet() -> Result<PathBuf, String> {
              export MSBUILDDISABLENODEREUSE=1 UseSharedCompilation=false\n\
              exec \"$DOTNET_ROOT/dotnet\" \"$@\""
         );
-        launchers(&bin, &[("dotnet", script)])?;
+        write_launchers(&bin, &[("dotnet", script)])?;
     }
     Ok(bin.join("dotnet"))
 }

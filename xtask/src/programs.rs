@@ -6,7 +6,7 @@ use crate::tools::{self, Programs};
 use crate::{kube, managed};
 
 /// Programs that are not fetched, each with the Debian package that has it.
-const SYSTEM: [(&str, &str); 7] = [
+const SYSTEM_PROGRAMS: [(&str, &str); 7] = [
     ("c++", "g++"),
     ("git", "git"),
     ("gzip", "gzip"),
@@ -16,8 +16,8 @@ const SYSTEM: [(&str, &str); 7] = [
     ("tar", "tar"),
 ];
 
-/// Like [`SYSTEM`], for the tests that need root.
-const SYSTEM_FOR_ROOT: [(&str, &str); 5] = [
+/// Like [`SYSTEM_PROGRAMS`], for the tests that need root.
+const ROOT_PROGRAMS: [(&str, &str); 5] = [
     ("ip", "iproute2"),
     ("openssl", "openssl"),
     ("mount", "mount"),
@@ -34,10 +34,9 @@ const NPM: [(&str, &str); 4] = [
     ("node-package", "sdk/node"),
 ];
 
-/// Fetches the missing test dependencies, including Python and npm packages. Returns the programs by
-/// environment variable.
+/// Fetches missing test programs and packages. Returns the programs by environment variable.
 pub(crate) fn fetch() -> Result<Programs, String> {
-    require(SYSTEM.iter().chain(SYSTEM_FOR_ROOT.iter().filter(|_| is_root())))?;
+    require(SYSTEM_PROGRAMS.iter().chain(ROOT_PROGRAMS.iter().filter(|_| is_root())))?;
     let [mcs, mono] = tools::mono()?;
 
     let [lua, _] = tools::lua()?;

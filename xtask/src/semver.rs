@@ -45,8 +45,7 @@ fn rustdoc_json(source: &Path, public: &[Crate], name: &str) -> Result<PathBuf, 
         command.args(public.iter().flat_map(|member| ["--package", &member.name]));
         command
     };
-    // The trees share a build directory for their dependencies, but Cargo would confuse their workspace
-    // crates.
+    // The trees share a build directory, and Cargo would confuse their workspace crates.
     run("clean", &mut in_source("clean"))?;
     let flags = "-Zunstable-options --output-format=json --document-private-items \
                  --document-hidden-items --cap-lints=allow";

@@ -31,8 +31,7 @@ pub(crate) fn agree(args: &[String]) -> Result<(), String> {
     )
 }
 
-/// Writes the golden corpus for the current bundle format. Fails if the corpus exists, since it must never be
-/// regenerated.
+/// Writes the golden corpus of the current bundle format. Refuses to overwrite an existing one.
 pub(crate) fn golden() -> Result<(), String> {
     let test = ["--exact", "golden::write_the_current_format", "--ignored"];
     let mut command = cargo();

@@ -87,7 +87,7 @@ impl Target {
         File::open(file)
             .and_then(|file| file.take(4096).read_to_end(&mut header))
             .map_err(|error| format!("cannot read {name}: {error}"))?;
-        match Target::of(&header) {
+        match Target::from_header(&header) {
             Some(found) if found == self => Ok(()),
             Some(Target { triple, .. }) => Err(format!(
                 "{name} is built for {triple}, not for {}; pass --target {triple}",
@@ -98,7 +98,7 @@ impl Target {
     }
 
     /// Reads the machine type from an ELF, Mach-O or PE header.
-    fn of(header: &[u8]) -> Option<Target> {
+    fn from_header(header: &[u8]) -> Option<Target> {
         match header {
             [0x7f, b'E', b'L', b'F', ..] => match header.get(18..20)? {
                 [62, 0] => Some(Target::LINUX_X86),
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn truncated_headers_and_scripts_have_no_target() {
         for header in [&b""[..], b"\x7fELF", b"MZ", &b"MZ".repeat(40), b"#!/bin/sh\n"] {
-            assert_eq!(Target::of(header), None);
+            assert_eq!(Target::from_header(header), None);
         }
     }
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 use crate::fetch::{conda, tools_dir};
 use crate::step::{cargo, in_workspace, root, run, text};
 use crate::target::{GLIBC, Os, Target};
-use crate::tools::{self, launchers};
+use crate::tools::{self, write_launchers};
 
 /// Cargo arguments for the shipped crates: the binary and the C library, and through them the Rust SDK.
 pub(crate) const PRODUCT: [&str; 4] = ["-p", "cairn", "-p", "cairn-c"];
@@ -66,7 +66,7 @@ pub(crate) fn zig() -> Result<PathBuf, String> {
         "ZIG_GLOBAL_CACHE_DIR='{at}/cache' ZIG_LOCAL_CACHE_DIR='{at}/cache' \
          exec '{at}/ziglang/zig' \"$@\""
     );
-    launchers(&zig.join("bin"), &[("zig", script)])?;
+    write_launchers(&zig.join("bin"), &[("zig", script)])?;
     Ok(zig.join("bin/zig"))
 }
 
@@ -90,7 +90,7 @@ pub(crate) fn check_windows() -> Result<(), String> {
     // only expect the archive to exist.
     let bin = tools_dir().join("type-check");
     let archiver = "for word; do case $word in *.a) : > \"${word#-out:}\";; esac; done";
-    launchers(&bin, &[("empty-archive", archiver.to_owned())])?;
+    write_launchers(&bin, &[("empty-archive", archiver.to_owned())])?;
     check
         .env("CC_x86_64_pc_windows_msvc", "true")
         .env("AR_x86_64_pc_windows_msvc", bin.join("empty-archive"));
@@ -127,6 +127,6 @@ fn rustc_with(package: &str, triple: &str) -> Result<PathBuf, String> {
         .map_err(|error| format!("cannot create {}: {error}", host.display()))?;
     let real = sysroot()?.join("bin/rustc");
     let script = format!("exec '{}' --sysroot '{}' \"$@\"", real.display(), prefix.display());
-    launchers(&prefix.join("bin"), &[("rustc", script)])?;
+    write_launchers(&prefix.join("bin"), &[("rustc", script)])?;
     Ok(prefix.join("bin/rustc"))
 }

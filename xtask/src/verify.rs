@@ -66,7 +66,7 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
             documentation()
         });
         let tested = run("tests", &mut current);
-        // If no binary arrives, the thread has the error.
+        // If no binary arrives, joining the background thread reports the error.
         let upgraded = previous
             .recv()
             .map_or(Ok(()), |binary| run("upgrade tests", upgrades.env(PREVIOUS.variable, binary)));
@@ -112,7 +112,7 @@ fn lower_priority() -> Result<(), String> {
     let Ok(thread) = std::fs::read_link("/proc/thread-self") else { return Ok(()) };
     let set =
         |tool, flags: [&str; 3]| output(Command::new(tool).args(flags).args(thread.file_name()));
-    // The agents of chaos scenarios run at nice 19, and must still come first.
+    // Yield even to the agents of chaos scenarios, which run at nice 19.
     set("chrt", ["--idle", "--pid", "0"]).or_else(|_| set("renice", ["-n", "19", "-p"])).map(drop)
 }
 
@@ -137,8 +137,7 @@ fn documentation() -> Result<(), String> {
     run("documentation", doc.env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-/// Returns the directory in which each simulation test records its node-hours; see
-/// `chaos/tests/it/node_hours.rs`.
+/// Returns the directory that `chaos/tests/it/node_hours.rs` writes to.
 fn simulated_dir() -> PathBuf {
     root().join("target/tmp/simulated")
 }

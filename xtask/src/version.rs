@@ -8,7 +8,7 @@ use crate::step::{cargo, root, run};
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file that holds the number, with the text around it. `{}` stands for the number.
-const COPIES: [(&str, &[&str]); 16] = [
+const VERSIONED_FILES: [(&str, &[&str]); 16] = [
     ("Cargo.toml", &["\nversion = \"{}\"", "{ version = \"{}\", path"]),
     ("helm/cairn/Chart.yaml", &["\nversion: {}\n", "appVersion: {}\n"]),
     ("helm/game/Chart.yaml", &["\nversion: {}\n", "    version: {}\n"]),
@@ -39,7 +39,7 @@ const WORKSPACES: [&str; 3] = ["Cargo.toml", "tests/fuzz/Cargo.toml", "tests/riv
 /// If `new` is not `MAJOR.MINOR.PATCH` or a file lacks the current number; nothing is written then.
 pub(crate) fn set(new: &str) -> Result<(), String> {
     check(new)?;
-    for (file, text) in rewritten(new)? {
+    for (file, text) in rewrite_files(new)? {
         fs::write(root().join(file), text).map_err(|error| format!("{file}: {error}"))?;
     }
     WORKSPACES.into_iter().try_for_each(|manifest| {
@@ -58,7 +58,7 @@ fn check(version: &str) -> Result<(), String> {
 }
 
 /// The text of each file with `new` in place of the current number.
-fn rewritten(new: &str) -> Result<Vec<(&'static str, String)>, String> {
+fn rewrite_files(new: &str) -> Result<Vec<(&'static str, String)>, String> {
     let rewrite = |(file, patterns): (&'static str, &[&str])| {
         let read = fs::read_to_string(root().join(file));
         let mut text = read.map_err(|error| format!("{file}: {error}"))?;
@@ -74,7 +74,7 @@ fn rewritten(new: &str) -> Result<Vec<(&'static str, String)>, String> {
         }
         Ok((file, text))
     };
-    COPIES.into_iter().map(rewrite).collect()
+    VERSIONED_FILES.into_iter().map(rewrite).collect()
 }
 
 #[cfg(test)]
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn every_copy_holds_the_workspace_version() {
-        for (file, text) in rewritten("98.76.54").unwrap() {
+        for (file, text) in rewrite_files("98.76.54").unwrap() {
             assert!(text.contains("98.76.54"), "{file}");
         }
     }

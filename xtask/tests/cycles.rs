@@ -100,7 +100,7 @@ fn module_graph(source: &Path) -> Graph {
     let root = ["lib.rs", "main.rs", "mod.rs"].map(|name| source.join(name));
     let root = root.iter().find(|path| path.exists()).expect("a crate root");
     let tokens = without_tests(read(root));
-    let mut scanner = Scanner { names: exported(&tokens), graph: Graph::new() };
+    let mut scanner = Scanner { names: root_exports(&tokens), graph: Graph::new() };
     for (at, pair) in tokens.windows(2).enumerate() {
         if let Some(module) = ident(&pair[1]).filter(|_| is_ident(&pair[0], "mod")) {
             scanner.module(&module, source, &module, &tokens[..at], 1);
@@ -160,7 +160,7 @@ fn path_attributes(before: &[TokenTree]) -> Vec<String> {
 }
 
 /// Maps each name at the crate root to the module that defines it.
-fn exported(tokens: &[TokenTree]) -> BTreeMap<String, String> {
+fn root_exports(tokens: &[TokenTree]) -> BTreeMap<String, String> {
     let modules = modules(tokens);
     let mut names = BTreeMap::new();
     for (at, _) in tokens.iter().enumerate().filter(|(_, token)| is_ident(token, "use")) {
@@ -208,8 +208,7 @@ struct Scanner {
 }
 
 impl Scanner {
-    /// Scans a module's file and its submodules. `top` is the enclosing top-level module, which has a `depth`
-    /// of 1.
+    /// Scans a module and its submodules. `top` is the enclosing top-level module, at `depth` 1.
     fn module(&mut self, top: &str, folder: &Path, name: &str, before: &[TokenTree], depth: usize) {
         let variants = path_attributes(before);
         for path in variants.iter().map(|variant| folder.join(variant)) {

@@ -37,10 +37,11 @@ fn members() -> BTreeMap<String, Member> {
     packages.collect()
 }
 
-/// Everything that a member depends on, directly or through other members.
-fn closure(members: &BTreeMap<String, Member>, name: &str) -> BTreeSet<String> {
+fn transitive_dependencies(members: &BTreeMap<String, Member>, name: &str) -> BTreeSet<String> {
     let direct = members.get(name).into_iter().flat_map(|member| &member.dependencies);
-    direct.flat_map(|one| closure(members, one).into_iter().chain([one.clone()])).collect()
+    direct
+        .flat_map(|one| transitive_dependencies(members, one).into_iter().chain([one.clone()]))
+        .collect()
 }
 
 /// The path and text of each Rust file at or below `path`.
@@ -56,7 +57,7 @@ fn sources(path: &Path) -> Vec<(PathBuf, String)> {
 
 #[test]
 fn the_agent_does_not_depend_on_the_compiler() {
-    let server = closure(&members(), "cairn-api");
+    let server = transitive_dependencies(&members(), "cairn-api");
     assert!(server.contains("cairn-agent") && server.contains("cairn-bundle"), "{server:?}");
     assert!(!server.contains("cairn-ruleset"), "{server:?}");
 }
@@ -66,7 +67,7 @@ fn clients_do_not_depend_on_the_agent() {
     let members = members();
     for name in ["cairn-client", "cairn-console", "cairn-kubernetes", "cairn-lsp", "cairn-runtime"]
     {
-        let used = closure(&members, name);
+        let used = transitive_dependencies(&members, name);
         assert!(!used.is_empty() && !used.contains("cairn-agent"), "{name}: {used:?}");
     }
 }

@@ -89,7 +89,7 @@ fn anchors(markdown: &str) -> BTreeSet<String> {
 }
 
 /// Returns a page's links whose target file or heading does not exist.
-fn broken(page: &Path) -> Vec<String> {
+fn broken_links(page: &Path) -> Vec<String> {
     let resolves = |link: &str| {
         let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
         let target = if path.is_empty() { page.to_owned() } else { page.with_file_name(path) };
@@ -105,7 +105,7 @@ fn broken(page: &Path) -> Vec<String> {
 fn every_relative_link_resolves() {
     let mut found = Vec::new();
     for page in pages() {
-        let links = broken(&root().join(&page));
+        let links = broken_links(&root().join(&page));
         found.extend(links.iter().map(|link| format!("{}: {link}", page.display())));
     }
     assert!(found.is_empty(), "broken links:\n{}", found.join("\n"));
@@ -135,5 +135,8 @@ fn missing_files_and_headings_are_found_outside_code() {
         [h](#none) [two\nlines](none.md) ![i](none.png \"title\") [`j`](other.md#comment)\n\n\
         [k]: other.md#c-2\n";
     fs::write(&page, text).unwrap();
-    assert_eq!(broken(&page), ["#none", "none.md", "none.png", "other.md#comment", "other.md#c-2"]);
+    assert_eq!(
+        broken_links(&page),
+        ["#none", "none.md", "none.png", "other.md#comment", "other.md#c-2"]
+    );
 }

@@ -1,9 +1,8 @@
-//! Builds the Debian package with `dpkg-deb`. `cargo-deb` would add only a build of two hundred
-//! crates.
+//! Builds the Debian package with `dpkg-deb`, since `cargo-deb` would add 200 crates to the build.
 
 use std::process::Command;
 
-use super::{Package, VERSION, put, read, source_date};
+use super::{Package, VERSION, read, source_date, write_file};
 use crate::step::{output, root, run, text};
 
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
@@ -34,12 +33,12 @@ impl Package {
              serves them to the game servers of this machine. The same program authors,\n \
              releases and rolls back.\n"
         );
-        put(&meta.join("md5sums"), &checksums, 0o644)?;
-        put(&meta.join("control"), control.as_bytes(), 0o644)?;
-        put(&meta.join("conffiles"), b"/etc/cairn/cairn.toml\n", 0o644)?;
+        write_file(&meta.join("md5sums"), &checksums, 0o644)?;
+        write_file(&meta.join("control"), control.as_bytes(), 0o644)?;
+        write_file(&meta.join("conffiles"), b"/etc/cairn/cairn.toml\n", 0o644)?;
         for script in SCRIPTS {
             let text = read(&root().join("packaging/debian").join(script))?;
-            put(&meta.join(script), &text, 0o755)?;
+            write_file(&meta.join(script), &text, 0o755)?;
         }
         let compression: &[&str] = if self.quick { &["-Zgzip", "-z1"] } else { &["-Zxz"] };
         let mut build = Command::new("dpkg-deb");

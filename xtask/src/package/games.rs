@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{
-    VERSION, java, notices, nuget, portable, put, put_licences, read, recreate_dir, source_date,
+    VERSION, java, notices, nuget, portable, put_licences, read, recreate_dir, source_date,
+    write_file,
 };
 use crate::step::{root, run, target_dir};
 use crate::target::{Os, Target};
@@ -39,13 +40,13 @@ struct Library {
 
 impl Library {
     /// Copies the shared library into `directory`, under the name that games load.
-    fn put_in(&self, directory: &Path) -> Result<(), String> {
-        self.put(&directory.join(self.target.library("cairn")))
+    fn copy_into(&self, directory: &Path) -> Result<(), String> {
+        self.copy_stripped(&directory.join(self.target.library("cairn")))
     }
 
     /// Copies the shared library without its debug information.
-    fn put(&self, to: &Path) -> Result<(), String> {
-        put(to, &read(&self.shared)?, 0o755)?;
+    fn copy_stripped(&self, to: &Path) -> Result<(), String> {
+        write_file(to, &read(&self.shared)?, 0o755)?;
         // The other platforms keep debug information in separate files.
         if self.target.os == Os::Linux { toolchain::strip(self.target, to) } else { Ok(()) }
     }
@@ -97,7 +98,7 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
             libraries.iter().map(|one| staged.join(one.target.triple)).collect();
         let mut stripped = Vec::new();
         for (library, path) in libraries.iter().zip(&paths) {
-            library.put(path)?;
+            library.copy_stripped(path)?;
             stripped.push((library.target.triple, path.as_path()));
         }
         let targets: Vec<Target> = libraries.iter().map(|library| library.target).collect();
@@ -149,12 +150,12 @@ fn c(library: &Library, into: &Path) -> Result<(), String> {
     copy("sdk/c/include/cairn.h", &tree.join("include/cairn.h"))?;
     copy("sdk/cpp/cairn.hpp", &tree.join("include/cairn.hpp"))?;
     put_licences("cairn-c", library.target, &tree)?;
-    library.put_in(&tree.join("lib"))?;
+    library.copy_into(&tree.join("lib"))?;
     if library.target.os == Os::Windows {
         import_library(&tree.join("lib"))?;
     }
     if let Some(static_lib) = &library.static_lib {
-        put(&tree.join("lib/libcairn.a"), &read(static_lib)?, 0o644)?;
+        write_file(&tree.join("lib/libcairn.a"), &read(static_lib)?, 0o644)?;
     }
     // A relative prefix makes the package relocatable.
     let mut pkg_config = format!(
@@ -168,7 +169,7 @@ fn c(library: &Library, into: &Path) -> Result<(), String> {
     if library.target.os == Os::Linux {
         pkg_config += "Libs.private: -lgcc_s -lpthread -lm -ldl -lc\n";
     }
-    put(&tree.join("lib/pkgconfig/cairn.pc"), pkg_config.as_bytes(), 0o644)?;
+    write_file(&tree.join("lib/pkgconfig/cairn.pc"), pkg_config.as_bytes(), 0o644)?;
     archive_for(library.target, into, &name)
 }
 
@@ -187,7 +188,7 @@ fn csharp(library: &Library, into: &Path) -> Result<(), String> {
     recreate_dir(&tree)?;
     copy("sdk/csharp/Cairn.cs", &tree.join("Cairn.cs"))?;
     put_licences("cairn-c", library.target, &tree)?;
-    library.put_in(&tree)?;
+    library.copy_into(&tree)?;
     archive_for(library.target, into, &name)
 }
 
@@ -211,7 +212,7 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         copy(&format!("sdk/python/{file}"), &tree.join(file))?;
     }
     put_licences("cairn-c", library.target, &tree)?;
-    library.put_in(&tree.join("src/cairn_game"))?;
+    library.copy_into(&tree.join("src/cairn_game"))?;
     let mut build = Command::new("python3");
     build
         .args(["-m", "pip", "wheel", "--quiet", "--no-index", "--no-deps", "--no-build-isolation"])
@@ -228,7 +229,7 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
 
 /// Copies a file, given relative to the repository root.
 pub(super) fn copy(from: &str, to: &Path) -> Result<(), String> {
-    put(to, &read(&root().join(from))?, 0o644)
+    write_file(to, &read(&root().join(from))?, 0o644)
 }
 
 /// Like [`archive`], but a zip file for Windows.

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Package, VERSION, create_dir, notices, put, read, recreate_dir, source_date};
+use super::{Package, VERSION, create_dir, notices, read, recreate_dir, source_date, write_file};
 use crate::step::{output, root, run};
 use crate::target::Target;
 use crate::{emulators, tools};
@@ -24,7 +24,7 @@ impl Package {
         recreate_dir(&context)?;
         let rootfs = context.join("root");
         let program = self.tree.join("usr/bin/cairn");
-        put(&rootfs.join("usr/bin/cairn"), &read(&program)?, 0o755)?;
+        write_file(&rootfs.join("usr/bin/cairn"), &read(&program)?, 0o755)?;
         let (system, libraries) = if self.target == Target::HOST {
             (PathBuf::from("/"), libraries(&program)?)
         } else {
@@ -32,15 +32,15 @@ impl Package {
         };
         for library in &libraries {
             let library = library.strip_prefix("/").unwrap_or(library);
-            put(&rootfs.join(library), &read(&system.join(library))?, 0o755)?;
+            write_file(&rootfs.join(library), &read(&system.join(library))?, 0o755)?;
         }
         for file in ["LICENSE", notices::FILE] {
             let file = Path::new("usr/share/doc/cairn").join(file);
-            put(&rootfs.join(&file), &read(&self.tree.join(&file))?, 0o644)?;
+            write_file(&rootfs.join(&file), &read(&self.tree.join(&file))?, 0o644)?;
         }
         for file in LIBRARY_LICENCES.map(|file| Path::new("usr/share").join(file)) {
             match read(&Path::new("/").join(&file)) {
-                Ok(text) => put(&rootfs.join(file), &text, 0o644)?,
+                Ok(text) => write_file(&rootfs.join(file), &text, 0o644)?,
                 Err(error) => eprintln!("warning: the image lacks a library's licence: {error}"),
             }
         }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::games::copy;
-use super::{VERSION, list, native, notices, put, recreate_dir};
+use super::{VERSION, list, native, notices, recreate_dir, write_file};
 use crate::managed;
 use crate::step::{root, run};
 
@@ -19,11 +19,11 @@ pub(super) fn package(
     let classes = tree.join("classes");
     recreate_dir(&tree)?;
     native::lay_out(libraries, &classes.join("cairn/game"))?;
-    put(&classes.join("META-INF").join(notices::FILE), notices.as_bytes(), 0o644)?;
+    write_file(&classes.join("META-INF").join(notices::FILE), notices.as_bytes(), 0o644)?;
     copy("LICENSE", &classes.join("META-INF/LICENSE"))?;
     copy("sdk/java/pom.xml", &classes.join("META-INF/maven/example.cairn/cairn-game/pom.xml"))?;
     let manifest = tree.join("MANIFEST.MF");
-    put(&manifest, format!("Implementation-Version: {VERSION}\n").as_bytes(), 0o644)?;
+    write_file(&manifest, format!("Implementation-Version: {VERSION}\n").as_bytes(), 0o644)?;
 
     let mut compile = Command::new(bin.join("javac"));
     compile

@@ -89,7 +89,7 @@ pub(crate) fn package(args: &[String]) -> Result<(), String> {
         return workstation_archive(target, &binary, &into);
     }
     let package = Package { tree: into.join("tree"), into, target, quick };
-    package.lay_out(&binary)?;
+    package.stage_files(&binary)?;
     if wants("deb") {
         package.deb()?;
     }
@@ -117,7 +117,7 @@ fn workstation_archive(target: Target, binary: &Path, into: &Path) -> Result<(),
     let name = format!("cairn-{VERSION}-{}", target.label());
     let tree = into.join(&name);
     recreate_dir(&tree)?;
-    put(&tree.join(target.binary()), &read(binary)?, 0o755)?;
+    write_file(&tree.join(target.binary()), &read(binary)?, 0o755)?;
     put_licences("cairn", target, &tree)?;
     games::archive_for(target, into, &name)
 }
@@ -125,14 +125,18 @@ fn workstation_archive(target: Target, binary: &Path, into: &Path) -> Result<(),
 /// Writes Cairn's licence, and the notices for the crate `package`.
 fn put_licences(package: &str, target: Target, directory: &Path) -> Result<(), String> {
     games::copy("LICENSE", &directory.join("LICENSE"))?;
-    put(&directory.join(notices::FILE), notices::collect(package, &[target])?.as_bytes(), 0o644)
+    write_file(
+        &directory.join(notices::FILE),
+        notices::collect(package, &[target])?.as_bytes(),
+        0o644,
+    )
 }
 
 impl Package {
-    fn lay_out(&self, binary: &Path) -> Result<(), String> {
+    fn stage_files(&self, binary: &Path) -> Result<(), String> {
         recreate_dir(&self.tree)?;
         let program = self.tree.join("usr/bin/cairn");
-        put(&program, &read(binary)?, 0o755)?;
+        write_file(&program, &read(binary)?, 0o755)?;
         toolchain::strip(self.target, &program)?;
 
         let share = self.tree.join("usr/share");
@@ -141,7 +145,7 @@ impl Package {
             ("zsh", "zsh/vendor-completions/_cairn"),
             ("fish", "fish/vendor_completions.d/cairn.fish"),
         ] {
-            put(
+            write_file(
                 &share.join(file),
                 &cli_output(self.target, &program, &["completions", shell])?,
                 0o644,
@@ -159,7 +163,7 @@ impl Package {
             ("cairn.service", "usr/lib/systemd/system/cairn.service"),
             ("sysusers.conf", "usr/lib/sysusers.d/cairn.conf"),
         ] {
-            put(&self.tree.join(dest), &read(&root().join("packaging").join(file))?, 0o644)?;
+            write_file(&self.tree.join(dest), &read(&root().join("packaging").join(file))?, 0o644)?;
         }
         // The directory for the agent's keys.
         create_dir(&self.tree.join("etc/cairn/trust"))?;
@@ -167,7 +171,7 @@ impl Package {
         let doc = share.join("doc/cairn");
         games::copy("packaging/debian/copyright", &doc.join("copyright"))?;
         games::copy("CHANGELOG.md", &doc.join("NEWS"))?;
-        put(&doc.join("changelog"), deb::changelog()?.as_bytes(), 0o644)?;
+        write_file(&doc.join("changelog"), deb::changelog()?.as_bytes(), 0o644)?;
         run(
             "changelog",
             Command::new("gzip").current_dir(&doc).args(["-9n", "NEWS", "changelog"]),
@@ -242,7 +246,7 @@ fn run_quiet(command: &mut Command) -> Result<(), String> {
 }
 
 /// Writes a file with exactly this mode, whatever the umask.
-fn put(file: &Path, bytes: &[u8], mode: u32) -> Result<(), String> {
+fn write_file(file: &Path, bytes: &[u8], mode: u32) -> Result<(), String> {
     if let Some(dir) = file.parent() {
         create_dir(dir)?;
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{put, read};
+use super::{read, write_file};
 
 /// Copies each library, given with its Rust target triple, to `PLATFORM/native/FILE` below `into`.
 ///
@@ -11,9 +11,9 @@ pub(super) fn lay_out(libraries: &[(&str, &Path)], into: &Path) -> Result<(), St
     for (triple, library) in libraries {
         let to = into.join(path(triple)?);
         if to.exists() {
-            return Err(format!("another library is for the platform of {triple}; choose one"));
+            return Err(format!("another library already covers the platform of {triple}"));
         }
-        put(&to, &read(library)?, 0o755)?;
+        write_file(&to, &read(library)?, 0o755)?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::{VERSION, native, notices, portable, put, read, recreate_dir};
+use super::{VERSION, native, notices, portable, read, recreate_dir, write_file};
 use crate::managed;
 use crate::step::run;
 
@@ -15,13 +15,13 @@ pub(super) fn package(
 ) -> Result<(), String> {
     let (name, tree) = (format!("Cairn.Game.{VERSION}.nupkg"), into.join("nuget"));
     recreate_dir(&tree)?;
-    portable::files("sdk/csharp", &tree)?;
-    put(&tree.join(notices::FILE), notices.as_bytes(), 0o644)?;
+    portable::copy_files("sdk/csharp", &tree)?;
+    write_file(&tree.join(notices::FILE), notices.as_bytes(), 0o644)?;
     native::lay_out(libraries, &tree.join("runtimes"))?;
     let mut pack = Command::new(managed::dotnet()?);
     pack.current_dir(&tree).args(["pack", "--verbosity", "quiet", "--output", "out"]);
     run("NuGet package", pack.arg(format!("-p:Version={VERSION}")))?;
-    put(&into.join(&name), &read(&tree.join("out").join(&name))?, 0o644)?;
+    write_file(&into.join(&name), &read(&tree.join("out").join(&name))?, 0o644)?;
     std::fs::remove_dir_all(&tree)
         .map_err(|error| format!("cannot remove {}: {error}", tree.display()))
 }

@@ -7,8 +7,8 @@ use super::{VERSION, recreate_dir};
 use crate::npm::{npm_command, npm_packages};
 use crate::step::{root, run};
 
-/// Copies a folder's files.
-pub(super) fn files(from: &str, into: &Path) -> Result<(), String> {
+/// Copies a folder's files and the license.
+pub(super) fn copy_files(from: &str, into: &Path) -> Result<(), String> {
     let folder = root().join(from);
     let failed = |error: std::io::Error| format!("cannot read {}: {error}", folder.display());
     for entry in std::fs::read_dir(&folder).map_err(failed)? {
@@ -26,7 +26,7 @@ pub(super) fn files(from: &str, into: &Path) -> Result<(), String> {
 pub(super) fn go(into: &Path) -> Result<(), String> {
     let name = format!("cairn-go-{VERSION}");
     recreate_dir(&into.join(&name))?;
-    files("sdk/go", &into.join(&name))?;
+    copy_files("sdk/go", &into.join(&name))?;
     archive(into, &name)
 }
 
@@ -35,8 +35,8 @@ pub(super) fn npm(into: &Path) -> Result<(), String> {
     let compiler = npm_packages("node-package", "sdk/node")?;
     let tree = into.join("npm");
     recreate_dir(&tree)?;
-    files("sdk/node", &tree)?;
-    files("sdk/node/src", &tree.join("src"))?;
+    copy_files("sdk/node", &tree)?;
+    copy_files("sdk/node/src", &tree.join("src"))?;
     let failed = |error: std::io::Error| format!("cannot write {}: {error}", tree.display());
     std::os::unix::fs::symlink(compiler.join("node_modules"), tree.join("node_modules"))
         .map_err(failed)?;
