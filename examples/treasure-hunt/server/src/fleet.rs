@@ -18,7 +18,6 @@ use crate::protocol::Input;
 pub const EVENTS_MAX: usize = 1_024;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// An event to publish.
 #[derive(Debug)]
 pub struct Event {
     /// The label of the rule's `broadcast` block.

@@ -27,7 +27,6 @@ pub struct Load {
     pub seconds: u64,
 }
 
-/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Stats {
     /// Reply latencies, in ascending order.
@@ -41,7 +40,6 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// Returns a latency percentile.
     #[must_use]
     pub fn percentile(&self, percent: usize) -> Duration {
         let at = (self.latencies.len() * percent / 100).min(self.latencies.len().saturating_sub(1));

@@ -16,12 +16,10 @@ use crate::protocol::{INPUTS_MAX, Input};
 
 /// 60 frames per second.
 const FRAME: Duration = Duration::from_micros(16_667);
-/// A longer frame is a hang.
+/// A frame that takes longer than this counts as a hang.
 const FRAME_MAX: Duration = Duration::from_secs(10);
-/// Interval between status lines.
-const REPORT: Duration = Duration::from_secs(10);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Per-player game state.
 #[derive(Debug)]
 struct Player {
     lines: Sender<String>,
@@ -35,7 +33,6 @@ struct Player {
     actions: u64,
 }
 
-/// The game state.
 #[derive(Debug)]
 pub struct World {
     rules: Reader,
@@ -48,9 +45,9 @@ pub struct World {
     /// Prefix of idempotency keys. It includes the start time, because player ids and action counts restart
     /// with the process, and the PID in a container is always the same.
     boot_id: String,
-    dropped: u64,
+    dropped_events: u64,
     decisions: u64,
-    longest: Duration,
+    longest_frame: Duration,
 }
 
 impl World {
@@ -67,9 +64,9 @@ impl World {
             players,
             events,
             boot_id: format!("{server}-{}", now_ms()),
-            dropped: 0,
+            dropped_events: 0,
             decisions: 0,
-            longest: Duration::ZERO,
+            longest_frame: Duration::ZERO,
         }
     }
 
@@ -89,10 +86,10 @@ impl World {
                 let Ok(input) = inbox.try_recv() else { break };
                 self.handle(input, now_ms);
             }
-            self.longest = self.longest.max(start.elapsed());
+            self.longest_frame = self.longest_frame.max(start.elapsed());
             // A canary that cannot keep up is rolled back.
             self.rules.signal(start.elapsed() < FRAME_MAX, "a frame took longer than 10 s");
-            if reported.elapsed() >= REPORT {
+            if reported.elapsed() >= REPORT_INTERVAL {
                 self.report();
                 reported = Instant::now();
             }
@@ -164,11 +161,12 @@ impl World {
             }
         }
         self.rules.evaluator()?.eval(&context, &mut self.outcome)?;
-        count(player, &version, on, now_ms);
+        update_counters(player, &version, on, now_ms);
 
         let mut pity = Pity::new(&version);
         let stored = player.misses.iter().map(|(table, entry, count)| (&**table, &**entry, *count));
-        let unknown: Vec<_> = pity.restore(&version, stored)?.into_iter().map(owned).collect();
+        let unknown: Vec<_> =
+            pity.restore(&version, stored)?.into_iter().map(to_owned_counter).collect();
         let mut line = String::new();
         for emitted in self.outcome.emitted(&version) {
             let mut drops = Vec::new();
@@ -187,12 +185,13 @@ impl World {
             }
             // A rule only marks an outcome as a broadcast; the game must publish it.
             if let (Audience::Cluster, Some(events)) = (emitted.audience, &self.events) {
-                self.dropped +=
+                self.dropped_events +=
                     u64::from(events.try_send(event(&emitted, &self.boot_id, seed)).is_err());
             }
         }
         let missed = pity.iter(&version).filter(|(_, _, misses)| *misses > 0);
-        let missed = missed.map(|(table, entry, misses)| owned((table, entry, misses.into())));
+        let missed =
+            missed.map(|(table, entry, misses)| to_owned_counter((table, entry, misses.into())));
         player.misses = missed.chain(unknown).collect();
         Ok(line.trim_end().to_owned())
     }
@@ -208,10 +207,10 @@ impl World {
             "{version} (generation {generation}), {agent}: {} players, {} decisions, {} events dropped, longest frame {:.1} ms",
             self.players.len(),
             self.decisions,
-            self.dropped,
-            self.longest.as_secs_f64() * 1_000.0
+            self.dropped_events,
+            self.longest_frame.as_secs_f64() * 1_000.0
         );
-        (self.decisions, self.dropped, self.longest) = (0, 0, Duration::ZERO);
+        (self.decisions, self.dropped_events, self.longest_frame) = (0, 0, Duration::ZERO);
     }
 }
 
@@ -225,7 +224,7 @@ fn now_ms() -> i64 {
     i64::try_from(now.as_millis()).unwrap_or_default()
 }
 
-fn owned((table, entry, misses): (&str, &str, u64)) -> (String, String, u64) {
+fn to_owned_counter((table, entry, misses): (&str, &str, u64)) -> (String, String, u64) {
     (table.to_owned(), entry.to_owned(), misses)
 }
 
@@ -256,7 +255,7 @@ fn fill_fields(
 }
 
 /// Adds an action to the player's counters. Runs after evaluation, so rules see only earlier actions.
-fn count(player: &mut Player, version: &Version, on: On, now_ms: i64) {
+fn update_counters(player: &mut Player, version: &Version, on: On, now_ms: i64) {
     for counter in version.image().counters() {
         if on == On::Trigger(counter.trigger) {
             let window = || Window::new(counter.window_ms);

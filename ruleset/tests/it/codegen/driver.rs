@@ -3,7 +3,7 @@ mod hunt;
 use hunt::*;
 use std::io::BufRead;
 
-fn boss(t: &[&str]) -> Option<String> {
+fn boss_fields(t: &[&str]) -> Option<String> {
     let mut c = BossKillContext::new();
     if c.bytes().is_some() {
         return Some("complete too early".into());
@@ -53,7 +53,7 @@ fn main() {
         let line = line.unwrap();
         let t: Vec<&str> = line.split_whitespace().collect();
         let answer = match t[0] {
-            "boss" => boss(&t[1..]),
+            "boss" => boss_fields(&t[1..]),
             "empty" => empty(&t[1..]),
             "drop" => outcome(&t[1..]),
             "params" => params(&t[1..]),
