@@ -211,9 +211,9 @@ impl Sandbox {
         let end = start + bytes.min((CTX_OFFSET - PARAMS_OFFSET) as usize);
         match &mut runner.code {
             Executable::Interpreted(machine) => machine.memory_mut().get_mut(start..end),
-            // SAFETY: See `Pages::slice_mut`; the page lies within the memory.
             #[cfg(feature = "wasmtime")]
             Executable::Sandboxed { pages, .. } => {
+                // SAFETY: See `Pages::slice_mut`; the page lies within the memory.
                 Some(unsafe { pages.slice_mut(start, end - start) })
             }
         }

@@ -183,11 +183,7 @@ impl Respondents {
 
 // Former names.
 #[doc(hidden)]
-pub use self::SurveyRequest as Question;
-
-// Former names.
-#[doc(hidden)]
-pub use self::Respondents as Panel;
+pub use self::{Respondents as Panel, SurveyRequest as Question};
 
 #[cfg(test)]
 mod tests {

@@ -51,7 +51,7 @@ pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, String> {
 /// Validates one component of a key.
 pub fn check_name(kind: &'static str, value: &str) -> Result<(), CoordinatorError> {
     let invalid = |reason: String| CoordinatorError::Name {
-        kind: kind,
+        kind,
         value: value.chars().take(64).collect(),
         reason,
     };

@@ -282,8 +282,4 @@ impl Store {
 
 // Former names.
 #[doc(hidden)]
-pub use self::DeadLetterKey as AsideKey;
-
-// Former names.
-#[doc(hidden)]
-pub use self::CommitResult as Done;
+pub use self::{CommitResult as Done, DeadLetterKey as AsideKey};

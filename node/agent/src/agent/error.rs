@@ -183,7 +183,7 @@ impl From<cairn_gossip::PublishError> for PublishError {
         let (reason, hint) = (error.to_string(), error.hint());
         match error {
             Core::TooLarge { subject, actual_bytes, bytes_max } => PublishError::Limit {
-                subject: subject,
+                subject,
                 actual: actual_bytes as u64,
                 limit: bytes_max as u64,
             },

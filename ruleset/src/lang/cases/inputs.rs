@@ -135,7 +135,7 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Reads `pity` or `read_misses`, written `{ table = { entry = misses } }`, as counts by pity slot.
+    /// Reads `pity` or `misses`, written `{ table = { entry = misses } }`, as counts by pity slot.
     pub(super) fn read_misses(&mut self, block: &Block, name: &str) -> Vec<(usize, u32, At)> {
         let program = self.program;
         let (mut found, mut offsets) = (Vec::new(), Vec::new());

@@ -71,7 +71,7 @@ async fn await_served(cluster: &Cluster, version: &str) -> Result<()> {
     .await
 }
 
-/// The version of the two files behind a resolved `current_link`, which must be the same.
+/// The version of the two files behind a resolved `current`, which must be the same.
 fn version_in(folder: &Path) -> Result<String> {
     let site = fs::read_to_string(folder.join("config/site.conf"))?;
     let version = site.trim_end_matches("\";\n").rsplit(' ').next().unwrap_or_default();
