@@ -56,7 +56,7 @@
 //!
 //! [`Reader::open_within`] waits for an agent that starts later. [`Version::shipped`] reads a bundle file
 //! shipped with the game, and [`Reader::starting_with`] serves it until an agent activates a version.
-//! [`Reader::open_blocks`] also takes such a file in place of the directory. Either way the reader follows the file, so
+//! [`Reader::open`] also takes such a file in place of the directory. Either way the reader follows the file, so
 //! `cairn build --watch --out FILE` is an edit loop without an agent, and works on Windows too.
 //!
 //! # Reports

@@ -79,7 +79,7 @@ impl Reader {
     /// agent's own zone is not inherited, because one machine may serve games of several shards.
     ///
     /// # Errors
-    /// As [`Reader::open_blocks`].
+    /// As [`Reader::open`].
     pub fn open_at(state_dir: &Path, channel: &str, scope: Scope) -> Result<Reader> {
         if state_dir.is_file() {
             let ruleset = channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset);
@@ -96,7 +96,7 @@ impl Reader {
     /// game.
     ///
     /// # Errors
-    /// As [`Reader::open_blocks`], after the timeout; `Mode` immediately.
+    /// As [`Reader::open`], after the timeout; `Mode` immediately.
     pub fn open_within(
         state_dir: &Path,
         channel: &str,
@@ -120,7 +120,7 @@ impl Reader {
     ///
     /// # Errors
     /// `Thread` if the background thread cannot be spawned. If `state_dir` is a bundle file, that is opened
-    /// instead, with the errors of [`Reader::open_blocks`].
+    /// instead, with the errors of [`Reader::open`].
     pub fn starting_with(version: Version, state_dir: &Path, channel: &str) -> Result<Reader> {
         match state_dir.is_file() {
             true => Reader::open_at(state_dir, channel, version.scope().clone()),
@@ -179,7 +179,7 @@ impl Reader {
     /// Each call also counts as progress: a game that stops ticking blocks a staged rollout.
     ///
     /// # Errors
-    /// As [`Reader::open_blocks`], once per failed attempt to load a new version. The pinned version stays in
+    /// As [`Reader::open`], once per failed attempt to load a new version. The pinned version stays in
     /// effect, and the background thread retries.
     #[inline]
     pub fn tick(&mut self) -> Result<bool> {

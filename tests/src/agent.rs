@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use crate::check::until;
 
-/// An agent of a [`Fleet`](crate::bench_fleet::Fleet), running or stopped.
+/// An agent of a [`Fleet`](crate::fleet::Fleet), running or stopped.
 pub struct Agent {
     pub(crate) name: String,
     pub(crate) binary: PathBuf,

@@ -11,7 +11,7 @@ use crate::history::{History, NodeIndex, Observation};
 /// Maximum time for a node to rebuild its live version after a power failure.
 const RECOVERY_MAX: Duration = Duration::from_secs(10);
 
-/// Adds a violation for every node whose games had no version for [`RECOVERY_MAX`].
+/// Adds a violation for every node whose games had no version for `RECOVERY_MAX`.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     // Start of the current run of empty reads, by node and channel.
     let mut empty_since: BTreeMap<(NodeIndex, &str), Option<Time>> = BTreeMap::new();

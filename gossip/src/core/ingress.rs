@@ -1,4 +1,4 @@
-//! Routes a publish into this node's stream, or to a [host](crate::measure_events::forward).
+//! Routes a publish into this node's stream, or to a [host](crate::events::forward).
 
 use super::Core;
 use crate::interface::effects::Effects;

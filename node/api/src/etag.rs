@@ -59,7 +59,7 @@ pub async fn poll(
     poll_async(api, channel, headers, wait, move |live| std::future::ready(tag(&live))).await
 }
 
-/// [`changed`] for a tag that is computed asynchronously.
+/// [`poll`] for a tag that is computed asynchronously.
 pub async fn poll_async<F: Future<Output = Result<String, Problem>>>(
     api: &Api,
     channel: Option<&str>,

@@ -5,7 +5,7 @@ use super::lower::trace;
 use super::{Diagnostic, Record, Source, Span, Tested, cases};
 use crate::data::{Inputs, Problem};
 
-/// Selects the optional results of [`compile`]. The default selects none, like [`super::check`].
+/// Selects the optional results of [`compile`]. The default selects none, like [`super::check()`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {

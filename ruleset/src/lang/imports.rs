@@ -15,7 +15,7 @@ use super::{Code, SUFFIX, Source, limits};
 pub(crate) const IMPORT: Schema = schema("import", &[], &[], &[]);
 
 /// Returns the files that `source` imports, relative to the rule set's folder, in order and without
-/// duplicates. Invalid paths are skipped; [`super::check`] reports them. The source is parsed only if it
+/// duplicates. Invalid paths are skipped; [`super::check()`] reports them. The source is parsed only if it
 /// contains `import`.
 pub fn imports(source: &Source) -> Vec<String> {
     let text = &source.text;

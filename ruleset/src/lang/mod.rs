@@ -55,7 +55,7 @@ pub struct Source {
     pub text: String,
 }
 
-/// The result of [`check`].
+/// The result of [`check()`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checked {
     /// Names of the sources, sorted; [`Span::file`] is an index into it.
@@ -101,14 +101,14 @@ pub fn check(sources: &[Source]) -> Checked {
     compile::run(sources, Access::Refuse, Options::default()).tested.checked
 }
 
-/// As [`check`], but accepts `files` and `data_table` blocks without reading the files that they name.
+/// As [`check()`], but accepts `files` and `data_table` blocks without reading the files that they name.
 ///
 /// Every `lookup` in the program is a placeholder, so the program must not be built or evaluated.
 pub fn check_declarations(sources: &[Source]) -> Checked {
     compile::run(sources, Access::Skip, Options::default()).tested.checked
 }
 
-/// Like [`check`], but also compiles the tests. They depend on the rules, so they are checked only if the
+/// Like [`check()`], but also compiles the tests. They depend on the rules, so they are checked only if the
 /// rules have no errors.
 pub fn check_with_cases(sources: &[Source]) -> Tested {
     compile::run(sources, Access::Refuse, Options::CASES).tested

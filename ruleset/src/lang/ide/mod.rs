@@ -50,7 +50,7 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    /// Checks a rule set like [`super::check`], and also indexes every name and expression. `files` and
+    /// Checks a rule set like [`super::check()`], and also indexes every name and expression. `files` and
     /// `data_table` blocks are errors; see [`Analysis::with_inputs`].
     pub fn new(sources: Vec<Source>) -> Analysis {
         Analysis::of(sources, Access::Refuse)
