@@ -194,9 +194,9 @@ pub fn comparison_error(cause: impl std::fmt::Display) -> Failure {
 /// Returns the footnote that explains how loot odds are computed.
 fn odds_note() -> String {
     format!(
-        "odds take every condition as true: per draw by weight alone, without pity; per roll with \
-         all draws, guaranteed entries, inner tables and pity, over the first {ROLLS_PER_PLAYER} \
-         rolls of a player, as `cairn sim` declares them"
+        "odds assume that all conditions are true. Per-draw odds use weights only, without pity. \
+         Per-roll odds include all draws, guaranteed entries, nested tables and pity, averaged \
+         over a player's first {ROLLS_PER_PLAYER} rolls, like the declared odds in `cairn sim`"
     )
 }
 

@@ -179,7 +179,7 @@ fn plan_matches_sim_odds_and_formats_timers_and_instants() {
         assert!(text.contains(part), "{part:?} in {text}");
     }
     let note = output.stderr;
-    assert!(note.contains("per draw by weight alone, without pity"), "{note}");
+    assert!(note.contains("Per-draw odds use weights only, without pity"), "{note}");
     // The witness is valid input for `eval`.
     let plan = cairn()
         .run(&["plan", &old, &new, "--at", "2026-12-01T00:00:00Z", "-o", "json"])

@@ -17,7 +17,7 @@ const LINKED_COUNT_MAX: usize = 10_000;
 /// A file that [`crate::read`] skips although it looks like a rule file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[error("{name} is not read: {}", match .why {
-    Why::Name { .. } => "its name is not that of a rule file",
+    Why::Name { .. } => "its name does not end in .rules.hcl or .test.hcl",
     Why::Link => "it is behind a link to a folder",
 })]
 pub struct Overlooked {
@@ -221,7 +221,7 @@ mod tests {
             let found = overlooked(&rules, &crate::read(&rules).unwrap());
             found.iter().map(|one| format!("{one}; {}", one.hint())).collect()
         };
-        let near = "deep/b.hcl is not read: its name is not that of a rule file; \
+        let near = "deep/b.hcl is not read: its name does not end in .rules.hcl or .test.hcl; \
                     rename it to deep/b.rules.hcl, or move it out of the folder";
         let linked = "linked/more/z.rules.hcl is not read: it is behind a link to a folder; \
                       write `import \"linked/more/z.rules.hcl\" {}` in a rule file, or copy it";

@@ -104,8 +104,8 @@ pub(crate) fn line(change: &OddsChange) -> String {
     let verb = match (change.factor(), new > old) {
         (f64::INFINITY, true) => "starts to drop".to_owned(),
         (f64::INFINITY, false) => "no longer drops".to_owned(),
-        (factor, true) => format!("drops {factor:.2}x more"),
-        (factor, false) => format!("drops {factor:.2}x less"),
+        (factor, true) => format!("drop rate rises {factor:.2}x"),
+        (factor, false) => format!("drop rate falls by a factor of {factor:.2}"),
     };
     let [old, new] = [*old, *new].map(|quantity| {
         let decimals = (2.0 - quantity.log10().floor()).clamp(0.0, 9.0) as usize;

@@ -55,7 +55,7 @@ impl Checker<'_, '_> {
                     b.at,
                     format!("the divisor `{divisor}` is zero"),
                     "nothing can be divided by zero",
-                    "divide by something else",
+                    "use a nonzero divisor",
                 );
             }
             Hazard::DivisionByZero => {
@@ -69,13 +69,13 @@ impl Checker<'_, '_> {
                     _ => String::new(),
                 };
                 let divisor = shorten(self.session.text(b.at));
-                let when = if when.is_empty() { when } else { format!(": when {when}") };
+                let when = if when.is_empty() { when } else { format!(" when {when}") };
                 self.error(
                     Code::DivisionByZero,
                     b.at,
                     format!("the divisor `{divisor}` can be zero{when}"),
                     format!(
-                        "its values are {range}; `?:` evaluates both branches, so it is not a guard"
+                        "its range is {range}; checking for zero with `?:` does not help, because both branches are evaluated"
                     ),
                     self.divisor_help(b),
                 );
@@ -152,8 +152,8 @@ impl Checker<'_, '_> {
                 format!("s of {}", shape::list(&some.iter().map(|one| &**one).collect::<Vec<_>>()))
             }
         };
-        let verb = if inputs.len() > 1 { "they leave" } else { "it leaves" };
-        let narrow = format!("narrow the range{subject} so that {verb} out zero");
+        let verb = if inputs.len() > 1 { "they exclude" } else { "it excludes" };
+        let narrow = format!("narrow the range{subject} so that {verb} zero");
         if divisor.range.max <= 0 {
             return narrow;
         }
@@ -171,9 +171,9 @@ impl Checker<'_, '_> {
         // A call's result has no declared range to narrow.
         let is_call = self.session.kind(divisor.at) == NodeKind::Call;
         match (divisor.range.min < 0, is_call) {
-            (true, true) => format!("divide by `{bounded}`, which takes {min} for smaller values"),
+            (true, true) => format!("divide by `{bounded}`, which raises smaller values to {min}"),
             (true, false) => {
-                format!("{narrow}; `{bounded}` would take {min} for smaller values")
+                format!("{narrow}; `{bounded}` would raise smaller values to {min}")
             }
             (false, true) => format!("divide by `{bounded}`{note}"),
             (false, false) => format!("divide by `{bounded}`{note}, or {narrow}"),

@@ -402,7 +402,7 @@ impl Checker<'_, '_> {
                     Code::MissingPrefix,
                     at,
                     format!("`{name}` alone is not a value"),
-                    "a reference starts with its kind",
+                    "a reference needs a prefix such as `trigger.`, `param.` or `condition.`",
                     format!("write `{qualified}`"),
                 );
                 self.session.fix(at, Some(qualified));

@@ -127,7 +127,7 @@ pub(crate) fn ruleset(session: &mut Session<'_>, blocks: &[At], scope: &mut Scop
         let span = Span { file: 0, start: 0, end: 0 };
         session.report(
             Diagnostic::error(Code::NoRuleset, span, "no file has a `ruleset` block")
-                .cause("it names the rule set and the version of the language")
+                .cause("this required block declares the rule set's name and language version")
                 .help("add `ruleset \"name\" {` with `dialect = 1` and `context = \"game@1\"`"),
         );
         return;

@@ -148,10 +148,10 @@ fn attribute(session: &mut Session<'_>, at: At, schema: &Schema, block: &mut Blo
     let known = schema.required.iter().chain(schema.optional);
     if !schema.open && !known.clone().any(|known| *known == name) {
         let all: Vec<&str> = known.copied().collect();
-        let mut cause = format!("it may have {}", list(&all));
+        let mut cause = format!("allowed attributes: {}", list(&all));
         if !schema.blocks.is_empty() {
             let plural = if schema.blocks.len() == 1 { "" } else { "s" };
-            cause.push_str(&format!(", and the block{plural} {}", list(schema.blocks)));
+            cause.push_str(&format!("; allowed block{plural}: {}", list(schema.blocks)));
         }
         let foreign = foreign::attribute(name).filter(|(suggestion, _)| all.contains(suggestion));
         let suggestion = match foreign {

@@ -94,8 +94,8 @@ fn field_slot(session: &mut Session<'_>, scope: &Scope, at: At) -> Option<Slot> 
         session.error(
             Code::MissingAttribute,
             at,
-            format!("{} as a field has no range here", scope.type_name(ty)),
-            "ranges prove that no rule can overflow; the host enforces them",
+            format!("this field is {} and needs a range", scope.type_name(ty)),
+            "the compiler uses ranges to rule out overflow, and the game enforces them at run time",
             format!("write `{keyword}(smallest, largest)`"),
         );
     }

@@ -425,8 +425,8 @@ fn record_constant_when(checker: &mut Checker<'_, '_>, value: &Val) {
             let help = match (always, part) {
                 (true, None) => "remove `when`: a rule without it always fires",
                 (true, _) => "compare with a value that makes a difference, or remove `when`",
-                (false, None) => "compare with the ranges of its inputs, or remove the rule",
-                (false, _) => "compare with the ranges of its inputs, or remove this part",
+                (false, None) => "compare with a value in the input's range, or remove the rule",
+                (false, _) => "compare with a value in the input's range, or remove this clause",
             };
             let text = checker.session.text(decisive);
             let decimal = |part: &str| part.ends_with(|c: char| c.is_ascii_digit());

@@ -76,7 +76,7 @@ impl Parser<'_> {
                 Code::ExpectedToken,
                 at,
                 format!("the block `{}` has no `{{` on this line", self.lexeme(name)),
-                "a block is `kind \"name\" {` with the brace on the same line",
+                "a block's opening `{` must be on the same line as its header",
                 match open.kind {
                     TokenKind::Colon => {
                         "write `{` in place of the `:`, and `}` below the block's last line"
@@ -161,7 +161,7 @@ impl Parser<'_> {
             };
             self.report(
                 Diagnostic::error(Code::ExpectedToken, span, message)
-                    .cause("a block is `kind \"name\" {` with the brace on the same line")
+                    .cause("a block's opening `{` must be on the same line as its header")
                     .help(help)
                     .edit(edit.0, edit.1),
             );

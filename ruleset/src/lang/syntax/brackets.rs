@@ -334,8 +334,8 @@ impl<'a> Parser<'a> {
             "`name = value` pairs must be enclosed in `{` and `}`",
             match (list, self.open_objects == 0 || nested) {
                 (true, _) => "write `{` and `}` instead of the brackets around them",
-                (_, true) => "write `{` before the name on its left, and `}` after the last value",
-                (_, false) => "write one value, or a comma before the name on its left",
+                (_, true) => "write `{` before the preceding name, and `}` after the last value",
+                (_, false) => "write one value, or add a comma before the preceding name",
             },
         );
         let mut braces = 0_u32;

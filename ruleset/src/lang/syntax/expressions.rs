@@ -155,7 +155,7 @@ impl Parser<'_> {
                         Code::ExpectedToken,
                         (token.start, token.end),
                         format!("`{}` is not an operator", self.lexeme(token)),
-                        "there are no lists to search; a function compares with several values",
+                        "use the `one_of` function to compare a value with several alternatives",
                         "write `one_of(value, \"a\", \"b\")`",
                     );
                 }
@@ -176,7 +176,7 @@ impl Parser<'_> {
                     format!("expected `{symbol}`, found `{word}`"),
                 )
                 .cause(if word == "=" {
-                    "`=` gives an attribute its value; values are compared with `==`"
+                    "`=` assigns a value to an attribute; `==` compares two values"
                 } else {
                     "as in HCL, operators are symbols, not words"
                 })
@@ -217,7 +217,7 @@ impl Parser<'_> {
                     format!("expected `!`, found `{word}`"),
                 )
                 .cause("as in HCL, operators are symbols, not words")
-                .help("write `!`, with brackets around more than one value: `!(a && b)`"),
+                .help("write `!`, with parentheses around a compound operand: `!(a && b)`"),
             );
             self.mark_recovered();
         }

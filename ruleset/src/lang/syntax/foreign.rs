@@ -164,7 +164,7 @@ const SYMBOLS: [(&str, Option<TokenKind>, Advice); 19] = [
     ("＝", None, Write("=")),
     ("^", None, PRODUCT),
     ("@", None, Help("write a text between double quotes, as in `context = \"hunt@1\"`")),
-    ("$", None, Help("a reference starts with its kind: `trigger.level`, `param.bonus`")),
+    ("$", None, Help("write a reference without `$`, as in `trigger.level` or `param.bonus`")),
     ("~", None, Help("write `!=` to test for inequality, or remove it")),
 ];
 

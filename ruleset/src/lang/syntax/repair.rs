@@ -94,7 +94,7 @@ impl Parser<'_> {
             let span = self.span(sign.start, sign.end);
             self.report(
                 Diagnostic::error(Code::ExpectedToken, span, "expected `=`, found `==`")
-                    .cause("`==` compares two values; `=` gives an attribute its value")
+                    .cause("`==` compares two values; `=` assigns a value to an attribute")
                     .help(format!("write `{} = …`", self.lexeme(name)))
                     .edit(span, "="),
             );
@@ -135,7 +135,7 @@ impl Parser<'_> {
         let fraction = literal::percent(number);
         let weight = self.attribute_name() == "weight";
         let span = self.span(sign.start, sign.end);
-        let diagnostic = Diagnostic::error(Code::ExpectedToken, span, "`%` without a second value");
+        let diagnostic = Diagnostic::error(Code::ExpectedToken, span, "missing operand after `%`");
         let diagnostic = match fraction {
             _ if weight && number.contains('.') => diagnostic
                 .cause("a weight is a whole number, relative to the sum of all weights")
@@ -324,7 +324,7 @@ impl Parser<'_> {
                     Diagnostic::error(
                         Code::OneLineBlock,
                         span,
-                        "a block that begins on the line of its `{` holds one attribute and ends there",
+                        "a one-line block allows only one attribute and must end with `}` on the same line",
                     )
                     .cause("as in HCL, attributes are separated by line breaks")
                     .help(help),

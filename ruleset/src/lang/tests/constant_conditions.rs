@@ -60,7 +60,7 @@ fn deciding_clause_is_marked_with_its_input_range() {
         first(&when("trigger.gold && trigger.level > 100 && chance(0.5)"));
     let expected = "this `when` is never true, because `trigger.level > 100` is never true: `trigger.level` is 1 to 100";
     assert_eq!((message.as_str(), marked.as_str()), (expected, "trigger.level > 100"));
-    assert_eq!(help, "compare with the ranges of its inputs, or remove this part");
+    assert_eq!(help, "compare with a value in the input's range, or remove this clause");
     let (message, marked, _) = first(&when("trigger.gold || trigger.dur <= \"1h\""));
     let expected = "this `when` is always true, because `trigger.dur <= \"1h\"` is always true: `trigger.dur` is \"0s\" to \"1h\"";
     assert_eq!((message.as_str(), marked.as_str()), (expected, "trigger.dur <= \"1h\""));

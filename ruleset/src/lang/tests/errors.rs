@@ -251,7 +251,7 @@ fn messages_name_values_causes_and_fixes() {
     let checked = check_with_base(text);
     let found = &checked.diagnostics[0];
     assert_eq!(found.code, Code::DivisionByZero);
-    assert_eq!(found.message, "the divisor `param.factor - 3` can be zero: when param.factor is 3");
+    assert_eq!(found.message, "the divisor `param.factor - 3` can be zero when param.factor is 3");
     assert!(found.cause.contains("-3 to 7"), "{}", found.cause);
     assert!(found.help.contains("max(param.factor - 3, 1)"), "{}", found.help);
     let found = &check_with_base("condition \"c\" { when = parm.factor > 1 }").diagnostics[0];

@@ -204,7 +204,7 @@ fn all_word_operators_are_reported_in_one_run() {
     let text = when(
         "(\n    not trigger.gold\n    and trigger.level is 3\n    and (trigger.gold or trigger.nothing)\n  )",
     );
-    let not = "C0202 write `!`, with brackets around more than one value: `!(a && b)`";
+    let not = "C0202 write `!`, with parentheses around a compound operand: `!(a && b)`";
     let [and, or, is] = ["&&", "||", "=="].map(|sign| format!("C0202 write `{sign}`"));
     let found = hints(&text);
     assert_eq!(found[..5], [not, and.as_str(), is.as_str(), and.as_str(), or.as_str()]);
@@ -254,7 +254,7 @@ fn missing_delimiter_in_test_row_yields_one_error() {
         ),
         (
             "level = 5, gold = true, zone = \"a\" }",
-            "C0202 write `{` before the name on its left, and `}` after the last value",
+            "C0202 write `{` before the preceding name, and `}` after the last value",
         ),
     ] {
         let found = hints(&row(wrong));
@@ -326,7 +326,7 @@ fn brackets_in_comments_are_ignored() {
     let text =
         when("trigger.gold") + &test.replace("ROW", row) + "enum \"more\" { values = [\"x\"] }\n";
     let found = hints(&text);
-    let braces = "C0202 write `{` before the name on its left, and `}` after the last value";
+    let braces = "C0202 write `{` before the preceding name, and `}` after the last value";
     assert_eq!(found, [braces], "{text}");
     let text = when("trigger.gold # gold (not silver)\n  )");
     let checked = check(&[source("a.rules.hcl", &format!("{HEAD}{text}"))]);

@@ -52,7 +52,7 @@ pub(super) fn assert_fix(wrong: &str, help: &str, right: &str) {
 
 #[test]
 fn zero_divisor_hint_uses_the_divisor_type() {
-    let narrow = "narrow the range so that it leaves out zero";
+    let narrow = "narrow the range so that it excludes zero";
     for (divisor, minimum, suffix) in [
         ("trigger.rich", "1", ""),
         ("trigger.dur", "\"1s\"", " with the smallest divisor that makes sense"),
@@ -67,7 +67,7 @@ fn zero_divisor_hint_uses_the_divisor_type() {
             &value(&format!("{of} / {bounded}")),
         );
     }
-    let help = format!("C0602 {narrow}; `max(trigger.neg, 1)` would take 1 for smaller values");
+    let help = format!("C0602 {narrow}; `max(trigger.neg, 1)` would raise smaller values to 1");
     assert_eq!(hints(&value("100 / trigger.neg")), [help]);
     // A function result has no declared range to narrow.
     assert_fix(
@@ -78,19 +78,18 @@ fn zero_divisor_hint_uses_the_divisor_type() {
     let bounded_age = "max(since(trigger.born), \"1s\")";
     assert_fix(
         &value("\"1h\" / since(trigger.born)"),
-        &format!("C0602 divide by `{bounded_age}`, which takes \"1s\" for smaller values"),
+        &format!("C0602 divide by `{bounded_age}`, which raises smaller values to \"1s\""),
         &value(&format!("\"1h\" / {bounded_age}")),
     );
     // A long divisor is elided entirely instead of being truncated.
     let long = ["trigger.level"; 5].join(" + ");
-    let of = |inputs: &str| format!("narrow the {inputs} so that it leaves out zero");
+    let of = |inputs: &str| format!("narrow the {inputs} so that it excludes zero");
     let help = format!("C0602 divide by `max(…, 1)`, or {}", of("range of `trigger.level`"));
     assert_eq!(hints(&value(&format!("100 / ({long} - 5)"))), [help]);
     let found = hints(&value("100 / (trigger.level - trigger.rich)"));
-    let both =
-        "narrow the ranges of `trigger.level` and `trigger.rich` so that they leave out zero";
+    let both = "narrow the ranges of `trigger.level` and `trigger.rich` so that they exclude zero";
     let bounded = "max(trigger.level - trigger.rich, 1)";
-    assert_eq!(found, [format!("C0602 {both}; `{bounded}` would take 1 for smaller values")]);
+    assert_eq!(found, [format!("C0602 {both}; `{bounded}` would raise smaller values to 1")]);
     // The divisor is never positive, so `max` is not suggested.
     let found = hints(&value("100 / min(trigger.neg, 0)"));
     assert_eq!(found, [format!("C0602 {}", of("range of `trigger.neg`"))]);
@@ -289,7 +288,7 @@ fn mismatched_comparison_hint_suggests_a_valid_operand() {
         hints(&when("trigger.dur > 3h")),
         ["C0108 write the digits out, or \"3h\" for a duration"]
     );
-    assert_eq!(hints(&value("trigger.level / 0")), ["C0602 divide by something else"]);
+    assert_eq!(hints(&value("trigger.level / 0")), ["C0602 use a nonzero divisor"]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ fn missing_bracket_hint_gives_its_position() {
         ("  trigger = { gold = true", "C0205 add `}` on the line before"),
         (
             "  trigger = gold = true }",
-            "C0202 write `{` before the name on its left, and `}` after the last value",
+            "C0202 write `{` before the preceding name, and `}` after the last value",
         ),
         (
             "  trigger = [gold = true]",
@@ -22,7 +22,7 @@ fn missing_bracket_hint_gives_its_position() {
         ("  trigger = { gold = true level = 3 }", "C0205 add a comma before `level`, or `}`"),
         (
             "  trigger = { gold = level = 3 }",
-            "C0202 write one value, or a comma before the name on its left",
+            "C0202 write one value, or add a comma before the preceding name",
         ),
     ] {
         assert_eq!(hints(&test(wrong))[0], help, "{wrong}");

@@ -62,7 +62,7 @@ async fn unused_breaking_change_warns_and_rollback_is_never_refused() -> Result<
     let notes = cli.stderr(exit::OK, "rollout 2.0.0 --reason test").await?;
     assert_contains(
         &notes,
-        &["Plan: ", "crown drops 47.66x more", "warning: breaking change", "away"],
+        &["Plan: ", "crown drop rate rises 47.66x", "warning: breaking change", "away"],
     )?;
 
     publish(&cluster, "3.0.0", &[ADD_FIELD]).await?;

@@ -92,7 +92,7 @@ rule "loot""#;
     publish(&cluster, "4.0.0", &edits).await?;
     let output = cli.exits(exit::FINDINGS, "preview 4.0.0 --max-odds-change 3x").await?;
     assert_contains(&output, &["not everything was examined", "without recent inputs: idle"])?;
-    assert_contains(&output, &["timer feast: its schedule", "10.00x more while timer feast"])?;
+    assert_contains(&output, &["timer feast: its schedule", "rises 10.00x while timer feast"])?;
     publish(&cluster, "5.0.0", &[("coin", "token")]).await?;
     let preview = cli.json("preview 5.0.0 --max-odds-change 3x").await?;
     ensure!(preview["items_added"] == json!(["token"]), "{preview}");
