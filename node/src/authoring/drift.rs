@@ -62,7 +62,8 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             let row = |one: Difference| vec![one.setting, cell(one.a), cell(one.b)];
             let rows: Vec<_> = differences.into_iter().map(row).collect();
             output::line(&output::table(&["SETTING", &a, &b], &rows));
-            output::note(&format!("{} differ", plural(count, "setting")));
+            let verb = if count == 1 { "differs" } else { "differ" };
+            output::note(&format!("{} {verb}", plural(count, "setting")));
         }
     }
     Ok(if count == 0 { Exit::Ok } else { Exit::Findings })

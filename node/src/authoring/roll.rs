@@ -185,12 +185,12 @@ fn exclusion_note(args: &Args, all: &[ExcludedEntry]) -> Option<String> {
         };
         matching.map(name).collect::<Vec<String>>()
     };
-    let at = args.at.map_or("now".to_owned(), instant_text);
+    let at = args.at.map_or("the current time".to_owned(), instant_text);
     let (unevaluated, failed) = (names(false), names(true));
     let mut lines = Vec::new();
     if !failed.is_empty() {
         lines.push(format!(
-            "left out: {}: the condition does not hold, at {at}",
+            "left out: {}: the condition does not hold at {at}",
             join_names(&failed)
         ));
     }

@@ -47,7 +47,7 @@ const EXAMPLES: &str = "Examples:
   cairn test rules/                             # run the tests
   cairn publish rules/ --version 1.4.2          # compile, sign and upload a version
   cairn rollout 1.4.2 --reason \"autumn event\"   # deploy it to the channel
-  cairn rollback --reason \"drops too high\"      # roll back to the previous version
+  cairn rollback --from 1.4.2 --reason \"a bug\"  # roll back to the previous version
   cairn kill crypt_drop --reason \"drops twice\"  # disable one rule on every node
   cairn status                                  # show live versions and lagging nodes
   cairn console                                 # open the web console

@@ -185,14 +185,17 @@ impl<'a> Operation<'a> {
     /// Prints the recorded generation.
     pub(super) fn announce(&self, goal: &Goal, change: Option<&Change>) {
         let detail = match change {
-            None => " already".to_owned(),
+            None => " (already recorded)".to_owned(),
             Some(change) => change
                 .rollout
                 .as_ref()
                 .map(|rollout| format!(", {}", Rollout::from(rollout).step_label()))
                 .unwrap_or_default(),
         };
-        self.note(&format!("generation {} names {}{detail}", goal.generation, goal.version));
+        self.note(&format!(
+            "generation {}: the desired version is {}{detail}",
+            goal.generation, goal.version
+        ));
     }
 }
 

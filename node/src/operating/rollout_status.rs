@@ -160,7 +160,7 @@ fn describe(progress: &Progress) -> String {
         _ if progress.stalled => "; it is stalled".to_owned(),
         "holds" => {
             let bake = Duration::from_millis(rollout.bake_ms.into());
-            format!("; it advances after {} of healthy bake time", duration::show(bake))
+            format!("; it advances after {} of healthy bake time", duration::format_exact(bake))
         }
         "fails" => "; rolling back".to_owned(),
         _ => String::new(),

@@ -100,8 +100,8 @@ fn roll_evaluates_conditions_with_time_timers_counters_and_player() {
     for (extra, expected) in [
         (&["--at", "2026-12-20"][..], "at 2026-12-20T00:00:00.000Z"),
         (&["--at", "2026-12-20T18:30:00Z", "--counter", "opened=5"], "at 2026-12-20T18:30:00.000Z"),
-        (&["--active", "snow=false"], "at now"),
-        (&["--active", "snow=true", "--player", &player], "at now"),
+        (&["--active", "snow=false"], "at the current time"),
+        (&["--active", "snow=true", "--player", &player], "at the current time"),
     ] {
         let (text, note) = folder.ok(&roll_gift_args(extra));
         assert!(text.contains("coin"), "{extra:?}: {text}");

@@ -154,8 +154,10 @@ impl Goal {
             "{version} was superseded: {} made {to} live in the meantime: {reason}",
             sanitize(&newest.actor)
         );
-        Err(Failure::new(Exit::Conflict, message)
-            .hint("check `cairn history`, then retry if necessary"))
+        Err(Failure::new(Exit::Conflict, message).hint(
+            "check `cairn status`, and retry only with --from VERSION: a repeated plain rollback \
+             goes back further",
+        ))
     }
 
     /// Checks that the rollout that a retried command found has not failed. On a frozen channel or without a

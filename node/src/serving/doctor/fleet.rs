@@ -2,6 +2,7 @@
 
 use cairn_control::archive::identity;
 use cairn_types::blocker::BlockerKind;
+use cairn_types::channels::Channel;
 use cairn_types::durability::{Durability, StateKind};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
@@ -13,9 +14,9 @@ use super::Check;
 /// Tolerated clock skew. The measurement includes message latency.
 const SKEW_MS_MAX: i64 = 2_000;
 
-pub(super) fn run(status: &Status, seeds_count: usize) -> Vec<Check> {
+pub(super) fn run(status: &Status, records: &[Channel], seeds_count: usize) -> Vec<Check> {
     let mut checks = vec![Check::ok("agent", format!("{} is reachable", status.name))];
-    checks.extend(status.channels.iter().map(channel));
+    checks.extend(status.channels.iter().map(|one| channel(one, records)));
     checks.extend(members(status, seeds_count));
     checks.push(clock(&status.members));
     checks.push(log(status));
@@ -28,7 +29,7 @@ pub(super) fn run(status: &Status, seeds_count: usize) -> Vec<Check> {
     checks
 }
 
-fn channel(channel: &ChannelStatus) -> Check {
+fn channel(channel: &ChannelStatus, records: &[Channel]) -> Check {
     const CHECK: &str = "channels";
     let name = &channel.channel;
     let desired = channel.desired.as_deref().unwrap_or("nothing");
@@ -64,8 +65,14 @@ fn channel(channel: &ChannelStatus) -> Check {
             Check::ok(CHECK, format!("{name}: {active} is live, {desired} is pending"))
         }
         None => {
-            let rollback: Vec<_> =
-                channel.staged.iter().filter(|one| *one != active).cloned().collect();
+            let record = records.iter().find(|record| record.channel == *name);
+            let mut rollback = channel.staged.clone();
+            rollback.retain(|version| {
+                version != active
+                    && record.is_some_and(|record| {
+                        record.quarantined.iter().all(|one| one.version != *version)
+                    })
+            });
             let rollback = match rollback.len() {
                 0 => String::new(),
                 _ => format!("; ready to roll back to {}", rollback.join(", ")),
@@ -236,18 +243,32 @@ mod tests {
         let mut status = healthy();
         *status.pointer_mut(pointer).unwrap() = value;
         let status: Status = serde_json::from_value(status).unwrap();
-        let findings: Vec<_> = run(&status, 1).into_iter().filter(Check::is_finding).collect();
+        let findings: Vec<_> = run(&status, &[], 1).into_iter().filter(Check::is_finding).collect();
         let [finding] = findings.as_slice() else { panic!("{pointer}: {findings:#?}") };
         assert_eq!(finding.check, name);
         assert!(format!("{finding:?}").contains(expected), "{finding:?}");
     }
 
     #[test]
+    fn only_versions_known_not_to_be_quarantined_are_offered_for_rollback() {
+        let mut status: Status = serde_json::from_value(healthy()).unwrap();
+        status.channels[0].staged.push("1.2.0".to_owned());
+        let digest = cairn_merkle::Digest::of(b"bad");
+        let record = json!({
+            "channel": "hunt/prod", "generation": 4, "chain": [],
+            "quarantined": [{"version": "1.2.0", "digest": digest, "envelope_bytes": 1, "reason": ""}],
+        });
+        let record: Channel = serde_json::from_value(record).unwrap();
+        let live = |rest: &str| Check::ok("channels", format!("hunt/prod: 1.1.0 is live{rest}"));
+        assert_eq!(channel(&status.channels[0], &[record]), live("; ready to roll back to 1.0.0"));
+        assert_eq!(channel(&status.channels[0], &[]), live(""));
+    }
+
+    #[test]
     fn a_healthy_agent_has_no_findings_and_each_fault_has_one() {
         let status: Status = serde_json::from_value(healthy()).unwrap();
-        let checks = run(&status, 1);
+        let checks = run(&status, &[], 1);
         assert!(!checks.iter().any(Check::is_finding), "{checks:#?}");
-        assert!(format!("{checks:?}").contains("ready to roll back to 1.0.0"), "{checks:#?}");
 
         let rejected = |code: &str| json!({"code": code, "reason": "too new"});
         check("/channels/0/rejected", rejected("stage.dialect"), "channels", "1.1.0 stays live");

@@ -10,6 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use cairn_client::address::Address;
+use cairn_types::channels::Channels;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -120,7 +121,12 @@ async fn check_agent(args: &Args) -> Vec<Check> {
     let node = NodeArgs::of(addr, args.timeout, args.token.clone(), args.agent.trust.clone());
     let request = async { node.client()?.read("/v1/status").await };
     match request.await {
-        Ok(status) => fleet::run(&status, args.agent.seed.len()),
+        Ok(status) => {
+            // Without the records, any version may be quarantined, so none is offered for rollback.
+            let request = async { node.client()?.read::<Channels>("/v1/channels").await };
+            let records = request.await.map(|list| list.channels).unwrap_or_default();
+            fleet::run(&status, &records, args.agent.seed.len())
+        }
         Err(failure) => {
             let reason = "the agent is unreachable";
             let rest = ["channels", "members", "clock", "log"];
