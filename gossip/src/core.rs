@@ -7,236 +7,29 @@ mod join;
 mod notices;
 mod records;
 mod retention;
+mod state;
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use crate::events::forward::Forwarder;
-use crate::events::forward::host::ForwardHost;
-use crate::wire::join_point::{JoinPoint, JoinState};
 use cairn_merkle::Digest;
 
-use self::broadcast::{RecentOrigins, Route};
+use self::broadcast::Route;
 use self::events::drop_before;
-use self::notices::Notices;
+pub(crate) use self::state::{Core, EpochAge};
 use crate::causality::era;
-use crate::config::Config;
-use crate::content::bundles::Bundles;
-use crate::content::channel::Channels;
-use crate::content::diff::{self, Sessions};
-use crate::content::root::Content;
-use crate::content::transfer::Transfer;
-use crate::events::anti_entropy::AntiEntropy;
-use crate::events::journal::Journal;
-use crate::events::key_download::KeyDownload;
-use crate::events::log::Log;
-use crate::events::publish::Publisher;
-use crate::events::receive::Receiver;
-use crate::events::retention::{Ages, Gaps, ReplicationWatermark};
+use crate::content::diff;
 use crate::interface::effects::{Done, Due, Effects};
 use crate::interface::input::{Input, Token};
 use crate::interface::output::{Class, DuplicateIdentity, Output};
-use crate::interface::recovered::Recovered;
-use crate::overlay::membership::{self, Membership};
-use crate::overlay::trees::Trees;
-use crate::overlay::view::View;
 use crate::records::event::{BATCH_FORMAT, SignedBatch};
-use crate::records::header::BatchHeader;
-use crate::records::notice::Epoch;
-use crate::records::verify::{Sign, Verify};
-use crate::statuses::Statuses;
 use crate::types::address::Address;
 use crate::types::fault::Fault;
-use crate::types::id::{Dot, Incarnation, Peer, Stream};
+use crate::types::id::{Dot, Peer};
 use crate::types::member::Member;
-use crate::types::paged::Paged;
-use crate::types::time::Time;
 use crate::wire::changes::StatusUpdates;
 use crate::wire::frame::{Body, CHUNK_BYTES_MAX, Frame};
+use crate::wire::join_point::JoinState;
 use crate::wire::tree::Kind;
 
-/// The age of the current epoch at a reference time.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct EpochAge {
-    pub(crate) at: Time,
-    pub(crate) age: Duration,
-}
-
-impl EpochAge {
-    pub(crate) fn age(&self, now: Time) -> Duration {
-        self.age.saturating_add(now.since(self.at))
-    }
-}
-
-/// The protocol state of a replica. Per-call context is in [`Effects`].
-pub(crate) struct Core {
-    pub(crate) own: Peer,
-    pub(crate) retention: RetentionState,
-    pub(crate) verify: Box<dyn Verify + Send>,
-    pub(crate) sign: Box<dyn Sign + Send>,
-    pub(crate) overlay: Overlay,
-    pub(crate) events: EventState,
-    pub(crate) sync: SyncState,
-    pub(crate) records: RecordState,
-    pub(crate) statuses: Statuses,
-}
-
-/// The current epoch, and the state of expiry and eviction.
-pub(crate) struct RetentionState {
-    pub(crate) epoch: Epoch,
-    pub(crate) epoch_age: EpochAge,
-    /// Position before which the log is truncated at startup. The previous process may have stopped between
-    /// expiring those batches and deleting them.
-    truncate_before: Option<u64>,
-    /// Expired local batches that were never replicated, to be dead-lettered at startup.
-    unreplicated: Vec<(u64, u32)>,
-    pub(crate) ages: Ages,
-    pub(crate) gaps: Gaps,
-    download: KeyDownload,
-    pub(crate) replicated: ReplicationWatermark,
-}
-
-/// The members, and the links and broadcast trees between them.
-pub(crate) struct Overlay {
-    pub(crate) membership: Membership,
-    pub(crate) view: View,
-    pub(crate) trees: Trees,
-    pub(crate) recent_origins: RecentOrigins,
-    /// Send times of the unanswered echo requests to new peers.
-    echoes: BTreeMap<Peer, Time>,
-}
-
-/// The event log and the paths into it.
-pub(crate) struct EventState {
-    pub(crate) log: Log,
-    pub(crate) journal: Journal,
-    pub(crate) publisher: Publisher,
-    forwarder: Forwarder,
-    forward_host: ForwardHost,
-    pub(crate) receiver: Receiver,
-    pub(crate) join_point: JoinPoint,
-}
-
-/// Anti-entropy for both events and records.
-pub(crate) struct SyncState {
-    pub(crate) anti_entropy: AntiEntropy,
-    pub(crate) sessions: Sessions,
-    vector_digest: Option<Digest>,
-    /// The content root, which covers the key list, has matched a peer's at least once since startup.
-    has_synced: bool,
-    heartbeat_armed: bool,
-    /// Number of mismatching heartbeats since the last local change.
-    mismatches: u32,
-}
-
-/// Channels, notices and bundles, under one content root.
-pub(crate) struct RecordState {
-    pub(crate) content: Content,
-    pub(crate) channels: Channels,
-    pub(crate) notices: Notices,
-    /// Digest of the newest locally proposed directive of each channel, to be broadcast once it is durable.
-    pub(crate) proposed: BTreeMap<String, Digest>,
-    pub(crate) bundles: Bundles,
-    /// See [`Input::Prefetch`].
-    pub(crate) prefetched: Vec<Digest>,
-    pub(crate) transfer: Transfer,
-}
-
 impl Core {
-    pub(crate) fn new(
-        config: &Config,
-        verify: Box<dyn Verify + Send>,
-        sign: Box<dyn Sign + Send>,
-        recovered: Recovered,
-        seed: u64,
-    ) -> Core {
-        let Recovered { node, former_ids, boot, log: headers, channels: records, .. } = recovered;
-        let own = Peer { node, boot };
-        let mut content = Content::new();
-        let mut channels = Channels::default();
-        for (name, record) in records {
-            channels.recover(&name, record, verify.as_ref());
-            channels.advertise(&name, &mut content);
-        }
-        let (mut notices, mut epoch) = (Notices::default(), Epoch::default());
-        for notice in recovered.notices {
-            let Some(restored) = notices.recover(notice, verify.as_ref()) else { continue };
-            restored.key.into_iter().for_each(|key| content.set(key, restored.digest));
-            epoch = restored.epoch.unwrap_or(epoch);
-        }
-        let own_ids = former_ids.into_iter().chain([node]).collect();
-        let mut log = Log::new(own_ids, recovered.log_first, headers.paging());
-        log.vector.raise_horizon(epoch.horizon);
-        recovered.dropped.iter().for_each(|dropped| log.skip(dropped));
-        recovered
-            .dropped_keys
-            .iter()
-            .for_each(|(position, batch)| log.restore_keys(*position, batch));
-        recovered.fetched_keys.iter().for_each(|keys| drop(log.index_fetched(keys)));
-        (log.evicted, log.lamport) = (recovered.evicted, recovered.lamport);
-        for header in headers.iter() {
-            log.append(&header, None);
-        }
-        log.limit_keys(config.retention.keys_max);
-        let replicated =
-            ReplicationWatermark::recover(recovered.replicated_before, log.next_position());
-        let unreplicated = replicated.expired_unreplicated(&log, epoch.horizon);
-        let truncate_before = log.expire(epoch.horizon);
-        let publisher = recover_publisher(own, epoch, &log, &headers);
-        let mut journal = Journal::default();
-        journal.staged.join(&log.vector);
-        journal.lamport = log.lamport;
-        Core {
-            own,
-            retention: RetentionState {
-                epoch,
-                epoch_age: EpochAge { at: Time::ZERO, age: recovered.epoch_age },
-                truncate_before,
-                unreplicated,
-                ages: Ages::recover(&recovered.log_ages, log.next_position()),
-                gaps: Gaps::default(),
-                download: KeyDownload::default(),
-                replicated,
-            },
-            verify,
-            sign,
-            overlay: Overlay {
-                membership: Membership::new(config, own, membership::seed(seed)),
-                view: View::default(),
-                trees: Trees::new(Kind::Updates, node),
-                recent_origins: RecentOrigins::default(),
-                echoes: BTreeMap::new(),
-            },
-            events: EventState {
-                log,
-                journal,
-                publisher,
-                forwarder: Forwarder::new(own, recovered.forwarded),
-                forward_host: ForwardHost::default(),
-                receiver: Receiver::default(),
-                join_point: JoinPoint::default(),
-            },
-            sync: SyncState {
-                anti_entropy: AntiEntropy::default(),
-                sessions: Sessions::default(),
-                vector_digest: None,
-                has_synced: false,
-                heartbeat_armed: false,
-                mismatches: 0,
-            },
-            records: RecordState {
-                content,
-                channels,
-                notices,
-                proposed: BTreeMap::new(),
-                bundles: Bundles::recover(recovered.heads, recovered.bundles, recovered.blobs),
-                prefetched: Vec::new(),
-                transfer: Transfer::default(),
-            },
-            statuses: Statuses::new(own, config.is_ephemeral),
-        }
-    }
-
     pub(crate) fn handle(&mut self, input: Input, fx: &mut Effects<'_>) {
         let first_output = fx.out.len();
         match input {
@@ -750,34 +543,4 @@ impl Core {
         let signature = self.sign.batch(&body);
         SignedBatch { format: BATCH_FORMAT, key: self.sign.key(), signature, body }
     }
-}
-
-/// Creates the publisher, which continues from this node's last event in the log.
-fn recover_publisher(
-    own: Peer,
-    epoch: Epoch,
-    log: &Log,
-    headers: &Paged<BatchHeader>,
-) -> Publisher {
-    // The newest incarnation may have started before its epoch's notice was durable.
-    let newest = log
-        .vector
-        .by_origin(own.node)
-        .next_back()
-        .map_or(0, |(stream, _)| stream.incarnation.epoch);
-    let incarnation = Incarnation { epoch: epoch.number.max(newest), boot: own.boot };
-    let parent =
-        log.vector.by_origin(own.node).rfind(|(stream, _)| stream.incarnation < incarnation);
-    let parent = parent.map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
-    // The parent event implies all earlier incarnations and their causal contexts.
-    let known = log.incarnations.expand(&parent.iter().map(|dot| (dot.stream, dot.seq)).collect());
-    let own_headers = headers.iter().filter(|header| {
-        let seq = header.first_seq + u64::from(header.count).saturating_sub(1);
-        header.stream.origin == own.node && known.contains(&Dot { stream: header.stream, seq })
-    });
-    let mut context = known.clone();
-    own_headers.for_each(|header| context.join(&header.deps));
-    context = log.incarnations.expand(&context);
-    context.raise_horizon(log.vector.horizon());
-    Publisher::new(Stream { origin: own.node, incarnation }, parent, context)
 }
