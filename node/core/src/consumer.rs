@@ -151,8 +151,7 @@ impl Consumers {
         let mut from = self.start_cursor(cursor.or(stored), newest, wall_ms);
         self.mark_lost(&mut from, log)?;
 
-        let (filter, redelivers) =
-            (Filter { topics, channels }, self.defects.deliver_again.is_on());
+        let (filter, redelivers) = (Filter { topics, channels }, self.defects.deliver_again);
         let mut session = Session::new(name.clone(), filter, from.clone(), log, redelivers);
         let cutoff_ms = |age: Duration| wall_ms.checked_sub(age.as_millis().try_into().ok()?);
         session.cutoff = age_max.and_then(cutoff_ms).map(|cutoff_ms| (self.node.now, cutoff_ms));

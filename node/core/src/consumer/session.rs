@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use cairn_gossip::{Cursor, Dot, Time};
+use cairn_gossip::{Cursor, Defect, Dot, Time};
 
 use super::NodeState;
 use super::position::{Disposition, Position};
@@ -40,8 +40,10 @@ pub(super) struct Session {
     pub(super) unacked: VecDeque<Dot>,
     /// The last value of [`Log::losses`] that was checked for a gap.
     checked_losses: Option<u64>,
-    /// See [`Defects::deliver_again`](crate::Defects::deliver_again): the index from which it applies.
-    unchecked_from: Option<usize>,
+    /// See [`Defects::deliver_again`](crate::Defects::deliver_again).
+    deliver_again: Defect,
+    /// The index from which that defect applies.
+    unchecked_from: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +65,7 @@ impl Session {
         filter: Filter,
         cursor: Cursor,
         log: &Log,
-        delivers_again: bool,
+        deliver_again: Defect,
     ) -> Session {
         Session {
             name,
@@ -80,7 +82,8 @@ impl Session {
             has_yielded: false,
             unacked: VecDeque::new(),
             checked_losses: None,
-            unchecked_from: delivers_again.then_some(usize::MAX),
+            deliver_again,
+            unchecked_from: usize::MAX,
         }
     }
 
@@ -143,9 +146,10 @@ impl Session {
         if is_starting {
             self.position.compact(log);
             (self.phase, self.acked) = (Phase::Streaming, self.position.cursor.clone());
-            match &mut self.unchecked_from {
-                Some(from) => *from = log.end(),
-                None => self.next = log.first_unseen(&self.position.seen),
+            if self.deliver_again.is_on() {
+                self.unchecked_from = log.end();
+            } else {
+                self.next = log.first_unseen(&self.position.seen);
             }
         }
         Ok(())
@@ -169,7 +173,7 @@ impl Session {
                 self.has_yielded = true;
                 break;
             }
-            let is_unchecked = self.unchecked_from.is_some_and(|from| self.next >= from);
+            let is_unchecked = self.deliver_again.is_on() && self.next >= self.unchecked_from;
             if self.position.seen.contains(&item.dot) && !is_unchecked {
                 self.next += 1;
                 continue;
