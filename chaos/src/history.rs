@@ -59,7 +59,7 @@ pub enum Observation {
     Written { dot: Dot, topic: String, key: Option<EventKey> },
     /// The last disks that had these events were lost.
     Destroyed { events: Vec<DotRange> },
-    /// A session began with a gap.
+    /// A session began with a gap: a notification that events were skipped.
     Gap {
         consumer: ConsumerIndex,
         /// The events that the cursor skipped, limited to those the node had a valid reason to skip.

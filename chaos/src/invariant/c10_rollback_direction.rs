@@ -1,8 +1,8 @@
-//! C10: a rollback only moves to an earlier version of the channel's line, unless an operator names its
+//! C10: a rollback only moves to an earlier version in the channel's history, unless an operator names its
 //! target, and a retry moves no further. A frozen channel can only roll back. A rollout that its source no
 //! longer requests does not advance.
 //!
-//! The line is the timeline's own [model](crate::timeline::Line).
+//! That history (the "line") is the timeline's own [model](crate::timeline::Line).
 
 use std::time::Duration;
 

@@ -179,7 +179,7 @@ impl<'a> PassedStep<'a> {
         };
         let failed: BTreeSet<NodeId> =
             self.failures().filter(was_reported).map(|one| one.node).collect();
-        // A share refers to the step's nodes, among which the leader still counts those that failed or died.
+        // A percentage refers to the step's nodes, among which the leader still counts those that failed or died.
         let recent = self.timeline.during(before(self.first.at, DETECTION_LATENCY), self.at);
         let nodes = recent.iter().flat_map(|fleet| &fleet.nodes);
         let canaries = nodes.filter(|node| node.is_canary(&self.directive.channel, self.rollout));

@@ -1,4 +1,4 @@
-//! I10: once faults end, every node has the same root, the same vector and the same live version.
+//! I10: once faults end, every node has the same Merkle root, version vector and live version.
 
 use super::Violation;
 use crate::history::{History, Observation};

@@ -1,4 +1,4 @@
-//! I12: vectors and cursors do not grow with time, however often publishers start.
+//! I12: version vectors and cursors do not grow with time, however often publishers start.
 
 use super::Violation;
 use crate::history::{History, Observation, Quantity};

@@ -1,4 +1,4 @@
-//! Simulated bundles: an envelope that lists blobs and specifies whether staging succeeds.
+//! Simulated bundles: an envelope (manifest) that lists blobs and specifies whether staging succeeds.
 
 use bytes::Bytes;
 use cairn_gossip::{BlobRef, BundleHead, BundleRef, Signature};

@@ -16,7 +16,7 @@ pub struct SimConfig {
     pub duration: Duration,
     /// Virtual time in which the fleet must converge after faults end (I10).
     pub settle_max: Duration,
-    /// Epoch length. Setting it selects the long-running profile of [`SimConfig::month`].
+    /// Length of an epoch, the unit of event expiry. Selects the profile of [`SimConfig::month`].
     pub epoch: Option<Duration>,
     /// Whether all but the controllers are short-lived sidecars: see [`SimConfig::elastic`].
     pub is_elastic: bool,

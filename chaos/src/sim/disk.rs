@@ -18,7 +18,7 @@ use cairn_merkle::Digest;
 use super::bundle;
 use super::rng::Rng;
 
-/// The core that requested a transaction, with its ticket.
+/// The core that requested a transaction, with its completion token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Requester {
     Replica(u64),
@@ -38,7 +38,7 @@ impl Change {
         matches!(self, Change::Replica(Write::Blob { .. } | Write::Envelope { .. }))
     }
 
-    /// Whether this change takes effect unwritten on a full disk, because peers can resend it.
+    /// Whether this change applies in memory even if the disk is full, because peers can resend it.
     pub(crate) fn is_recoverable(&self) -> bool {
         use cairn_gossip::Write;
         match self {

@@ -1,5 +1,5 @@
-//! Simulated staging, activation and game reads. Images are a cache that a power failure can tear, so each is
-//! validated before it is mapped.
+//! Simulated staging, activation and game reads. Images (the files that games memory-map) are a cache that a
+//! power failure can tear, so each is validated before it is mapped.
 
 use std::time::Duration;
 

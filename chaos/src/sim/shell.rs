@@ -1,4 +1,4 @@
-//! One node's simulated shell, which replaces tokio, redb and the file system.
+//! One node's simulated shell (the I/O layer around its core), which replaces tokio, redb and the file system.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -264,7 +264,7 @@ impl World {
         self.nodes[index].batches.insert(position, batch);
     }
 
-    /// Applies a notice at a node, if it is a kill record.
+    /// Applies a notice (a signed cluster-wide register) at a node, if it is a kill record.
     fn apply_kill(&mut self, index: usize, notice: &Notice) {
         if let Some((rule, (order, off))) = read_kill(notice) {
             let node = &mut self.nodes[index];

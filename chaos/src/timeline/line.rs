@@ -25,7 +25,7 @@ impl Line {
         self
     }
 
-    /// Whether a version is on the line. A canary's version is not.
+    /// Whether a version is in the rollback history. A canary's version is not.
     #[must_use]
     pub fn contains(&self, version: &Digest) -> bool {
         self.0.contains(version)

@@ -38,7 +38,7 @@ pub struct Write {
     /// Index of the write that this one replaces (even if revoked), or of the break-glass rollback that it
     /// reapplies.
     pub parent: Option<usize>,
-    /// The channel's line afterwards.
+    /// The channel's rollback history after this write.
     pub line: Line,
     /// Whether the replaced record has a different target version.
     pub changes_version: bool,

@@ -113,7 +113,7 @@ pub(super) struct Cluster {
     pub(super) config: Config,
     pub(super) rng: Rng,
     queue: Queue<Event>,
-    /// The machine in each slot of the world, unless the slot is vacant. The last is for a foreign host.
+    /// The machine in each slot (node index), if any. The last slot is for a host of another fleet.
     pub(super) machines: Vec<Option<Machine>>,
     /// The agent that runs in each slot.
     pub(super) processes: Vec<Option<Process>>,

@@ -41,7 +41,7 @@ pub(super) enum Fault {
     EtcdRestored,
     /// A controller without state is the first to see an emptied etcd.
     NewControllerOnEmptiedEtcd,
-    /// A seeds-only agent of another fleet dials this one.
+    /// Another fleet's agent, without etcd, dials this one.
     ForeignAgent,
     /// A controller of another fleet also uses this one's etcd prefix.
     ForeignController,

@@ -80,7 +80,7 @@ impl Cluster {
         self.record_failure(slot, channel, digest, Flaw::Rejected);
     }
 
-    /// Starts the failure of a gate, if the version that is being served has such a flaw.
+    /// Starts failing a health gate, if that is the served version's failure mode.
     pub(super) fn start_gate_failure(&mut self, slot: usize, channel: String, digest: Digest) {
         let (Some(flaw), Some(process), Some(machine)) =
             (self.flaw(slot, &digest), &mut self.processes[slot], &mut self.machines[slot])
@@ -88,7 +88,7 @@ impl Cluster {
             return;
         };
         if !process.truth.serves(&channel, &digest)
-            || !(machine.has_failed.insert(digest) || flaw == Flaw::FailsGate)
+            || !(machine.failed_versions.insert(digest) || flaw == Flaw::FailsGate)
         {
             return;
         }

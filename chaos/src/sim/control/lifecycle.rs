@@ -58,11 +58,11 @@ impl Cluster {
                 .then(|| self.keys.key(Holder::Controller)),
             keys: if rng.percent(50) { self.keys.clone() } else { KeyList::default() },
             history: BTreeMap::new(),
-            census: None,
+            host_list: None,
             floor: None,
             has_crashed: false,
             canary_crashes: BTreeSet::new(),
-            has_failed: BTreeSet::new(),
+            failed_versions: BTreeSet::new(),
             kills_seen: BTreeSet::new(),
         }
     }
@@ -80,7 +80,7 @@ impl Cluster {
         if let Some(machine) = &mut self.machines[slot] {
             machine.history.clear();
             machine.kills_seen.clear();
-            (machine.census, machine.floor) = (None, None);
+            (machine.host_list, machine.floor) = (None, None);
         }
         self.absent.take_if(|absent| *absent == slot);
         self.world.last_host += 1;
@@ -137,7 +137,7 @@ impl Cluster {
         };
         let started = node.clock(now);
         let mut control = Control::new(profile, kills, started);
-        machine.census.iter().for_each(|census| control.load_census(census, started));
+        machine.host_list.iter().for_each(|hosts| control.load_census(hosts, started));
         let verifier = Verifier::new(keys.clone());
         let (verify, sign) = (Box::new(verifier.clone()), Box::new(Signer(node.disk.key)));
         node.agent = Some(Agent::new(config, verify, sign, recovered, self.rng.next()));

@@ -3,7 +3,7 @@
 //! Operators and bridges publish, release, roll back and kill on several channels while nodes crash, leave and
 //! join, keys are revoked, etcd fails, etcd's data or every disk is lost, and hosts of another fleet arrive.
 //! Helm upgrades and rolls back, commands are retried, and absent hosts return to a fleet rebuilt from a backup.
-//! Every decision comes from `cairn-control`. The code here is only its shell: keys, etcd, the archive's I/O,
+//! Every decision comes from `cairn-control`. The code here is only its I/O layer: keys, etcd, the archive's I/O,
 //! games and client loops. It records a [`Timeline`], against which the invariants C1 to C10 are checked.
 //!
 //! With [`Config::has_games`], each seed is instead one rollout among games that crash, hang and exit.

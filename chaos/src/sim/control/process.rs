@@ -29,22 +29,22 @@ pub(super) struct Machine {
     pub(super) zone: &'static str,
     pub(super) labels: Vec<String>,
     pub(super) has_games: bool,
-    /// Whether etcd is configured. Other machines have only seeds.
+    /// Whether etcd is configured. Other machines have only gossip seed addresses.
     pub(super) is_controller: bool,
     pub(super) controller_key: Option<Key>,
     pub(super) keys: KeyList,
-    /// Stored directives, by channel and generation.
+    /// Stored directives (desired-state records), by channel and generation.
     pub(super) history: BTreeMap<String, BTreeMap<u64, SignedDirective>>,
-    /// The saved list of the fleet's hosts.
-    pub(super) census: Option<Bytes>,
+    /// The saved list of the fleet's hosts, which `cairn-control` calls the census.
+    pub(super) host_list: Option<Bytes>,
     /// The saved lower bound for generations after a recovery.
     pub(super) floor: Option<u64>,
     /// Whether the last agent process ended without a graceful shutdown.
     pub(super) has_crashed: bool,
     /// Versions during whose rollouts this machine crashed as a canary.
     pub(super) canary_crashes: BTreeSet<Digest>,
-    /// The versions whose one-time flaw has occurred here.
-    pub(super) has_failed: BTreeSet<Digest>,
+    /// Versions that have failed a health gate here, so that a transient failure is injected only once.
+    pub(super) failed_versions: BTreeSet<Digest>,
     /// Every kill record that this machine has ever stored.
     pub(super) kills_seen: BTreeSet<Digest>,
 }
@@ -71,12 +71,12 @@ impl Machine {
 #[derive(Debug, Default)]
 pub(super) struct Games {
     pub(super) running: u32,
-    pub(super) vanished: u64,
+    pub(super) unclean_exits: u64,
     /// The oldest progress report among the games that are not idle.
     pub(super) oldest_progress: Option<Time>,
 }
 
-/// The games and facts that the control plane reads.
+/// The game health and node status that the control plane reads.
 #[derive(Debug, Default)]
 pub(super) struct SimHost {
     pub(super) serving: BTreeMap<String, ActivationRecord>,
@@ -119,7 +119,7 @@ impl Host for SimHost {
     }
 
     fn liveness(&self, _channel: &str) -> Liveness {
-        let Games { running, vanished: unclean_exits, oldest_progress } = self.games;
+        let Games { running, unclean_exits, oldest_progress } = self.games;
         let quiet_for = oldest_progress.map(|at| self.now.since(at)).unwrap_or_default();
         Liveness { running, quiet_for, unclean_exits, ..Liveness::default() }
     }
@@ -138,7 +138,7 @@ impl Host for SimHost {
     }
 }
 
-/// A running agent, without its core.
+/// A running agent, without its data-plane state machine ([`Agent`], the core).
 pub(super) struct Process {
     pub(super) control: Control,
     pub(super) host: SimHost,
@@ -146,7 +146,7 @@ pub(super) struct Process {
     pub(super) barrier: Barrier<cairn_core::Input>,
     pub(super) watch: Option<Watch>,
     pub(super) archiver: Archiver,
-    /// The bridge in the same pod.
+    /// The bridge (Kubernetes operator) in the same pod.
     pub(super) bridge: Option<Bridge>,
     /// The last view of each channel, and its source. Clients poll far more often than records change.
     pub(super) views: BTreeMap<String, (ChannelView, Channel)>,

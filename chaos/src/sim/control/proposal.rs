@@ -17,7 +17,7 @@ use super::cluster::{Cluster, Event};
 use super::process::Node;
 use crate::timeline::{EtcdHealth, ProcessId, Purpose, Write, Writer};
 
-/// Timeouts for a proposal's version, and for that version's head, to reach the agent.
+/// Timeouts for a proposal's version, and for that version's signed record (head), to reach the agent.
 const CONTENT_TIMEOUT: Duration = Duration::from_secs(20);
 const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Poll interval while waiting for content.

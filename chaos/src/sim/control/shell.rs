@@ -220,7 +220,7 @@ impl Cluster {
                 Effect::SaveCensus(census) => {
                     self.machines[slot]
                         .iter_mut()
-                        .for_each(|one| one.census = Some(census.clone()));
+                        .for_each(|one| one.host_list = Some(census.clone()));
                 }
                 Effect::SaveFloor(floor) => {
                     self.machines[slot].iter_mut().for_each(|one| one.floor = Some(floor));

@@ -1,4 +1,4 @@
-//! The published versions and their flaws.
+//! The published versions and their injected failure modes (flaws).
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ struct Version {
     is_published: bool,
     flaw: Option<Flaw>,
     /// Whether the flaw affects all nodes, or about half of them.
-    is_everywhere: bool,
+    affects_all_nodes: bool,
 }
 
 #[derive(Debug, Default)]
@@ -52,10 +52,10 @@ impl Versions {
         let head = &mut bundle.head;
         head.ruleset = ruleset.to_owned();
         head.signature = sign(&OPERATOR, &head.signed_bytes());
-        let (bundle_ref, is_everywhere) = (head.bundle.clone(), rng.percent(60));
+        let (bundle_ref, affects_all_nodes) = (head.bundle.clone(), rng.percent(60));
         self.all.insert(
             bundle_ref.digest,
-            Version { bundle, is_published: false, flaw, is_everywhere },
+            Version { bundle, is_published: false, flaw, affects_all_nodes },
         );
         bundle_ref
     }
@@ -105,6 +105,6 @@ impl Versions {
     /// Returns the version's failure mode on `node`.
     pub(super) fn flaw(&self, digest: &Digest, node: &NodeId) -> Option<Flaw> {
         let version = self.all.get(digest)?;
-        version.flaw.filter(|_| version.is_everywhere || (digest.0[0] ^ node.0[0]) & 1 == 0)
+        version.flaw.filter(|_| version.affects_all_nodes || (digest.0[0] ^ node.0[0]) & 1 == 0)
     }
 }

@@ -109,8 +109,8 @@ impl Cluster {
     /// because a release there would create a second fleet on an emptied etcd.
     pub(super) fn command_targets(&self) -> Vec<usize> {
         let has_id = |slot: &usize| self.world.nodes[*slot].disk.fleet.is_some();
-        let is_founded = !self.observer.timeline.losses.is_empty();
-        self.running().into_iter().filter(|slot| !is_founded || has_id(slot)).collect()
+        let needs_fleet_id = !self.observer.timeline.losses.is_empty();
+        self.running().into_iter().filter(|slot| !needs_fleet_id || has_id(slot)).collect()
     }
 
     pub(super) fn operable_controllers(&self) -> Vec<usize> {
@@ -260,7 +260,7 @@ impl Cluster {
         Some(strategy)
     }
 
-    /// Builds a version that may have a flaw.
+    /// Builds a version that may fail staging or a health gate.
     pub(super) fn build_any(&mut self, channel: &str) -> BundleRef {
         let flaw = self.pick(&FLAWS).filter(|_| self.rng.percent(40));
         self.build(channel, flaw)

@@ -1,4 +1,4 @@
-//! The passes over the content of versions.
+//! Reconciles etcd's copies of the versions' content.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -67,7 +67,7 @@ impl Cluster {
             }
         }
         let (mut snapshot, now) = (self.snapshot(slot)?, self.world.now);
-        // A real controller has these heads in its list of versions.
+        // A real controller has these heads (signed version records) in its list of versions.
         for one in snapshot.retained.iter_mut().filter(|one| one.head.is_none()) {
             one.head = self.versions.head(&one.version.digest).cloned();
         }

@@ -5,7 +5,7 @@ use cairn_control::rollout::Evidence;
 use crate::sim::control::cluster::Cluster;
 
 impl Cluster {
-    /// Performs the reads and writes of a leader's agenda. After an error, the next agenda repeats them.
+    /// Performs the reads and writes that the leader requests. After an error, it requests them again.
     pub(in crate::sim::control) fn sync_evidence(
         &mut self,
         slot: usize,

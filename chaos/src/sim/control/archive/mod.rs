@@ -28,7 +28,7 @@ use super::watch::Watch;
 /// Delay before other watchers store changed records, so that the archiver goes first.
 const HEAD_START: Duration = Duration::from_millis(500);
 
-/// The passes that a watcher runs after each change and periodically.
+/// The passes that a watcher (a controller that watches etcd) runs after each change and periodically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Pass {
     /// Reconciles the fleet identity, the notices and the history.
@@ -49,7 +49,7 @@ pub(super) struct Archiver {
     /// Whether the last pass over the content left nothing to do.
     is_settled: bool,
     /// Whether the stored host list (census) has been loaded into the control plane.
-    has_census: bool,
+    has_host_list: bool,
 }
 
 /// The reason that a controller cannot use etcd.
@@ -145,7 +145,7 @@ impl Cluster {
         };
         let reason = claimed.as_ref().err().map(FleetMismatch::to_string);
         let Some(process) = self.processes[slot].as_mut() else { return Ok(()) };
-        if !std::mem::replace(&mut process.archiver.has_census, true) {
+        if !std::mem::replace(&mut process.archiver.has_host_list, true) {
             let stored = self.etcd.get(census::KEY.to_owned()).filter(|_| reason.is_none());
             let now = self.world.nodes[slot].clock(self.world.now);
             process.control.load_census(&stored.unwrap_or_default().1, now);

@@ -1,4 +1,4 @@
-//! The passes over notices and history.
+//! Reconciles etcd's copies of the channel history and the notices (signed cluster-wide registers).
 
 use std::time::Duration;
 
@@ -22,13 +22,13 @@ impl Cluster {
         let Some(Snapshot { channels, census, .. }) = self.snapshot(slot) else { return PERIOD };
         if self.identify(slot, !channels.is_empty()).is_ok() {
             self.reconcile_notices(slot);
-            self.store_census(slot, census);
+            self.store_host_list(slot, census);
             channels.iter().for_each(|channel| self.reconcile_history(slot, channel));
         }
         PERIOD
     }
 
-    fn store_census(&mut self, slot: usize, census: Option<Bytes>) {
+    fn store_host_list(&mut self, slot: usize, census: Option<Bytes>) {
         let stored = self.etcd.get(census::KEY.to_owned()).map(|(_, value)| value);
         let write =
             (census.is_some() && census != stored).then(|| (census::KEY.to_owned(), census));
@@ -55,7 +55,7 @@ impl Cluster {
         }
     }
 
-    /// Restores and stores the key list, the epoch and the kill switches. The prefix must be identified.
+    /// Restores and stores the key list, the epoch and the kill switches. The fleet must own the prefix.
     pub(in crate::sim::control) fn reconcile_notices(&mut self, slot: usize) {
         let stored = self.etcd.list(notices::PREFIX);
         self.restore_keys(slot, &stored);

@@ -117,8 +117,8 @@ impl Cluster {
         }
         // The next command may reach another controller, before the content does.
         let same = self.slot_of(agent).filter(|_| self.rng.percent(60));
-        let operated = self.operable_controllers();
-        let slot = same.filter(|slot| operated.contains(slot)).or_else(|| self.pick(&operated));
+        let operable = self.operable_controllers();
+        let slot = same.filter(|slot| operable.contains(slot)).or_else(|| self.pick(&operable));
         if let Some((slot, request)) = slot.zip(then) {
             self.run_command(slot, request, None);
         }

@@ -195,7 +195,7 @@ impl GameRollout {
 
     fn count_crash(&mut self, slot: usize) {
         if let Some(process) = &mut self.cluster.processes[slot] {
-            process.host.games.vanished += 1;
+            process.host.games.unclean_exits += 1;
         }
     }
 
