@@ -377,7 +377,7 @@ impl Core {
                 self.statuses.restore_backups(&peers, self.overlay.membership.others(), fx);
             }
             Body::Missing(statuses) => {
-                self.statuses.on_missing(peer, statuses, self.overlay.membership.others(), fx);
+                self.statuses.on_down_nodes(peer, statuses, self.overlay.membership.others(), fx);
             }
             Body::Notice(notice) => self.on_notice(Some(peer), notice, Some(self.own.node), fx),
             Body::Gaps { lamport, incarnations, has_keys } => {

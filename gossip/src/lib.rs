@@ -2,7 +2,7 @@
 //! transfer. It does no I/O and has no clock or entropy source of its own.
 //!
 //! [`Replica::handle`] takes one [`Input`] and the time, and appends [`Output`]s: data that
-//! describe what to send, persist, arm or deliver. Completions come back as inputs, so the order of
+//! the caller (the *shell*) sends, persists, schedules or delivers. Results return as inputs, so the order of
 //! fsync and send is explicit and testable. The same seed, store and inputs produce the same
 //! outputs in every process.
 //!

@@ -136,34 +136,34 @@ impl Statuses {
     /// Sends a newly connected peer the status checksum and the down nodes with their downtimes.
     pub(crate) fn on_connected(&self, to: Peer, fx: &mut Effects<'_>) {
         self.send_checksum(to, fx);
-        let missing =
+        let reports =
             self.table.down().filter(|(status, _)| !status.is_ephemeral).map(|(status, down)| {
                 let down_ms = u64::try_from(down.downtime(fx.now).as_millis()).unwrap_or(u64::MAX);
                 Missing { down_ms, status: status.clone() }
             });
-        let missing: Vec<Missing> = missing.collect();
-        for part in frames(missing, |missing| &missing.status) {
+        let reports: Vec<Missing> = reports.collect();
+        for part in frames(reports, |report| &report.status) {
             fx.send(to, Body::Missing(part), Class::Member);
         }
     }
 
     /// Merges a peer's list of down nodes. Local observations take precedence.
-    pub(crate) fn on_missing(
+    pub(crate) fn on_down_nodes(
         &mut self,
         peer: Peer,
         records: Vec<Missing>,
         alive: &BTreeMap<NodeId, Member>,
         fx: &mut Effects<'_>,
     ) {
-        if let Some(fault) = check_limits(records.iter().map(|missing| &missing.status)) {
+        if let Some(fault) = check_limits(records.iter().map(|report| &report.status)) {
             return fx.fault(peer, fault);
         }
         for Missing { down_ms, status } in records {
             let (node, downtime) = (status.node, Duration::from_millis(down_ms));
-            let is_missing =
+            let is_down =
                 node != self.own.node && !alive.contains_key(&node) && downtime < DOWN_RETENTION;
-            if is_missing && self.table.reserve(&node, fx.config.membership.members_max) {
-                self.table.insert_missing(status, downtime, fx.now);
+            if is_down && self.table.reserve(&node, fx.config.membership.members_max) {
+                self.table.insert_down(status, downtime, fx.now);
             }
         }
     }

@@ -86,7 +86,7 @@ impl Core {
     ) {
         self.overlay.recent_origins.insert(digest, origin);
         if let Some(from) = from {
-            self.overlay.trees.on_first(origin, from);
+            self.overlay.trees.on_first_delivery(origin, from);
         }
         let delta = match record {
             Record::Head(head) => self

@@ -40,7 +40,7 @@ impl Core {
         fx: &mut Effects<'_>,
     ) {
         if forward.is_first && !fx.config.defects.forward_unordered.is_on() {
-            self.events.publisher.follow_all(&self.events.log);
+            self.events.publisher.depend_on_log(&self.events.log);
         }
         let publishes = self.events.forward_host.accept(from, forward, trace, fx);
         self.write(publishes, fx);

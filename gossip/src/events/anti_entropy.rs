@@ -31,7 +31,7 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Maximum time that one comparison adds to the age of a divergence. Heartbeats go to random peers, so two
 /// comparisons can be far apart and each see a different release in transit.
-const UNOBSERVED_MAX: Duration = Duration::from_secs(10);
+const DIVERGENCE_STEP_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 struct PeerState {
@@ -464,7 +464,8 @@ impl PeerState {
     }
 
     fn divergence_age(&self, now: Time) -> Duration {
-        self.divergence.map_or(Duration::ZERO, |(age, at)| age + now.since(at).min(UNOBSERVED_MAX))
+        self.divergence
+            .map_or(Duration::ZERO, |(age, at)| age + now.since(at).min(DIVERGENCE_STEP_MAX))
     }
 }
 

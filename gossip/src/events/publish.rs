@@ -146,7 +146,7 @@ impl Publisher {
         let (key, id) = (event.idempotency, event.forwarded_id());
         // A retry returns the original event and writes nothing.
         let first = key.and_then(|key| log.keys.published(&key));
-        if let Some(dot) = first.or_else(|| self.stored_elsewhere(&event, level, log)) {
+        if let Some(dot) = first.or_else(|| self.other_host_copy(&event, level, log)) {
             let state = State::Confirming(dot, confirmed(&dot));
             self.requests.insert(request, Request { deadline, level, retry: true, id, state });
             self.try_complete(request, fx);
@@ -190,7 +190,7 @@ impl Publisher {
     /// Returns another host's copy of a forwarded event that is retried after a failover. The next batch
     /// depends on that copy, to preserve publish order. Peers acknowledge only this node's events, so
     /// replicated levels write a new copy instead.
-    fn stored_elsewhere(&mut self, event: &Event, level: Level, log: &Log) -> Option<Dot> {
+    fn other_host_copy(&mut self, event: &Event, level: Level, log: &Log) -> Option<Dot> {
         let key =
             (level == Level::Local && event.has_derived_key()).then(|| event.scoped_key())??;
         let dot = log
@@ -201,7 +201,7 @@ impl Publisher {
     }
 
     /// Orders the next batch after every event in the log.
-    pub(crate) fn follow_all(&mut self, log: &Log) {
+    pub(crate) fn depend_on_log(&mut self, log: &Log) {
         self.deferred.join(log.frontier.events());
     }
 

@@ -97,7 +97,7 @@ impl Ages {
 
 /// A gap that a peer has reported and that is not yet accepted.
 #[derive(Clone, Copy, Debug)]
-struct Claim {
+struct GapReport {
     /// The stream prefix that the peer has dropped.
     gap: Dropped,
     /// The local sequence number at the first report.
@@ -119,7 +119,7 @@ pub(crate) struct Agreement {
 /// Unconfirmed gaps, by reporting peer.
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
-    claims: BTreeMap<Peer, BTreeMap<Stream, Claim>>,
+    claims: BTreeMap<Peer, BTreeMap<Stream, GapReport>>,
     /// The reporting peers that can supply keys.
     pub(crate) with_keys: BTreeSet<Peer>,
     /// Time of the latest connection. The new peer needs time to advertise the missing events.
@@ -133,11 +133,11 @@ impl Gaps {
         if claims.len() >= STREAMS_MAX && !claims.contains_key(&gap.stream) {
             return;
         }
-        let fresh = Claim { gap, known, since: now };
+        let fresh = GapReport { gap, known, since: now };
         let claim = claims.entry(gap.stream).or_insert(fresh);
         // Progress restarts the timeout, because more events may follow.
         let since = if claim.known == known { claim.since } else { now };
-        *claim = Claim { since, ..fresh };
+        *claim = GapReport { since, ..fresh };
     }
 
     /// Intersects the reports that have the stream and parent of `gap`, and were received at local sequence

@@ -277,7 +277,7 @@ impl Membership {
             if bare_message(&packet) == Some(foca::Message::Gossip) {
                 continue;
             }
-            let (to, packet) = self.over_open_link(&packet, fx).unwrap_or((to, packet));
+            let (to, packet) = self.reroute_gossip(&packet, fx).unwrap_or((to, packet));
             send(to, packet, fx);
         }
         while let Some((after, timer)) = self.runtime.to_schedule() {
@@ -317,7 +317,7 @@ impl Membership {
 
     /// Redirects gossip to a connected member. foca picks a random member, so in a large fleet with churn
     /// every update would cost each node several TLS handshakes.
-    fn over_open_link(&self, mut packet: &[u8], fx: &mut Effects<'_>) -> Option<(Identity, Bytes)> {
+    fn reroute_gossip(&self, mut packet: &[u8], fx: &mut Effects<'_>) -> Option<(Identity, Bytes)> {
         let header: foca::Header<Identity> = (self.roster.members.len() > LARGE_FLEET)
             .then(|| PostcardCodec.decode_header(&mut packet).ok())??;
         if header.message != foca::Message::Gossip {

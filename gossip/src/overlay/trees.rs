@@ -108,7 +108,7 @@ impl Trees {
     }
 
     /// Makes `from` the parent for `origin`, because it delivered a message first.
-    pub(crate) fn on_first(&mut self, origin: NodeId, from: Peer) {
+    pub(crate) fn on_first_delivery(&mut self, origin: NodeId, from: Peer) {
         if origin == self.own {
             return;
         }
@@ -222,7 +222,7 @@ mod tests {
         let (mut trees, mut env) = (Trees::new(Kind::Updates, peer(9).node), TestEnv::new());
         let (own, origin) = (peer(9).node, peer(7).node);
         [1, 2, 3].into_iter().for_each(|n| trees.connected(peer(n)));
-        trees.on_first(origin, peer(1));
+        trees.on_first_delivery(origin, peer(1));
         for n in [2, 3, 2] {
             trees.on_duplicate(origin, peer(n));
         }
@@ -233,7 +233,7 @@ mod tests {
         trees.disconnected(&peer(1));
         assert_eq!(drain_sent(&mut trees, &mut env), [(2, true, vec![7]), (3, true, vec![7])]);
         // A disconnected peer cannot become a parent.
-        trees.on_first(origin, peer(1));
+        trees.on_first_delivery(origin, peer(1));
         trees.on_duplicate(origin, peer(2));
         assert_eq!(drain_sent(&mut trees, &mut env), []);
     }
@@ -243,7 +243,7 @@ mod tests {
         let (mut trees, mut env) = (Trees::new(Kind::Updates, peer(9).node), TestEnv::new());
         let origin = peer(7).node;
         [1, 2, 3, 4].into_iter().for_each(|n| trees.connected(peer(n)));
-        trees.on_first(origin, peer(1));
+        trees.on_first_delivery(origin, peer(1));
         [2, 3].into_iter().for_each(|n| trees.on_duplicate(origin, peer(n)));
         drain_sent(&mut trees, &mut env);
         trees.graft(origin, peer(1));
@@ -278,7 +278,7 @@ mod tests {
         for n in 0..3 * u32::try_from(ORIGINS_MAX).unwrap() {
             let mut origin = NodeId([7; 16]);
             origin.0[..4].copy_from_slice(&n.to_be_bytes());
-            trees.on_first(origin, peer(1));
+            trees.on_first_delivery(origin, peer(1));
             trees.on_duplicate(origin, peer(2));
             trees.flush(&mut env.fx(Time::ZERO));
             assert_eq!(env.out.drain(..).count(), 1, "the slower link is pruned");

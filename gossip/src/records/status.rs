@@ -43,7 +43,7 @@ impl Element for NodeStatus {
     const NAME: &'static str = "node status";
 }
 
-/// A report of a down node, for peers that may never have known it.
+/// A report of a down node (not of missing data), for peers that may never have known the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missing {
     /// The downtime. It only grows as the report is relayed, so every report eventually expires.

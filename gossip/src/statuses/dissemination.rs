@@ -115,7 +115,7 @@ impl Statuses {
             self.last_batches.clear();
         }
         self.last_batches.insert(node, version);
-        self.trees.on_first(node, peer);
+        self.trees.on_first_delivery(node, peer);
         let batch = Body::PackedStatusBatch { aggregator, number, packed: (&updates).into() };
         self.relay(node, &batch, Some(peer), to, fx);
         self.on_updates(peer, updates, true, alive, fx);

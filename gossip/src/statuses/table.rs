@@ -147,12 +147,7 @@ impl Table {
     }
 
     /// Stores a peer's report of a down node. Local observations take precedence.
-    pub(super) fn insert_missing(
-        &mut self,
-        status: NodeStatus,
-        prior_downtime: Duration,
-        now: Time,
-    ) {
+    pub(super) fn insert_down(&mut self, status: NodeStatus, prior_downtime: Duration, now: Time) {
         let node = status.node;
         let down = self.down.get(&node);
         if down.map_or(self.known.contains_key(&node), |down| down.was_member) {

@@ -70,7 +70,7 @@ fn updates_are_batched_and_sent_as_deltas() {
     let mut lower = alive(&[0, 2, 3]);
     set_members(&mut statuses, &lower, at(90));
     statuses.trees.connected(peer(5));
-    statuses.trees.on_first(peer(0).node, peer(3));
+    statuses.trees.on_first_delivery(peer(0).node, peer(3));
     statuses.set("four".into(), &mut env.fx(at(91)));
     statuses.send_pending(&[peer(3), peer(5)], false, &mut env.fx(at(131)));
     assert_eq!(drain_sent(&mut env), [(3, Vec::new(), 1)]);
@@ -89,7 +89,7 @@ fn requested_record_is_forwarded_to_aggregator() {
     let mut statuses = Statuses::new(peer(1), false);
     set_members(&mut statuses, &all, Time::ZERO);
     statuses.trees.connected(peer(2));
-    statuses.trees.on_first(peer(0).node, peer(2));
+    statuses.trees.on_first_delivery(peer(0).node, peer(2));
     statuses.on_records(peer(3), vec![status(3)], &all, &mut env.fx(Time::ZERO));
     statuses.send_pending(&[peer(2), peer(3)], false, &mut env.fx(Time::ZERO));
     assert_eq!(drain_sent(&mut env), [(2, vec![3], 0)]);
@@ -231,16 +231,16 @@ fn down_nodes_are_sent_to_new_peers_and_expire_consistently() {
     });
     let records = records.unwrap();
     let mut new = Statuses::new(peer(2), false);
-    new.on_missing(peer(1), records.clone(), &alive(&[1]), &mut env.fx(at(5)));
+    new.on_down_nodes(peer(1), records.clone(), &alive(&[1]), &mut env.fx(at(5)));
     assert_eq!(down(&new, at(6)), [(3, 2_901)]);
     let observed = |statuses: &Statuses| statuses.table.down().any(|(_, down)| down.was_member());
     assert!(observed(&old) && !observed(&new), "a report is not an observation");
     // The node rejoins, and a stale report is ignored.
     set_members(&mut new, &alive(&[1, 3]), at(7));
-    new.on_missing(peer(1), records, &alive(&[1, 3]), &mut env.fx(at(8)));
+    new.on_down_nodes(peer(1), records, &alive(&[1, 3]), &mut env.fx(at(8)));
     assert_eq!(down(&new, at(8)), []);
     let long = vec![Missing { down_ms: 3_600_000, status: status(4) }];
-    new.on_missing(peer(1), long, &alive(&[1, 3]), &mut env.fx(at(9)));
+    new.on_down_nodes(peer(1), long, &alive(&[1, 3]), &mut env.fx(at(9)));
     assert_eq!(down(&new, at(9)), []);
     set_members(&mut old, &alive(&[]), at(3_700));
     assert_eq!(down(&old, at(3_700)), []);

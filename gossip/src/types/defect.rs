@@ -1,4 +1,4 @@
-//! The switch of a seeded defect, with which mutation tests prove that a checker detects a bug.
+//! A flag that enables a seeded defect, so that mutation tests can prove that a checker detects a bug.
 
 /// Exists only with debug assertions, which lets `cargo run` and `cargo test` share a build. In `cargo install`
 /// and the packages it is zero-sized and constantly off, so the code behind it is compiled out.

@@ -116,13 +116,13 @@ mod tests {
 
     #[derive(Serialize, Deserialize)]
     #[serde(bound = "")]
-    struct Things<T: Element>(#[serde(with = "crate::types::element")] Vec<T>);
+    struct Elements<T: Element>(#[serde(with = "crate::types::element")] Vec<T>);
 
     #[test]
     fn unknown_fields_are_skipped_and_unknown_formats_rejected() {
-        let extended = Things(vec![Extended(1, "new".into()), Extended(2, String::new())]);
+        let extended = Elements(vec![Extended(1, "new".into()), Extended(2, String::new())]);
         let bytes = postcard::to_stdvec(&extended).unwrap();
-        let current: Things<Current> = postcard::from_bytes(&bytes).unwrap();
+        let current: Elements<Current> = postcard::from_bytes(&bytes).unwrap();
         assert_eq!(current.0, [Current(1), Current(2)]);
         assert_eq!(read::<Current>(&[1, 7]), Ok(Current(7)));
         let error = read::<Current>(&[2, 7]).unwrap_err();
@@ -139,7 +139,7 @@ mod tests {
             const IS_INDEPENDENT: bool = true;
         }
         let bytes = [3, 2, 2, 7, 2, 1, 8, 0];
-        assert_eq!(postcard::from_bytes::<Things<Record>>(&bytes).unwrap().0, [Record(8)]);
-        assert!(postcard::from_bytes::<Things<Current>>(&bytes).is_err());
+        assert_eq!(postcard::from_bytes::<Elements<Record>>(&bytes).unwrap().0, [Record(8)]);
+        assert!(postcard::from_bytes::<Elements<Current>>(&bytes).is_err());
     }
 }

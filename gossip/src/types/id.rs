@@ -1,4 +1,4 @@
-//! Identifiers of writers and events: nodes, boots, stream incarnations, streams and dots.
+//! Identifiers of writers and events: nodes, boots, stream incarnations, streams and dots (event ids).
 //!
 //! A node's id is the first half of the BLAKE3 digest of its public key. Links, statuses and views are
 //! keyed by (id, boot number), never by address, so names, proxies and new addresses change nothing.

@@ -47,7 +47,7 @@ pub struct Args {
     /// Write the bundle to this file; it is signed if --keys is given
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Rebuild after every edit, until Ctrl-C; a game that opened the --out file follows it
+    /// Rebuild after every edit, until Ctrl-C; a game that opened the --out file reloads it
     #[arg(long, requires = "out")]
     watch: bool,
     /// Source revision to record, such as a git commit

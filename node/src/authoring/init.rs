@@ -38,10 +38,10 @@ pub struct Args {
     /// Directory of the rule set, which is named after it; new or empty, except with --files or --table
     #[arg(default_value = ".")]
     folder: PathBuf,
-    /// Carry this folder byte for byte, instead of writing starter rules
+    /// Bundle this folder's files unchanged, instead of writing starter rules
     #[arg(long, value_name = "DIR", conflicts_with = "table")]
     files: Option<PathBuf>,
-    /// Propose a data table for this CSV, TSV, XLSX, ODS, JSON or YAML file
+    /// Generate a data table declaration for this CSV, TSV, XLSX, ODS, JSON or YAML file
     #[arg(long, value_name = "FILE")]
     table: Option<PathBuf>,
     /// Sheet of the workbook given to --table

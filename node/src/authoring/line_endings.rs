@@ -18,7 +18,8 @@ pub(super) fn warn(compiled: &Compilation) {
         return;
     }
     let folders = compiled.inputs.paths().filter(|path| path.is_dir());
-    let converted: BTreeSet<PathBuf> = folders.flat_map(|folder| converted_in(&folder)).collect();
+    let converted: BTreeSet<PathBuf> =
+        folders.flat_map(|folder| converted_files(&folder)).collect();
     let bundled: BTreeSet<PathBuf> =
         compiled.inputs.plain_files().filter(|path| converted.contains(path)).collect();
     if let Some(first) = bundled.first() {
@@ -33,7 +34,7 @@ pub(super) fn warn(compiled: &Compilation) {
 }
 
 /// The converted files below a folder; none without Git or outside a repository.
-fn converted_in(folder: &Path) -> Vec<PathBuf> {
+fn converted_files(folder: &Path) -> Vec<PathBuf> {
     let mut git = Command::new("git");
     // Disable fsmonitor, through which a repository's configuration could run any program.
     git.args(["-c", "core.fsmonitor=", "ls-files", "--eol", "-z"]).current_dir(folder);

@@ -34,7 +34,7 @@ const TAIL_EXAMPLES: &str = "Examples:
 const CONSUMERS_EXAMPLES: &str = "Examples:
   cairn events consumers                   # list them
   cairn events consumers --delete match-7  # delete one, with its cursor";
-const ASIDE_EXAMPLES: &str = "Examples:
+const DEAD_LETTER_EXAMPLES: &str = "Examples:
   cairn events aside            # list dead-lettered events
   cairn events aside --publish  # republish them to every consumer
   cairn events aside --drop     # discard them";
@@ -124,7 +124,7 @@ struct ConsumersArgs {
 /// An agent dead-letters the events that it accepted while it was partitioned for longer than the retention
 /// period. The other nodes have expired that period, so these events are not delivered automatically.
 #[derive(Debug, clap::Args)]
-#[command(before_help = ASIDE_EXAMPLES)]
+#[command(before_help = DEAD_LETTER_EXAMPLES)]
 struct DeadLetterArgs {
     /// Republish all dead-lettered events with new IDs
     #[arg(long, conflicts_with = "drop")]

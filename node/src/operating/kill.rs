@@ -237,7 +237,7 @@ async fn wait(
         if progress.confirmed >= progress.nodes {
             let (confirmed, nodes) = (progress.confirmed, progress.nodes);
             let took_ms = took.as_secs_f64() * 1_000.0;
-            super::wait::check_unreached(client, &channel).await?;
+            super::wait::check_unreachable_nodes(client, &channel).await?;
             let durable = durable::confirm(client, StateKind::Kills).await;
             match format {
                 Format::Json => {

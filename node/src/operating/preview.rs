@@ -37,7 +37,7 @@ pub struct Args {
     /// Largest share of inputs for which the decision may differ
     #[arg(long, value_name = "PERCENT")]
     max_differing: Option<Share>,
-    /// Largest share of inputs that the version may refuse [default: 0%]
+    /// Largest share of inputs whose evaluation may fail [default: 0%]
     #[arg(long, value_name = "PERCENT")]
     max_refused: Option<Share>,
     /// Largest factor by which an item may drop more or less often, such as 3x; it applies to items with at

@@ -55,7 +55,7 @@ struct Node {
 ///
 /// # Errors
 /// As [`lockout::check`].
-pub(super) async fn check_unreached(client: &Client, channel: &str) -> Result<(), Failure> {
+pub(super) async fn check_unreachable_nodes(client: &Client, channel: &str) -> Result<(), Failure> {
     let status: Status = client.read("/v1/status").await?;
     lockout::check(&status, channel)?;
     warn_locked_out(&status, channel);

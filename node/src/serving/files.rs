@@ -1,4 +1,4 @@
-//! The agent's settings for plain files.
+//! The agent's settings for plain files, which a bundle distributes unchanged.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

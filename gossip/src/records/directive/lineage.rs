@@ -1,4 +1,4 @@
-//! A channel's line: the earlier versions to which a rollback can move.
+//! A channel's rollback history (its *line*): the earlier versions to which it can roll back.
 //!
 //! [`Directive::prior`] cannot serve as the line: it includes rolled-back versions and has only eight
 //! entries. It determines retention, on which all releases must agree, so it cannot change.
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::records::directive::Directive;
 use crate::records::head::BundleRef;
 
-/// Maximum length of a line. It exceeds Helm's revision history and the controllers' version retention.
+/// Maximum rollback history. It exceeds Helm's revision history and the controllers' version retention.
 pub const LINE_MAX: usize = 24;
 
 /// The extension fields for rollbacks, which agents before 0.6 skip. A leader's directive inherits them from

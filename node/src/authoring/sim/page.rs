@@ -1,4 +1,4 @@
-//! The simulation report as an HTML page: odds, droughts and changes from the live version.
+//! The simulation report as an HTML page: odds, streaks without a drop, and changes from the live version.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Issued forms: the state that each is bound to, and whether it was submitted.
+//! Forms served to the browser: the state that each is bound to, and whether it was submitted.
 
 use std::collections::VecDeque;
 

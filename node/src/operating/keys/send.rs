@@ -40,7 +40,7 @@ pub(super) struct SendArgs {
 #[derive(Serialize)]
 struct Report {
     #[serde(flatten)]
-    renewed: KeysResponse,
+    response: KeysResponse,
     /// Whether the coordinator has the list; absent if the agent is too old to report that.
     durable: Option<bool>,
 }
@@ -50,20 +50,20 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let serial = keyring.list().serial;
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.client()?;
-    let Report { renewed, durable } = runtime()?.block_on(async {
+    let Report { response, durable } = runtime()?.block_on(async {
         let kills = client.read::<Kills>("/v1/kills").await.ok();
         let headers = [("content-type", "application/octet-stream".to_owned())];
-        let renewed = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
+        let response = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
         let durable = durable::confirm(&client, StateKind::Keys).await;
         warn_revoked(&client, kills).await;
-        Ok::<_, Failure>(Report { renewed, durable })
+        Ok::<_, Failure>(Report { response, durable })
     })?;
-    let outcome = match renewed.result {
+    let outcome = match response.result {
         KeyListOutcome::Taken => "is in effect and propagating to all agents",
         KeyListOutcome::Known => "was already in effect",
         // A list derived from an outdated list would lose concurrent changes.
         KeyListOutcome::Older => {
-            let newer = renewed.serial;
+            let newer = response.serial;
             return Err(Failure::new(
                 Exit::Conflict,
                 format!("the agents have key list {newer}, which supersedes this one, {serial}"),
@@ -76,7 +76,7 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         }
     };
     match format {
-        Format::Json => output::json(&Report { renewed, durable })?,
+        Format::Json => output::json(&Report { response, durable })?,
         Format::Table => output::line(&format!("key list {serial} {outcome}")),
     }
     Ok(Exit::Ok)
