@@ -26,9 +26,9 @@ const RUNNING: &str = "running";
 /// STATE/running                     empty; exists from a start until a graceful stop
 /// STATE/origin.key                  ed25519 key of the events accepted here
 /// STATE/keys.list                   the last key list accepted at run time
-/// STATE/rollout-<hash>              the evidence of a channel's latest rollout, with an embedded coordinator
+/// STATE/rollout-<hash>              canary health data of a channel's latest rollout, with an embedded coordinator
 /// STATE/fleet                       the id of the fleet that this directory belongs to
-/// STATE/floor                       a controller's recovery floor, and the directory's fingerprint
+/// STATE/floor                       lower bound on generations after a restore, and the directory's fingerprint
 /// STATE/restored                    empty; an operator creates it to declare a restore
 /// STATE/peers                       peers that a controller dials after a restart, a cache
 /// STATE/cairn.redb                  journal, cursors, directives

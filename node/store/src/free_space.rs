@@ -19,7 +19,7 @@ use crate::Store;
 use crate::dir::StateDir;
 use crate::error::StoreError;
 
-/// Free space that clients' events and versions must leave for the fleet's records.
+/// Free space that clients' events and versions must leave for control-plane records.
 const CLIENT_HEADROOM_BYTES: u64 = 8 << 20;
 /// Free space that every write must leave, because the database needs some to commit.
 const WRITE_HEADROOM_BYTES: u64 = 1 << 20;

@@ -4,6 +4,10 @@
 //! envelopes and fragments are files named by digest. A single writer thread commits all queued writes in
 //! one transaction and one fsync. Reads never wait for it.
 //!
+//! A bundle's *envelope* is its signed manifest, its *fragments* are its content, and its *head* is the
+//! signed announcement of its version. A *directive* is a channel's signed desired state. An *epoch* is a
+//! cluster-wide period of about a day, by which event metadata expires.
+//!
 //! Recovery is a pure function of what is on disk. Write ordering guarantees this: a file is synced before
 //! its directory entry, the entry before the transaction that refers to it, and a file is removed only
 //! after the transaction that drops the reference. A failed write is fatal: nothing more is acknowledged,
@@ -107,8 +111,8 @@ impl Store {
             epoch_age: recorded.meta.epoch_age,
             log_first: recorded.meta.log_first,
             log: recorded.log,
-            dropped: recorded.dropped,
-            dropped_keys: recorded.dropped_keys,
+            dropped: recorded.evicted_prefixes,
+            dropped_keys: recorded.evicted_keys,
             evicted: journal.evicted()?,
             fetched_keys: journal.fetched_keys()?,
             forwarded: recorded.meta.forwarded,
@@ -195,7 +199,7 @@ impl Store {
         *self.inner.pinned.lock().unwrap_or_else(PoisonError::into_inner) = digests;
     }
 
-    /// Returns the error if an index page could not be read, which invalidates the core's later outputs.
+    /// Returns the error if an index page could not be read, which invalidates the state machine's later outputs.
     pub fn index_failure(&self) -> Option<&StoreError> {
         self.inner.swap.failure()
     }
@@ -209,7 +213,7 @@ impl Store {
         self.inner.journal.batch(position)
     }
 
-    /// Reads the batches at these offsets in one transaction, omitting any that were dropped meanwhile.
+    /// Reads the batches at these offsets in one transaction, omitting any that were evicted meanwhile.
     pub fn batches(&self, offsets: &[u64]) -> Result<Vec<SignedBatch>, StoreError> {
         self.inner.journal.batches(offsets)
     }

@@ -9,7 +9,7 @@ use crate::Spool;
 pub enum TicketId {
     Replica(u64),
     Core(cairn_core::Ticket),
-    /// The I/O shell, for a bundle that was uploaded to this node.
+    /// The agent's I/O layer, for a bundle that was uploaded to this node.
     Shell(u64),
 }
 

@@ -213,7 +213,7 @@ impl Inner {
                         }
                         Write::Expire { first, horizon } => tx.expire(*first, *horizon)?,
                         Write::Drop { first, streams: incarnations, lamport, own, displaced } => {
-                            tx.drop_events(*first, own, displaced)?;
+                            tx.evict_events(*first, own, displaced)?;
                             tx.remove_fetched_keys(displaced)?;
                             tx.skip_to(*first, incarnations, *lamport)?;
                         }

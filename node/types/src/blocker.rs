@@ -14,7 +14,7 @@ pub struct Blocker {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BlockerKind {
-    /// This agent, or the watchers that it relies on, cannot reach the coordinator.
+    /// This agent, or the peers that watch the coordinator on its behalf, cannot reach the coordinator.
     CoordinatorUnreachable,
     /// The coordinator answers, but refuses writes.
     CoordinatorReadOnly,

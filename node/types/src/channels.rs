@@ -1,4 +1,6 @@
 //! `/v1/channels/RULESET/NAME`: the desired state of a channel, its history and its rollout.
+//!
+//! Each change is a *directive*: a signed desired-state record, whose revision number is its *generation*.
 
 use axum::http::StatusCode;
 use cairn_bundle::key::PublicKey;
@@ -40,7 +42,7 @@ pub struct Channel {
     /// Whether new releases are blocked.
     #[serde(default)]
     pub frozen: bool,
-    /// Whether a bridge has a key.
+    /// Whether the key list has a key for the Kubernetes controller (`cairn bridge`).
     #[serde(default)]
     pub has_bridge: bool,
     /// Whether the key list no longer authorises this record. The next change starts a new chain.
@@ -56,7 +58,7 @@ pub struct Channel {
     /// restore.
     #[serde(default)]
     pub restored: bool,
-    /// The rollback history (line), latest first. Absent if this agent is older than 0.6, or a member older
+    /// The rollback history, latest first. Absent if this agent is older than 0.6, or a member older
     /// than 0.2.
     #[serde(default)]
     pub line: Option<Vec<BundleRef>>,
@@ -64,10 +66,12 @@ pub struct Channel {
     /// rollout.
     #[serde(default)]
     pub withdrawn: Option<BundleRef>,
-    /// The rollbacks in `chain` whose commands send a receipt, newest first.
+    /// The rollbacks in `chain` that expect a receipt, newest first. A receipt is a signed record that the
+    /// command reported success; it distinguishes a second rollback from a retry of the first.
     #[serde(default)]
     pub rollbacks: Vec<Rollback>,
-    /// Whether some member is older than 0.6, and so knows only `versions` as targets of a bridge's rollback.
+    /// Whether some member is older than 0.6, and so lets the Kubernetes controller roll back only to an
+    /// entry of `versions`.
     #[serde(default)]
     pub has_old_agents: bool,
 }
@@ -85,7 +89,8 @@ pub struct Rollback {
     pub in_effect: bool,
     /// Whether the command reported success.
     pub reported: bool,
-    /// The order that the key's next receipt must exceed.
+    /// The sequence number of the latest receipt (see [`Channel::rollbacks`]) signed by `key`, or 0. The
+    /// next receipt needs a higher one to replace it.
     pub receipt_order: u64,
 }
 
@@ -107,7 +112,7 @@ impl Channel {
     /// Returns the rollback history: the earlier versions, latest first.
     pub fn line(&self) -> Vec<&BundleRef> {
         match &self.line {
-            Some(line) => line.iter().collect(),
+            Some(history) => history.iter().collect(),
             None => unquarantined(self.versions.iter().skip(1), &self.quarantined).collect(),
         }
     }
@@ -148,7 +153,7 @@ impl Channel {
         let generation = chain.first().map_or(0, |step| step.generation);
         let versions = record.map(ChannelRecord::versions).unwrap_or_default();
         let quarantined: Vec<Quarantined> = quarantined.collect();
-        let line = match directive.as_ref().filter(|directive| directive.format > 1) {
+        let rollback_history = match directive.as_ref().filter(|directive| directive.format > 1) {
             Some(directive) => directive.line(),
             None => unquarantined(versions.iter().skip(1), &quarantined).cloned().collect(),
         };
@@ -171,7 +176,7 @@ impl Channel {
             frozen: directive.as_ref().is_some_and(|directive| directive.freeze),
             has_bridge: false,
             revoked: false,
-            line: Some(line),
+            line: Some(rollback_history),
             withdrawn,
             rollbacks: Vec::new(),
             has_old_agents: false,
@@ -223,14 +228,15 @@ pub struct Rollout {
     pub salt: u64,
     /// The share of a step's nodes that may fail, in basis points.
     pub failing_share: Option<u16>,
-    /// Time that a step may spend not baking before it is stalled; absent for the default.
+    /// Time that a step may be blocked before it counts as stalled; absent for the default.
     pub progress_deadline_ms: Option<u32>,
     /// The successful evaluations that a step's canaries must see before it passes.
     pub evaluations_min: Option<u32>,
-    /// Whether the game gates are off.
+    /// Whether the health checks on the canaries' game processes are disabled.
     #[serde(default)]
     pub ignores_games: bool,
-    /// The share of nodes, in basis points, that the leader included to replace canaries.
+    /// The share of nodes, in basis points, that are canaries in every step. The leader raises it to replace
+    /// canaries that were lost.
     #[serde(default)]
     pub widened: u16,
 }
@@ -309,10 +315,10 @@ pub struct Step {
     /// Whether the channel is frozen as of this generation.
     #[serde(default)]
     pub frozen: bool,
-    /// For a leader's directive, the directive whose plan it executes.
+    /// If the leader wrote this directive, the directive that defined the rollout plan which it executes.
     #[serde(default)]
     pub plan: Option<Digest>,
-    /// The operator's policy under which a bridge signed the directive.
+    /// The operator's policy under which the Kubernetes controller signed the directive.
     #[serde(default)]
     pub policy: Option<Digest>,
     /// In a staged rollout, the step's number and the nodes that it added.

@@ -10,7 +10,7 @@ use crate::text::plural;
 /// The part of `GET /v1/status` that describes the coordinator's copy of the fleet's state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Durability {
-    /// The decisions in effect here that the coordinator is not known to have.
+    /// The kinds of state with local changes that the coordinator is not known to have stored.
     pub pending: Vec<StateKind>,
     /// The content in etcd; absent with an embedded coordinator, and while no controller reports it.
     pub content: Option<ContentUsage>,
@@ -47,7 +47,7 @@ impl StateKind {
     }
 }
 
-/// The content of versions in etcd. Also part of a node's report, so its layout is frozen.
+/// The content of versions in etcd. Also part of a node's report, so its encoding must not change.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContentUsage {
     /// Total size, counting each fragment once.
@@ -76,7 +76,7 @@ impl fmt::Display for ContentUsage {
     }
 }
 
-/// A record in etcd that is not applied. Also part of a node's report, so its layout is frozen.
+/// A record in etcd that is not applied. Also part of a node's report, so its encoding must not change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkippedRecord {
     pub key: String,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::traffic::{Counts, NAMES_MAX, OTHER, total};
 
-/// Fewer errors never fail a gate: they may come from a manual test.
+/// Minimum number of errors that fails a canary. Fewer may come from a manual test.
 const ERRORS_MIN: f64 = 5.0;
 /// A baseline reflects about this many of the latest evaluations.
 const BASELINE_EVALUATIONS: f64 = 100_000.0;

@@ -43,7 +43,7 @@ pub struct Request<C = BTreeMap<String, Box<RawValue>>> {
     pub context: C,
     #[serde(default)]
     pub seed: Seed,
-    /// The player id, for `bucket`.
+    /// The player id, from which the rule function `bucket` derives the player's cohort.
     #[serde(default)]
     pub player: Player,
     /// The zone for parameter overrides. Defaults to the node's; "" means none.

@@ -55,7 +55,7 @@ pub struct BatchEvent {
 pub struct AcceptedBatch {
     /// The id of each event, in order.
     pub ids: Vec<String>,
-    /// The level that was reached.
+    /// The durability level that was reached.
     pub level: String,
     /// Whether an earlier attempt had stored all the events.
     pub repeated: bool,
@@ -91,7 +91,7 @@ pub struct Key {
 pub struct Accepted {
     /// Opaque, and the same for every consumer.
     pub id: String,
-    /// The level that was reached.
+    /// The durability level that was reached.
     pub level: String,
     /// Whether this was a retry, answered with the first id.
     pub repeated: bool,

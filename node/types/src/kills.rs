@@ -18,7 +18,7 @@ pub struct Kills {
     pub fragments: BTreeMap<String, Vec<String>>,
 }
 
-/// The response to a signed kill or unkill.
+/// The response to a signed request that sets or clears a kill switch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KillResponse {
     /// `<ruleset>/<name>`.
@@ -57,15 +57,15 @@ pub struct KillStatus {
     pub behind: Vec<String>,
     /// Digests of the signed records, which a key revocation can list to keep them valid.
     pub signed: Vec<Digest>,
-    /// The kills that the next record has seen; absent if the agent is too old to report them.
+    /// The kill switch records that the next one supersedes; absent if the agent is too old to report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<Seen>,
-    /// The rules that a killed fragment had. They stay disabled when they move to another fragment.
+    /// The rules in the fragment when it was disabled. They stay disabled when they move to another fragment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<String>,
 }
 
-/// The kills that a record supersedes. Also part of the signed record, so its layout is frozen.
+/// The kills that a record supersedes. Also part of the signed record, so its encoding must not change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
     /// All kills with a counter below this.

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`status`], [`channels`], [`versions`], [`kills`], [`keys`], [`durability`] | bodies of the control plane |
 //! | [`events`], [`dead_letter`], [`evaluate`], [`roll`], [`served`], [`number`], [`value`] | bodies of the data plane |
-//! | [`traffic`], [`preview`] | what games do, and what a version would change for them |
+//! | [`traffic`], [`preview`] | evaluation statistics, and shadow evaluation of a candidate version |
 //! | [`problem`], [`body`], [`query`], [`host`] | API errors, and the request checks that all our HTTP servers apply |
 //! | [`deflate`] | compression of content in uploads and between agents |
 //! | [`failure`], [`exit`], [`finding`] | errors and exit codes of commands |

@@ -118,7 +118,7 @@ impl Totals {
         self.triggers.values().map(count).fold(0, u64::saturating_add)
     }
 
-    /// Returns each cause of a refusal with its trigger and count, the commonest first.
+    /// Returns each cause of a rejected input with its trigger and count, most frequent first.
     pub fn refusals(&self) -> Vec<(&str, &str, u64)> {
         let all = self.triggers.iter().flat_map(|(trigger, totals)| {
             totals.causes.iter().map(|(cause, count)| (trigger.as_str(), cause.as_str(), *count))

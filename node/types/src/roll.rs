@@ -24,7 +24,7 @@ pub struct Request {
     /// The trigger's fields.
     #[serde(default)]
     pub context: BTreeMap<String, Box<RawValue>>,
-    /// The player id, for `bucket`.
+    /// The player id, from which the rule function `bucket` derives the player's cohort.
     #[serde(default)]
     pub player: Player,
     /// Milliseconds since the Unix epoch. Defaults to the node's clock.

@@ -28,7 +28,7 @@ pub struct Status {
     pub ephemeral: bool,
     /// The fleet id; absent until the fleet's first release.
     pub fleet: Option<String>,
-    /// The reason why a seed, or a node that dials this one, is refused as part of another fleet.
+    /// The error message if a seed or an inbound peer was rejected because it belongs to another fleet.
     pub foreign_peer: Option<String>,
     /// Whether this node has just started and may not know all members yet.
     #[serde(default)]
@@ -36,7 +36,7 @@ pub struct Status {
     /// Whether `joining` is set only because former members have not reconnected.
     #[serde(default)]
     pub awaits_members: bool,
-    /// The nodes that were refused in the last few seconds as part of another fleet.
+    /// The nodes that were rejected in the last few seconds because they belong to another fleet.
     #[serde(default)]
     pub locked_out: Vec<LockedOut>,
     /// The gossip listen address.
@@ -60,7 +60,7 @@ pub struct Status {
     /// Conditions worth knowing that do not fail `status --check`, one sentence each.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// Hung or stuck games and failure signals, which fail only `status --check --strict`.
+    /// Games that hang, run an old version or report a failure. These fail only `status --check --strict`.
     #[serde(default)]
     pub game_warnings: Vec<String>,
     /// The problems that keep a release or a rollback from succeeding, or soon will.
@@ -209,7 +209,7 @@ pub enum Progress {
     Verified,
     /// The content is durable on this node.
     Stored,
-    /// Image built, code compiled, smoke evaluation passed.
+    /// Memory-mappable image built, code compiled, smoke evaluation passed.
     Staged,
     /// The version serves reads.
     Active,
@@ -419,11 +419,11 @@ pub struct NodeRollout {
     pub generation: u64,
     /// Whether a step has included the node, so that it should serve the new version.
     pub included: bool,
-    /// The gate that failed on the node, with the reason.
+    /// The rollout health check that failed on the node, with the reason.
     pub failed: Option<Rejection>,
 }
 
-/// A node that is refused as part of another fleet.
+/// A node that is rejected because it belongs to another fleet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockedOut {
     pub name: String,
@@ -464,7 +464,7 @@ pub struct KeysStatus {
 /// The coordinator as this node sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoordinatorStatus {
-    /// Whether the coordinator responds to this node or, if this node is not a watcher, to the watchers.
+    /// Whether the coordinator responds to this node or, if `watches` is false, to the peers that watch it.
     pub reachable: bool,
     /// The reason why the coordinator is unreachable or unusable.
     pub detail: Option<String>,
@@ -476,7 +476,7 @@ pub struct CoordinatorStatus {
     /// Whether a live member has `controller.key`, without which staged rollouts do not advance.
     #[serde(default = "yes")]
     pub moves_releases: bool,
-    /// Whether every live controller applies the game gates of release 0.6.
+    /// Whether every live controller checks the health of the canaries' game processes (since 0.6).
     #[serde(default)]
     pub checks_games: bool,
 }
@@ -506,7 +506,7 @@ pub struct LogStatus {
     pub age_ms: u64,
     /// The retention period.
     pub age_max_ms: u64,
-    /// Number of streams: one per unexpired incarnation of each publisher.
+    /// Number of streams: each publishing node starts a new one after a restart, and about once a day.
     pub streams: usize,
     /// Maximum number of streams; further publishers are rejected.
     pub streams_max: usize,

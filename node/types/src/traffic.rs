@@ -26,7 +26,7 @@ pub type Tally = BTreeMap<String, u64>;
 pub struct Usage {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The games that are connected through an SDK, the stuck ones first.
+    /// The games that are connected through an SDK. Those stuck on an old version come first.
     pub games: Vec<Games>,
     /// The triggers that were evaluated in the last hour, by any interface.
     pub triggers: Vec<String>,
@@ -146,7 +146,7 @@ impl Traffic {
     }
 }
 
-/// The part of a fleet that a survey's result is based on.
+/// The part of a fleet that contributed to a fleet-wide query.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     /// The live nodes that serve the channel and have games.

@@ -20,7 +20,7 @@ pub struct Versions {
 pub struct Version {
     pub version: String,
     pub digest: Digest,
-    /// Size of the envelope, which a directive includes in its reference to the bundle.
+    /// Size of the envelope (the signed manifest), which a directive includes in its reference to the bundle.
     pub envelope_bytes: u32,
     /// The publication time by the publisher's clock, in milliseconds since the Unix epoch.
     pub published_ms: u64,

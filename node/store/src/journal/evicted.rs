@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use crate::error::StoreError;
 use crate::journal::{Journal, WriteTx, decode_row, encode_row, skip_corrupt};
 
-/// Keyed by the stream's epoch and tag.
+/// Keyed by the stream's epoch and tag (its 64-bit short id).
 const SUMMARIES: TableDefinition<'_, (u32, u64), &[u8]> = TableDefinition::new("evicted");
 const FETCHED: TableDefinition<'_, FetchedRow, &[u8]> = TableDefinition::new("fetched_keys");
 
@@ -79,11 +79,12 @@ impl WriteTx<'_> {
         result.map(drop).map_err(StoreError::database("write fetched_keys"))
     }
 
-    pub(crate) fn remove_fetched_keys(&mut self, displaced: &Displaced) -> Result<(), StoreError> {
+    /// Deletes the fetched keys that the size-limited key index has evicted.
+    pub(crate) fn remove_fetched_keys(&mut self, over_limit: &Displaced) -> Result<(), StoreError> {
         let mut table =
             self.tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
-        for (kind, positions) in (0_u8..).zip(&displaced.0).filter(|(_, range)| !range.is_empty()) {
-            let rows = (kind, 0, 0, 0, 0)..(kind, positions.end, 0, 0, 0);
+        for (kind, offsets) in (0_u8..).zip(&over_limit.0).filter(|(_, range)| !range.is_empty()) {
+            let rows = (kind, 0, 0, 0, 0)..(kind, offsets.end, 0, 0, 0);
             table
                 .retain_in(rows, |_, _| false)
                 .map_err(StoreError::database("write fetched_keys"))?;

@@ -21,7 +21,7 @@ use crate::journal::{decode_row, encode_row};
 /// Format 1 is migrated at startup. Format 2 becomes 3 at the first eviction; until then, releases that
 /// support only format 2 can read the directory. Newer formats are rejected.
 pub(crate) const FORMAT: u16 = 2;
-const FORMAT_DROPPED: u16 = 3;
+const FORMAT_EVICTED: u16 = 3;
 
 pub(crate) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 
@@ -50,10 +50,10 @@ pub(crate) fn init(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Me
     // Check the format before reading anything else. A new directory has none.
     let format = row(&rows, "format")?;
     match format {
-        None | Some(FORMAT | FORMAT_DROPPED) => {}
+        None | Some(FORMAT | FORMAT_EVICTED) => {}
         Some(1) => migrate(tx, &mut rows)?,
         Some(actual) => {
-            let (dir, expected) = (dir.to_owned(), FORMAT_DROPPED);
+            let (dir, expected) = (dir.to_owned(), FORMAT_EVICTED);
             return Err(StoreError::Format { dir, actual, expected });
         }
     }
@@ -142,12 +142,12 @@ pub(crate) fn set_replicated(tx: &WriteTransaction, before: u64) -> Result<(), S
 }
 
 /// Records that the log starts at `first`, and that earlier events were evicted but have not expired.
-pub(crate) fn set_dropped(
+pub(crate) fn record_eviction(
     tx: &WriteTransaction,
     first: u64,
     lamport: u64,
 ) -> Result<(), StoreError> {
-    set(tx, "format", &FORMAT_DROPPED)?;
+    set(tx, "format", &FORMAT_EVICTED)?;
     set(tx, "lamport", &lamport)?;
     set_log_first(tx, first)
 }

@@ -30,13 +30,13 @@ const CACHE_BYTES: usize = 4 << 20;
 
 pub(crate) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 const CHANNELS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("channels");
-/// Keyed by the notice's kind and name.
+/// Signed cluster-wide registers, such as the key list and kill switches, by kind and name.
 const NOTICES: TableDefinition<'_, (u8, &str), &[u8]> = TableDefinition::new("notices");
 pub(crate) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition::new("heads");
 const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors");
 /// Idle time of each consumer, in seconds. Releases before 0.5 ignore the table.
 const IDLE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumers_idle_s");
-/// Releases before 0.6 ignore the table.
+/// Ownership of each consumer name. Releases before 0.6 ignore the table.
 const OWNERS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumer_owners");
 const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("activations");
 
@@ -47,8 +47,8 @@ const HISTORY: TableDefinition<'_, (&str, u64), &[u8]> = TableDefinition::new("h
 pub(crate) struct Snapshot {
     pub(crate) meta: Meta,
     pub(crate) log: Paged<BatchHeader>,
-    pub(crate) dropped: Vec<Dropped>,
-    pub(crate) dropped_keys: Vec<(u64, DroppedKeys)>,
+    pub(crate) evicted_prefixes: Vec<Dropped>,
+    pub(crate) evicted_keys: Vec<(u64, DroppedKeys)>,
     pub(crate) channels: BTreeMap<String, ChannelRecord>,
     pub(crate) notices: Vec<Notice>,
     pub(crate) heads: Vec<BundleHead>,
@@ -114,7 +114,7 @@ impl Journal {
         evicted::init(&tx)?;
         versions::init(&tx)?;
         retained::init(&tx)?;
-        tx.commit().map_err(StoreError::database("commit the start"))?;
+        tx.commit().map_err(StoreError::database("commit the startup transaction"))?;
         Ok(meta)
     }
 
@@ -164,15 +164,15 @@ impl Journal {
                 skip_corrupt(cursor.map_err(|fault| decode_error("cursors", key.value(), fault)))?;
             cursors.extend(cursor.map(|cursor| (key.value().to_owned(), cursor)));
         }
-        let (dropped, dropped_keys) = self.dropped()?;
+        let (evicted_prefixes, evicted_keys) = self.prefixes_and_keys()?;
         let idle = read_all("consumers_idle_s", &open_table("open idle times", IDLE)?)?;
         let idle =
             idle.into_iter().map(|(name, seconds)| (name, Duration::from_secs(seconds))).collect();
         Ok(Snapshot {
             meta,
             log,
-            dropped,
-            dropped_keys,
+            evicted_prefixes,
+            evicted_keys,
             channels: read_all("channels", &open_table("open channels", CHANNELS)?)?,
             notices,
             heads,
@@ -279,7 +279,7 @@ impl WriteTx<'_> {
     pub(crate) fn expire(&mut self, first: u64, horizon: u32) -> Result<(), StoreError> {
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         log.retain_in(..first, |_, _| false).map_err(StoreError::database("write log"))?;
-        self.expire_dropped(horizon)?;
+        self.expire_prefixes_and_keys(horizon)?;
         self.expire_evicted(horizon)?;
         meta::set_log_first(self.tx, first)
     }

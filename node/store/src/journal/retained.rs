@@ -1,4 +1,7 @@
-//! Dead-lettered events, and the state that outlives evicted events: stream positions and event keys.
+//! Dead-lettered events, and the state that prevents redelivery of events evicted from the log.
+//!
+//! That state is each stream's evicted prefix ([`Dropped`]), and the idempotency and deduplication keys of
+//! each evicted batch ([`DroppedKeys`]).
 
 use std::collections::BTreeMap;
 
@@ -11,38 +14,39 @@ use crate::journal::{
 };
 
 /// Keyed by the stream's display form.
-const DROPPED: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("dropped");
+const EVICTED_PREFIXES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("dropped");
 /// Keyed by the batch's former log offset.
-const DROPPED_KEYS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dropped_keys");
+const EVICTED_KEYS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dropped_keys");
 /// Dead-lettered batches, encoded as in the log. Not keyed by offset, since a truncated log reuses offsets.
 const DEAD_LETTERS: TableDefinition<'_, DeadLetterKey, &[u8]> = TableDefinition::new("set_aside");
 
-/// Key of a dead-lettered batch: the epoch and boot of its stream incarnation, and its first sequence number.
+/// Key of a dead-lettered batch: its stream's epoch, its publisher's boot number, and its first sequence number.
 pub type DeadLetterKey = (u32, u64, u64);
 
-/// The log offset and event keys of an evicted batch.
+/// The log offset, and the idempotency and deduplication keys, of an evicted batch.
 type KeysAt = (u64, DroppedKeys);
 
 /// Creates the tables, so that readers find them.
 pub(crate) fn init(tx: &WriteTransaction) -> Result<(), StoreError> {
-    tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
-    tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
-    tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open aside"))?;
+    tx.open_table(EVICTED_PREFIXES).map_err(StoreError::database("open dropped"))?;
+    tx.open_table(EVICTED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
+    tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open dead letters"))?;
     Ok(())
 }
 
 impl Journal {
-    /// Returns the positions of streams with evicted events, and those events' keys in log order.
-    pub(crate) fn dropped(&self) -> Result<(Vec<Dropped>, Vec<KeysAt>), StoreError> {
+    /// Returns the evicted prefix of each stream, and the evicted batches' keys in log order.
+    pub(crate) fn prefixes_and_keys(&self) -> Result<(Vec<Dropped>, Vec<KeysAt>), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        let (incarnations, mut keys) = (self.values("dropped", DROPPED)?, Vec::new());
-        let table = tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open keys"))?;
+        let (prefixes, mut keys) = (self.values("dropped", EVICTED_PREFIXES)?, Vec::new());
+        let table =
+            tx.open_table(EVICTED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
         for row in table.iter().map_err(StoreError::database("read dropped_keys"))? {
             let (offset, value) = row.map_err(StoreError::database("read dropped_keys"))?;
             let entry = decode_row::<DroppedKeys>("dropped_keys", "", value.value());
             keys.extend(skip_corrupt(entry)?.map(|entry| (offset.value(), entry)));
         }
-        Ok((incarnations, keys))
+        Ok((prefixes, keys))
     }
 
     /// Returns the batches at `offsets`, skipping any that are missing.
@@ -60,10 +64,11 @@ impl Journal {
     /// Returns the dead-lettered batches, oldest first.
     pub(crate) fn dead_letters(&self) -> Result<Vec<(DeadLetterKey, SignedBatch)>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        let table = tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open aside"))?;
+        let table =
+            tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open dead letters"))?;
         let mut found = Vec::new();
-        for row in table.iter().map_err(StoreError::database("read aside"))? {
-            let (key, value) = row.map_err(StoreError::database("read aside"))?;
+        for row in table.iter().map_err(StoreError::database("read dead letters"))? {
+            let (key, value) = row.map_err(StoreError::database("read dead letters"))?;
             let key = key.value();
             found.extend(
                 skip_corrupt(decode_batch(key.2, value.value()))?.map(|batch| (key, batch)),
@@ -74,40 +79,43 @@ impl Journal {
 
     pub(crate) fn remove_dead_letter(&self, key: DeadLetterKey) -> Result<(), StoreError> {
         self.commit(|tx| {
-            let mut table =
-                tx.tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open aside"))?;
-            table.remove(key).map_err(StoreError::database("write aside"))?;
+            let mut table = tx
+                .tx
+                .open_table(DEAD_LETTERS)
+                .map_err(StoreError::database("open dead letters"))?;
+            table.remove(key).map_err(StoreError::database("write dead letters"))?;
             Ok(())
         })
     }
 }
 
 impl WriteTx<'_> {
-    /// Evicts the log before offset `first`. Event keys are retained, except for those in `displaced`.
-    pub(crate) fn drop_events(
+    /// Evicts the log before offset `first`. Idempotency and deduplication keys are retained, except at the
+    /// offsets in `over_limit`: the size-limited key index has evicted ("displaced") those keys.
+    pub(crate) fn evict_events(
         &mut self,
         first: u64,
-        own: &[NodeId],
-        displaced: &Displaced,
+        own_ids: &[NodeId],
+        over_limit: &Displaced,
     ) -> Result<(), StoreError> {
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let mut keys =
-            self.tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
+            self.tx.open_table(EVICTED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
         let mut kept = BTreeMap::new();
-        for positions in displaced.0.iter().filter(|range| !range.is_empty()) {
+        for positions in over_limit.0.iter().filter(|range| !range.is_empty()) {
             let rows = keys.extract_from_if(positions.clone(), |_, _| true);
             for row in rows.map_err(StoreError::database("write dropped_keys"))? {
                 let (offset, value) = row.map_err(StoreError::database("write dropped_keys"))?;
                 let row =
                     skip_corrupt(decode_row::<DroppedKeys>("dropped_keys", "", value.value()))?;
-                kept.extend(row.and_then(|row| row.without_displaced(offset.value(), displaced)));
+                kept.extend(row.and_then(|row| row.without_displaced(offset.value(), over_limit)));
             }
         }
         for row in log.range(..first).map_err(StoreError::database("read log"))? {
             let (offset, value) = row.map_err(StoreError::database("read log"))?;
             let header = skip_corrupt(decode_header(offset.value(), value.value()))?;
-            let row = header.and_then(|header| DroppedKeys::of(&header, own));
-            kept.extend(row.and_then(|row| row.without_displaced(offset.value(), displaced)));
+            let row = header.and_then(|header| DroppedKeys::of(&header, own_ids));
+            kept.extend(row.and_then(|row| row.without_displaced(offset.value(), over_limit)));
         }
         for (offset, row) in kept {
             let value = encode_row("dropped_keys", &offset.to_string(), &row)?;
@@ -118,36 +126,35 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    /// Sets the log's start to `first`, and stores the positions of streams whose first events are not in the
-    /// log.
+    /// Sets the log's start to `first`, and stores the stream prefixes that are not in the log.
     pub(crate) fn skip_to(
         &mut self,
         first: u64,
-        incarnations: &[Dropped],
+        prefixes: &[Dropped],
         lamport: u64,
     ) -> Result<(), StoreError> {
         let mut table =
-            self.tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
-        for incarnation in incarnations {
-            let name = incarnation.stream.to_string();
-            let value = encode_row("dropped", &name, incarnation)?;
+            self.tx.open_table(EVICTED_PREFIXES).map_err(StoreError::database("open dropped"))?;
+        for prefix in prefixes {
+            let name = prefix.stream.to_string();
+            let value = encode_row("dropped", &name, prefix)?;
             let result = table.insert(name.as_str(), value.as_slice());
             result.map_err(StoreError::database("write dropped"))?;
         }
-        meta::set_dropped(self.tx, first, lamport)
+        meta::record_eviction(self.tx, first, lamport)
     }
 
-    /// Deletes the positions and keys of stream incarnations in epochs below the GC horizon.
-    pub(crate) fn expire_dropped(&mut self, horizon: u32) -> Result<(), StoreError> {
-        let mut incarnations =
-            self.tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
+    /// Deletes the evicted prefixes and keys of streams in epochs below the GC horizon.
+    pub(crate) fn expire_prefixes_and_keys(&mut self, horizon: u32) -> Result<(), StoreError> {
+        let mut prefixes =
+            self.tx.open_table(EVICTED_PREFIXES).map_err(StoreError::database("open dropped"))?;
         let is_retained = |key: &str, value: &[u8]| {
             decode_row::<Dropped>("dropped", key, value)
-                .is_ok_and(|incarnation| incarnation.stream.incarnation.epoch >= horizon)
+                .is_ok_and(|prefix| prefix.stream.incarnation.epoch >= horizon)
         };
-        incarnations.retain(is_retained).map_err(StoreError::database("write dropped"))?;
+        prefixes.retain(is_retained).map_err(StoreError::database("write dropped"))?;
         let mut keys =
-            self.tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
+            self.tx.open_table(EVICTED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
         // Delete only a prefix, as in the log. Expired rows that follow a newer row go with the next epoch.
         let mut last_expired = None;
         for row in keys.iter().map_err(StoreError::database("read dropped_keys"))? {
@@ -169,7 +176,7 @@ impl WriteTx<'_> {
     pub(crate) fn dead_letter(&mut self, offsets: &[u64]) -> Result<(), StoreError> {
         let log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let mut dead_letters =
-            self.tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open aside"))?;
+            self.tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open dead letters"))?;
         for offset in offsets {
             let row = log.get(*offset).map_err(StoreError::database("read log"))?;
             let Some(row) = row else { continue };
@@ -179,7 +186,9 @@ impl WriteTx<'_> {
                 continue;
             };
             let key = (stream.incarnation.epoch, stream.incarnation.boot, first_seq);
-            dead_letters.insert(key, row.value()).map_err(StoreError::database("write aside"))?;
+            dead_letters
+                .insert(key, row.value())
+                .map_err(StoreError::database("write dead letters"))?;
         }
         Ok(())
     }
