@@ -79,8 +79,8 @@ fn ours(
     Contender::new(name, call).no_allocation()
 }
 
-fn chosen(fixture: &mut Fixture) -> &mut Evaluator {
-    &mut fixture.chosen
+fn auto_backend(fixture: &mut Fixture) -> &mut Evaluator {
+    &mut fixture.auto_backend
 }
 
 fn sandboxed(fixture: &mut Fixture) -> &mut Evaluator {
@@ -117,7 +117,7 @@ pub fn run() {
                 && out[0] & 1 == 1
         })
         .no_allocation(),
-        ours("**ours, as a game gets it**", rules::one, chosen, &inputs, first).budget(22.0),
+        ours("**ours, as a game gets it**", rules::one, auto_backend, &inputs, first).budget(22.0),
         ours("ours, machine code in the sandbox", rules::one, sandboxed, &inputs, first),
         ours("ours, opcode interpreter", rules::one, interpreted, &inputs, first),
         engines::wasmi(&fixture(&rules::one()), contexts(&fixture(&rules::one()).version, &inputs)),
@@ -153,7 +153,7 @@ pub fn run() {
             done.is_ok() && bits.map(|word| word.count_ones()).sum::<u32>() % 2 == 1
         })
         .no_allocation(),
-        ours("**ours, as a game gets it**", rules::many, chosen, &inputs, odd).budget(1.5),
+        ours("**ours, as a game gets it**", rules::many, auto_backend, &inputs, odd).budget(1.5),
         ours("ours, opcode interpreter", rules::many, interpreted, &inputs, odd),
     ];
     compare("293 rules, each", 2, MANY as f64, INPUTS, contenders);
