@@ -3,7 +3,7 @@
 use cairn_gossip::{BundleRef, Time};
 use cairn_merkle::Digest;
 
-/// A period in which a game or an agent was down or hung because of a version.
+/// A period in which a game or an agent was down or hung because of a version, or no canary ran the version.
 #[derive(Clone, Debug)]
 pub struct Outage {
     /// The process and its fault, for messages.

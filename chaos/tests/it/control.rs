@@ -1,8 +1,8 @@
 //! The control-plane mode: seeds without violations, determinism, and seeded defects.
 
 use cairn_chaos::sim::control::{
-    BUGS, Bug, Config, Coverage, SCENARIOS_COUNT, SeededDefect, run, run_with_defect,
-    run_without_defect,
+    BUGS, Bug, Config, Coverage, DEFERRAL_SEEDS, SCENARIOS_COUNT, SeededDefect, run,
+    run_with_defect, run_without_defect,
 };
 
 const SEEDS: u64 = 60;
@@ -47,9 +47,9 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("", &["out of scope exit 2", "concurrent kills merged", "write-back"]),
 ];
 
-fn sweep(seeds_count: u64, config: &Config) -> Coverage {
+fn sweep(seeds: impl Iterator<Item = u64>, config: &Config) -> Coverage {
     let mut coverage = Coverage::default();
-    for seed in 0..seeds_count {
+    for seed in seeds {
         let report = run(seed, config);
         assert!(report.violations.is_empty(), "{report}");
         coverage.add(&report.coverage);
@@ -59,14 +59,14 @@ fn sweep(seeds_count: u64, config: &Config) -> Coverage {
 
 #[test]
 fn a_few_seeds_have_no_violations() {
-    let coverage = sweep(4, &Config::default());
+    let coverage = sweep(0..4, &Config::default());
     assert!(coverage.of("rollout exit 0") > 0, "{coverage}");
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
-    let coverage = sweep(SEEDS, &Config::default());
+    let coverage = sweep(0..SEEDS, &Config::default());
     let names = EXPECTED.iter().flat_map(|(prefix, suffixes)| {
         suffixes.iter().map(move |suffix| format!("{prefix} {suffix}"))
     });
@@ -77,7 +77,7 @@ fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn harmful_versions_are_stopped_and_good_ones_complete() {
-    let coverage = sweep(SCENARIOS_COUNT * 3, &Config { has_games: true, ..Config::default() });
+    let coverage = sweep(0..SCENARIOS_COUNT * 3, &Config { has_games: true, ..Config::default() });
     for name in [
         "good versions Completed",
         "CrashLoop, Crashes: RolledBack",
@@ -87,6 +87,25 @@ fn harmful_versions_are_stopped_and_good_ones_complete() {
         "controller restarted",
     ] {
         assert!(coverage.of(name) > 0, "`{name}` never occurred in:\n{coverage}");
+    }
+}
+
+#[test]
+#[ignore = "slow: a sweep of seeds"]
+fn pending_and_pinned_canaries_are_no_evidence() {
+    let config = Config { has_games: true, ..Config::default() };
+    let coverage = sweep(DEFERRAL_SEEDS.take(4), &config);
+    for name in [
+        "Pinned: Completed",
+        "Busy: Completed",
+        "BusyAndFailingOnce: RolledBack",
+        "OneBusyHost: Completed",
+    ] {
+        assert!(coverage.of(name) > 0, "`{name}` never occurred in:\n{coverage}");
+    }
+    let defect = BUGS.iter().find(|defect| defect.bug == Bug::DeferredIsEvidence).unwrap();
+    for seed in DEFERRAL_SEEDS.take(2) {
+        assert!(!run_with_defect(seed, defect, &config).violations.is_empty(), "seed {seed}");
     }
 }
 

@@ -58,7 +58,7 @@ pub fn nodes(responses: &Responses) -> Vec<NodeInfo> {
             (MemberState::Down, Some(_)) => (NodeState::Down, member.detail.clone()),
             (_, Some(reported)) => match node_state(reported, &member.trials, responses) {
                 (NodeState::Failing, reason) => (NodeState::Failing, reason),
-                (_, reason) if member.state != MemberState::Up => {
+                (_, reason) if member.state > MemberState::Pending => {
                     (NodeState::Unhealthy, member.detail.clone().or(reason))
                 }
                 other => other,
@@ -112,6 +112,7 @@ fn node_state(
                 if current.rollout.is_some() { NodeState::Failing } else { NodeState::Unhealthy };
             (state, Some(format!("{} ({})", cause.reason, cause.code)))
         }
+        (_, Some(cause)) if cause.is_pending() => (NodeState::Pending, Some(cause.reason.clone())),
         _ if current.generation == 0 => (NodeState::Updating, None),
         _ if reported.active_generation >= current.generation && is_baseline => {
             (NodeState::Baseline, None)
@@ -170,7 +171,7 @@ pub fn fleet(nodes: &[NodeInfo], desired: Option<&str>, reached: &BTreeMap<Strin
     Fleet {
         nodes: nodes.len(),
         settled: count_in(&[NodeState::UpToDate, NodeState::Baseline]),
-        updating: count_in(&[NodeState::Updating]),
+        updating: count_in(&[NodeState::Updating, NodeState::Pending]),
         versions,
         zones,
     }

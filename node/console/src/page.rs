@@ -395,7 +395,7 @@ fn state_class(state: NodeState) -> &'static str {
     match state {
         NodeState::UpToDate => "serves",
         NodeState::Baseline => "outside",
-        NodeState::Updating => "coming",
+        NodeState::Updating | NodeState::Pending => "coming",
         NodeState::Unhealthy => "unwell",
         NodeState::Failing => "fails",
         NodeState::Down => "down",

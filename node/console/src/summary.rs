@@ -3,12 +3,17 @@
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::text::plural;
 
-use crate::view::{Change, Fleet, Headline, Health, KillSwitch, Problem, Release, View, grouped};
+use crate::fleet::NodeInfo;
+use crate::view::{
+    Change, Fleet, Headline, Health, KillSwitch, NodeState, Problem, Release, View, grouped,
+};
 
 /// Minimum percentage of up-to-date nodes for a problem to be a warning rather than critical.
 const SETTLED_PERCENT_MIN: usize = 90;
 /// Maximum number of disabled rules named in the headline. The rest are only counted.
 const DISABLED_NAMED_MAX: usize = 3;
+/// Maximum number of pending nodes named in the headline. The rest are only counted.
+const PENDING_NAMED_MAX: usize = 5;
 
 #[must_use]
 pub fn headline(view: &View) -> Headline {
@@ -116,6 +121,18 @@ fn rollback_note(history: &[Change]) -> Option<String> {
     let last = history.first().filter(|last| last.writer == CONTROLLER && last.step.is_none())?;
     let reverted = last.before.as_ref()?;
     Some(format!("{reverted} was rolled back to {} automatically: {}", last.version, last.reason))
+}
+
+/// Returns a note if busy servers have postponed their reloads.
+pub(crate) fn pending_note(nodes: &[NodeInfo]) -> Option<String> {
+    let mut pending = nodes.iter().filter(|node| node.state == NodeState::Pending);
+    let mut names: Vec<String> =
+        pending.by_ref().take(PENDING_NAMED_MAX).map(|node| node.name.clone()).collect();
+    if let more @ 1.. = pending.count() {
+        names.push(plural(more, "other node"));
+    }
+    (!names.is_empty())
+        .then(|| format!("A busy server's reload is pending on {}.", names.join(", ")))
 }
 
 fn kill_switch_note(disabled: &[KillSwitch]) -> Option<String> {

@@ -9,7 +9,7 @@ use cairn_types::kills::KillStatus;
 
 use crate::fleet::{NodeInfo, fleet, nodes};
 use crate::responses::Responses;
-use crate::summary::headline;
+use crate::summary::{headline, pending_note};
 use crate::tracker::{Tracker, timestamp};
 use crate::view::{Change, KillSwitch, NodeState, Release, View};
 
@@ -58,6 +58,7 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
         ..View::default()
     };
     view.headline = headline(&view);
+    view.headline.notes.extend(pending_note(&members));
     view
 }
 

@@ -316,3 +316,16 @@ fn nodes_on_unlisted_versions_count_as_serving() {
     assert_eq!(fleet.zones.iter().map(|zone| zone.serving[6]).sum::<usize>(), 2);
     assert!(fleet.zones.iter().all(|zone| zone.inactive == 0));
 }
+
+#[test]
+fn pending_node_is_named_and_is_not_a_problem() {
+    let mut responses = responses(3);
+    let member = &mut responses.status.members[0];
+    let busy = json!({"code": cairn_types::status::RELOAD_PENDING_CODE, "reason": "busy"});
+    member.state = MemberState::Pending;
+    member.channels[0].rejected = serde_json::from_value(busy).unwrap();
+    let view = view_of(&responses);
+    assert_eq!((view.fleet.settled, view.headline.health), (2, Health::Progressing));
+    assert_eq!(view.headline.notes, ["A busy server's reload is pending on game-1."]);
+    assert!(view.fleet.zones.iter().all(|zone| zone.unhealthy == 0));
+}

@@ -68,8 +68,9 @@ impl Tracker {
 
     /// Updates the propagation times of the newest generation.
     fn record_arrivals(&mut self, nodes: &[NodeInfo], now_ms: u64) {
-        let counts =
-            |node: &&NodeInfo| matches!(node.state, NodeState::UpToDate | NodeState::Updating);
+        let counts = |node: &&NodeInfo| {
+            matches!(node.state, NodeState::UpToDate | NodeState::Updating | NodeState::Pending)
+        };
         let (mut reached, mut all) = (0, 0);
         let mut zones: BTreeMap<&str, bool> = BTreeMap::new();
         for node in nodes.iter().filter(counts) {

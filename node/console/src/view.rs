@@ -177,6 +177,8 @@ pub enum NodeState {
     Baseline,
     #[serde(rename = "coming")]
     Updating,
+    /// A busy server has postponed its reload.
+    Pending,
     #[serde(rename = "unwell")]
     Unhealthy,
     /// The node fails a rollout gate.
@@ -303,6 +305,7 @@ impl NodeState {
             NodeState::UpToDate => "is up to date",
             NodeState::Baseline => "is waiting for its step",
             NodeState::Updating => "is updating",
+            NodeState::Pending => "is pending",
             NodeState::Unhealthy => "is unhealthy",
             NodeState::Failing => "is failing",
             NodeState::Down => "is down",
@@ -316,6 +319,7 @@ impl NodeState {
             NodeState::UpToDate => "✓",
             NodeState::Baseline => "·",
             NodeState::Updating => "↻",
+            NodeState::Pending => "…",
             NodeState::Unhealthy => "!",
             NodeState::Failing => "✗",
             NodeState::Down => "▾",

@@ -46,7 +46,8 @@ fn status(
     let rejected = fault.clone().filter(|fault| !is_host_fault(&fault.code));
     // Report a version whose reload failed only alongside a fault, so it cannot look like a success.
     let since = if rejected.is_some() { 0 } else { desired };
-    let (serving, files_fault) = match host.files(name).map(|files| files.report(since)) {
+    let files = host.files(name);
+    let (serving, files_fault) = match files.as_ref().map(|files| files.report(since)) {
         Some((serving, fault)) => (serving.cloned(), fault.cloned()),
         None => (host.serving(name), None),
     };
@@ -87,5 +88,6 @@ fn status(
         actor: directive.map(|directive| directive.actor.clone()),
         reason: directive.map(|directive| directive.reason.clone()),
         frozen: directive.is_some_and(|directive| directive.freeze),
+        drift: host.drift(name),
     }
 }

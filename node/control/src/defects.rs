@@ -25,6 +25,8 @@ pub struct Defects {
     pub evidence_forgotten: Defect,
     /// An incident does not restart the bake time.
     pub bake_not_restarted: Defect,
+    /// A pending or pinned canary counts as if it ran the version.
+    pub deferred_is_evidence: Defect,
     /// A revoked record is treated as valid, so changes try to extend its chain.
     pub extend_revoked_chain: Defect,
     /// A starting controller does not wait for the fleet's former members.

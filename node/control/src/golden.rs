@@ -57,6 +57,7 @@ fn report(flags: u16) -> Report {
         challenges: Vec::new(),
         floor: Floor::Unknown,
         knows_members: false,
+        deviations: Vec::new(),
         kills: 305,
         addr: "game-1:7601".into(),
         root: "root-id".into(),
@@ -151,6 +152,9 @@ fn status_report_with_game_health() {
     };
     report.rollouts = [Absent, Starting, Running, Silent, Missing].map(part).into();
     let bytes = golden("report-0.6.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    report.deviations = vec![crate::deviation::tests::deviation("hunt/prod")];
+    let bytes = golden("report-deviations.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_core::files::Reloader;
+use cairn_core::files::Reloaders;
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
 use cairn_types::error_rate::ErrorCounts;
@@ -19,7 +19,12 @@ pub trait Host {
     fn fault(&self, channel: &str, generation: u64) -> Option<StageFault>;
 
     /// Returns the progress of a channel's plain files, if this node writes them to a directory.
-    fn files(&self, _channel: &str) -> Option<&Reloader> {
+    fn files(&self, _channel: &str) -> Option<Reloaders<'_>> {
+        None
+    }
+
+    /// Describes the managed files of a channel that differ from what this node installed, if any do.
+    fn drift(&self, _channel: &str) -> Option<String> {
         None
     }
 

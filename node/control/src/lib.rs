@@ -25,6 +25,7 @@ pub mod bridge;
 mod channel;
 pub mod command;
 mod defects;
+mod deviation;
 pub mod durability;
 pub mod election;
 mod epoch;

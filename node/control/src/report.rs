@@ -9,7 +9,8 @@ use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, SkippedRecord};
 use cairn_types::status::{
-    CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, NodeRollout, Rejection, is_reload_fault,
+    CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, NodeRollout, Rejection, TEMPLATE_CODE,
+    is_reload_fault,
 };
 use cairn_types::traffic::{ANY_TRIGGER, Usage};
 use serde::de::DeserializeOwned;
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 use crate::archive::digests::StateDigests;
+use crate::deviation::Deviation;
 use crate::games::{GameHealth, Measurements};
 
 const FORMAT: u8 = 1;
@@ -89,6 +91,8 @@ pub(crate) struct Report {
     pub(crate) floor: Floor,
     /// The node knows the fleet's membership, so a controller that has just started may rely on it.
     pub(crate) knows_members: bool,
+    /// Encoded only if there are any, which only the last field can be.
+    pub(crate) deviations: Vec<Deviation>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -256,6 +260,9 @@ impl Report {
             (stored.skipped, stored.error) = (Vec::new(), None);
         }
         self.shorten_reasons(REASON_CHARS_MAX / 8, REASON_CHARS_MAX / 8);
+        // Gates depend on a pinned canary's entry, so it is dropped only with its channel.
+        self.deviations.sort_by_key(|one| !one.is_pinned_canary);
+        self.deviations.iter_mut().for_each(|one| one.pinned.truncate(1));
         let rollouts = &self.rollouts;
         self.channels.sort_by_key(|served| {
             let rollout = rollouts.iter().find(|rollout| rollout.channel == served.channel);
@@ -268,6 +275,7 @@ impl Report {
             if bytes.len() > bytes_max
                 && (self.usage.pop().is_some()
                     || self.games.pop().is_some()
+                    || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
                     || self.relayed.pop().is_some())
             {
                 continue;
@@ -276,11 +284,12 @@ impl Report {
                 return bytes;
             };
             self.rollouts.retain(|rollout| rollout.channel != omitted.channel);
+            self.deviations.retain(|one| one.channel != omitted.channel);
             self.truncated = true;
         }
     }
 
-    /// Cuts every reason to `chars_max`, or to `output_chars_max` if it has a command's output.
+    /// Cuts every reason to `chars_max`, or to `output_chars_max` if it has a command's output or file names.
     fn shorten_reasons(&mut self, chars_max: usize, output_chars_max: usize) {
         let rejected = self.channels.iter_mut().filter_map(|served| served.rejected.as_mut());
         let mut others: Vec<_> = self.relayed.iter_mut().map(|one| &mut one.reason).collect();
@@ -295,10 +304,12 @@ impl Report {
             others.extend(part.measured.errors.as_mut().map(|(_, reason)| reason));
         }
         let coded = rejected.chain(failed).map(|Rejection { code, reason }| {
-            let has_output = code == CHECK_CODE || is_reload_fault(code);
+            let has_output = code == CHECK_CODE || code == TEMPLATE_CODE || is_reload_fault(code);
             (reason, if has_output { output_chars_max } else { chars_max })
         });
-        for (reason, chars_max) in coded.chain(others.into_iter().map(|reason| (reason, chars_max)))
+        let drift = self.deviations.iter_mut().filter_map(|one| one.drift.as_mut());
+        let long = coded.chain(drift.map(|drift| (drift, output_chars_max)));
+        for (reason, chars_max) in long.chain(others.into_iter().map(|reason| (reason, chars_max)))
         {
             if reason.chars().count() > chars_max {
                 *reason = reason.chars().take(chars_max - 1).chain(['…']).collect();
@@ -322,10 +333,11 @@ impl Report {
             return bytes;
         }
         let measured: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.measured).collect();
-        postcard::to_extend(
-            &(measured, &self.games, &self.challenges, self.floor, self.knows_members),
-            bytes,
-        )
+        let fields = (measured, &self.games, &self.challenges, self.floor, self.knows_members);
+        match self.deviations.is_empty() {
+            true => postcard::to_extend(&fields, bytes),
+            false => postcard::to_extend(&(fields, &self.deviations), bytes),
+        }
         .unwrap_or_default()
     }
 
@@ -378,6 +390,7 @@ impl Report {
             challenges,
             floor,
             knows_members: take_or_default(rest),
+            deviations: take_or_default(rest),
         };
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -444,6 +457,9 @@ mod tests {
             challenges: Vec::new(),
             floor: Floor::Unknown,
             knows_members: true,
+            deviations: vec![crate::deviation::tests::deviation(
+                &rollouts[channels_count - 1].channel,
+            )],
             usage: vec![Usage {
                 channel: "h/p".to_owned(),
                 games: Vec::new(),
@@ -524,6 +540,7 @@ mod tests {
         let decoded = Report::decode(&bytes).unwrap();
         assert!(decoded.truncated && decoded.may_serve("h/00000040"));
         assert!(decoded.rollout("h/00000063").unwrap().failed.is_some());
+        assert!(decoded.deviations[0].is_pinned_canary);
     }
 
     #[test]

@@ -13,8 +13,8 @@
 //! During a staged rollout, a node outside the current step reactivates its existing version at the new
 //! generation, so the pointers of every node show which directive it follows.
 //!
-//! A node that serves nothing and cannot fetch the desired version falls back to an earlier one, at the
-//! previous generation. The desired version remains its candidate afterwards.
+//! A node that serves nothing, and rejects or cannot fetch the desired version, falls back to an earlier one at
+//! the previous generation. A missing version remains its candidate afterwards, and a rejected one stays rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -217,29 +217,38 @@ impl Activation {
         self.advance_candidate(&directive.channel, out);
     }
 
-    /// Handles a desired version that no source can supply. If nothing is live, the latest earlier version
-    /// that is stored and not quarantined becomes the candidate.
-    pub(crate) fn fall_back(&mut self, directive: &Directive, out: &mut Vec<Output>) {
-        let Some(channel) = self.channels.get_mut(&directive.channel) else { return };
+    /// Returns the earlier versions that are neither quarantined nor already tried, latest first.
+    pub(crate) fn fallbacks<'a>(&self, directive: &'a Directive) -> Vec<&'a BundleRef> {
+        let Some(channel) = self.channels.get(&directive.channel) else { return Vec::new() };
         let is_usable = |version: &&BundleRef| {
-            self.content.get(&version.digest) == Some(&Content::Stored)
+            version.digest != self.version_of(directive).digest
                 && !channel.fallbacks.contains(&version.digest)
                 && directive.quarantined.iter().all(|one| one.version.digest != version.digest)
         };
-        let Some(version) = directive.stable_versions().find(is_usable) else { return };
-        let is_stuck = |one: &&mut Candidate| {
-            !channel.live
-                && one.step == Step::Waiting
-                && one.record.generation == directive.generation
+        directive.stable_versions().filter(is_usable).collect()
+    }
+
+    /// Handles a desired version that is rejected, or that no source can supply. If nothing is live, the first
+    /// of the [`Activation::fallbacks`] that is stored becomes the candidate.
+    pub(crate) fn fall_back(&mut self, directive: &Directive, out: &mut Vec<Output>) {
+        let is_stored = |one: &&BundleRef| self.content.get(&one.digest) == Some(&Content::Stored);
+        let Some(version) = self.fallbacks(directive).into_iter().find(is_stored) else { return };
+        let Some(channel) = self.channels.get_mut(&directive.channel) else { return };
+        let stuck_at = match &channel.candidate {
+            Some(one) => (one.step == Step::Waiting).then_some(one.record.generation),
+            None => channel.rejected.as_ref().map(|rejected| rejected.generation),
         };
-        let Some(candidate) = channel.candidate.as_mut().filter(is_stuck) else { return };
-        let fallback = ActivationRecord {
+        if channel.live || stuck_at != Some(directive.generation) {
+            return;
+        }
+        let record = ActivationRecord {
             generation: directive.generation.saturating_sub(1),
             digest: version.digest,
             version: version.version.clone(),
         };
         channel.fallbacks.insert(version.digest);
-        channel.deferred = Some(std::mem::replace(&mut candidate.record, fallback));
+        let desired = channel.candidate.replace(Candidate { record, step: Step::Waiting });
+        channel.deferred = desired.map(|desired| desired.record);
         self.advance_candidate(&directive.channel, out);
     }
 
@@ -342,7 +351,10 @@ impl Activation {
         };
         if let Err(fault) = result {
             channel.candidate = None;
-            channel.rejected = Some(Rejection { generation, digest, fault: fault.clone() });
+            // A fallback's failure must not hide the desired version's.
+            if channel.rejected.as_ref().is_none_or(|last| last.generation <= generation) {
+                channel.rejected = Some(Rejection { generation, digest, fault: fault.clone() });
+            }
             out.push(Output::Rejected { channel: name.to_owned(), generation, digest, fault });
             return self.restore_deferred(name, out);
         }
@@ -374,7 +386,7 @@ impl Activation {
         if let Some(Candidate { record, .. }) = recorded {
             channel.history = history_with(&channel.history, &record, self.versions_kept);
             channel.live = true;
-            channel.rejected = None;
+            channel.rejected.take_if(|last| last.generation <= record.generation);
             channel.pointers.active = channel.pointers.active.max(record.generation);
             channel.pointers.assert_ordered();
             out.push(Output::Activate { channel: name.clone(), record });

@@ -311,6 +311,12 @@ impl Agent {
         self.activation.version_of(directive)
     }
 
+    /// Returns the versions that [`Input::Unavailable`] has yet to try, in order of preference.
+    #[must_use]
+    pub fn fallbacks<'a>(&self, directive: &'a Directive) -> Vec<&'a BundleRef> {
+        self.activation.fallbacks(directive)
+    }
+
     /// Returns the attributes that rollout steps select this node by.
     #[must_use]
     pub fn selector(&self) -> Selector<'_> {

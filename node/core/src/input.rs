@@ -73,8 +73,8 @@ pub enum Input {
     Persisted { ticket: Ticket },
     /// A stored bundle was staged ahead of any directive, so activating it needs only a swap.
     Prepared { digest: Digest },
-    /// No source can supply a channel's desired version. If nothing is live, the node falls back to an
-    /// earlier version.
+    /// A channel's desired version is rejected, or no source can supply it. If nothing is live, the node falls
+    /// back to an earlier version.
     Unavailable {
         /// `<ruleset>/<name>`.
         channel: String,

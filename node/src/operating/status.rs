@@ -8,9 +8,7 @@ use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::KillStatus;
-use cairn_types::status::{
-    ChannelStatus, MemberState, MemberStatus, Rejection, Status, is_reload_fault, is_transient,
-};
+use cairn_types::status::{ChannelStatus, MemberState, MemberStatus, Status};
 use cairn_types::text::{plural, sanitize};
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -167,14 +165,7 @@ fn channel_row(channel: &ChannelStatus) -> Vec<String> {
         channel.progress.name().to_owned(),
         format!("{} ms", channel.staleness_ms),
         match &channel.rejected {
-            Some(Rejection { code, reason }) => {
-                let label = match code {
-                    code if is_transient(code) => "retrying",
-                    code if is_reload_fault(code) => "not reloaded",
-                    _ => "rejected",
-                };
-                format!("{label}: {reason} ({code})")
-            }
+            Some(fault) => format!("{}: {} ({})", fault.label(), fault.reason, fault.code),
             None => or_dash(channel.reason.as_deref()),
         },
     ]
@@ -215,7 +206,7 @@ fn summary(status: &Status) -> String {
     let count = |target: MemberState| states.clone().filter(|state| *state == target).count();
     let down = count(MemberState::Down);
     let alive = status.members.len() - down - count(MemberState::Stopped);
-    let unhealthy = alive - count(MemberState::Up);
+    let unhealthy = alive - count(MemberState::Up) - count(MemberState::Pending);
     let coordinator = match (status.coordinator.reachable, &status.coordinator.leader) {
         (true, _) if !status.coordinator.is_usable() => {
             format!("coordinator NOT USED ({})", or_dash(status.coordinator.detail.as_deref()))

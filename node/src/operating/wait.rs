@@ -1,6 +1,6 @@
 //! Waits until a generation is active on every reachable node, and prints one line per node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use cairn_client::{Client, channel};
@@ -11,7 +11,7 @@ use cairn_types::durability::StateKind;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::status::{MemberState, MemberStatus, Status};
+use cairn_types::status::{MemberState, MemberStatus, Pins, Status};
 use cairn_types::text::sanitize;
 use serde::Serialize;
 
@@ -38,6 +38,8 @@ struct Report {
     per_node: Vec<Node>,
     /// Nodes of the channel that are down. They catch up when they rejoin.
     down: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pins: Vec<Pins>,
     /// Whether the coordinator has stored the change. Only set for a break-glass rollback.
     #[serde(skip_serializing_if = "Option::is_none")]
     durable: Option<bool>,
@@ -122,7 +124,7 @@ impl Wait {
         plan: Option<&Rollout>,
     ) -> Result<Report, Failure> {
         let mut done: BTreeMap<String, Node> = BTreeMap::new();
-        let mut has_explained = !is_verbose;
+        let (mut has_explained, mut noted) = (!is_verbose, BTreeSet::new());
         loop {
             let status: Status = self.client.read("/v1/status").await?;
             let current = channel::read(&self.client, &goal.channel).await?;
@@ -131,6 +133,9 @@ impl Wait {
             goal.check_record(&current)?;
             lockout::check(&status, &goal.channel)?;
             let tally = goal.tally(&status);
+            for deferral in tally.deferrals().filter(|one| noted.insert(one.clone())) {
+                output::note(&format!("warning: {}", sanitize(&deferral)));
+            }
             let rejected =
                 tally.nodes.iter().filter(|one| matches!(one.state, State::Rejected(_))).count();
             if rejected > plan.map_or(0, |plan| plan.failing_allowed(tally.nodes.len())) {
@@ -171,6 +176,7 @@ impl Wait {
                     took_ms: elapsed_ms,
                     per_node: done.into_values().collect(),
                     down: tally.down,
+                    pins: tally.pins,
                     durable: None,
                 });
             }

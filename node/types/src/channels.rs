@@ -419,7 +419,8 @@ pub struct Progress {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     pub name: String,
-    /// `outside` (on the baseline), `silent` (no report), `coming` (not active yet), `active` or `failed`.
+    /// `outside` (on the baseline), `silent` (no report), `coming` (not active yet), `pending` (a server is
+    /// busy), `pinned` (its games use other versions), `active` or `failed`.
     pub stage: String,
     /// The reason why the node failed or blocks the step.
     #[serde(default, skip_serializing_if = "Option::is_none")]

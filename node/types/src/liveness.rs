@@ -22,6 +22,8 @@ pub struct Liveness {
     pub signal: Option<String>,
     /// Set if games with an SDK are connected, and none of them has loaded the live version.
     pub lag: Option<Lag>,
+    /// The sorted names of the versions, other than the live one, that games have pinned.
+    pub pinned: Vec<String>,
 }
 
 /// The state of games that have not loaded the live version.
@@ -31,4 +33,6 @@ pub enum Lag {
     Idle,
     /// Some games run another version.
     Active,
+    /// All the games' work is on pins of other versions.
+    Pinned,
 }

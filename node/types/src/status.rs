@@ -77,6 +77,9 @@ pub struct Status {
     /// The games on this node, for each channel that has any.
     #[serde(default)]
     pub usage: Vec<Usage>,
+    /// The pinned games of all live nodes, including this one.
+    #[serde(default)]
+    pub pins: Vec<Pins>,
     /// This node's status in each running staged rollout.
     #[serde(default)]
     pub trials: Vec<NodeRollout>,
@@ -158,6 +161,15 @@ impl Status {
     }
 }
 
+/// The versions, other than the live one, that the games of one node and channel have pinned.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pins {
+    /// The node's name.
+    pub name: String,
+    pub channel: String,
+    pub versions: Vec<String>,
+}
+
 /// One channel on this node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ChannelStatus {
@@ -172,7 +184,7 @@ pub struct ChannelStatus {
     /// The local progress of the desired version.
     #[serde(default)]
     pub progress: Progress,
-    /// The reason why the desired version was rejected or failed to reload.
+    /// The reason why the desired version was rejected, failed to reload, or is pending.
     pub rejected: Option<Rejection>,
     /// Generation that serves reads, 0 when none. With `--files`, it advances once the reload has ended.
     pub active_generation: u64,
@@ -192,6 +204,8 @@ pub struct ChannelStatus {
     /// Whether new releases are blocked.
     #[serde(default)]
     pub frozen: bool,
+    /// A description of the managed files that were changed on this host.
+    pub drift: Option<String>,
 }
 
 /// The stages of a version on this node, in order.
@@ -246,6 +260,23 @@ pub struct Rejection {
     pub reason: String,
 }
 
+impl Rejection {
+    /// Returns whether this is no fault, but a reload that a busy server has postponed.
+    pub fn is_pending(&self) -> bool {
+        self.code == RELOAD_PENDING_CODE
+    }
+
+    /// Returns the state of the version, for display.
+    pub fn label(&self) -> &'static str {
+        match &self.code {
+            _ if self.is_pending() => "pending",
+            code if is_transient(code) => "retrying",
+            code if is_reload_fault(code) => "not reloaded",
+            _ => "rejected",
+        }
+    }
+}
+
 /// A node's health, in order of increasing severity.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -253,6 +284,8 @@ pub enum MemberState {
     /// No known problem.
     #[default]
     Up,
+    /// A busy server has postponed its reload.
+    Pending,
     /// Stopped gracefully.
     Stopped,
     /// Still serves an earlier generation of a channel after the grace period.
@@ -275,6 +308,7 @@ impl MemberState {
     pub fn name(self) -> &'static str {
         match self {
             MemberState::Up => "up",
+            MemberState::Pending => "pending",
             MemberState::Stopped => "stopped",
             MemberState::Lagging => "lagging",
             MemberState::DiskFull => "disk_full",
@@ -288,6 +322,7 @@ impl MemberState {
     pub fn label(self) -> &'static str {
         match self {
             MemberState::Up => "up",
+            MemberState::Pending => "is pending",
             MemberState::Stopped => "stopped",
             MemberState::Lagging => "lags",
             MemberState::DiskFull => "has a FULL DISK",
@@ -558,6 +593,11 @@ pub const FETCH_CODE: &str = "fetch";
 
 /// The code of a version whose files `--check-files` has rejected.
 pub const CHECK_CODE: &str = "stage.check";
+/// The code of a version with a template that this host cannot render.
+pub const TEMPLATE_CODE: &str = "stage.template";
+/// The code of a version whose reload a busy server has postponed. Releases before 0.6 take it for a transient
+/// host fault, and so wait for the node.
+pub const RELOAD_PENDING_CODE: &str = "host.reload_pending";
 /// The code of a version that is live although `--on-activate` has failed.
 pub const RELOAD_FAILED_CODE: &str = "reload.failed";
 /// The code of a version that is live although `--on-activate` has timed out.
@@ -614,9 +654,9 @@ mod tests {
 
     #[test]
     fn names_match_the_json() {
-        use MemberState::{DiskFull, Down, Lagging, OtherRoot, Rejecting, Stopped, Up};
+        use MemberState::{DiskFull, Down, Lagging, OtherRoot, Pending, Rejecting, Stopped, Up};
         use Progress::{Active, Fetched, Heard, Rejected, Staged, Stored, Verified};
-        for state in [Up, Stopped, Lagging, DiskFull, Rejecting, OtherRoot, Down] {
+        for state in [Up, Pending, Stopped, Lagging, DiskFull, Rejecting, OtherRoot, Down] {
             assert_eq!(json!(state), state.name());
         }
         for step in [Progress::None, Heard, Fetched, Verified, Stored, Staged, Active, Rejected] {

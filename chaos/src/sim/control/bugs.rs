@@ -4,6 +4,8 @@
 
 use cairn_control::Defects;
 
+use super::DEFERRAL_SEEDS;
+
 /// A defect that can be enabled in a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -39,6 +41,7 @@ pub enum Bug {
     CrashesIgnored,
     BaselineIgnored,
     BakeNotRestarted,
+    DeferredIsEvidence,
     MembersForgotten,
     ReuseGenerations,
     AbandonedStayOnLine,
@@ -81,7 +84,7 @@ const fn defect(
 }
 
 /// All seeded control-plane defects.
-pub const BUGS: [SeededDefect; 41] = [
+pub const BUGS: [SeededDefect; 42] = [
     defect(
         Bug::TruncateReports,
         "truncate-reports",
@@ -277,6 +280,13 @@ pub const BUGS: [SeededDefect; 41] = [
         "the bake time continues after a crash",
     ),
     defect(
+        Bug::DeferredIsEvidence,
+        "deferred-is-evidence",
+        "C9",
+        DEFERRAL_SEEDS.start,
+        "a step bakes on pending or pinned canaries",
+    ),
+    defect(
         Bug::MembersForgotten,
         "members-forgotten",
         "C1",
@@ -343,6 +353,7 @@ pub(super) fn defects(bug: Option<Bug>) -> Defects {
         crashes_ignored: seeded(Bug::CrashesIgnored),
         baseline_ignored: seeded(Bug::BaselineIgnored),
         bake_not_restarted: seeded(Bug::BakeNotRestarted),
+        deferred_is_evidence: seeded(Bug::DeferredIsEvidence),
         members_forgotten: seeded(Bug::MembersForgotten),
         reuse_generations: seeded(Bug::ReuseGenerations),
     }

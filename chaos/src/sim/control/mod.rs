@@ -39,7 +39,7 @@ use std::time::Duration;
 use cairn_gossip::Time;
 
 pub use self::bugs::{BUGS, Bug, SeededDefect};
-pub use self::game_rollout::SCENARIOS_COUNT;
+pub use self::game_rollout::{DEFERRAL_SEEDS, SCENARIOS_COUNT};
 pub use self::large::{Stage, large};
 pub use self::search::{run_with_defect, run_without_defect};
 use crate::invariant::{self, Violation};

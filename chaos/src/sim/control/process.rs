@@ -7,12 +7,13 @@ use bytes::Bytes;
 use cairn_control::admission::ChannelView;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
+use cairn_core::files::{Reloader, Reloaders};
 use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::{Directive, Notice, Rollout, SignedDirective, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
-use cairn_types::liveness::Liveness;
+use cairn_types::liveness::{Lag, Liveness};
 use cairn_types::status::{Rejection, Status};
 
 use super::archive::Archiver;
@@ -74,6 +75,8 @@ pub(super) struct Games {
     pub(super) unclean_exits: u64,
     /// The oldest progress report among the games that are not idle.
     pub(super) oldest_progress: Option<Time>,
+    /// A version that no game uses, because all are pinned to an earlier one.
+    pub(super) unused_version: Option<Digest>,
 }
 
 /// The game health and node status that the control plane reads.
@@ -85,6 +88,8 @@ pub(super) struct SimHost {
     /// Activation time of the served version, by channel.
     pub(super) serving_since: BTreeMap<String, Time>,
     pub(super) games: Games,
+    /// The servers that reload plain files.
+    pub(super) instances: Vec<Reloader>,
     pub(super) has_controller_key: bool,
     pub(super) is_leaving: bool,
     pub(super) keys: Arc<KeyList>,
@@ -107,6 +112,10 @@ impl Host for SimHost {
         None
     }
 
+    fn files(&self, _channel: &str) -> Option<Reloaders<'_>> {
+        (!self.instances.is_empty()).then(|| Reloaders(self.instances.iter().collect()))
+    }
+
     fn failed_gate(&self, channel: &str, _rollout: &Rollout) -> Option<Rejection> {
         self.is_failing(channel, self.now).then(|| Rejection {
             code: "gate.refused".to_owned(),
@@ -118,10 +127,12 @@ impl Host for SimHost {
         self.serving_since.get(channel).map_or(0, |since| evaluations_in(self.now.since(*since)))
     }
 
-    fn liveness(&self, _channel: &str) -> Liveness {
-        let Games { running, unclean_exits, oldest_progress } = self.games;
+    fn liveness(&self, channel: &str) -> Liveness {
+        let Games { running, unclean_exits, oldest_progress, unused_version } = self.games;
+        let unused = self.serving.get(channel).filter(|live| Some(live.digest) == unused_version);
+        let lag = unused.map(|_| Lag::Pinned);
         let quiet_for = oldest_progress.map(|at| self.now.since(at)).unwrap_or_default();
-        Liveness { running, quiet_for, unclean_exits, ..Liveness::default() }
+        Liveness { running, quiet_for, unclean_exits, lag, ..Liveness::default() }
     }
 
     fn key_list(&self) -> Notice {

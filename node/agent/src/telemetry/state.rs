@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use cairn_types::status::{ChannelStatus, Progress, is_reload_fault};
+use cairn_types::status::{ChannelStatus, Progress, Rejection, is_reload_fault};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -70,6 +70,22 @@ impl Collector for State {
             state.served.iter().filter_map(|one| {
                 Some(([("channel", one.channel.as_str()), ("version", one.active.as_deref()?)], 1))
             }),
+        )?;
+        encode_gauges(
+            &mut encoder,
+            ("reload_pending", "1 while a busy server postpones its reload."),
+            state.served.iter().map(|one| {
+                let is_pending = one.rejected.as_ref().is_some_and(Rejection::is_pending);
+                ([("channel", one.channel.as_str())], is_pending.into())
+            }),
+        )?;
+        encode_gauges(
+            &mut encoder,
+            ("files_drifted", "1 while a managed file differs from what this node installed."),
+            state
+                .served
+                .iter()
+                .map(|one| ([("channel", one.channel.as_str())], one.drift.is_some().into())),
         )?;
         encode_gauges(
             &mut encoder,

@@ -7,7 +7,7 @@ use cairn_types::channels::{Channel, Progress};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{
-    FETCH_CODE, MemberChannel, MemberStatus, NodeRollout, Rejection, Status, is_reload_fault,
+    FETCH_CODE, MemberChannel, MemberStatus, NodeRollout, Pins, Rejection, Status, is_reload_fault,
     is_transient,
 };
 use cairn_types::text::sanitize;
@@ -34,6 +34,8 @@ pub struct Goal {
 pub enum State {
     /// The node does not serve the version yet; the text describes its progress.
     Waiting(String),
+    /// A busy server has postponed its reload, for this reason.
+    Pending(String),
     /// The node serves the version.
     Active,
     /// The node rejected the version, or failed to reload its files.
@@ -56,6 +58,8 @@ pub struct Tally {
     /// Whether other nodes stay on the baseline until a later step.
     pub is_partial: bool,
     pub down: Vec<String>,
+    /// The games that stay on other versions until their matches end. They are not waited for.
+    pub pins: Vec<Pins>,
     /// Whether the agent has just started, and may not know all nodes yet.
     is_joining: bool,
     /// Whether the goal can be met with no nodes: a dedicated controller may release before any agent joins.
@@ -72,12 +76,27 @@ impl Tally {
         let nodes = self.nodes.iter().filter_map(|node| match &node.state {
             State::Active => None,
             State::Waiting(at) => Some(format!("{} ({at})", node.name)),
+            State::Pending(reason) => Some(format!("{} (pending: {reason})", node.name)),
             State::Rejected(rejection) => Some(format!("{} ({})", node.name, rejection.code)),
         });
         let empty = (self.nodes.is_empty() && !self.may_be_empty)
             .then(|| "no live node takes part in this step".to_owned());
         let joining = self.is_joining.then(|| "this agent is still discovering members".to_owned());
         nodes.chain(empty).chain(joining).collect()
+    }
+
+    /// Describes the pending nodes, and the pinned games of the nodes that have the version.
+    pub fn deferrals(&self) -> impl Iterator<Item = String> {
+        let nodes = self.nodes.iter().filter(|node| !matches!(node.state, State::Waiting(_)));
+        nodes.flat_map(|NodeProgress { name, state, .. }| {
+            let pending = match state {
+                State::Pending(reason) => Some(format!("{name} is pending: {reason}")),
+                _ => None,
+            };
+            let pins = self.pins.iter().filter(move |pins| pins.name == *name);
+            pins.map(move |pins| format!("{name} has games pinned to {}", pins.versions.join(", ")))
+                .chain(pending)
+        })
     }
 
     /// Returns the first node that rejected the version.
@@ -199,7 +218,7 @@ impl Goal {
             let message =
                 format!("{name} failed to reload {}: {} ({code})", self.version, sanitize(reason));
             return Err(Failure::new(Exit::Rollout, message).hint(
-                "the files stay current there; fix the cause and restart that agent, or roll back",
+                "the files stay current there, and the agent retries; fix the cause, or roll back",
             ));
         }
         Err(Failure::new(Exit::Rollout, format!("{name} rejected {}: {} ({code})", self.version, sanitize(reason)))
@@ -244,7 +263,8 @@ impl Goal {
             .members
             .iter()
             .filter(|member| member.down_ms.is_some() && channel_index(member).is_some());
-        Tally { down: down.map(name).collect(), ..tally }
+        let pins = status.pins.iter().filter(|pins| pins.channel == self.channel);
+        Tally { down: down.map(name).collect(), pins: pins.cloned().collect(), ..tally }
     }
 
     fn is_excluded(&self, rollout: &NodeRollout) -> bool {
@@ -256,12 +276,16 @@ impl Goal {
 
     fn state(&self, served: &MemberChannel) -> State {
         let at = served.active_generation;
+        // A fault at an earlier generation is irrelevant.
+        let fault = served.rejected.as_ref().filter(|_| served.generation >= self.generation);
+        if let Some(busy) = fault.filter(|fault| fault.is_pending()) {
+            return State::Pending(busy.reason.clone());
+        }
         if at >= self.generation && served.active_digest == Some(self.digest) {
             let failed = served.rejected.clone().filter(|fault| is_reload_fault(&fault.code));
             return failed.map_or(State::Active, State::Rejected);
         }
-        // A fault at an earlier generation is irrelevant.
-        match served.rejected.as_ref().filter(|_| served.generation >= self.generation) {
+        match fault {
             Some(fault) if fault.code == FETCH_CODE => {
                 State::Waiting(format!("generation {at}, not fetched yet: {}", fault.reason))
             }
@@ -394,5 +418,28 @@ mod tests {
                 tally(false, member(MemberChannel { rejected, ..served(generation, 2, NEW) }));
             assert_eq!(tally.first_rejection().is_some(), is_rejected, "{code} at {generation}");
         }
+    }
+
+    #[test]
+    fn pending_nodes_are_waited_for_and_pinned_games_are_only_named() {
+        let named = |name: &str, served| MemberStatus {
+            name: Some(name.to_owned()),
+            alive: true,
+            ..member(served)
+        };
+        let code = cairn_types::status::RELOAD_PENDING_CODE.to_owned();
+        let rejected = Some(Rejection { code, reason: "busy".to_owned() });
+        let busy = named("a", MemberChannel { rejected, ..served(3, 3, NEW) });
+        let members = vec![busy, named("b", served(3, 3, NEW))];
+        let pins = ["h/p", "h/q"].map(|channel| Pins {
+            name: "b".to_owned(),
+            channel: channel.to_owned(),
+            versions: vec!["3.0.0".to_owned()],
+        });
+        let tally = goal(false).tally(&Status { members, pins: pins.into(), ..Status::default() });
+        assert_eq!(tally.pending(), ["a (pending: busy)"]);
+        assert_eq!((tally.active_count(), tally.first_rejection()), (1, None));
+        let expected = ["a is pending: busy", "b has games pinned to 3.0.0"];
+        assert_eq!(Vec::from_iter(tally.deferrals()), expected);
     }
 }

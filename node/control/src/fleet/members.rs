@@ -107,7 +107,8 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
     all.extend(status.channels.iter().filter_map(|own| {
         let own = MemberChannel::from(own);
         let (state, detail) = channel_health(&own, lag.expected_generation(&own.channel, now))?;
-        Some(format!("this node {}: {detail}", state_label(state, &[own])))
+        (state != MemberState::Pending)
+            .then(|| format!("this node {}: {detail}", state_label(state, &[own])))
     }));
     let is_unhealthy = |member: &&MemberStatus| member.state > MemberState::Stopped;
     let members = status.members.iter().filter(is_unhealthy);
@@ -122,6 +123,19 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
     }));
     all.extend(status.log.problem.clone());
     all
+}
+
+/// Returns a warning for each pending reload of a live node.
+pub(crate) fn pending(status: &Status) -> Vec<String> {
+    let own = status.channels.iter().map(|one| (Some(&status.name), &one.channel, &one.rejected));
+    let others = status.members.iter().filter(|member| member.alive).flat_map(|member| {
+        member.channels.iter().map(|one| (member.name.as_ref(), &one.channel, &one.rejected))
+    });
+    let warnings = own.chain(others).filter_map(|(name, channel, fault)| {
+        let reason = &fault.as_ref().filter(|fault| fault.is_pending())?.reason;
+        Some(format!("{} is pending on {channel}: {reason}", name?))
+    });
+    warnings.collect()
 }
 
 /// Returns the display text of a node's state. A failed reload has the state of a rejection, although the
@@ -188,7 +202,9 @@ fn node_health(
         Some((MemberState::Lagging, late)) if report.disk_full => {
             (MemberState::DiskFull, Some(format!("{DISK_FULL}; {late}")))
         }
-        None if report.disk_full => (MemberState::DiskFull, Some(DISK_FULL.to_owned())),
+        None | Some((MemberState::Pending, _)) if report.disk_full => {
+            (MemberState::DiskFull, Some(DISK_FULL.to_owned()))
+        }
         Some((state, detail)) => (state, Some(detail)),
         None => (MemberState::Up, None),
     }
@@ -197,6 +213,9 @@ fn node_health(
 fn channel_health(served: &MemberChannel, due: u64) -> Option<(MemberState, String)> {
     let channel = &served.channel;
     match &served.rejected {
+        Some(busy) if busy.is_pending() => {
+            Some((MemberState::Pending, format!("{channel}: {}", busy.reason)))
+        }
         Some(rejected) if !is_transient(&rejected.code) => {
             let detail = format!("{channel}: {} ({})", rejected.reason, rejected.code);
             Some((MemberState::Rejecting, detail))
@@ -228,7 +247,7 @@ fn display_name(
 
 #[cfg(test)]
 mod tests {
-    use cairn_types::status::{FETCH_CODE, Rejection};
+    use cairn_types::status::{FETCH_CODE, RELOAD_PENDING_CODE, Rejection};
 
     use super::*;
 
@@ -302,5 +321,23 @@ mod tests {
         assert_eq!(health(3, Some(FETCH_CODE)), Some((MemberState::Lagging, lagging(": why"))));
         let rejecting = "hunt/prod: why (stage.smoke)".to_owned();
         assert_eq!(health(4, Some("stage.smoke")), Some((MemberState::Rejecting, rejecting)));
+    }
+
+    #[test]
+    fn pending_node_is_a_warning_and_hides_no_problem() {
+        let rejected = Some(Rejection { code: RELOAD_PENDING_CODE.into(), reason: "busy".into() });
+        let served = ChannelReport { rejected, ..ChannelReport::idle("h/p") };
+        let (name, channels) = (Some("game-1".to_owned()), vec![(&served).into()]);
+        let mut report = Report { channels: vec![served], ..Report::default() };
+        let state_of = |report: &Report| node_health(report, "root", |_| 4).0;
+        let state = state_of(&report);
+        let member = MemberStatus { name, channels, state, alive: true, ..Default::default() };
+        let status = Status { members: vec![member], ..Status::default() };
+        assert_eq!(state, MemberState::Pending);
+        assert_eq!(pending(&status), ["game-1 is pending on h/p: busy"]);
+        assert!(problems(&status, false, &Lag::default(), Time::ZERO).is_empty());
+        assert_eq!(state_of(&Report { disk_full: true, ..report.clone() }), MemberState::DiskFull);
+        report.channels.push(ChannelReport::idle("h/q"));
+        assert_eq!(state_of(&report), MemberState::Lagging);
     }
 }

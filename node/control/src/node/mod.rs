@@ -18,6 +18,7 @@ use cairn_types::traffic::Usage;
 use self::membership::CachedCensus;
 pub use self::storage::Snapshot;
 use crate::defects::Defects;
+use crate::deviation::Deviation;
 use crate::election::{self, Candidacy, Election};
 use crate::fleet::{Discovery, Fleet, Lag};
 use crate::games::Monitor;
@@ -288,7 +289,12 @@ impl Control {
         let rollouts = self.participate(core, host, facts.leaving, now);
         let usage = self.usage(core, host, now);
         let census = self.save_census(replica, facts.leaving, now);
+        let deviations = self.profile.channels.iter().filter_map(|name| {
+            let is_canary = rollouts.iter().any(|part| part.included && part.channel == *name);
+            Deviation::of(host, name, is_canary)
+        });
         let report = Report {
+            deviations: deviations.collect(),
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
             channels: channels.into_iter().map(ChannelReport::from).collect(),
             reachability: self.election.reachability(),

@@ -14,6 +14,7 @@ use cairn_types::status::{ChannelStatus, Status};
 use super::{Control, NodeRole};
 use crate::admission::ChannelView;
 use crate::command::breaking::AWAITS_MEMBERS;
+use crate::deviation::Deviation;
 use crate::fleet::{Member, members};
 use crate::host::Host;
 use crate::report::Report;
@@ -62,6 +63,15 @@ impl Control {
         for report in self.reports() {
             status.problems.extend(game_problems(report));
             status.game_warnings.extend(game_warnings(report));
+        }
+        status.warnings.extend(members::pending(&status));
+        // This node's last report may be older than `status.channels`.
+        for own in self.profile.channels.iter().filter_map(|name| Deviation::of(host, name, false))
+        {
+            own.add_to(&mut status, &self.profile.name);
+        }
+        for report in self.fleet.active().filter_map(|member| member.report.as_deref()) {
+            report.deviations.iter().for_each(|one| one.add_to(&mut status, &report.name));
         }
         status
     }

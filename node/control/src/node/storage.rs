@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_core::Agent;
-use cairn_gossip::{ChannelRecord, Notice, Replica, Time};
+use cairn_gossip::{BundleRef, ChannelRecord, Directive, Notice, Replica, Time};
 use cairn_merkle::Digest;
 use cairn_types::durability::Durability;
+use cairn_types::status::is_transient;
 
 use super::{Control, Effect, NodeRole};
 use crate::admission::order;
@@ -152,7 +153,7 @@ impl Control {
         if is_disabled { 0 } else { self.recovery.floor() }
     }
 
-    /// Searches for the versions that neighbours do not supply, and falls back where that fails.
+    /// Searches for the versions that neighbours do not supply, and falls back from missing or rejected ones.
     pub(super) fn find_missing_versions(
         &mut self,
         core: &Agent,
@@ -169,14 +170,26 @@ impl Control {
                 }
             });
         let is_stuck = |channel: &&String| {
-            let target = crate::channel::directive(replica, channel)
-                .map(|directive| core.desired_version(directive));
-            target.is_some_and(|target| self.supply.is_missing(replica, &target.digest))
+            crate::channel::directive(replica, channel)
+                .is_some_and(|directive| self.needs_fallback(core, directive))
                 && host.serving(channel).is_none()
         };
         steps
             .chain(self.profile.channels.iter().filter(is_stuck).cloned().map(Effect::FallBack))
             .collect()
+    }
+
+    /// Returns whether a node that serves nothing should try an earlier version now. After a rejection, it waits
+    /// for the download of the latest one that is available, although an older one may arrive first.
+    fn needs_fallback(&self, core: &Agent, directive: &Directive) -> bool {
+        let replica = core.replica();
+        let is_missing = |version: &BundleRef| self.supply.is_missing(replica, &version.digest);
+        let fault = self.own.channel(&directive.channel).and_then(|own| own.rejected.as_ref());
+        if fault.is_none_or(|fault| is_transient(&fault.code)) {
+            return is_missing(core.desired_version(directive));
+        }
+        let mut available = core.fallbacks(directive).into_iter().filter(|one| !is_missing(one));
+        available.find_map(|one| replica.bundle(&one.digest)).is_some_and(|bundle| bundle.complete)
     }
 
     /// Creates the id of an upgraded embedded fleet. With etcd, [`crate::archive::identity::claim`] creates

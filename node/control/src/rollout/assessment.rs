@@ -18,6 +18,8 @@ pub(super) struct Participant {
     pub(super) block_reason: Option<&'static str>,
     /// The node's health probe has not succeeded yet.
     pub(super) is_starting: bool,
+    /// The current step added the node.
+    pub(super) is_new: bool,
     pub(super) stage: Stage,
 }
 
@@ -29,11 +31,27 @@ pub(super) enum Stage {
     /// Stays on the baseline.
     Baseline,
     /// A canary that does not serve the version yet.
+    Activating,
+    /// A canary with a busy server, which has postponed its reload.
     Pending,
+    /// A canary whose games are all pinned to other versions.
+    Pinned,
     /// A canary that serves the version.
     Active,
     /// Rejected the version, failed a gate or went down.
     Failed(String),
+}
+
+impl Stage {
+    /// Returns the reason why a canary that has the version does not run it. Such a canary is no evidence. It
+    /// is not replaced either: it may start the version at any time, and the step would then exceed its share.
+    pub(super) fn deferral(&self) -> Option<&'static str> {
+        match self {
+            Stage::Pending => Some("a busy server's reload is pending"),
+            Stage::Pinned => Some("all games are pinned to another version"),
+            _ => None,
+        }
+    }
 }
 
 impl From<&Participant> for Node {
@@ -41,7 +59,9 @@ impl From<&Participant> for Node {
         let (stage, reason) = match &participant.stage {
             Stage::Baseline => ("outside", None),
             Stage::Unreported => ("silent", None),
-            Stage::Pending => ("coming", None),
+            Stage::Activating => ("coming", None),
+            Stage::Pending => ("pending", Stage::Pending.deferral().map(str::to_owned)),
+            Stage::Pinned => ("pinned", Stage::Pinned.deferral().map(str::to_owned)),
             Stage::Active => ("active", participant.block_reason.map(str::to_owned)),
             Stage::Failed(reason) => ("failed", Some(reason.clone())),
         };
@@ -51,7 +71,7 @@ impl From<&Participant> for Node {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Health {
-    /// All canaries serve the version.
+    /// All canaries serve the version, except for deferred ones that do not hold the step.
     Healthy,
     /// The step cannot pass yet.
     Waiting,
@@ -68,7 +88,36 @@ pub(super) fn at_stage<'a>(
 
 /// Returns the number of canaries that serve the version or are about to.
 pub(super) fn canaries_count(nodes: &[Participant]) -> usize {
-    at_stage(nodes, &Stage::Active).count() + at_stage(nodes, &Stage::Pending).count()
+    canaries(nodes).count()
+}
+
+fn canaries(nodes: &[Participant]) -> impl Iterator<Item = &Participant> {
+    nodes.iter().filter(|node| {
+        matches!(node.stage, Stage::Activating | Stage::Pending | Stage::Pinned | Stage::Active)
+    })
+}
+
+/// Returns whether most of the canaries that the step added are deferred. A large step always has some busy
+/// server, but must not pass on the canaries of earlier steps alone, unless it added none.
+fn is_mostly_deferred(nodes: &[Participant]) -> bool {
+    let has_new = canaries(nodes).any(|node| node.is_new);
+    let added = || canaries(nodes).filter(|node| node.is_new == has_new);
+    added().filter(|node| node.stage.deferral().is_some()).count() * 2 > added().count()
+}
+
+/// Returns whether games or deferred canaries hold the step, so that it neither bakes nor passes.
+pub(super) fn is_held(nodes: &[Participant]) -> bool {
+    nodes.iter().any(|node| node.block_reason.is_some()) || is_mostly_deferred(nodes)
+}
+
+/// Names the deferred canaries, by reason.
+fn deferrals(nodes: &[Participant]) -> Vec<String> {
+    let describe = |stage: Stage| {
+        let names: Vec<&str> = at_stage(nodes, &stage).map(|node| node.name.as_str()).collect();
+        let reason = stage.deferral().filter(|_| !names.is_empty())?;
+        Some(format!("no evidence from {}: {reason}", name_list(&names)))
+    };
+    [Stage::Pending, Stage::Pinned].into_iter().filter_map(describe).collect()
 }
 
 /// Returns whether some canary serves the version, and is past its start-up.
@@ -82,7 +131,11 @@ pub(super) fn assess(
     is_frozen: bool,
     nodes: &[Participant],
 ) -> (Health, String) {
-    let waiting = |reason: &str| (Health::Waiting, reason.to_owned());
+    let explain = |reasons: &[&str]| {
+        let reasons = reasons.iter().map(|reason| (*reason).to_owned());
+        reasons.chain(deferrals(nodes)).collect::<Vec<_>>().join("; ")
+    };
+    let waiting = |reason: &str| (Health::Waiting, explain(&[reason]));
     let failure = |node: &Participant| match &node.stage {
         Stage::Failed(reason) => Some(format!("{}: {reason}", node.name)),
         _ => None,
@@ -107,11 +160,11 @@ pub(super) fn assess(
         (_, is_paused) => is_paused.then_some("the rollout is paused"),
     };
     let reasons: Vec<&str> = stopped.into_iter().chain(held.as_deref()).collect();
-    if !reasons.is_empty() {
-        return waiting(&reasons.join("; "));
+    if !reasons.is_empty() || is_mostly_deferred(nodes) {
+        return (Health::Waiting, explain(&reasons));
     }
     for (stage, problem) in
-        [(Stage::Unreported, "no report yet from"), (Stage::Pending, "not active yet:")]
+        [(Stage::Unreported, "no report yet from"), (Stage::Activating, "not active yet:")]
     {
         let late: Vec<&str> = at_stage(nodes, &stage).map(|node| node.name.as_str()).collect();
         if !late.is_empty() {
@@ -125,7 +178,10 @@ pub(super) fn assess(
     match at_stage(nodes, &Stage::Active).count() {
         0 => waiting("no live node takes part in this step"),
         _ if !is_served(nodes) => waiting("no health probe of a canary has succeeded yet"),
-        active => (Health::Healthy, format!("{active} of {included} nodes are active{tolerated}")),
+        active => (
+            Health::Healthy,
+            explain(&[&format!("{active} of {included} nodes are active{tolerated}")]),
+        ),
     }
 }
 
@@ -154,7 +210,7 @@ pub(super) mod tests {
     use cairn_gossip::{BundleRef, Gates, Limits, Selector};
     use cairn_merkle::Digest;
 
-    use super::Stage::{Active, Baseline, Pending, Unreported};
+    use super::Stage::{Activating, Active, Baseline, Pending, Pinned, Unreported};
     use super::*;
 
     pub(in crate::rollout) fn rollout(first: Step) -> Rollout {
@@ -183,6 +239,7 @@ pub(super) mod tests {
             confirmed: None,
             block_reason: None,
             is_starting: false,
+            is_new: false,
             stage: stage.clone(),
         };
         (0..).zip(stages).map(node).collect()
@@ -200,7 +257,7 @@ pub(super) mod tests {
         };
         check(&[Active, Baseline], Health::Healthy, "1 of 1 nodes are active");
         check(&[Active, Unreported], Health::Waiting, "no report yet from n1");
-        check(&[Active, Pending], Health::Waiting, "not active yet: n1");
+        check(&[Active, Activating], Health::Waiting, "not active yet: n1");
         check(&[Baseline], Health::Waiting, "no live node takes part in this step");
         check(&[Unreported, Active, failed()], Health::Failing, "1 of 2 nodes failed, n2: slow");
     }
@@ -246,11 +303,35 @@ pub(super) mod tests {
         );
         assert_eq!(added(half.clone(), &fleet, 1), 0, "the fleet grew, and no canary left");
         assert_eq!(added(half.clone(), &fleet, 2), 1);
+        assert_eq!(added(half.clone(), &nodes(&[Pending, Pinned, Baseline, Baseline]), 2), 0);
         assert_eq!(added(half.clone(), &fleet, 9), 2);
         assert_eq!(added(half.clone(), &fleet[1..], 0), 1);
         assert_eq!(added(Rollout { paused: true, ..half.clone() }, &fleet, 9), 0);
         assert_eq!(added(rollout(Step::Label("canary".to_owned())), &fleet[1..], 1), 0);
         fleet.iter_mut().for_each(|node| node.has_games = false);
         assert_eq!(added(half, &fleet[1..], 1), 0);
+    }
+
+    #[test]
+    fn deferred_canaries_are_named_and_hold_a_step_in_which_they_are_the_majority() {
+        let check = |earlier: &[Stage], added: &[Stage]| {
+            let mut nodes = nodes(&[earlier, added].concat());
+            nodes.iter_mut().skip(earlier.len()).for_each(|node| node.is_new = true);
+            assess(&rollout(Step::BasisPoints(100)), false, &nodes)
+        };
+        let busy = "no evidence from n0: a busy server's reload is pending";
+        let pinned = "no evidence from n1: all games are pinned to another version";
+        assert_eq!(
+            check(&[], &[Pending, Pinned, Active]),
+            (Health::Waiting, format!("{busy}; {pinned}"))
+        );
+        assert_eq!(
+            check(&[], &[Pending, Active]),
+            (Health::Healthy, format!("1 of 2 nodes are active; {busy}"))
+        );
+        assert_eq!(check(&[Active, Active], &[Pending]).0, Health::Waiting);
+        assert_eq!(check(&[Pinned], &[]).0, Health::Waiting);
+        assert_eq!(check(&[Pending, Pending], &[Active]).0, Health::Healthy);
+        assert_eq!(check(&[], &[Pending, failed()]).0, Health::Failing);
     }
 }

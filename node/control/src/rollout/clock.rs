@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_gossip::{Rollout, Time};
 
-use super::assessment::{Health, Participant, canaries_count, is_served};
+use super::assessment::{Health, Participant, canaries_count, is_held, is_served};
 
 /// Default time that a step may spend not baking before it is stalled, as for Kubernetes Deployments.
 pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
@@ -58,7 +58,7 @@ impl StepClock {
         let elapsed = now.since(std::mem::replace(&mut self.observed_at, now)).min(OBSERVATION_MAX);
         self.has_started |= health == Health::Healthy;
         self.canaries_peak = self.canaries_peak.max(canaries_count(nodes));
-        let is_served = is_served(nodes) && nodes.iter().all(|node| node.block_reason.is_none());
+        let is_served = is_served(nodes) && !is_held(nodes);
         let is_baking = self.has_started && is_served && !is_paused && health != Health::Failing;
         let was_baking = std::mem::replace(&mut self.is_baking, is_baking);
         if is_paused {
@@ -104,7 +104,7 @@ pub(super) fn deadline(rollout: &Rollout) -> Duration {
 mod tests {
     use cairn_gossip::Step;
 
-    use super::super::assessment::Stage::{self, Active, Baseline, Pending, Unreported};
+    use super::super::assessment::Stage::{self, Activating, Active, Baseline, Unreported};
     use super::super::assessment::assess;
     use super::super::assessment::tests::{nodes, rollout};
     use super::*;
@@ -131,17 +131,19 @@ mod tests {
         let rollout = rollout(Step::BasisPoints(100));
         assert_eq!(simulate(&rollout, &[&[Active], &[Active], &[Active]]), (2, 0));
         assert_eq!(
-            simulate(&rollout, &[&[Active], &[Active], &[Baseline], &[Pending], &[Active]]),
+            simulate(&rollout, &[&[Active], &[Active], &[Baseline], &[Activating], &[Active]]),
             (1, 3)
         );
         // Baking starts when the slowest canary of the step is active.
         assert_eq!(
-            simulate(&rollout, &[&[Active, Pending], &[Active, Pending], &[Active, Active]]),
+            simulate(&rollout, &[&[Active, Activating], &[Active, Activating], &[Active, Active]]),
             (0, 2)
         );
+        let deferred = [Active, Stage::Pending, Stage::Pinned];
+        assert_eq!(simulate(&rollout, &[&[Active], &deferred, &deferred]), (0, 2));
         // A node that joins later does not stop the clock.
         assert_eq!(
-            simulate(&rollout, &[&[Active], &[Active, Unreported], &[Active, Pending]]),
+            simulate(&rollout, &[&[Active], &[Active, Unreported], &[Active, Activating]]),
             (2, 0)
         );
     }

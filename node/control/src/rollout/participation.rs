@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use cairn_core::{Agent, StageFault};
 use cairn_gossip::{Directive, Rollout, Time};
-use cairn_types::status::Rejection;
+use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
 use super::{Identity, identity};
 use crate::fleet::Fleet;
@@ -72,6 +72,9 @@ impl Gatekeeper {
             || part.refreshed_at.is_none_or(|at| now.since(at) >= report_interval(core.replica()));
         // Read before the gates, so that they cover every evaluation that is reported.
         let total = if is_canary { host.evaluations(channel) } else { 0 };
+        if is_pending(host, directive) {
+            part.skip_evaluations(total);
+        }
         part.count_evaluations(rollout, total, is_due);
         part.count_games(directive, games, is_due, is_final);
         if is_due {
@@ -120,6 +123,13 @@ impl LocalState {
             }
         }
         is_new
+    }
+
+    /// Excludes the evaluations since the last report from the step's count.
+    fn skip_evaluations(&mut self, total: u64) {
+        if let Some((_, before)) = &mut self.step {
+            *before = total.saturating_sub(self.reported_evaluations.into());
+        }
     }
 
     fn count_evaluations(&mut self, rollout: &Rollout, total: u64, is_due: bool) {
@@ -197,6 +207,12 @@ impl LocalState {
         self.reported.errors = reported.or(Some((counts.current, failed.reason)));
         None
     }
+}
+
+fn is_pending(host: &dyn Host, directive: &Directive) -> bool {
+    host.files(&directive.channel).is_some_and(|files| {
+        files.report(directive.generation).1.is_some_and(|fault| fault.code == RELOAD_PENDING_CODE)
+    })
 }
 
 /// Returns the reload failure, if any. It counts as a failed gate, even if a later reload succeeds.

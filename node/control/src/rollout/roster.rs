@@ -124,6 +124,10 @@ impl Roster {
         }
         incidents.retain(|(node, _)| !failures.contains_key(node));
         self.nodes = self.participants(directive, step, &failures, view);
+        if view.defects.deferred_is_evidence.is_on() {
+            let deferred = self.nodes.iter_mut().filter(|one| one.stage.deferral().is_some());
+            deferred.for_each(|one| one.stage = Stage::Active);
+        }
         if !rollout.limits.ignores_games {
             self.apply_game_states(&gates, view.defects);
         }
@@ -216,7 +220,9 @@ impl Roster {
     }
 
     fn apply_game_states(&mut self, gates: &GateResult, defects: Defects) {
-        for one in self.nodes.iter_mut().filter(|one| one.stage == Stage::Active) {
+        // Another instance or match on a deferred canary may have started the version, and hung.
+        let has_version = |stage: &Stage| *stage == Stage::Active || stage.deferral().is_some();
+        for one in self.nodes.iter_mut().filter(|one| has_version(&one.stage)) {
             let state = self.evidence.boots_of(one.node).next_back().map(|stats| stats.state);
             one.block_reason = gates
                 .block_reason(&self.evidence, one.node)
@@ -245,6 +251,9 @@ impl Roster {
                 .map(|part| part.measured.confirmed.clone()),
             block_reason: None,
             is_starting: false,
+            is_new: report
+                .and_then(|report| report.rollout(&directive.channel))
+                .is_some_and(|part| part.added_by == Some(step.index)),
             stage,
         };
         let live = |node, name, report: Option<&Report>| {
@@ -375,9 +384,15 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
         return Stage::Unreported;
     };
     let active = (served.active_generation, served.active_digest);
+    let is_pinned = directive.rollout.as_ref().is_some_and(|one| !one.limits.ignores_games)
+        && report.deviations.iter().any(|one| one.is_pinned_canary && one.channel == part.channel);
     match part.included {
         false => Stage::Baseline,
-        true if active == (directive.generation, Some(directive.target.digest)) => Stage::Active,
-        true => Stage::Pending,
+        true if served.rejected.as_ref().is_some_and(Rejection::is_pending) => Stage::Pending,
+        true if active != (directive.generation, Some(directive.target.digest)) => {
+            Stage::Activating
+        }
+        true if is_pinned => Stage::Pinned,
+        true => Stage::Active,
     }
 }

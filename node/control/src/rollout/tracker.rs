@@ -9,7 +9,7 @@ use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
 use cairn_types::duration::show;
 
-use super::assessment::{Health, assess, replacement};
+use super::assessment::{Health, assess, is_held, replacement};
 use super::clock::{StepClock, deadline};
 use super::confirmation::Challenge;
 use super::evidence::Evidence;
@@ -255,10 +255,9 @@ impl RolloutState {
     fn confirm(&mut self, directive: &Directive, rollout: &Rollout, view: &View<'_>) {
         let (nodes, is_ready) = (&self.roster.nodes, self.is_ready(rollout));
         let leader_nonce = view.fleet.challenges(&directive.channel).next();
-        let is_held = nodes.iter().any(|node| node.block_reason.is_some());
         self.challenge.take_if(|one| {
             !is_ready
-                || is_held
+                || is_held(nodes)
                 || one.is_void(nodes)
                 || (!view.is_leader && leader_nonce != Some(one.nonce))
         });

@@ -343,3 +343,32 @@ fn canary_activates_in_first_step() {
     harness.activation.on_directive(&staged_rollout(2, 0), Digest([2; 32]), &mut harness.out);
     assert_eq!(harness.outputs(), ["activate 2:20", "stage 2:10"]);
 }
+
+#[test]
+fn new_node_tries_each_earlier_version_once_and_keeps_reporting_its_rejection() {
+    for is_oldest_good in [true, false] {
+        let mut harness = Harness::new(&[], &[10, 20, 30]);
+        let prior = [20, 10].map(|target| directive(1, target).target).into();
+        let desired = Directive { prior, ..directive(3, 30) };
+        harness.receive(3, 30);
+        for (generation, target) in [(3, 30), (2, 20), (2, 10)] {
+            // A version that is being staged is not replaced.
+            harness.activation.fall_back(&desired, &mut harness.out);
+            assert_eq!(harness.outputs(), [format!("stage {generation}:{target}")]);
+            let succeeds = is_oldest_good && target == 10;
+            harness.staged(generation, target, succeeds);
+            if succeeds {
+                harness.persisted(1);
+            }
+            harness.outputs();
+            harness.activation.fall_back(&desired, &mut harness.out);
+            let status = harness.activation.status().remove(0);
+            assert_eq!(
+                status.rejected.map(|one| (one.generation, one.digest)),
+                Some((3, bundle(30)))
+            );
+            assert_eq!(status.live.map(|live| live.digest), succeeds.then(|| bundle(10)));
+        }
+        assert_eq!(harness.outputs(), [""; 0]);
+    }
+}

@@ -2,6 +2,7 @@
 //!
 //! No operator intervenes, and the network and etcd are healthy, so the correct outcome is known.
 
+mod deferral;
 mod game;
 mod regression;
 mod scenario;
@@ -12,8 +13,8 @@ use cairn_control::command::plan;
 use cairn_gossip::{BundleRef, Step, Time};
 
 use self::game::{FRAME, Game, RESTART, State};
-pub use self::scenario::SCENARIOS_COUNT;
 use self::scenario::{Behavior, Regression, Scenario};
+pub use self::scenario::{DEFERRAL_SEEDS, SCENARIOS_COUNT};
 use super::client::{Intent, Request};
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
@@ -186,6 +187,7 @@ impl GameRollout {
             }
         }
         self.apply_regression(slot);
+        self.apply_deferral(slot);
         let Some(process) = &mut self.cluster.processes[slot] else { return };
         let running = self.games[slot].iter().filter(|game| game.state != State::Down);
         process.host.games.running = running.clone().count() as u32;
@@ -217,7 +219,7 @@ impl GameRollout {
         });
         let (name, observer) = (self.scenario.name(), &mut self.cluster.observer);
         observer.coverage.count(format!("{name}: {ending:?}"));
-        if self.scenario.regression.is_none() {
+        if self.scenario.allowed_endings() == [Ending::Completed] {
             observer.coverage.count("good versions");
             observer.coverage.count(format!("good versions {ending:?}"));
         }

@@ -52,7 +52,7 @@ impl GameRollout {
     }
 
     /// Returns the time for which a host's agent has served the new version, if it does.
-    fn served_duration(&self, slot: usize) -> Option<Duration> {
+    pub(super) fn served_duration(&self, slot: usize) -> Option<Duration> {
         let process = self.cluster.processes[slot].as_ref()?;
         let since = *process.host.serving_since.get(CHANNEL)?;
         let serves = process.truth.serves(CHANNEL, &self.target.digest);
@@ -99,7 +99,7 @@ impl GameRollout {
         self.cluster.record_failure(slot, CHANNEL, self.target.digest, Flaw::FailsUntilRestart);
     }
 
-    fn record_outage(&mut self, slot: usize, fault: &str, until: Option<Time>) {
+    pub(super) fn record_outage(&mut self, slot: usize, fault: &str, until: Option<Time>) {
         let description = format!("{fault} on {}", self.cluster.name(slot));
         self.cluster.log(description.clone());
         let (digest, from) = (self.target.digest, self.cluster.world.now);

@@ -1,5 +1,7 @@
 //! The behavior of the simulated games, and the expected outcome of the rollout.
 
+use std::ops::Range;
+
 use crate::timeline::Ending;
 
 /// Baseline behavior of games under every version.
@@ -39,10 +41,30 @@ pub(super) enum Regression {
     FailuresAroundRestart,
 }
 
+/// The reason why hosts do not run the new version at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Deferral {
+    /// Every game is pinned to the baseline for two bake times.
+    Pinned,
+    /// One of each canary's two instances is busy for two bake times.
+    Busy,
+    /// As `Busy`, while the other instance of one canary fails its first reload.
+    BusyAndFailingOnce,
+    /// One host of the last step stays busy.
+    OneBusyHost,
+}
+
+const DEFERRALS: [Deferral; 4] =
+    [Deferral::Pinned, Deferral::Busy, Deferral::BusyAndFailingOnce, Deferral::OneBusyHost];
+
+/// The seeds that cycle through the scenarios with pending and pinned hosts, instead of the others.
+pub const DEFERRAL_SEEDS: Range<u64> = 1_000_000..2_000_000;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Scenario {
     pub(super) behavior: Behavior,
     pub(super) regression: Option<Regression>,
+    pub(super) deferral: Option<Deferral>,
 }
 
 const ALL: [(Behavior, Option<Regression>); 16] = [
@@ -69,19 +91,25 @@ pub const SCENARIOS_COUNT: u64 = ALL.len() as u64;
 
 impl Scenario {
     pub(super) fn of(seed: u64) -> Scenario {
+        if DEFERRAL_SEEDS.contains(&seed) {
+            let deferral = Some(DEFERRALS[seed as usize % DEFERRALS.len()]);
+            return Scenario { behavior: Behavior::Steady, regression: None, deferral };
+        }
         let (behavior, regression) = ALL[(seed % SCENARIOS_COUNT) as usize];
-        Scenario { behavior, regression }
+        Scenario { behavior, regression, deferral: None }
     }
 
     pub(super) fn name(self) -> String {
-        match self.regression {
-            None => format!("good version, {:?}", self.behavior),
-            Some(regression) => format!("{regression:?}, {:?}", self.behavior),
+        match (self.regression, self.deferral) {
+            (None, None) => format!("good version, {:?}", self.behavior),
+            (None, Some(deferral)) => format!("{deferral:?}"),
+            (Some(regression), _) => format!("{regression:?}, {:?}", self.behavior),
         }
     }
 
     pub(super) fn allowed_endings(self) -> &'static [Ending] {
         match self.regression {
+            None if self.deferral == Some(Deferral::BusyAndFailingOnce) => &[Ending::RolledBack],
             None => &[Ending::Completed],
             Some(
                 Regression::CrashLoop
