@@ -46,6 +46,7 @@ pub(crate) fn scripts() -> Result<(), String> {
     let shellcheck = conda("shellcheck", &["shellcheck=0.11"])?.join("bin/shellcheck");
     let scripts = [
         ".ci/run",
+        "examples/minetest/serve.sh",
         "tests/kubernetes/cluster.sh",
         "tests/samples/dev.sh",
         "tests/samples/state.sh",
@@ -53,6 +54,10 @@ pub(crate) fn scripts() -> Result<(), String> {
     ];
     run("shell lints", Command::new(shellcheck).current_dir(root()).args(scripts))?;
     let [_, luacheck] = tools::lua()?;
+    let mut mods = Command::new(&luacheck);
+    mods.current_dir(root()).args(["examples/minetest/mod", "tests/tests/it/minetest"]);
+    mods.args(["--std=luajit", "--globals=minetest", "--read-globals", "vector", "ItemStack"]);
+    run("Minetest mod lints", &mut mods)?;
     let failed =
         |error: std::io::Error| format!("cannot extract the Argo CD health check: {error}");
     let config = fs::read_to_string(root().join("helm/gitops/argocd-cm.yaml")).map_err(failed)?;

@@ -17,8 +17,10 @@ const SYSTEM_PROGRAMS: [(&str, &str); 7] = [
 ];
 
 /// Like [`SYSTEM_PROGRAMS`], for the tests that need root.
-const ROOT_PROGRAMS: [(&str, &str); 5] = [
+const ROOT_PROGRAMS: [(&str, &str); 7] = [
+    ("flock", "util-linux"),
     ("ip", "iproute2"),
+    ("ss", "iproute2"),
     ("openssl", "openssl"),
     ("mount", "mount"),
     ("nsenter", "util-linux"),
@@ -61,6 +63,7 @@ pub(crate) fn fetch() -> Result<Programs, String> {
     programs.extend(kube::programs()?);
     if is_root() {
         programs.extend([("CAIRN_PODMAN", tools::podman()?), ("CAIRN_DEBIAN", tools::debian()?)]);
+        programs.push(("CAIRN_MINETEST", tools::minetest()?));
         programs.push(("CAIRN_NODE_RUNTIME", kube::node_runtime()?));
     }
     Ok(programs)

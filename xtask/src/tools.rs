@@ -161,6 +161,25 @@ pub(crate) fn nginx() -> Result<PathBuf, String> {
     Ok(nginx)
 }
 
+/// Returns `CAIRN_MINETEST`, or unpacks the server. It ignores `PATH`, where Debian has a wrapper that adds
+/// the system's configuration.
+pub(crate) fn minetest() -> Result<PathBuf, String> {
+    let names = [("CAIRN_MINETEST", "unpacked-minetestserver")];
+    let [minetest] = resolve("minetest", "minetest-server", &["minetest"], names, |into| {
+        let at = into.display();
+        // The server looks for its data in `../share/minetest`, relative to its binary.
+        let share = into.join("usr/lib/share");
+        let _ = std::fs::remove_file(&share);
+        std::os::unix::fs::symlink("../share/games", share)
+            .map_err(|error| format!("cannot write below {at}: {error}"))?;
+        Ok([format!(
+            "LD_LIBRARY_PATH=\"$(echo '{at}'/usr/lib/*-linux-gnu)\" \
+             exec '{at}/usr/lib/minetest/minetestserver' \"$@\""
+        )])
+    })?;
+    Ok(minetest)
+}
+
 /// Finds Lua 5.1, the language of Argo CD's health checks, and its linter.
 pub(crate) fn lua() -> Result<[PathBuf; 2], String> {
     let names = [("CAIRN_LUA", "lua5.1"), ("CAIRN_LUACHECK", "luacheck")];
