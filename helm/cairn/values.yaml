@@ -44,7 +44,8 @@ image:
 
 # Environment variables of the agent and bridge containers, in the form of a container's `env`: any agent setting,
 # or OTEL_* for tracing. A variable replaces the chart's own of the same name. Controllers have no games, so they do
-# not get CAIRN_FILES, CAIRN_CHECK_FILES, CAIRN_ON_ACTIVATE, CAIRN_NO_GAMES or CAIRN_HEALTH_*.
+# not get CAIRN_FILES, CAIRN_CHECK_FILES, CAIRN_ON_ACTIVATE, CAIRN_REWRITTEN_FILES, CAIRN_BUSY_EXIT_CODE,
+# CAIRN_INSTANCES, CAIRN_SECRETS, CAIRN_NO_GAMES or CAIRN_HEALTH_*.
 env: []
 # For every pod.
 podAnnotations: {}

@@ -5,6 +5,8 @@ resources: {}
 securityContext:
   allowPrivilegeEscalation: false
   capabilities: {drop: [ALL]}
+# Lets the agent's reload command signal the game. The game can then read the agent's keys through /proc.
+shareProcessNamespace: false
 
 # Any value of the `cairn` chart. Its podLabels, podAnnotations, priorityClassName and pull secrets apply to the game's pod.
 cairn:

@@ -90,7 +90,7 @@ no game, so it gets none of the variables that would make it a canary or probe o
 {{- define "cairn.env" -}}
 {{- $extra := list }}{{ $replaced := dict }}{{ $hasGames := ne (last .) "controller" }}
 {{- range (index . 0).Values.env }}
-{{- if or $hasGames (not (regexMatch "^CAIRN_(FILES|CHECK_FILES|ON_ACTIVATE|NO_GAMES|HEALTH_.*)$" .name)) }}
+{{- if or $hasGames (not (regexMatch "^CAIRN_(FILES|CHECK_FILES|ON_ACTIVATE|REWRITTEN_FILES|BUSY_EXIT_CODE|INSTANCES|SECRETS|NO_GAMES|HEALTH_.*)$" .name)) }}
 {{- $extra = append $extra . }}
 {{- end }}
 {{- end }}

@@ -15,6 +15,9 @@ spec:
       {{- end }}
     spec:
       {{- with include "cairn.sidecar.pod" $cairn }}{{ . | nindent 6 }}{{ end }}
+      {{- if .Values.shareProcessNamespace }}
+      shareProcessNamespace: true
+      {{- end }}
       securityContext: {{- include "cairn.sidecar.security" $cairn | nindent 8 }}
       initContainers: {{- include "cairn.sidecar" $cairn | nindent 8 }}
       containers:

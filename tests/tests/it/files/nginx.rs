@@ -1,7 +1,8 @@
-//! An unmodified nginx on each of three agents gets its configuration from Cairn.
+//! An unmodified nginx gets its configuration from Cairn: on three hosts, and in a pod.
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, TryRecvError};
@@ -10,10 +11,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
 use cairn_harness::signal::{self, Signal};
+use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
+use crate::control::fixture::{Cluster, Node, PROD, Role, assert_contains, eventually, exit, find};
+use crate::helm::render_game_values;
+use crate::namespace::Namespace;
 
 const AGENTS: usize = 3;
 const CANARY: &str = "--steps label=node-1,100% --bake 200ms --watch --reason test";
@@ -147,4 +151,67 @@ async fn nginx_applies_good_config_and_bad_config_stops_at_canary() -> Result<()
     let seen = reader.join().ok().context("the reader panicked")??;
     ensure!(seen.iter().eq(["1.0.0", "2.0.0"]), "a reader saw {seen:?}");
     Ok(())
+}
+
+/// Returns the code block in `language` from the manual's sidecar recipe.
+fn recipe(language: &str) -> Result<String> {
+    let page =
+        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/files-on-servers.md"))?;
+    let (_, section) = page.split_once("# Kubernetes sidecar\n").context("no sidecar recipe")?;
+    let block = section.split("```").find_map(|block| block.strip_prefix(language));
+    Ok(block.with_context(|| format!("the recipe has no {language}"))?.to_owned())
+}
+
+/// Returns the file settings that the recipe's values give to the sidecar, as `VARIABLE=VALUE`.
+fn sidecar_settings() -> Result<Vec<String>> {
+    let manifest = render_game_values(&recipe("yaml")?);
+    assert_contains(&manifest, &["\n      shareProcessNamespace: true\n"])?;
+    let entries = manifest.lines().filter_map(|line| line.trim().strip_prefix("- "));
+    let env: Value =
+        entries.filter_map(|entry| serde_json::from_str::<Value>(entry).ok()).collect();
+    let setting = |name: &str| -> Result<String> {
+        let value = find(&env, "name", name)?["value"].as_str().context("no value")?;
+        Ok(format!("{name}={value}"))
+    };
+    ["CAIRN_FILES", "CAIRN_CHECK_FILES", "CAIRN_ON_ACTIVATE"].into_iter().map(setting).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root, helm and nginx"]
+async fn documented_sidecar_starts_on_a_new_pod_and_reloads_nginx() -> Result<()> {
+    // An empty `/run/cairn`, nginx in `/run/bin`, and a root that is read-only except for `$1`.
+    const MOUNTS: &str = r#"mount -t tmpfs tmpfs /run; mkdir /run/cairn /run/bin; ln -s "$2" /run/bin/nginx
+        mount --bind "$1" "$1"; mount -o remount,bind,ro /"#;
+    const GET: &str =
+        r"exec 3<>/dev/tcp/127.0.0.1/8080; printf 'GET / HTTP/1.0\r\n\r\n' >&3; cat <&3";
+    let _serial = deadline::lock();
+    let (pod, mut cluster) = (Namespace::new().await?, Cluster::embedded().await?);
+    let enter = pod.enter().env("PATH", format!("/run/bin:{}", std::env::var("PATH")?));
+    let program = std::env::var("CAIRN_NGINX").context("set CAIRN_NGINX")?;
+    enter.args(&["sh", "-ec", MOUNTS, "sh"]).arg(cluster.path("")).ok(&[program]).await?;
+    let node = |role| Node::new(role, &[PROD]).on_host(enter.clone(), (Ipv4Addr::LOCALHOST, 0));
+
+    let controller = cluster.prepare(node(Role::AllKeys)).await?;
+    cluster.start(controller).await?;
+    let conf = recipe("nginx")?;
+    cluster.publish_config("1.0.0", &[("nginx.conf", &conf)]).await?;
+    cluster.publish_config("2.0.0", &[("nginx.conf", &conf.replace("hello", "again"))]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+
+    let settings = sidecar_settings()?;
+    let settings: Vec<_> = settings.iter().map(String::as_str).collect();
+    let sidecar = cluster.prepare(node(Role::SeedsOnly).settings(&settings)).await?;
+    cluster.start(sidecar).await?;
+    cluster.agents[sidecar].ready().await?;
+    // This waits for the sidecar's first reload, which must succeed before nginx runs.
+    cluster.release(PROD, "1.0.0").await?;
+
+    let dockerfile = recipe("dockerfile")?;
+    let command: Vec<String> =
+        serde_json::from_str(dockerfile.split_once("CMD").context("no CMD")?.1)?;
+    let _nginx = Nginx(enter.command(&command).spawn()?);
+    let get = enter.args(&["bash", "-ec", GET]);
+    eventually(async || assert_contains(&get.ok("").await?, &["hello"])).await?;
+    cluster.release(PROD, "2.0.0").await?;
+    eventually(async || assert_contains(&get.ok("").await?, &["again"])).await
 }

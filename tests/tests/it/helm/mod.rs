@@ -14,6 +14,8 @@ mod roles;
 
 use std::path::{Path, PathBuf};
 
+pub(crate) use self::roles::render_game_values;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Helm {
     Three,

@@ -49,6 +49,16 @@ fn render_game_with(version: Helm, settings: &str) -> String {
     text(&output.stdout)
 }
 
+/// Renders `helm/game` with the content of a values file.
+pub(crate) fn render_game_values(values: &str) -> String {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, values).unwrap();
+    let output =
+        render_game(Helm::Four, &["--set", SEEDS, "--values", file.path().to_str().unwrap()]);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    text(&output.stdout)
+}
+
 #[test]
 #[ignore = "needs helm"]
 fn only_controllers_get_the_controller_key_and_etcd() {
@@ -79,11 +89,13 @@ fn controllers_serve_the_channels_unless_that_is_turned_off() {
 #[ignore = "needs helm"]
 fn files_and_health_probes_reach_only_the_agents_of_games() {
     let env = "env[0].name=CAIRN_FILES,env[0].value=/run/cairn/files,\
-               env[1].name=CAIRN_ON_ACTIVATE,env[1].value=reload,env[2].name=TZ,env[2].value=UTC";
+               env[1].name=CAIRN_ON_ACTIVATE,env[1].value=reload,env[2].name=TZ,env[2].value=UTC,\
+               env[3].name=CAIRN_INSTANCES,env[3].value=/etc/instances.toml";
     for version in HELMS {
         let all = render(version, "cairn", &[REQUIRED, env, "agents.health.command=check"]);
         let (controllers, agents) = (object(&all, "StatefulSet"), object(&all, "DaemonSet"));
-        for name in ["CAIRN_FILES", "CAIRN_ON_ACTIVATE", "CAIRN_HEALTH_COMMAND"] {
+        for name in ["CAIRN_FILES", "CAIRN_ON_ACTIVATE", "CAIRN_INSTANCES", "CAIRN_HEALTH_COMMAND"]
+        {
             assert!(agents.contains(name) && !controllers.contains(name), "{name}");
         }
         assert!(controllers.contains("CAIRN_NO_GAMES") && controllers.contains("UTC"));
@@ -151,6 +163,7 @@ fn game_waits_for_sidecar_rules_unless_opted_out() {
     for version in HELMS {
         let all = render_game_with(version, SEEDS);
         assert_eq!(all.matches("\nkind: ").count(), 1, "the subchart adds no object: {all}");
+        assert!(!all.contains("shareProcessNamespace"), "it exposes the agent's keys");
         let offsets =
             ["initContainers:", "name: cairn-agent", "restartPolicy: Always", "name: game"];
         let offsets = offsets.map(|part| all.find(part));
