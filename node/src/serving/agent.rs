@@ -5,9 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_agent::agent::{
-    self, AgentConfig, AgentHandle, Defects, FilesConfig, Limits, ProbeConfig,
-};
+use cairn_agent::agent::{self, AgentConfig, AgentHandle, Defects, Limits};
 use cairn_agent::descriptors;
 use cairn_agent::telemetry::{self, LogFormat, TelemetryError};
 use cairn_api::{ApiConfig, ApiError};
@@ -19,6 +17,7 @@ use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::{self, Scope};
 use cairn_ruleset::trust::{Keyring, Role};
 use cairn_runtime::stage::Compile;
+use cairn_servers::{Layout, Server};
 use cairn_store::{KEYS_LIST, StoreError};
 use cairn_trust::directory;
 use cairn_trust::tls::{
@@ -30,7 +29,7 @@ use cairn_types::failure::Failure;
 use cairn_types::{duration, size};
 use tokio::signal::unix::Signal;
 
-use super::{config, coordinator, files, probe};
+use super::{config, coordinator};
 use crate::authoring::scope_args;
 use crate::output::{self, Format};
 use crate::serving::node::{self, Node, NodeError};
@@ -69,7 +68,7 @@ pub struct Args {
     pub(super) trust: Option<PathBuf>,
     /// Channels to serve, as RULESET/NAME (repeatable or comma-separated); a controller needs none
     #[arg(long, env = "CAIRN_CHANNELS", value_name = "CHANNEL", value_delimiter = ',')]
-    pub(super) channel: Vec<String>,
+    channel: Vec<String>,
     #[command(flatten)]
     pub(super) coordinator: coordinator::Args,
     /// Listen address for gossip. A non-loopback address such as 0.0.0.0:7601 requires cluster.key or
@@ -112,10 +111,9 @@ pub struct Args {
     #[arg(long, env = "CAIRN_GAMES", value_name = "DIR")]
     games: Option<PathBuf>,
     #[command(flatten)]
-    pub(super) files: files::Args,
-    #[command(flatten)]
-    probe: probe::Args,
-    /// Declare that no game reads from this agent, which excludes it from canaries; ignored with --files
+    servers: cairn_servers::settings::Args,
+    /// Declare that no game reads from this agent, which excludes it from canaries; ignored with --files or
+    /// --instances
     #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
     no_games: bool,
     /// Declare that this agent has no persistent disk, as in a sidecar: it forwards events to a controller
@@ -158,6 +156,19 @@ pub struct Args {
     /// File to write once the node is listening
     #[arg(long, env = "CAIRN_READY_FILE", value_name = "PATH")]
     ready_file: Option<PathBuf>,
+}
+
+impl Args {
+    /// Returns the validated servers of `--files`, `--instances` and the health probe.
+    pub(super) fn servers(&self, settings: &Settings) -> Result<Vec<Server>, Failure> {
+        let reserved = [
+            ("--state", self.state.as_deref()),
+            ("--trust", self.trust.as_deref()),
+            ("--games", self.games.as_deref()),
+            ("--config", settings.file.as_deref()),
+        ];
+        self.servers.servers(&self.channel, &reserved)
+    }
 }
 
 /// Certificates from your own CA, used instead of the cluster secret or in addition to it.
@@ -397,8 +408,7 @@ pub struct Checked {
     controller_file: Option<PathBuf>,
     channels: Vec<String>,
     coordinator: coordinator::Choice,
-    files: Option<FilesConfig>,
-    probe: Option<ProbeConfig>,
+    servers: Vec<Server>,
 }
 
 /// Validates the settings without writing any file or binding any socket.
@@ -413,22 +423,21 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         "--trust (CAIRN_TRUST)",
         "a directory with root.pub and keys.list, as created by `cairn keys new DIR`",
     )?;
-    let channels: Vec<String> =
+    let mut channels: Vec<String> =
         args.channel.iter().filter(|channel| !channel.is_empty()).cloned().collect();
-    let (files, probe) = (args.files.config()?, args.probe.config()?);
+    let servers = args.servers(settings)?;
+    for server in &servers {
+        if !channels.contains(&server.channel) {
+            channels.push(server.channel.clone());
+        }
+    }
     if !channels.is_empty() {
         check_channels(&channels)?;
-    } else if !args.coordinator.is_controller() || files.is_some() || probe.is_some() {
+    } else if !args.coordinator.is_controller() {
         return Err(missing_setting(
             "--channel (CAIRN_CHANNELS)",
             "the channels to serve, as RULESET/NAME",
         ));
-    }
-    if let Some(files) = &files {
-        files.validate(&channels).map_err(|error| node_failure(&NodeError::Agent(error)))?;
-    }
-    if let Some(probe) = &probe {
-        probe.validate().map_err(|error| node_failure(&NodeError::Agent(error)))?;
     }
     let secret = args.cluster_key.clone().unwrap_or_else(|| trust_dir.join("cluster.key"));
     if !args.api.ip().is_loopback() && args.api_cert.is_none() && !secret.exists() {
@@ -474,8 +483,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         controller_file,
         channels,
         coordinator,
-        files,
-        probe,
+        servers,
     })
 }
 
@@ -494,11 +502,11 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         controller_file,
         channels,
         coordinator,
-        files,
-        probe,
+        servers,
     } = check(&args, settings)?;
     cairn_store::release_reserve(&state_dir);
     let coordinator = coordinator.open(&state_dir)?;
+    let has_files = servers.iter().any(|server| !matches!(server.layout, Layout::None));
     Ok(AgentConfig {
         state_dir,
         name: args.name.unwrap_or_else(host_name),
@@ -515,13 +523,12 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         controller_file,
         api: None,
         coordinator,
-        has_games: !channels.is_empty() && (!args.no_games || files.is_some()),
+        has_games: !channels.is_empty() && (!args.no_games || has_files),
         channels,
         is_sampling: !args.no_sampling,
         is_ephemeral: args.ephemeral,
         games: args.games,
-        files,
-        probe,
+        servers,
         code_cache: None,
         compile: Compile::default(),
         limits: Limits {

@@ -6,7 +6,7 @@ use cairn_types::channels::Channel;
 use cairn_types::durability::{Durability, StateKind};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
-    NO_ANSWER_YET, Rejection, Status, is_reload_fault, is_transient,
+    NO_ANSWER_YET, Rejection, Status, TEMPLATE_CODE, is_reload_fault, is_transient,
 };
 
 use super::Check;
@@ -17,6 +17,7 @@ const SKEW_MS_MAX: i64 = 2_000;
 pub(super) fn run(status: &Status, records: &[Channel], seeds_count: usize) -> Vec<Check> {
     let mut checks = vec![Check::ok("agent", format!("{} is reachable", status.name))];
     checks.extend(status.channels.iter().map(|one| channel(one, records)));
+    checks.extend(status.channels.iter().filter_map(drift));
     checks.extend(members(status, seeds_count));
     checks.push(clock(&status.members));
     checks.push(log(status));
@@ -40,6 +41,14 @@ fn channel(channel: &ChannelStatus, records: &[Channel]) -> Check {
             format!("{name}: {desired} cannot be fetched: {reason}"),
             "start a member that has it, or publish it again; the agent retries automatically",
         ),
+        Some(one) if one.is_pending() => {
+            Check::ok(CHECK, format!("{name}: {desired} is pending: {}", one.reason))
+        }
+        Some(Rejection { code, reason }) if code == TEMPLATE_CODE => Check::finding(
+            CHECK,
+            format!("{name}: {desired} cannot be rendered here ({code}): {reason}"),
+            "correct this host's variables or secrets and restart the agent, or `cairn rollback`",
+        ),
         Some(Rejection { code, reason }) if is_transient(code) => Check::finding(
             CHECK,
             format!("{name}: {desired} is not live here yet: {reason} ({code})"),
@@ -51,7 +60,7 @@ fn channel(channel: &ChannelStatus, records: &[Channel]) -> Check {
         Some(Rejection { code, reason }) if is_reload_fault(code) => Check::finding(
             CHECK,
             format!("{name}: the files of {active} are current, but {reason} ({code})"),
-            "fix the cause and restart the agent, which runs the command again, or `cairn rollback`",
+            "fix the cause, and the agent retries within 5 minutes; or `cairn rollback`",
         ),
         Some(Rejection { code, reason }) => Check::finding(
             CHECK,
@@ -80,6 +89,15 @@ fn channel(channel: &ChannelStatus, records: &[Channel]) -> Check {
             Check::ok(CHECK, format!("{name}: {active} is live{rollback}"))
         }
     }
+}
+
+fn drift(channel: &ChannelStatus) -> Option<Check> {
+    Some(Check::finding(
+        "files",
+        format!("{} has drift: {}", channel.channel, channel.drift.as_ref()?),
+        "restart the agent, which restores the files and keeps a copy; if the server writes them, \
+         list them in `rewritten` or --rewritten-files",
+    ))
 }
 
 fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
@@ -227,6 +245,7 @@ mod tests {
             "channels": [{
                 "channel": "hunt/prod", "generation": 4, "desired": "1.1.0", "active": "1.1.0",
                 "active_generation": 4, "rejected": null, "staged": ["1.0.0", "1.1.0"],
+                "drift": null,
             }],
             "coordinator": {"reachable": true, "detail": null, "leader": "a".repeat(32)},
             "keys": {"refused": null},
@@ -279,6 +298,11 @@ mod tests {
             "is not live here yet: too new",
         );
         check("/channels/0/rejected", rejected("fetch"), "channels", "cannot be fetched: too new");
+        check("/channels/0/rejected", rejected(TEMPLATE_CODE), "channels", "variables or secrets");
+        check("/channels/0/drift", json!("a.cfg is modified"), "files", "drift: a.cfg is modified");
+        let mut busy = status.channels[0].clone();
+        busy.rejected = serde_json::from_value(rejected("host.reload_pending")).unwrap();
+        assert!(!channel(&busy, &[]).is_finding());
         check("/members/1/down_ms", json!(5), "members", "down: bbbbbbbbbbbb");
         check("/members", json!([]), "members", "seeds are configured");
         check("/keys/refused", json!("list of c1"), "members", "root key: list of c1");

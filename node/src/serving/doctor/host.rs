@@ -31,9 +31,7 @@ pub(super) fn run(args: &Args, settings: &Settings) -> Vec<Check> {
         None => checks.push(Check::skipped("state", "no agent was started with these settings")),
     }
     // Invalid settings have been reported.
-    if let Ok(Some(config)) = args.files.config() {
-        checks.extend(files::run(&config, &args.channel));
-    }
+    checks.extend(files::run(&args.servers(settings).unwrap_or_default()));
     checks
 }
 

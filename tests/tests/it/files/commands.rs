@@ -4,10 +4,8 @@ use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
 use cairn_harness::signal::{self, Signal};
 
-use super::await_exit;
+use super::{CANARY, await_exit};
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit, find};
-
-const CANARY: &str = "--steps label=node-1,100% --bake 100ms --reason test";
 
 /// Agent 1 has scripted commands, and the motd `one` is live.
 async fn cluster(motds: &[&str], timeout: &str) -> Result<Cluster> {
@@ -42,7 +40,6 @@ async fn failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Resu
 
     cli.exits(exit::ROLLED_BACK, "rollback --reason test").await?;
     ensure!(cluster.motd(1)? == "one");
-    cluster.assert_calls(1, "check two, reload two, reload one")?;
 
     cluster.set_script(
         1,
@@ -52,7 +49,14 @@ async fn failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Resu
     let error = cli.stderr(exit::ROLLED_BACK, &format!("rollout 3.0.0 {CANARY} --watch")).await?;
     assert_contains(&error, &["3.0.0 was rolled back to 1.0.0", "reload.failed"])?;
     cli.ok("rollback --to 1.0.0 --reason test").await?;
-    cluster.assert_calls(1, "check three, reload three, reload one")?;
+
+    // A failed reload may have been retried at any time, also during a check.
+    let calls = cluster.take_calls(1)?;
+    let (checks, mut reloads): (Vec<_>, Vec<_>) =
+        calls.split(", ").partition(|call| call.starts_with("check"));
+    reloads.dedup();
+    ensure!(checks == ["check two", "check three"], "{calls}");
+    ensure!(reloads == ["reload two", "reload one", "reload three", "reload one"], "{calls}");
     cli.ok("status --check").await.map(drop)
 }
 

@@ -1,30 +1,36 @@
-//! Plain files on real processes: `--files`, `--check-files` and `--on-activate`.
+//! Plain files on real processes: `--files`, `--instances` and their commands.
 
 mod commands;
+mod instances;
 mod nginx;
 mod probes;
 mod recovery;
+mod restarts;
+mod secrets;
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
 use crate::control::fixture::{Cluster, PROD, eventually};
 
-const RULESET: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n\
-                       files \"config\" { from = \"config\" }\n";
+const RULESET: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n";
+const CANARY: &str = "--steps label=node-1,100% --bake 100ms --reason test";
 
 /// The commands of [`Cluster::add_scripted`]. `$STEP` is `check` or `reload`.
 const SCRIPT: &str = r#"echo "$STEP $(cat config/motd)" >> "$HOST.calls"
 test ! -e "$HOST.$STEP" || . "$HOST.$STEP""#;
 
 impl Cluster {
-    /// Publishes a version of `hunt` that has only these files, in the block `config`.
+    /// Publishes a version of `hunt` that has only these files, in the block `config`. `server.cfg` is a template.
     async fn publish_config(&self, version: &str, files: &[(&str, &str)]) -> Result<()> {
         let folder = self.path(version);
         fs::create_dir_all(folder.join("config"))?;
-        fs::write(folder.join("hunt.rules.hcl"), RULESET)?;
+        let has_template = files.iter().any(|(name, _)| *name == "server.cfg");
+        let templates = if has_template { "templates = [\"server.cfg\"]" } else { "" };
+        let block = format!("files \"config\" {{\n  from = \"config\"\n  {templates}\n}}\n");
+        fs::write(folder.join("hunt.rules.hcl"), format!("{RULESET}{block}"))?;
         for (name, text) in files {
             fs::write(folder.join("config").join(name), text)?;
         }
@@ -75,6 +81,33 @@ impl Cluster {
         self.add_with_files(agent, ["check", "reload"].map(command), timeout).await
     }
 
+    /// Adds an agent with instances of [`PROD`], each given as its name and further settings. An instance
+    /// installs the block `config` into the directory of its name.
+    async fn add_instances(&mut self, instances: &[(&str, &str)]) -> Result<()> {
+        let table = |(name, settings): &(&str, &str)| {
+            format!(
+                "[instance.{name}]\nchannel = '{PROD}'\ndirectory = '{name}'\nblock = 'config'\n{settings}\n"
+            )
+        };
+        let file = self.path("instances.toml");
+        fs::write(&file, instances.iter().map(table).collect::<String>())?;
+        self.add_agent(&[], &[&format!("CAIRN_INSTANCES={}", file.display())]).await
+    }
+
+    fn assert_file(&self, path: impl AsRef<Path>, expected: &str) -> Result<()> {
+        let path = self.path(path);
+        let found = fs::read_to_string(&path).ok();
+        ensure!(found.as_deref() == Some(expected), "{path:?} has {found:?}, not {expected:?}");
+        Ok(())
+    }
+
+    /// Restarts agent 1, and waits until its files are installed and any reload has ended.
+    async fn restart_host(&mut self) -> Result<()> {
+        self.agents[1].stop().await?;
+        self.launch(1).await?;
+        await_channel(self, "/progress", "active").await
+    }
+
     fn set_script(&self, agent: usize, step: &str, set_script: &str) -> Result<()> {
         let draft = self.host_path(agent, "draft");
         fs::write(&draft, set_script)?;
@@ -119,4 +152,29 @@ async fn await_exit(process: u32) -> Result<()> {
         Ok(())
     })
     .await
+}
+
+/// Waits until a field of agent 1's channel status has a value.
+async fn await_channel(cluster: &Cluster, pointer: &str, value: &str) -> Result<()> {
+    eventually(async || {
+        let channel = &cluster.status(1).await?["channels"][0];
+        ensure!(channel.pointer(pointer).is_some_and(|found| found == value), "{channel}");
+        Ok(())
+    })
+    .await
+}
+
+/// The regular files below `directory` that contain `text`.
+fn files_containing(directory: &Path, text: &str) -> Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let (path, kind) = (entry.path(), entry.file_type()?);
+        if kind.is_dir() {
+            found.extend(files_containing(&path, text)?);
+        } else if kind.is_file() && String::from_utf8_lossy(&fs::read(&path)?).contains(text) {
+            found.push(path);
+        }
+    }
+    Ok(found)
 }

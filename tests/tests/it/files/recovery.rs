@@ -1,11 +1,13 @@
-//! Crashes, edited files, a lost state directory, and a directory that cannot be written.
+//! Crashes, edited and foreign files, a new host, a lost state directory, and a directory that cannot be written.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 
-use crate::control::fixture::{Cluster, eventually};
+use super::{await_channel, files_containing};
+use crate::control::fixture::{Cluster, PROD};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
@@ -26,7 +28,7 @@ async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
         // The first crash is between the swap and the end of the reload.
         (&|| Ok(()), "reload one"),
         (&|| Ok(()), ""),
-        (&|| fs::remove_file(&motd).and(fs::write(&motd, "own")), "reload one"),
+        (&|| fs::remove_file(&motd).and(fs::write(&motd, "own")), ""),
         (&|| fs::remove_dir_all(&state), ""),
     ];
     for (fault, calls) in faults {
@@ -37,6 +39,8 @@ async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
         cluster.assert_calls(1, calls)?;
         ensure!(cluster.motd(1)? == "one");
     }
+
+    ensure!(files_containing(&files.join(PROD).join(".cairn/backups"), "own")?.len() == 1);
 
     // Without its directory, as when `--files` is new, the host has never checked the live files.
     cluster.agents[1].kill().await?;
@@ -66,12 +70,43 @@ async fn files_that_cannot_be_written_are_retried_and_reject_nothing() -> Result
     cluster.assert_calls(1, "check one, reload one")
 }
 
-/// Waits until a field of agent 1's channel status has a value.
-async fn await_channel(cluster: &Cluster, pointer: &str, value: &str) -> Result<()> {
-    eventually(async || {
-        let channel = &cluster.status(1).await?["channels"][0];
-        ensure!(channel.pointer(pointer).is_some_and(|found| found == value), "{channel}");
-        Ok(())
-    })
-    .await
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn foreign_folder_survives_restart_and_blocks_no_rollback() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::with_agents(1).await?;
+    cluster.add_scripted(1, "1m").await?;
+    cluster.publish_motds(&["one", "two"]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    let saves = cluster.current_link(1).join("config/save");
+    fs::create_dir(&saves)?;
+    fs::write(saves.join("world"), "saved")?;
+    fs::set_permissions(&saves, Permissions::from_mode(0o555))?;
+
+    cluster.restart_host().await?;
+    cluster.release(PROD, "2.0.0").await?;
+    let released = cluster.current_link(1).join("config/motd").metadata()?.modified()?;
+    cluster.cli(0)?.ok("rollback --reason test").await?;
+    ensure!(cluster.current_link(1).join("config/motd").metadata()?.modified()? > released);
+    cluster.assert_calls(1, "check one, reload one, check two, reload two, reload one")?;
+    cluster.assert_file(saves.join("world"), "saved")?;
+    Ok(fs::set_permissions(&saves, Permissions::from_mode(0o755))?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_host_serves_last_good_version_if_its_check_rejects_the_desired_one() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::with_agents(1).await?;
+    cluster.publish_motds(&["one", "broken", "three"]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    cluster.release(PROD, "2.0.0").await?;
+    let files = format!("CAIRN_FILES={}", cluster.host_path(1, "files").display());
+    let check = "CAIRN_CHECK_FILES=! grep broken config/motd";
+    cluster.add_agent(&[PROD], &[&files, check, "--ephemeral"]).await?;
+
+    cluster.agents[1].ready().await?;
+    ensure!(cluster.motd(1)? == "one");
+    await_channel(&cluster, "/rejected/code", "stage.check").await?;
+    cluster.release(PROD, "3.0.0").await?;
+    ensure!(cluster.motd(1)? == "three");
+    Ok(())
 }

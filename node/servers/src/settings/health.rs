@@ -1,12 +1,16 @@
-//! The agent's settings for health probes.
+//! The settings of health probes: the agent's flags, and an instance's keys.
 
+use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use cairn_agent::agent::{ProbeConfig, ProbeTarget};
 use cairn_control::probe::Tolerance;
 use cairn_types::duration;
 use cairn_types::failure::Failure;
+
+use super::table::Table;
+use super::values::{self, non_empty};
+use crate::probe::{ProbeConfig, ProbeTarget};
 
 /// With a longer interval, a healthy server could count as silent between two probes.
 const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(5);
@@ -36,13 +40,16 @@ pub(super) struct Args {
 }
 
 impl Args {
+    pub(super) fn command(&self) -> Option<String> {
+        self.health_command.as_deref().and_then(non_empty)
+    }
+
     /// The agent's configuration; `None` without a command or a URL.
     ///
     /// # Errors
     /// Exit code 2 for an invalid URL, or for both a command and a URL.
     pub(super) fn config(&self) -> Result<Option<ProbeConfig>, Failure> {
-        let non_empty = |text: &Option<String>| text.clone().filter(|text| !text.trim().is_empty());
-        let target = match (non_empty(&self.health_command), non_empty(&self.health_url)) {
+        let target = match (self.command(), self.health_url.as_deref().and_then(non_empty)) {
             (None, None) => return Ok(None),
             (Some(line), None) => ProbeTarget::Command(line),
             (None, Some(url)) => ProbeTarget::Url(url.parse().map_err(|hint: &str| {
@@ -55,6 +62,38 @@ impl Args {
         };
         let tolerance = Tolerance { grace: self.health_grace, threshold: self.health_failures };
         Ok(Some(ProbeConfig { target, interval: self.health_interval, tolerance }))
+    }
+
+    /// An instance's probe. It inherits the agent's timing, but not its command or URL.
+    pub(super) fn instance_config(
+        &self,
+        table: &Table<'_>,
+    ) -> Result<Option<ProbeConfig>, Failure> {
+        let interval = table.parse("health_interval", interval)?.unwrap_or(self.health_interval);
+        let failures = table.parse("health_failures", |text| {
+            text.parse().map(NonZeroU32::get).map_err(|_| "it must be a count of at least 1")
+        })?;
+        let tolerance = Tolerance {
+            grace: table.parse("health_grace", duration::parse)?.unwrap_or(self.health_grace),
+            threshold: failures.unwrap_or(self.health_failures),
+        };
+        let command = table.parse("health_command", values::command)?.flatten();
+        let url = table.get("health_url").filter(|entry| entry.value.as_str() != Some(""));
+        let target = match (command, url) {
+            (None, None) => return Ok(None),
+            (Some(line), None) => ProbeTarget::Command(line),
+            (None, Some(url)) => {
+                // The URL is not quoted, because it may contain a password.
+                let invalid = |hint: &str| url.error("`health_url` is invalid").hint(hint);
+                ProbeTarget::Url(url.text()?.parse().map_err(invalid)?)
+            }
+            (Some(_), Some(url)) => {
+                return Err(url
+                    .error("both `health_command` and `health_url` are set")
+                    .hint("an instance has one health probe: remove one of them"));
+            }
+        };
+        Ok(Some(ProbeConfig { target, interval, tolerance }))
     }
 }
 

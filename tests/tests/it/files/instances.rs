@@ -1,0 +1,96 @@
+//! Installation into the servers' own directories, and drift.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, symlink};
+
+use anyhow::{Result, ensure};
+use cairn_harness::deadline;
+use notify::{RecursiveMode, Watcher as _};
+
+use super::files_containing;
+use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_instances_get_their_own_files_and_keep_their_saves() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::with_agents(1).await?;
+    let reloaded = "variables = { port = 1 }\nmode = '0664'\ncheck = 'grep -q \"a 1\" server.cfg'\n\
+        reload = 'echo $CAIRN_NODE_NAME $CAIRN_INSTANCE $CAIRN_VAR_port $CAIRN_ROLLBACK \
+        $CAIRN_CHANGED_FILES >> ../host-1.calls'";
+    cluster.add_instances(&[("a", reloaded), ("b", "variables = { port = 2 }")]).await?;
+    let config = ("server.cfg", "${node.name} ${instance.name} ${var.port}");
+    cluster.publish_config("1.0.0", &[config, ("motd", "one"), ("old", "")]).await?;
+    cluster.publish_config("2.0.0", &[config, ("motd", "two")]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    cluster.assert_calls(1, "node-1 a 1 0 motd old server.cfg")?;
+    for (name, text, mode) in [("a", "node-1 a 1", 0o664), ("b", "node-1 b 2", 0o644)] {
+        let file = cluster.path(name).join("server.cfg");
+        cluster.assert_file(&file, text)?;
+        ensure!(file.metadata()?.mode() & 0o777 == mode);
+        fs::write(cluster.path(name).join("world"), "saved")?;
+    }
+
+    let (sender, events) = std::sync::mpsc::channel();
+    let mut watcher = notify::recommended_watcher(sender)?;
+    watcher.watch(&cluster.path("b"), RecursiveMode::NonRecursive)?;
+    fs::rename(cluster.path("a/motd"), cluster.path("outside"))?;
+    symlink("../outside", cluster.path("a/motd"))?;
+    cluster.release(PROD, "2.0.0").await?;
+    cluster.assert_calls(1, "node-1 a 1 0 motd old")?;
+    cluster.assert_file("a/motd", "two")?;
+    cluster.assert_file("outside", "one")?;
+    ensure!(!cluster.path("a/old").exists());
+    eventually(async || {
+        let changes = events.try_iter().flatten().filter(|event| !event.kind.is_access());
+        ensure!(changes.flat_map(|event| event.paths).any(|path| path.ends_with("motd")));
+        Ok(())
+    })
+    .await?;
+
+    let released = cluster.path("b/motd").metadata()?.modified()?;
+    cluster.cli(0)?.ok("rollback --reason test").await?;
+    ensure!(cluster.path("b/motd").metadata()?.modified()? > released);
+    cluster.restart_host().await?;
+    cluster.assert_calls(1, "node-1 a 1 1 motd old")?;
+    for name in ["a", "b"] {
+        cluster.assert_file(format!("{name}/motd"), "one")?;
+        cluster.assert_file(format!("{name}/world"), "saved")?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drift_is_reported_and_restored_without_a_reload() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::with_agents(1).await?;
+    let settings = "rewritten = ['bans.*']\nreload = 'echo reload >> ../host-1.calls'";
+    cluster.add_instances(&[("lobby", settings)]).await?;
+    cluster.add_scripted(2, "1m").await?;
+    cluster.publish_config("1.0.0", &[("bans.txt", ""), ("motd", "one")]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    fs::write(cluster.path("lobby/bans.txt"), "cheater")?;
+    fs::write(cluster.path("lobby/motd"), "edited")?;
+    fs::remove_file(cluster.current_link(2).join("config/motd"))?;
+
+    let drift = "lobby: motd is modified";
+    eventually(async || {
+        assert_contains(&cluster.status(0).await?.to_string(), &[drift, "config/motd"])
+    })
+    .await?;
+    let status = cluster.cli(0)?.exits(exit::FINDINGS, "status --check").await?;
+    assert_contains(&status, &[drift, "config/motd"])?;
+    ensure!(!status.contains("bans.txt"), "{status}");
+    let doctor = "doctor --state node-1 --trust keys --embedded --instances instances.toml";
+    assert_contains(&cluster.cli(1)?.exits(exit::FINDINGS, doctor).await?, &[drift])?;
+
+    cluster.restart_host().await?;
+    cluster.assert_calls(1, "reload")?;
+    cluster.assert_file("lobby/motd", "one")?;
+    cluster.assert_file("lobby/bans.txt", "cheater")?;
+    ensure!(files_containing(&cluster.path("lobby/.cairn/backups"), "edited")?.len() == 1);
+    eventually(async || {
+        ensure!(!cluster.status(0).await?.to_string().contains(drift));
+        Ok(())
+    })
+    .await
+}
