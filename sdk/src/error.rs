@@ -272,4 +272,7 @@ pub enum Error {
         /// The version.
         version: String,
     },
+    /// The process was forked while another thread was stalled inside the SDK, which is now unusable in it.
+    #[error("the process was forked while a thread was stalled in the SDK; restart the process")]
+    Forked,
 }

@@ -13,6 +13,7 @@ use cairn_bundle::scope::Scope;
 #[cfg(feature = "wasmtime")]
 use crate::Engine;
 use crate::decision::Run;
+use crate::fork::Section;
 use crate::meter::Recorder;
 use crate::runner::{Chain, Extent, Failure, Sandbox};
 use crate::unit::{FragmentKills, Shape, Unit, eval_fragment};
@@ -97,6 +98,7 @@ impl Evaluator {
     }
 
     fn assemble(mut sandbox: Sandbox, version: &Arc<Version>, code: &Code) -> Result<Evaluator> {
+        let _section = Section::enter();
         let image = version.image();
         let mut units = Vec::with_capacity(image.fragment_count());
         let mut by_trigger = vec![Vec::new(); image.trigger_count()];
@@ -205,6 +207,12 @@ impl Evaluator {
     #[must_use]
     pub fn version(&self) -> &Arc<Version> {
         &self.version
+    }
+
+    /// Switches to a copy of the same version with other kill switches.
+    pub(crate) fn adopt(&mut self, version: &Arc<Version>) {
+        self.version = Arc::clone(version);
+        self.set_kills(version.kills());
     }
 
     /// Disables these rules and fragments and enables all others. Names unknown to the version are

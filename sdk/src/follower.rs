@@ -4,7 +4,7 @@
 #![expect(clippy::disallowed_methods, reason = "heartbeat age is measured in real time")]
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,6 +14,7 @@ use cairn_bundle::scope::Scope;
 use crate::agent::{Agent, BEAT_BYTES, Beat, SILENCE_MAX, beat_path};
 use crate::bundle_file::BundleFile;
 use crate::factory::{self, EvaluatorFactory};
+use crate::fork::Section;
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
 use crate::map::GenerationWord;
 use crate::permissions::{self, FileKind};
@@ -53,6 +54,10 @@ pub(crate) enum Command {
 pub(crate) struct Mailbox {
     has_result: AtomicBool,
     ready: Mutex<Option<Result<Ready>>>,
+    /// The number of results so far. Pins watch it, and leave the results to their reader.
+    revision: AtomicU64,
+    /// The last result that had a version from the agent.
+    latest: Mutex<Option<(Arc<Version>, Arc<GenerationWord>)>>,
     /// Whether to prepare an evaluator with each version.
     needs_evaluator: AtomicBool,
     /// The agent's last heartbeat, the time it was read, and its age at that time.
@@ -82,7 +87,20 @@ impl Mailbox {
         lock(&self.ready).take()
     }
 
-    fn put(&self, result: Result<Ready>) {
+    #[inline]
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn latest(&self) -> Option<(Arc<Version>, Arc<GenerationWord>)> {
+        lock(&self.latest).clone()
+    }
+
+    pub(crate) fn put(&self, result: Result<Ready>) {
+        if let Ok(Ready { version, word: Some(word), .. }) = &result {
+            *lock(&self.latest) = Some((Arc::clone(version), Arc::clone(word)));
+        }
+        self.revision.fetch_add(1, Ordering::Release);
         let mut ready = lock(&self.ready);
         // An error must not replace a version that the game has not taken yet.
         if result.is_ok() || !matches!(*ready, Some(Ok(_))) {
@@ -108,6 +126,7 @@ impl Mailbox {
 }
 
 /// The background thread's state for one channel.
+#[derive(Debug)]
 pub(crate) struct Follower {
     pub(crate) state: PathBuf,
     pub(crate) channel: String,
@@ -126,51 +145,62 @@ pub(crate) struct Follower {
 }
 
 impl Follower {
-    /// Polls periodically and on request, until the reader is dropped.
-    pub(crate) fn run(mut self, commands: &Receiver<Command>) {
+    /// Polls periodically and on request, until the reader and its pins are dropped.
+    pub(crate) fn run(follower: Arc<Mutex<Follower>>, commands: &Receiver<Command>) {
+        let mut section = Section::enter();
+        let reporter = Arc::clone(&lock(&follower).reporter);
         let mut failures = 0;
         // Old versions are held until the game unpins them, so that they are never freed during a frame.
         let mut retired: Vec<Arc<Version>> = Vec::new();
         let (mut polled_at, mut report_at) = (Instant::now(), Instant::now() + reporter::PERIOD);
         loop {
             if Instant::now() >= report_at {
-                lock(&self.reporter).report();
+                lock(&reporter).report();
                 report_at = Instant::now() + reporter::PERIOD;
             }
             retired.retain(|version| Arc::strong_count(version) > 1);
-            let interval = match (failures, &self.last_word) {
+            let interval = match (failures, &lock(&follower).last_word) {
                 (0, Some(_)) => POLL_INTERVAL,
                 (0, None) => STARTUP_INTERVAL,
                 _ => (BACKOFF_BASE * (1 << failures.min(5))).min(POLL_INTERVAL),
             };
             let poll_at = polled_at + interval;
-            match commands
-                .recv_timeout(poll_at.min(report_at).saturating_duration_since(Instant::now()))
-            {
+            drop(section);
+            let command = commands
+                .recv_timeout(poll_at.min(report_at).saturating_duration_since(Instant::now()));
+            section = Section::enter();
+            match command {
                 Ok(Command::Switched { now, before: version, evaluator }) => {
                     drop(evaluator);
                     retired.push(version);
-                    lock(&self.reporter).set_version(&now);
+                    lock(&reporter).set_version(&now);
                     continue;
                 }
                 Err(RecvTimeoutError::Timeout) if Instant::now() < poll_at => continue,
                 Ok(Command::Poll) | Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
             }
-            self.read_heartbeat();
-            let polled = self.poll();
+            failures = if lock(&follower).deliver() { 0 } else { failures + 1_u32 };
             polled_at = Instant::now();
-            failures = if polled.is_ok() { 0 } else { failures + 1_u32 };
-            if let Some(result) = polled.transpose() {
-                self.mailbox.put(result);
-            }
         }
-        let reporter = Arc::clone(&self.reporter);
-        drop((self, retired));
+        // The reader may still hold the mailbox, and would free its machine code outside a section.
+        lock(&follower).mailbox.take();
+        drop((follower, retired));
         if lock(&reporter).needs_final_report() {
+            drop(section);
             std::thread::sleep(CRASH_WINDOW);
+            let _section = Section::enter();
             lock(&reporter).end(true);
         }
+    }
+
+    /// Polls, and passes any result to the game. Returns whether the poll succeeded.
+    pub(crate) fn deliver(&mut self) -> bool {
+        self.read_heartbeat();
+        let Some(result) = self.poll().transpose() else { return true };
+        let is_ok = result.is_ok();
+        self.mailbox.put(result);
+        is_ok
     }
 
     pub(crate) fn read_heartbeat(&self) {
@@ -202,7 +232,8 @@ impl Follower {
         let path = live::generation_path(&self.state, &self.channel);
         let known = self.last_word.as_ref().filter(|(word, _)| word.is_at(&path));
         // A different file means that the state directory was recreated, so generations may restart.
-        let was_reset = self.last_word.is_some() && known.is_none();
+        // A fallback's generation is not comparable either.
+        let was_reset = known.is_none();
         let word = match known {
             Some((word, _)) => Arc::clone(word),
             None => match self.map_word(&path)? {

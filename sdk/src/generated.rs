@@ -39,7 +39,7 @@ impl Version {
 
     #[cold]
     pub(crate) fn check_guard(&self, guard: Guard<'_>) -> Result<()> {
-        let claims = self.claims.get_or_init(|| Claims::of(self.image(), self.fragments()));
+        let claims = crate::fork::once(&self.claims, || Claims::of(self.image(), self.fragments()));
         claims.conflict(guard).map_or(Ok(()), |item| Err(self.layout_error(item.to_owned())))
     }
 

@@ -8,6 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_bundle::meta::FragmentMeta;
 use serde::{Deserialize, Serialize};
 
 use crate::live::file_stem;
@@ -49,6 +50,13 @@ impl Kills {
     #[must_use]
     pub fn contains(&self, name: &str) -> bool {
         self.names().binary_search_by(|known| known.as_str().cmp(name)).is_ok()
+    }
+
+    /// Adds the rules of the disabled `fragments`, for a version that may have them in other fragments.
+    pub(crate) fn with_rules_of(&self, fragments: &[FragmentMeta]) -> Kills {
+        let disabled = fragments.iter().filter(|fragment| self.contains(&fragment.name));
+        let rules = disabled.flat_map(|fragment| &fragment.rules).map(|rule| &rule.name);
+        Kills::new(self.names().iter().chain(rules).cloned())
     }
 }
 

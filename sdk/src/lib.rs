@@ -1,7 +1,7 @@
 //! The game SDK: memory-mapped rule images, pinned versions and in-process evaluation.
 //!
 //! The crate links no tokio or compiler, and only [`events`] uses the network. [`Reader`] maps the version that the local agent
-//! activated. [`Reader::tick`], called once a frame, costs two atomic loads when nothing changed and a
+//! activated. [`Reader::tick`], called once a frame, costs three atomic loads when nothing changed and a
 //! pointer swap otherwise; a background thread loads, maps, warms and frees versions. [`Reader::pin`]
 //! returns a [`Version`], which stays consistent and mapped while it is held. [`Evaluator`] runs a
 //! version's rules in a sandbox. Use one per thread; entering the sandbox takes about 20 ns, and
@@ -79,16 +79,20 @@
 //! [`Outcome::off`]. To reuse an evaluator when only the kill switches changed, pass the new set to
 //! [`Evaluator::set_kills`].
 //!
+//! # Matches
+//! [`Reader::pinned`] keeps one version for a match while new matches get later ones. It obeys kill switches.
+//!
 //! # Without a code generator
 //! [`Evaluator::interpreted`] runs a version on the SDK's interpreter, without an agent, machine code
 //! or engine. Results are bit-identical, at a cost of roughly ten nanoseconds per condition.
 //! [`Code::open`] falls back to it for fragments without cached machine code. Disable the default
 //! feature `wasmtime` on a host that cannot map executable memory.
 //!
-//! `unsafe` is confined to `map.rs` (mapping files), `code/machine.rs` (loading machine code) and
-//! `runner.rs` (the address of an instance's memory).
+//! `unsafe` is confined to `map.rs` (mapping files), `code/machine.rs` (loading machine code),
+//! `fork.rs` (installing fork handlers) and `runner.rs` (the address of an instance's memory).
 
 pub mod agent;
+mod background;
 mod bundle_file;
 #[cfg(feature = "wasmtime")]
 pub mod chain;
@@ -103,6 +107,7 @@ mod evaluator;
 pub mod events;
 mod factory;
 mod follower;
+mod fork;
 mod generated;
 mod interpreter;
 pub mod kills;

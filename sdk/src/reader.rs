@@ -3,60 +3,74 @@
 #![expect(clippy::disallowed_methods, reason = "a game waits for its agent in real time")]
 
 use std::path::Path;
-use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use cairn_bundle::scope::Scope;
 
 use crate::agent::Agent;
+use crate::background::Background;
 use crate::factory::EvaluatorFactory;
 use crate::follower::{Command, Follower, Mailbox, Ready, lock};
+use crate::fork::{self, Section};
 use crate::map::GenerationWord;
 use crate::progress::Progress;
 use crate::report::Activity;
 use crate::reporter::Reporter;
-use crate::{Error, Evaluator, Result, Version};
+use crate::{Error, Evaluator, Result, Version, kills, live};
 
 /// Poll interval while waiting for an agent.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A reader of one channel: two atomic loads and a store per [`Reader::tick`] while nothing changes.
+/// A reader of one channel: three atomic loads and a store per [`Reader::tick`] while nothing changes.
 ///
 /// A background thread loads, maps and warms each new version and frees the previous one; [`Reader::tick`]
 /// swaps it in. A game therefore lags its agent by a few milliseconds, and a new version never lengthens a
-/// frame. A process that forks must open its reader after the fork, because threads are not inherited.
+/// frame. In the child of a fork, an inherited reader restarts its thread, and reports as a game of its own.
 ///
 /// End with [`Reader::close`]. A drop cannot tell a normal return from `?`, so it counts as a crash if the thread
 /// is panicking or the process ends within two seconds.
 #[derive(Debug)]
 pub struct Reader {
-    channel: String,
-    scope: Scope,
     /// `None` until there is an agent.
     word: Option<Arc<GenerationWord>>,
     /// The value of `word` for which a poll was last requested.
     last_word: u64,
     live: Arc<Version>,
     evaluator: Option<Evaluator>,
-    factory: Arc<EvaluatorFactory>,
+    background: Arc<Background>,
     mailbox: Arc<Mailbox>,
-    reporter: Arc<Mutex<Reporter>>,
     /// Whether this reader has signalled a failure of `live`.
     is_alarmed: bool,
-    thread: Sender<Command>,
     progress: Arc<Progress>,
-    /// The process that opened the reader. A forked child shares the connection, and must not report on it.
-    process: u32,
+    /// The fork epoch in which the reader was last used.
+    epoch: u32,
+    pinned: Option<Pinned>,
+}
+
+/// The state of a reader that stays on its version.
+#[derive(Debug)]
+struct Pinned {
+    /// Keeps the version in the reports.
+    _token: Arc<()>,
+    /// The mailbox's revision when the kill switches were read; `None` if a read is due.
+    revision: Option<u64>,
 }
 
 impl Drop for Reader {
     fn drop(&mut self) {
+        // Freeing machine code takes a lock.
+        let evaluator = self.evaluator.take();
+        let Ok(_section) = Section::checked() else { return std::mem::forget(evaluator) };
+        drop(evaluator);
+        if self.pinned.is_some() {
+            return;
+        }
         if std::thread::panicking() {
             self.end(false);
-        } else if self.process == std::process::id() {
-            self.idle();
-            lock(&self.reporter).report();
+        } else {
+            self.progress.set(Activity::Idle);
+            self.background.report(Reporter::report);
         }
     }
 }
@@ -81,6 +95,7 @@ impl Reader {
     /// # Errors
     /// As [`Reader::open`].
     pub fn open_at(state_dir: &Path, channel: &str, scope: Scope) -> Result<Reader> {
+        let _section = Section::checked()?;
         if state_dir.is_file() {
             let ruleset = channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset);
             let version = Version::shipped_for_ruleset(ruleset, state_dir, scope)?;
@@ -114,30 +129,41 @@ impl Reader {
         }
     }
 
-    /// Starts with a version supplied by the game, such as [`Version::shipped`], and switches to the live
-    /// version in this state directory as soon as there is one. Until then the game stays on its own
-    /// version, and follows the bundle file that it was read from.
+    /// Opens a channel with a fallback supplied by the game, such as [`Version::shipped`]. The fallback applies
+    /// only until the state directory has a usable live version. Until then, the reader follows the bundle file
+    /// that the fallback was read from.
     ///
     /// # Errors
     /// `Thread` if the background thread cannot be spawned. If `state_dir` is a bundle file, that is opened
     /// instead, with the errors of [`Reader::open`].
     pub fn starting_with(version: Version, state_dir: &Path, channel: &str) -> Result<Reader> {
+        let _section = Section::checked()?;
         match state_dir.is_file() {
             true => Reader::open_at(state_dir, channel, version.scope().clone()),
             false => Reader::serve(version, state_dir, channel, false),
         }
     }
 
-    /// Starts with a version that no agent supplied.
+    /// Starts with the agent's version if there is one, and otherwise with `version`.
     fn serve(version: Version, state: &Path, channel: &str, is_standalone: bool) -> Result<Reader> {
         let mut follower = follower(state, channel, version.scope().clone());
-        (follower.file, follower.is_standalone) = (version.origin.clone(), is_standalone);
-        let version = Arc::new(version);
-        follower.live = Some(Arc::clone(&version));
-        let reader = Reader::start(follower, version, None)?;
-        // Polls now, without waiting for the first periodic poll.
-        reader.send(Command::Poll);
-        Ok(reader)
+        let mut version = Arc::new(version);
+        (follower.live, follower.is_standalone) = (Some(Arc::clone(&version)), is_standalone);
+        match follower.poll() {
+            Ok(Some(ready)) => {
+                return Reader::start(follower, Arc::clone(&ready.version), Some(ready));
+            }
+            Ok(None) => {}
+            Err(error) => {
+                // The agent's kill switches apply even if its version is unusable.
+                if let Some(off) = kills::read(state, channel).ok().filter(|off| !off.is_empty()) {
+                    version = Arc::new(version.under(off));
+                }
+                follower.mailbox.put(Err(error));
+            }
+        }
+        (follower.live, follower.file) = (Some(Arc::clone(&version)), version.origin.clone());
+        Reader::start(follower, version, None)
     }
 
     fn start(follower: Follower, live: Arc<Version>, ready: Option<Ready>) -> Result<Reader> {
@@ -147,31 +173,45 @@ impl Reader {
         // Reports before the game gets the version, which may crash it immediately.
         lock(&reporter).report();
         let progress = Arc::clone(&lock(&reporter).progress);
-        let (thread, commands) = mpsc::channel();
-        let (factory, mailbox) = (Arc::clone(&follower.factory), Arc::clone(&follower.mailbox));
-        let (channel, scope) = (follower.channel.clone(), follower.scope.clone());
-        std::thread::Builder::new()
-            .name("cairn-rules".to_owned())
-            .spawn(move || follower.run(&commands))
-            .map_err(|source| Error::Thread { source })?;
-        let last_word = ready.as_ref().map_or(0, |ready| ready.word_value);
-        let word = ready.and_then(|ready| ready.word);
-        let evaluator = None;
         Ok(Reader {
-            channel,
-            scope,
-            word,
-            last_word,
+            last_word: ready.as_ref().map_or(0, |ready| ready.word_value),
+            word: ready.and_then(|ready| ready.word),
             live,
-            evaluator,
-            factory,
-            mailbox,
-            reporter,
+            evaluator: None,
+            mailbox: Arc::clone(&follower.mailbox),
+            background: Arc::new(Background::start(follower)?),
             is_alarmed: false,
-            thread,
             progress,
-            process: std::process::id(),
+            epoch: fork::epoch(),
+            pinned: None,
         })
+    }
+
+    /// Opens a reader for one match, which stays on this reader's current version. Tick it like any other: that
+    /// applies kill switches, but never another version. It shares this reader's thread and connection, and may
+    /// outlive it. The agent shows the version as pinned until the pin is dropped or this reader is closed.
+    ///
+    /// # Errors
+    /// `Thread` or `Forked`, in the child of a fork only.
+    pub fn pinned(&mut self) -> Result<Reader> {
+        let _section = self.resume()?;
+        self.report_version();
+        let token = self.background.report(|reporter| reporter.pin(&self.live));
+        let mut pin = Reader {
+            word: self.word.clone(),
+            last_word: self.last_word,
+            live: self.pin(),
+            evaluator: None,
+            background: Arc::clone(&self.background),
+            mailbox: Arc::clone(&self.mailbox),
+            is_alarmed: false,
+            progress: Arc::clone(&self.progress),
+            epoch: self.epoch,
+            pinned: Some(Pinned { _token: token.unwrap_or_default(), revision: None }),
+        };
+        // The first tick repeats a failed read, and returns its error.
+        let _ = pin.follow_kills();
+        Ok(pin)
     }
 
     /// Polls for a new version; call it about once a frame. Returns `true` if [`Reader::pin`] now
@@ -185,7 +225,11 @@ impl Reader {
     pub fn tick(&mut self) -> Result<bool> {
         self.progress.set(Activity::Active);
         let word = self.word.as_ref().map_or(0, |word| word.load());
-        if word == self.last_word && !self.mailbox.has_result() {
+        let has_news = match &self.pinned {
+            None => self.mailbox.has_result(),
+            Some(pinned) => pinned.revision != Some(self.mailbox.revision()),
+        };
+        if word == self.last_word && !has_news && self.epoch == fork::epoch() {
             return Ok(false);
         }
         self.follow(word)
@@ -193,9 +237,13 @@ impl Reader {
 
     #[cold]
     fn follow(&mut self, word: u64) -> Result<bool> {
+        let _section = self.resume()?;
         if word != self.last_word {
             self.last_word = word;
-            self.send(Command::Poll);
+            self.background.send(Command::Poll);
+        }
+        if self.pinned.is_some() {
+            return self.follow_kills();
         }
         let Some(ready) = self.mailbox.take() else { return Ok(false) };
         let Ready { version, evaluator, word, word_value } = ready?;
@@ -203,18 +251,59 @@ impl Reader {
         // Unmapping is as slow as mapping, so the background thread does both.
         let evaluator = std::mem::replace(&mut self.evaluator, evaluator);
         self.is_alarmed &= before.digest == self.live.digest;
-        self.send(Command::Switched { now: self.pin(), before, evaluator });
+        self.background.send(Command::Switched { now: self.pin(), before, evaluator });
         (self.word, self.last_word) = (word, word_value);
         Ok(true)
     }
 
-    fn send(&self, command: Command) {
-        // If the thread has died, the game keeps its current version.
-        let _ = self.thread.send(command);
+    /// A pin reads the kill switches itself, so that it gets them even if the live version does not load.
+    fn follow_kills(&mut self) -> Result<bool> {
+        let Some(pinned) = &mut self.pinned else { return Ok(false) };
+        let (revision, latest) = (self.mailbox.revision(), self.mailbox.latest());
+        let Background { state: Some(state), channel, .. } = &*self.background else {
+            pinned.revision = Some(revision);
+            return Ok(false);
+        };
+        pinned.revision = None;
+        let mut off = kills::read(state, channel)?;
+        pinned.revision = Some(revision);
+        if let Some((version, word)) = latest {
+            self.word = Some(word);
+            if version.digest != self.live.digest {
+                off = off.with_rules_of(version.fragments());
+            }
+        }
+        let path = live::generation_path(state, channel);
+        // The loss of the agent's files must not lift a kill switch.
+        let is_lost = off.is_empty() && !self.word.as_ref().is_some_and(|word| word.is_at(&path));
+        if is_lost || off == *self.live.kills() {
+            return Ok(false);
+        }
+        self.live = Arc::new(self.live.under(off));
+        self.evaluator.iter_mut().for_each(|evaluator| evaluator.adopt(&self.live));
+        Ok(true)
+    }
+
+    /// Enters a section, and restarts the background thread if the process has forked.
+    fn resume(&mut self) -> Result<Section> {
+        let section = Section::checked()?;
+        if self.epoch != fork::epoch() {
+            self.report_version();
+            self.background.resume()?;
+            self.epoch = fork::epoch();
+        }
+        Ok(section)
+    }
+
+    /// Updates the reported version without waiting for the background thread.
+    fn report_version(&self) {
+        if self.pinned.is_none() {
+            self.background.report(|reporter| reporter.set_version(&self.live));
+        }
     }
 
     /// The version as of the last [`Reader::tick`]. It stays consistent and mapped while it is
-    /// held.
+    /// held, and never sees later kill switches: for a whole match, use [`Reader::pinned`].
     #[must_use]
     pub fn pin(&self) -> Arc<Version> {
         Arc::clone(&self.live)
@@ -226,11 +315,20 @@ impl Reader {
     /// # Errors
     /// `Refused` if a fragment is not valid compiler output; `Sandbox` if memory is exhausted.
     pub fn evaluator(&mut self) -> Result<&mut Evaluator> {
-        if self.evaluator.is_none() {
-            self.mailbox.request_evaluators();
-            self.evaluator = Some(self.factory.evaluator(&self.live)?);
+        if self.evaluator.is_none() || self.epoch != fork::epoch() {
+            self.prepare_evaluator()?;
         }
         self.evaluator.as_mut().ok_or_else(no_evaluator)
+    }
+
+    #[cold]
+    fn prepare_evaluator(&mut self) -> Result<()> {
+        let _section = self.resume()?;
+        if self.evaluator.is_none() {
+            self.mailbox.request_evaluators();
+            self.evaluator = Some(self.background.factory.evaluator(&self.live)?);
+        }
+        Ok(())
     }
 
     /// Reports the game's own health check of the pinned version. A failure (`ok` is false) fails this host's
@@ -240,8 +338,10 @@ impl Reader {
     /// Repeating the same result costs one comparison. A change is sent immediately, without waiting for the
     /// agent, and again after the agent restarts.
     pub fn signal(&mut self, ok: bool, reason: &str) {
-        if std::mem::replace(&mut self.is_alarmed, !ok) == ok {
-            lock(&self.reporter).signal((!ok).then_some((self.live.digest, reason)));
+        if std::mem::replace(&mut self.is_alarmed, !ok) == ok && self.resume().is_ok() {
+            self.report_version();
+            let alarm = (!ok).then_some(reason);
+            self.background.report(|reporter| reporter.signal(self.live.digest, alarm));
         }
     }
 
@@ -251,9 +351,11 @@ impl Reader {
         self.progress.set(Activity::Idle);
     }
 
-    /// Closes the reader and reports an orderly exit, without waiting for the agent.
+    /// Closes the reader and reports an orderly exit, without waiting for the agent. The end of a pin is no exit.
     pub fn close(self) {
-        self.end(!std::thread::panicking());
+        if self.pinned.is_none() {
+            self.end(!std::thread::panicking());
+        }
     }
 
     /// Closes the reader after a fatal error. Health gates count that as a crash.
@@ -262,27 +364,25 @@ impl Reader {
     }
 
     fn end(&self, is_orderly: bool) {
-        if self.process == std::process::id() {
-            lock(&self.reporter).end(is_orderly);
-        }
+        self.background.report(|reporter| reporter.end(is_orderly));
     }
 
     /// Whether the agent is running, its run id, and how stale the rules may be.
     #[must_use]
     pub fn agent(&self) -> Agent {
-        self.mailbox.agent()
+        Section::checked().map_or(Agent::Unknown, |_section| self.mailbox.agent())
     }
 
     /// The reader's zone and shard.
     #[must_use]
     pub fn scope(&self) -> &Scope {
-        &self.scope
+        self.live.scope()
     }
 
     /// The channel.
     #[must_use]
     pub fn channel(&self) -> &str {
-        &self.channel
+        &self.background.channel
     }
 }
 

@@ -9,10 +9,11 @@ use std::time::Duration;
 use cairn_merkle::Digest;
 
 use crate::Version;
+use crate::fork::{self, Connection};
 use crate::meter::Meter;
 use crate::platform::{LocalStream, connect};
 use crate::progress::Progress;
-use crate::report::{Activity, Batch, Count, Game, Report, TEXT_CHARS_MAX, with_address};
+use crate::report::{Activity, Batch, Count, Game, PINS_MAX, Report, TEXT_CHARS_MAX, with_address};
 
 /// The time between two reports.
 pub(crate) const PERIOD: Duration = Duration::from_millis(500);
@@ -22,7 +23,8 @@ static RANDOM: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 /// Names the SDK that wraps this crate, for readers that are opened later. Only the first call counts.
 pub fn name_sdk(name: &'static str) {
-    SDK.get_or_init(|| name);
+    fork::watch();
+    fork::once(&SDK, || name);
 }
 
 #[derive(Debug)]
@@ -31,11 +33,17 @@ pub(crate) struct Reporter {
     pub(crate) progress: Arc<Progress>,
     /// Whether the last report has been sent.
     is_ended: bool,
+    /// Whether a forked child has inherited the reporter, and has not used its reader yet.
+    is_inherited: bool,
     /// Whether to report counts and progress, and whether to sample inputs. Signals are always sent.
     is_counting: bool,
     is_sampling: bool,
     /// The game and its alarm, without a batch.
     state: Report,
+    /// The number of readers, including pins, that have raised the alarm.
+    alarms_count: u64,
+    /// The pinned versions, most recently pinned last, each with a token that its pins hold.
+    pins: Vec<(Count, Arc<()>)>,
     /// Whether `state` has changes that were not sent yet.
     is_changed: bool,
     /// The meters of the versions that the game may still use.
@@ -45,14 +53,27 @@ pub(crate) struct Reporter {
     unsent: Vec<u8>,
 }
 
+impl Connection for Reporter {
+    fn disown(&mut self) {
+        (self.link, self.is_inherited) = (None, true);
+    }
+}
+
+/// Random ids for a new reader and for this process.
+fn ids() -> (u64, u64) {
+    let process = std::process::id();
+    (RandomState::new().hash_one(process), RANDOM.hash_one(process))
+}
+
 impl Reporter {
     pub(crate) fn new(dir: &Path, channel: &str) -> Reporter {
         let executable = std::env::current_exe().unwrap_or_default();
         let setting = std::env::var("CAIRN_REPORT").unwrap_or_default();
+        let (reader, process) = ids();
         let game = Game {
             channel: channel.to_owned(),
-            reader: RandomState::new().hash_one(std::process::id()),
-            process: RANDOM.hash_one(std::process::id()),
+            reader,
+            process,
             program: executable.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             sdk: format!("{} {}", SDK.get().unwrap_or(&"rust"), env!("CARGO_PKG_VERSION")),
             ..Game::default()
@@ -61,6 +82,9 @@ impl Reporter {
             dir: dir.to_owned(),
             progress: Arc::default(),
             is_ended: false,
+            is_inherited: false,
+            alarms_count: 0,
+            pins: Vec::new(),
             is_counting: setting != "off",
             // Any other value disables sampling: a typo must not leak inputs, which may be sensitive.
             is_sampling: matches!(&*setting, "" | "all"),
@@ -72,9 +96,31 @@ impl Reporter {
         }
     }
 
+    /// Starts to report for a forked child, as a new game.
+    pub(crate) fn resume(&mut self) {
+        // The parent reports the counts from before the fork.
+        self.meters.iter().for_each(|meter| drop(meter.collect()));
+        (self.state.game.reader, self.state.game.process) = ids();
+        self.is_inherited = false;
+        self.report();
+    }
+
+    /// Reports `version` as pinned, from now until the first report after the token is dropped.
+    pub(crate) fn pin(&mut self, version: &Version) -> Arc<()> {
+        let pin = Count::pin(version.digest, &version.version);
+        let known = self.pins.iter().position(|(known, _)| *known == pin);
+        let token = known.map(|at| self.pins.remove(at).1).unwrap_or_default();
+        self.pins.push((pin, Arc::clone(&token)));
+        if known.is_none() {
+            self.report();
+        }
+        token
+    }
+
     /// The meter for a version that the game is about to get.
     pub(crate) fn meter(&mut self, version: &Version) -> Option<Arc<Meter>> {
-        let meter = self.is_counting.then(|| Arc::new(version.new_meter(self.is_sampling)))?;
+        let meter = (self.is_counting && !self.is_ended)
+            .then(|| Arc::new(version.new_meter(self.is_sampling)))?;
         self.meters.push(Arc::clone(&meter));
         Some(meter)
     }
@@ -84,13 +130,24 @@ impl Reporter {
         let Report { game, alarm, .. } = &mut self.state;
         self.is_changed |= game.digest != version.digest;
         (game.digest, game.version) = (version.digest, version.version.clone());
-        alarm.take_if(|(digest, _)| *digest != version.digest);
+        if alarm.take_if(|(digest, _)| *digest != version.digest).is_some() {
+            self.alarms_count = 0;
+        }
     }
 
     /// Raises or clears an alarm, and notifies the agent immediately, because the game may be about to exit.
-    pub(crate) fn signal(&mut self, alarm: Option<(Digest, &str)>) {
-        self.state.alarm =
-            alarm.map(|(digest, reason)| (digest, reason.chars().take(TEXT_CHARS_MAX).collect()));
+    pub(crate) fn signal(&mut self, version: Digest, alarm: Option<&str>) {
+        // A pin of an earlier version must not replace or clear the alarm of the current one.
+        if self.is_ended || version != self.state.game.digest {
+            return;
+        }
+        if let Some(reason) = alarm {
+            self.alarms_count += 1;
+            self.state.alarm = Some((version, reason.chars().take(TEXT_CHARS_MAX).collect()));
+        } else {
+            self.alarms_count = self.alarms_count.saturating_sub(1);
+            self.state.alarm.take_if(|_| self.alarms_count == 0);
+        }
         self.is_changed = true;
         if self.connect_and_flush() {
             self.send(Vec::new());
@@ -114,6 +171,8 @@ impl Reporter {
         }
         self.connect_and_flush();
         self.send_counts();
+        // Pins may keep the reporter alive.
+        self.link = None;
     }
 
     /// Whether a connected agent still expects this reader's final report.
@@ -128,9 +187,11 @@ impl Reporter {
             batches.extend(meter.collect());
             is_used
         });
+        self.pins.retain(|(_, token)| Arc::strong_count(token) > 1);
         if self.is_counting {
             let count = self.progress.take();
             let mut last = batches.pop().unwrap_or_default();
+            last.counts.extend(self.pins.iter().rev().take(PINS_MAX).map(|(pin, _)| pin.clone()));
             last.counts.push(Count { kind: Count::ACTIVITY, name: String::new(), count });
             batches.push(last);
         }
@@ -143,7 +204,7 @@ impl Reporter {
             Ok(count) => count > 0,
             Err(error) => matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted),
         };
-        if !self.link.as_ref().is_some_and(is_open) {
+        if !self.is_inherited && !self.link.as_ref().is_some_and(is_open) {
             (self.link, self.is_changed) = (with_address(&self.dir, connect).ok(), true);
             self.unsent.clear();
         }

@@ -20,6 +20,7 @@ use cairn_bundle::value::Value;
 use cairn_merkle::Digest;
 
 use crate::bundle_file::BundleFile;
+use crate::fork::{self, Section};
 use crate::meter::Meter;
 use crate::report::Read as Lookup;
 use crate::tables::Loot;
@@ -142,6 +143,7 @@ impl Version {
     /// # Errors
     /// `Read`, `Bundle`, or `Image` for a bundle of a later dialect.
     pub fn shipped(path: &Path, scope: Scope) -> Result<Version> {
+        let _section = Section::checked()?;
         let read = |source| Error::Read { path: path.to_owned(), source };
         let origin = Some(BundleFile::new(path));
         let mut bytes = Vec::new();
@@ -211,7 +213,7 @@ impl Version {
     /// generated from a different schema. The first call is linear in the size of the rule set.
     #[must_use]
     pub fn schema_hash(&self) -> Digest {
-        *self.schema.get_or_init(|| {
+        *fork::once(&self.schema, || {
             let params = self.image.params().map(|param| (param.name, param.slot, param.unit));
             schema_hash(self.image.context_hash(), params, &self.fragments)
         })
@@ -320,7 +322,7 @@ impl Version {
 
     /// Updates a context's cache with the timer states at `now_ms`, in slot order.
     pub(crate) fn windows_at(&self, now_ms: i64, cache: &mut Option<Windows>) {
-        let schedules = self.schedules.get_or_init(|| {
+        let schedules = fork::once(&self.schedules, || {
             let timers: Vec<_> = self.image.timers().collect();
             let parsed = Windows::new(&self.ruleset, &timers);
             Schedules { latest: Mutex::new(parsed.clone()), parsed }
@@ -351,7 +353,7 @@ impl Version {
     /// Returns the optimized copy of the loot tables, built on first use; `None` if they are too large.
     #[inline]
     pub(crate) fn loot(&self) -> Option<&Loot> {
-        self.loot.get_or_init(|| Loot::of(&self.image)).as_ref()
+        fork::once(&self.loot, || Loot::of(&self.image)).as_ref()
     }
 
     /// Returns the hash that, with the seed, keys a table's draws outside any rule.

@@ -3,7 +3,7 @@
  * Generated from the library's source; do not edit. See docs/games.md.
  *
  * - A handle serves one thread at a time; concurrent calls are rejected. Open one per evaluating thread.
- *   A process that forks must open it after the fork: an inherited handle receives no updates.
+ *   After a fork, inherited rules follow the agent; inherited publishers and consumers fail.
  * - Input strings are NUL-terminated UTF-8. The library copies those that it needs later.
  * - The handle owns the memory that a result points to, until the next call on it. Copy what you keep.
  *   Results of pinned content are the exception: they stay valid until `cairn_unpin`.
@@ -673,6 +673,14 @@ enum cairn_status cairn_open(const char *state,
                              const char *shard,
                              const char *bundle,
                              struct cairn_rules **rules);
+
+/**
+ * Opens a handle for one match, which stays on the current version of `rules` for evaluation and
+ * content. Every function accepts it. `cairn_tick` applies kill switches to it, but never another
+ * version. It shares the thread and the reports of `rules`, and may serve another thread and outlive
+ * `rules`. Closing it reports no exit. On failure, `pinned` is set to null.
+ */
+enum cairn_status cairn_open_pinned(struct cairn_rules *rules, struct cairn_rules **pinned);
 
 /**
  * Closes a handle and frees all memory that its results point to. Accepts null. It reports an orderly

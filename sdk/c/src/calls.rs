@@ -105,13 +105,38 @@ pub unsafe extern "C" fn cairn_open(
     })
 }
 
+/// Opens a handle for one match, which stays on the current version of `rules` for evaluation and
+/// content. Every function accepts it. `cairn_tick` applies kill switches to it, but never another
+/// version. It shares the thread and the reports of `rules`, and may serve another thread and outlive
+/// `rules`. Closing it reports no exit. On failure, `pinned` is set to null.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_open_pinned(
+    rules: *mut cairn_rules,
+    pinned: *mut *mut cairn_rules,
+) -> cairn_status {
+    call(|| {
+        if pinned.is_null() {
+            return Err(Failure::refused("the output pointer for the handle is null"));
+        }
+        // SAFETY: The output pointer is writable.
+        unsafe { pinned.write(null_mut()) };
+        // SAFETY: The handle is open or null.
+        let reader = unsafe { handle(rules) }?.reader.pinned()?;
+        let opened = Box::new(cairn_rules(Mutex::new(Rules::new(reader)?)));
+        // SAFETY: The output pointer is writable.
+        unsafe { pinned.write(Box::into_raw(opened)) };
+        Ok(())
+    })
+}
+
 /// Frees a handle, and passes its reader to `end`.
 ///
 /// # Safety
 /// `rules` is null, or a handle from `cairn_open` that is not used again.
 unsafe fn free(rules: *mut cairn_rules, end: fn(Reader)) {
     call(|| {
-        if !rules.is_null() {
+        // SAFETY: As above. A handle that is locked was in mid-call when the process forked, so it is leaked.
+        if unsafe { handle(rules) }.is_ok() {
             // SAFETY: The pointer comes from `Box::into_raw` in `cairn_open`, and is freed only once.
             let rules = unsafe { Box::from_raw(rules) };
             end(rules.0.into_inner().unwrap_or_else(PoisonError::into_inner).reader);

@@ -63,7 +63,7 @@ impl From<Error> for Failure {
             | Error::Bundle { .. }
             | Error::WrongRuleset { .. }
             | Error::Refused { .. } => cairn_status::CAIRN_FILES,
-            Error::Sandbox { .. } | Error::Thread { .. } | Error::Trap { .. } => {
+            Error::Sandbox { .. } | Error::Thread { .. } | Error::Trap { .. } | Error::Forked => {
                 cairn_status::CAIRN_FAULT
             }
             _ => cairn_status::CAIRN_REFUSED,

@@ -52,12 +52,16 @@ impl Rules {
         #[cfg(windows)]
         crate::resident::pin_library();
         cairn_sdk::name_sdk("libcairn");
-        let mut reader = match bundle {
+        let reader = match bundle {
             "" => Reader::open_at(state, channel, scope)?,
             bundle => {
                 Reader::starting_with(Version::shipped(Path::new(bundle), scope)?, state, channel)?
             }
         };
+        Rules::new(reader)
+    }
+
+    pub(crate) fn new(mut reader: Reader) -> Result<Rules> {
         // Created eagerly, so that the first evaluation does not pay for it.
         reader.evaluator()?;
         let version = reader.pin();

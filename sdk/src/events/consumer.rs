@@ -61,6 +61,7 @@ impl Consumer {
     /// # Errors
     /// `Ended`, on every call, once another consumer has taken the name or the agent has refused the
     /// subscription. Transient errors are retried, and appear in [`Consumer::health`].
+    /// `Invalid` in the child of a fork.
     pub fn poll(&self) -> Result<Option<Message>, Error> {
         self.wait(Duration::ZERO)
     }
@@ -70,6 +71,7 @@ impl Consumer {
     /// # Errors
     /// As [`Consumer::poll`].
     pub fn wait(&self, timeout: Duration) -> Result<Option<Message>, Error> {
+        self.session.cancellation.check_process()?;
         let (started, mut left) = (Instant::now(), timeout);
         loop {
             let mut inbox = self.session.inbox.wait(left, Inbox::is_readable);
@@ -91,6 +93,7 @@ impl Consumer {
     /// # Errors
     /// `Invalid` if this consumer has not returned that message.
     pub fn ack(&self, sequence: u64) -> Result<(), Error> {
+        self.session.cancellation.check_process()?;
         self.session.inbox.update(|inbox| inbox.ack(sequence))
     }
 
@@ -114,6 +117,9 @@ impl Consumer {
     /// The number of unacknowledged events, and any problem that blocks delivery.
     #[must_use]
     pub fn health(&self) -> Health {
+        if let Err(error) = self.session.cancellation.check_process() {
+            return Health::forked(&error);
+        }
         self.session.inbox.lock().health()
     }
 

@@ -42,7 +42,7 @@ pub enum Error {
 #[error("{code}: {detail}")]
 #[non_exhaustive]
 pub struct Problem {
-    /// A problem code of the HTTP API, or `unreachable`, `expired`, `unacknowledged` or
+    /// A problem code of the HTTP API, or `unreachable`, `expired`, `unacknowledged`, `forked` or
     /// `bad-response`.
     pub code: String,
     /// A description, with a hint if there is one.

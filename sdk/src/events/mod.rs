@@ -2,7 +2,7 @@
 //!
 //! A [`Publisher`] and a [`Consumer`] do their I/O on background threads and exchange data with the
 //! game through bounded queues. Only `wait`, `flush`, `close` and dropping can block. Opening does
-//! no I/O, so the agent may start later. A process that forks must open them after the fork.
+//! no I/O, so the agent may start later. In the child of a fork, inherited handles fail: open new ones.
 //!
 //! ```no_run
 //! use cairn_sdk::events::{Consumer, Event, Kind, Publisher, Subscription};
@@ -74,4 +74,10 @@ pub struct Health {
     pub pending: usize,
     /// The current error, such as an unreachable agent; `None` while healthy.
     pub problem: Option<Problem>,
+}
+
+impl Health {
+    fn forked(error: &Error) -> Health {
+        Health { pending: 0, problem: Some(Problem::new("forked", error.to_string())) }
+    }
 }

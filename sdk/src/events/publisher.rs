@@ -59,7 +59,7 @@ impl Publisher {
     /// # Errors
     /// `Invalid`, or `Full` while 4,096 events have no receipt. The event is not queued.
     pub fn publish(&self, event: Event<'_>) -> Result<u64, Error> {
-        self.shared.cancellation.check_process()?;
+        self.check_process()?;
         let queued = Queued {
             json: event.encode()?,
             channel: event.channel.map(str::to_owned),
@@ -83,6 +83,7 @@ impl Publisher {
 
     /// Like [`Publisher::poll`], but waits up to `timeout` for a receipt.
     pub fn wait(&self, timeout: Duration) -> Option<Receipt> {
+        self.check_process().ok()?;
         let mut outbox = self.shared.outbox.wait(timeout, |outbox| !outbox.receipts.is_empty());
         let receipt = outbox.receipts.pop_front()?;
         outbox.unreported.take_if(|(ticket, _)| *ticket == receipt.ticket);
@@ -94,7 +95,7 @@ impl Publisher {
     /// # Errors
     /// `Timeout`; or `Unconfirmed`, once, if an event failed whose receipt the game has not taken.
     pub fn flush(&self, timeout: Duration) -> Result<(), Error> {
-        self.shared.cancellation.check_process()?;
+        self.check_process()?;
         let target = self.shared.outbox.lock().issued;
         let mut outbox = self.shared.outbox.wait(timeout, |outbox| outbox.settled >= target);
         if outbox.settled < target {
@@ -107,8 +108,17 @@ impl Publisher {
     /// The number of events without a receipt, and the problem of the last attempt.
     #[must_use]
     pub fn health(&self) -> Health {
+        if let Err(error) = self.check_process() {
+            return Health::forked(&error);
+        }
         let outbox = self.shared.outbox.lock();
         Health { pending: outbox.pending(), problem: outbox.problem.clone() }
+    }
+
+    /// Fails in the child of a fork, where [`Publisher::wait`] can only return `None`.
+    #[doc(hidden)]
+    pub fn check_process(&self) -> Result<(), Error> {
+        self.shared.cancellation.check_process()
     }
 
     /// Flushes and stops. Events that are still pending may or may not be stored.
@@ -123,7 +133,7 @@ impl Publisher {
 
 impl Drop for Publisher {
     fn drop(&mut self) {
-        if self.shared.cancellation.check_process().is_ok() {
+        if self.check_process().is_ok() {
             let _ = self.flush(self.drop_timeout);
             self.shared.outbox.update(|outbox| outbox.is_closed = true);
             self.shared.cancellation.cancel();

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use super::error::Error;
 use super::socket::Socket;
+use crate::fork;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
@@ -46,7 +47,7 @@ impl<T> Monitor<T> {
 /// Interrupts the I/O and the backoff of one handle's threads.
 #[derive(Debug)]
 pub(super) struct Cancellation {
-    process: u32,
+    epoch: u32,
     /// `None` once cancelled.
     sockets: Monitor<Option<Vec<Weak<Socket>>>>,
 }
@@ -54,14 +55,15 @@ pub(super) struct Cancellation {
 impl Default for Cancellation {
     fn default() -> Cancellation {
         let sockets = Monitor { state: Mutex::new(Some(Vec::new())), changed: Condvar::new() };
-        Cancellation { process: std::process::id(), sockets }
+        fork::watch();
+        Cancellation { epoch: fork::epoch(), sockets }
     }
 }
 
 impl Cancellation {
     /// Fails in the child of a fork, which has no threads and shares its sockets with the parent.
     pub(super) fn check_process(&self) -> Result<(), Error> {
-        if self.process == std::process::id() {
+        if self.epoch == fork::epoch() {
             return Ok(());
         }
         Err(Error::Invalid("the handle was opened before a fork; open a new one".to_owned()))
@@ -106,5 +108,5 @@ pub(super) fn random() -> u64 {
 }
 
 pub(super) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), Error> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(run).map(drop).map_err(Error::Thread)
+    fork::spawn(name, run).map_err(Error::Thread)
 }

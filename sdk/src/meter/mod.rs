@@ -25,6 +25,9 @@ use crate::report::{
 
 /// Maximum size of a batch's counts and inputs. The rest of a frame is for the game's names and two messages.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - (4 << 10);
+/// After this many attempts, an error's message is left for the next collection. Blocking could deadlock: a
+/// forked child may inherit the lock from one of the game's threads.
+const LOCK_ATTEMPTS_MAX: u32 = 1_000;
 
 /// Thread-safe usage counters for one version.
 pub struct Meter {
@@ -189,7 +192,9 @@ impl Meter {
             batches.reserve(input.len()).inputs.push(input);
         }
         if let Some(first) = batches.all.first_mut() {
-            first.error = self.error.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let try_lock = |_| self.error.try_lock().inspect_err(|_| std::thread::yield_now()).ok();
+            first.error =
+                (0..LOCK_ATTEMPTS_MAX).find_map(try_lock).and_then(|mut error| error.take());
         }
         batches.all
     }

@@ -22,6 +22,8 @@ pub const BODY_BYTES_MAX: usize = 64 << 10;
 pub const INPUT_BYTES_MAX: usize = 16 << 10;
 /// Maximum length of an alarm's reason or an error's message, in characters.
 pub const TEXT_CHARS_MAX: usize = 160;
+/// Maximum number of pinned versions in a report. The least recently pinned ones are omitted.
+pub const PINS_MAX: usize = 8;
 
 /// One frame.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +94,12 @@ impl Count {
     pub const READ_ERRORS: u8 = 5;
     /// The reader's [`Activity`], in place of a count. SDKs before 0.6 send none.
     pub const ACTIVITY: u8 = 6;
+    /// A pinned version, as `DIGEST VERSION`. Each frame with an activity lists the reader's current pins.
+    pub const PIN: u8 = 7;
+
+    pub(crate) fn pin(digest: Digest, version: &str) -> Count {
+        Count { kind: Count::PIN, name: format!("{digest} {version:.64}"), count: 1 }
+    }
 }
 
 /// The state of a reader's game. The socket protocol uses the same numbers.
@@ -184,6 +192,15 @@ impl Report {
         Activity::from_code(stated.count)
     }
 
+    /// The digests and names of the pinned versions, if this frame states an activity.
+    pub fn pins(&self) -> impl Iterator<Item = (Digest, &str)> {
+        let pins = self.batch.counts.iter().filter(|one| one.kind == Count::PIN);
+        pins.take(PINS_MAX).filter_map(|pin| {
+            let (digest, version) = pin.name.split_once(' ')?;
+            Some((digest.parse().ok()?, version))
+        })
+    }
+
     /// Appends the whole frame.
     pub fn write(&self, out: &mut Vec<u8>) {
         // Plain data in a growing vector cannot fail to serialise.
@@ -269,6 +286,15 @@ mod tests {
             counters: vec![("kills".into(), 2)],
             timers: vec![("night".into(), true)],
         }
+    }
+
+    #[test]
+    fn pin_encoding_is_stable_and_bounded() {
+        let golden = Count { kind: 7, name: format!("{} 1.0.0", "09".repeat(32)), count: 1 };
+        assert_eq!(Count::pin(Digest([9; 32]), "1.0.0"), golden);
+        let batch = Batch { counts: vec![golden; 100], ..Batch::default() };
+        let report = Report { batch, ..Report::default() };
+        assert!(report.pins().eq([(Digest([9; 32]), "1.0.0"); PINS_MAX]));
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod agreement;
 mod context;
 mod decision;
 mod evaluate;
+mod fork;
 mod generated;
 mod golden;
 mod loot;

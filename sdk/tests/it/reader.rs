@@ -56,7 +56,7 @@ fn publish(state: &Path, record: &LiveRecord) {
 }
 
 /// Sets kill switches as the agent does: replaces the file by rename, then updates the generation word.
-fn set_kills(state: &Path, names: &[&str], generation: u64, changes: u64) -> Kills {
+pub(crate) fn set_kills(state: &Path, names: &[&str], generation: u64, changes: u64) -> Kills {
     let kills = Kills::new(names.iter().map(|name| (*name).to_owned()));
     let temporary = state.join("live/new");
     write_private(&temporary, &encode(CHANNEL, &kills));
@@ -78,7 +78,7 @@ fn tick_until(reader: &mut Reader, done: impl Fn(cairn_sdk::Result<bool>) -> boo
     }
 }
 
-fn await_change(reader: &mut Reader) {
+pub(crate) fn await_change(reader: &mut Reader) {
     tick_until(reader, |result| matches!(result, Ok(true)));
 }
 
@@ -473,4 +473,56 @@ fn old_heartbeat_is_reported_as_gone_immediately() {
     file.set_modified(file.metadata().unwrap().modified().unwrap() - 2 * hour).unwrap();
     let agent = Reader::open(state.path(), CHANNEL).unwrap().agent();
     assert!(matches!(agent, Agent::Gone { run: 7, stale } if stale > hour), "{agent:?}");
+}
+
+#[test]
+fn fallback_never_wins_over_a_live_agent() {
+    let state = private_dir();
+    let live = activate(state.path(), 1, &program(1));
+    let off = set_kills(state.path(), &["gift"], 1, 1);
+    let open = || {
+        let fallback = Version::open(9, image_of(&build(&program(2)))).unwrap();
+        Reader::starting_with(fallback, state.path(), CHANNEL).unwrap()
+    };
+    let first = open().pin();
+    assert_eq!((first.digest, first.kills()), (live.digest, &off));
+
+    std::fs::remove_file(image_path(state.path(), &live.image)).unwrap();
+    let mut reader = open();
+    assert_eq!((reader.pin().generation, reader.pin().kills()), (9, &off));
+    assert!(matches!(reader.tick(), Err(Error::Read { .. })));
+}
+
+#[test]
+fn pin_keeps_its_version_and_obeys_kill_switches_without_its_parent() {
+    let state = private_dir();
+    let first = activate(state.path(), 1, &program(1));
+    let mut reader = Reader::open(state.path(), CHANNEL).unwrap();
+    let mut pin = reader.pinned().unwrap();
+    let mut renamed = program(1);
+    renamed.fragments.iter_mut().for_each(|fragment| fragment.name.insert(0, 'x'));
+    let second = activate(state.path(), 2, &renamed);
+    await_change(&mut reader);
+    assert_eq!(reader.pinned().unwrap().pin().digest, second.digest);
+    reader.close();
+    std::fs::remove_file(image_path(state.path(), &first.image)).unwrap();
+    assert!(!pin.tick().unwrap());
+
+    let version = pin.pin();
+    let on = version.timer("night").unwrap();
+    let fragment = version.fragments().iter().find(|fragment| fragment.on == on).unwrap();
+    let (rule, moved) = (&*fragment.rules[0].name, format!("x{}", fragment.name));
+    let (context, mut outcome) = (Context::new(&version, on).unwrap(), Outcome::new());
+    for (changes, names) in (1..).zip([vec![rule], vec![], vec![&*moved]]) {
+        set_kills(state.path(), &names, 2, changes);
+        assert!(pin.tick().unwrap());
+        pin.evaluator().unwrap().eval(&context, &mut outcome).unwrap();
+        assert_eq!(outcome.off(&version).next().is_none(), names.is_empty());
+    }
+    write_private(&kills_path(state.path(), CHANNEL), b"corrupt");
+    let mut copy = pin.pinned().unwrap();
+    assert!(copy.tick().is_err() && copy.tick().is_err());
+    std::fs::remove_dir_all(state.path()).unwrap();
+    assert!(!copy.tick().unwrap() && copy.pin().kills().contains(rule));
+    assert_eq!(copy.pin().digest, first.digest);
 }

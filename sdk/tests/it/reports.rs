@@ -15,15 +15,20 @@ fn open() -> (Reader, impl Iterator<Item = Report>) {
     activate(state.path(), 1, &program(1));
     let listener = UnixListener::bind(socket_path(state.path())).expect("a socket");
     let reader = Reader::open(state.path(), CHANNEL).expect("a live version");
+    (reader, accept(&listener).inspect(move |_| assert!(state.path().exists())))
+}
+
+/// The reports of the next connection.
+pub(crate) fn accept(listener: &UnixListener) -> impl Iterator<Item = Report> + use<> {
     let (mut stream, _) = listener.accept().expect("a connection");
     let reports = std::iter::from_fn(move || {
-        let (_kept, mut length) = (&state, [0; 4]);
+        let mut length = [0; 4];
         stream.read_exact(&mut length).ok()?;
         let mut body = vec![0; u32::from_le_bytes(length) as usize];
         stream.read_exact(&mut body).expect("a whole frame");
         Report::decode(&body).expect("a report")
     });
-    (reader, reports.take(100))
+    reports.take(100)
 }
 
 #[test]
@@ -70,4 +75,18 @@ fn reads_are_counted_apart_from_evaluations() {
     };
     assert_eq!((sums(Count::READS), sums(Count::READ_ERRORS)), ([1, 0, 0], [3, 2, 1]));
     assert!(counts.iter().all(|one| one.kind != Count::EVALUATIONS));
+}
+
+#[test]
+fn pins_report_through_their_parent_and_keep_each_others_alarms() {
+    let (mut reader, mut reports) = open();
+    let mut pins = [reader.pinned().unwrap(), reader.pinned().unwrap()];
+    assert!(reports.any(|report| report.pins().eq([(reader.pin().digest, "1.0.0")])));
+    pins[0].tick().unwrap();
+    assert!(reports.any(|report| report.activity() == Some(Activity::Active)));
+    pins.iter_mut().for_each(|pin| pin.signal(false, "players leave"));
+    pins[1].signal(true, "");
+    pins.into_iter().for_each(Reader::close);
+    let last = reports.find(|one| one.activity().is_some() && one.pins().count() == 0).unwrap();
+    assert!(last.activity() == Some(Activity::Quiet) && last.alarm.is_some());
 }

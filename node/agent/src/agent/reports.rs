@@ -139,6 +139,7 @@ fn handle_report(report: Report, table: &LiveTable, presence: &mut Option<Presen
             version: Some((game.digest, game.version.clone())),
         });
         if let Some(activity) = report.activity() {
+            presence.set_pins(report.pins());
             presence.report(activity);
         }
     }

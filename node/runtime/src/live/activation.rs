@@ -9,7 +9,7 @@ use cairn_bundle::image::{IMAGE_FORMAT, IMAGE_FORMAT_NEWEST};
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
 use cairn_sdk::kills::{encode, kills_path};
-use cairn_sdk::live::{LiveRecord, format_record_path, generation_path, word};
+use cairn_sdk::live::{LiveRecord, format_record_path, generation_path, record_paths, word};
 use cairn_store::{StateDir, StoreError};
 
 use super::{GateMetrics, KillState, Live, LiveTable, traffic};
@@ -139,6 +139,13 @@ fn write_files(
     disabled: &KillState,
     dir: &StateDir,
 ) -> Result<(), StoreError> {
+    // `a/b_c` and `a_b/c` share file names, and games reject a record that the other one has left behind.
+    for path in record_paths(dir.root(), channel) {
+        let found = std::fs::read(&path).ok().and_then(|bytes| LiveRecord::decode(&bytes).ok());
+        if found.is_some_and(|found| found.channel != channel) {
+            std::fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
+        }
+    }
     write_kills(channel, disabled, dir)?;
     let live = LiveRecord {
         channel: channel.to_owned(),
@@ -223,6 +230,22 @@ rule "cheer" {
         }
         // A replaced version still evaluates for callers that hold it.
         assert_eq!(second.evaluate(&[kill()])[0].as_ref().unwrap().fired, ["cheer"]);
+    }
+
+    #[test]
+    fn channel_replaces_the_files_of_its_namesake() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = StateDir::open(&folder.path().join("state")).unwrap();
+        let record =
+            ActivationRecord { generation: 1, digest: Digest([1; 32]), version: "1.0.0".into() };
+        let killed = KillState { kills: cairn_sdk::Kills::new(["pay".to_owned()]), changes: 1 };
+        write_files("a/b_c", &record, 4, &killed, &dir).unwrap();
+        write_files("a_b/c", &record, 3, &KillState::default(), &dir).unwrap();
+        assert!(!format_record_path(dir.root(), "a_b/c", 4).exists());
+        let kills = std::fs::read(kills_path(dir.root(), "a_b/c")).unwrap();
+        assert!(cairn_sdk::kills::decode("a_b/c", &kills).unwrap().is_empty());
+        let error = cairn_sdk::Reader::open(dir.root(), "a/b_c").unwrap_err().to_string();
+        assert!(error.contains("belongs to channel `a_b/c`"), "{error}");
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! The progress and the exits of one channel's games, from their connections' reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use cairn_merkle::Digest;
 use cairn_sdk::report::Activity;
 use cairn_types::liveness::{Lag, Liveness};
 
@@ -12,6 +13,8 @@ use super::LiveTable;
 #[derive(Default)]
 pub(super) struct LivenessTracker {
     readers: BTreeMap<u64, Reader>,
+    /// The digests and names of the pinned versions, by connection.
+    pub(super) pins: BTreeMap<u64, Vec<(Digest, String)>>,
     crashes: u64,
 }
 
@@ -47,6 +50,7 @@ impl LivenessTracker {
     }
 
     pub(super) fn disconnect(&mut self, connection: u64) {
+        self.pins.remove(&connection);
         let Some(gone) = self.readers.remove(&connection) else { return };
         self.crashes += u64::from(!gone.is_crash_counted);
         for reader in self.readers.values_mut() {
@@ -58,10 +62,37 @@ impl LivenessTracker {
         self.readers.get(&connection).is_some_and(|reader| reader.progressed_at.is_none())
     }
 
-    fn lag(&self, is_current: impl Fn(u64) -> bool) -> Option<Lag> {
-        let connections = || self.readers.keys().copied();
-        let lag = if connections().all(|id| self.is_idle(id)) { Lag::Idle } else { Lag::Active };
-        (!self.readers.is_empty() && !connections().any(is_current)).then_some(lag)
+    pub(super) fn pins_of(&self, connection: u64) -> impl Iterator<Item = &(Digest, String)> {
+        self.pins.get(&connection).into_iter().flatten()
+    }
+
+    /// The sorted names of the pinned versions other than `live`.
+    fn pinned(&self, live: Digest) -> Vec<String> {
+        let pins = self.readers.keys().flat_map(|id| self.pins_of(*id));
+        let names = pins.filter(|(digest, _)| *digest != live).map(|(_, name)| name);
+        names.collect::<BTreeSet<_>>().into_iter().cloned().collect()
+    }
+
+    /// A process with pins runs the versions of those, whatever its readers have loaded.
+    fn lag(&self, live: Digest, is_current: impl Fn(u64) -> bool) -> Option<Lag> {
+        let mut pinned = BTreeSet::new();
+        for (id, reader) in &self.readers {
+            for (digest, _) in self.pins_of(*id) {
+                if *digest == live {
+                    return None;
+                }
+                pinned.insert(reader.process.ok_or(*id));
+            }
+        }
+        let others =
+            self.readers.iter().filter(|(id, one)| !pinned.contains(&one.process.ok_or(**id)));
+        let mut others = others.map(|(id, _)| *id);
+        let lag = match others.clone().all(|id| self.is_idle(id)) {
+            true if !pinned.is_empty() => return Some(Lag::Pinned),
+            true => Lag::Idle,
+            false => Lag::Active,
+        };
+        (!self.readers.is_empty() && !others.any(is_current)).then_some(lag)
     }
 
     /// A process progresses if any of its readers does: a worker thread may have nothing to do.
@@ -88,9 +119,10 @@ impl LiveTable {
         let live = self.load(channel);
         let signal = live.as_ref().and_then(|live| live.metrics.alarm());
         let state = usage.state();
-        let lag =
-            live.and_then(|live| state.liveness.lag(|id| state.is_current(id, live.digest())));
-        Liveness { signal, lag, ..state.liveness.snapshot(Instant::now()) }
+        let live = live.map(|live| live.digest());
+        let lag = live.and_then(|live| state.liveness.lag(live, |id| state.is_current(id, live)));
+        let pinned = live.map(|live| state.liveness.pinned(live)).unwrap_or_default();
+        Liveness { signal, lag, pinned, ..state.liveness.snapshot(Instant::now()) }
     }
 }
 
@@ -101,6 +133,8 @@ mod tests {
     use cairn_sdk::report::Activity::{Active, Closed, Idle, Quiet};
 
     use super::*;
+
+    const LIVE: Digest = Digest([1; 32]);
 
     /// Plays one event per second on (connection, process); `None` disconnects. Returns the running
     /// processes, the seconds without progress and the crashed processes, one second after the last event.
@@ -136,12 +170,31 @@ mod tests {
     #[test]
     fn games_lag_until_one_has_loaded_the_live_version() {
         let (mut tracker, now) = (LivenessTracker::default(), Instant::now());
-        assert_eq!(tracker.lag(|_| false), None);
+        assert_eq!(tracker.lag(LIVE, |_| false), None);
         tracker.report(1, None, Idle, now);
-        assert_eq!(tracker.lag(|_| false), Some(Lag::Idle));
+        assert_eq!(tracker.lag(LIVE, |_| false), Some(Lag::Idle));
         tracker.report(2, None, Active, now);
-        assert_eq!(tracker.lag(|_| false), Some(Lag::Active));
-        assert_eq!(tracker.lag(|connection| connection == 2), None);
+        assert_eq!(tracker.lag(LIVE, |_| false), Some(Lag::Active));
+        assert_eq!(tracker.lag(LIVE, |connection| connection == 2), None);
+    }
+
+    #[test]
+    fn process_runs_the_versions_of_its_pins() {
+        let (mut tracker, now) = (LivenessTracker::default(), Instant::now());
+        tracker.report(1, Some(1), Active, now);
+        tracker.report(2, Some(1), Active, now);
+        tracker.pins.insert(1, vec![(Digest([2; 32]), "old".into())]);
+        for (other_process, lag) in
+            [(Active, None), (Idle, Some(Lag::Pinned)), (Closed, Some(Lag::Pinned))]
+        {
+            tracker.report(3, Some(2), other_process, now);
+            assert_eq!(tracker.lag(LIVE, |_| true), lag);
+        }
+        tracker.pins.insert(2, vec![(LIVE, "live".into())]);
+        assert_eq!(tracker.lag(LIVE, |_| true), None);
+        assert_eq!(tracker.pinned(LIVE), ["old"]);
+        tracker.disconnect(1);
+        assert!(tracker.pinned(LIVE).is_empty());
     }
 
     #[test]

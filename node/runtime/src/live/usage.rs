@@ -74,6 +74,12 @@ impl Presence {
         self.usage.state().games.entry(self.connection).or_default().0 = game;
     }
 
+    /// Replaces the versions that the game has pinned.
+    pub fn set_pins<'a>(&self, pins: impl Iterator<Item = (Digest, &'a str)>) {
+        let pins = pins.map(|(digest, name)| (digest, sanitize_prefix(name, NAME_CHARS_MAX)));
+        self.usage.state().liveness.pins.insert(self.connection, pins.collect());
+    }
+
     /// Records the game's activity. Unless the last one is `Closed`, dropping the guard counts as a crash.
     pub fn report(&self, activity: Activity) {
         let mut state = self.usage.state();
@@ -157,6 +163,7 @@ impl State {
         for (connection, (game, behind_since)) in &mut self.games {
             let other = game.version.as_ref().filter(|(digest, _)| *digest != live);
             let other = other.filter(|_| !self.liveness.is_idle(*connection));
+            let other = other.filter(|_| self.liveness.pins_of(*connection).next().is_none());
             *behind_since = other.map(|_| behind_since.unwrap_or(now));
             let is_stuck =
                 behind_since.is_some_and(|since| now.duration_since(since) >= STUCK_AFTER);
@@ -216,6 +223,10 @@ mod tests {
         connections[2].report(Activity::Idle);
         assert_eq!(games(start + STUCK_AFTER), [(None, 2)]);
         connections[2].report(Activity::Active);
+        assert_eq!(games(start), [(None, 2)]);
+        connections[2].set_pins([(Digest([2; 32]), "0.9.0")].into_iter());
+        assert_eq!(games(start + STUCK_AFTER), [(None, 2)]);
+        connections[2].set_pins(std::iter::empty());
         assert_eq!(games(start), [(None, 2)]);
         connections[2].describe(game(2, LIVE));
         assert_eq!(games(start + STUCK_AFTER), [(None, 2)]);

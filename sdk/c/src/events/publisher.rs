@@ -85,6 +85,7 @@ pub unsafe extern "C" fn cairn_publisher_next(
     call(|| {
         // SAFETY: The handle is open or null.
         let publisher = unsafe { handle::borrow(publisher) }?;
+        publisher.inner.check_process()?;
         let mut last = handle::lock_last(&publisher.last)?;
         *last = publisher.inner.wait(millis(wait_ms));
         // SAFETY: The output pointer is writable or null.

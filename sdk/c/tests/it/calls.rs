@@ -10,7 +10,8 @@ use std::ptr::{null, null_mut};
 use cairn_c::abi::{cairn_answer, cairn_misses, cairn_status, cairn_text, cairn_value};
 use cairn_c::{
     cairn_active, cairn_begin, cairn_close, cairn_decide, cairn_error, cairn_eval, cairn_open,
-    cairn_param, cairn_rate, cairn_roll, cairn_rules, cairn_set, cairn_set_text, cairn_tick,
+    cairn_open_pinned, cairn_param, cairn_rate, cairn_roll, cairn_rules, cairn_set, cairn_set_text,
+    cairn_tick,
 };
 use cairn_ruleset::context::{self, MadeFor};
 use cairn_ruleset::image::Image;
@@ -314,4 +315,25 @@ fn warm_evaluation_does_not_allocate() {
 
 fn cairn_text_of(text: &'static str) -> cairn_text {
     cairn_text { data: text.as_ptr().cast(), length: text.len() }
+}
+
+#[test]
+fn pin_outlives_its_parent_and_allocates_nothing_when_warm() {
+    let (mut rules, mut pin) = (Rules::open(), std::ptr::dangling_mut());
+    // SAFETY: Every argument is valid or null, and each handle is closed once.
+    unsafe {
+        assert_eq!(cairn_open_pinned(rules.0, null_mut()), CAIRN_REFUSED);
+        assert_eq!(cairn_open_pinned(null_mut(), &raw mut pin), CAIRN_REFUSED);
+        assert!(pin.is_null());
+        assert_eq!(cairn_open_pinned(rules.0, &raw mut pin), CAIRN_OK);
+        cairn_close(std::mem::replace(&mut rules.0, pin));
+        let frame = || {
+            assert_eq!(cairn_tick(pin, null_mut()), CAIRN_OK);
+            assert_eq!(cairn_begin(pin, c"login".as_ptr(), 0, 7, 1), CAIRN_OK);
+            assert_eq!(cairn_decide(pin, null(), 0, null_mut()), CAIRN_OK);
+            ALLOCATIONS.get()
+        };
+        let [_, warm, later] = [frame(), frame(), frame()];
+        assert_eq!(warm, later);
+    }
 }

@@ -119,3 +119,37 @@ async fn clean_exits_pass_and_evaluations_accumulate() -> Result<()> {
     play(&cluster, 10).await?;
     cluster.await_version(0, PROD, "2.0.0").await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pinned_match_holds_a_canary_obeys_kills_and_is_named_by_rollback() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    publish(&cluster, "2.0.0", &[("rule \"loot\"", "rule \"spoils\"")]).await?;
+    let (cli, mut lobby) = (cluster.cli(0)?, start_game(&cluster).await?);
+    let mut old_match = Game(lobby.0.pinned()?);
+    ensure!(old_match.play(0..10) == 0);
+    await_evaluations(&cluster, 1, 10).await?;
+    cli.ok(&format!("{STAGED} --bake 1s")).await?;
+    lobby.await_version("2.0.0").await?;
+    // From here on, only the pin can hold the step.
+    lobby.0.idle();
+    await_progress(&cluster, &["node-1", "pinned"]).await?;
+    cli.ok("status --check").await?;
+
+    cluster.cli(1)?.ok("kill loot --unchecked --reason test").await?;
+    let old_match = std::cell::RefCell::new(old_match.0);
+    eventually(async || {
+        let mut pin = old_match.borrow_mut();
+        pin.tick()?;
+        pin.idle();
+        ensure!(pin.pin().version == "1.0.0" && pin.pin().kills().contains("loot"));
+        Ok(())
+    })
+    .await?;
+    cluster.assert_serves(0, PROD, "1.0.0").await?;
+
+    let _new_match = lobby.0.pinned()?;
+    cluster.await_live(PROD, "2.0.0").await?;
+    let notes = cli.stderr(exit::OK, "rollback --reason test").await?;
+    assert_contains(&notes, &["node-1 has games pinned to 2.0.0"])
+}
