@@ -379,15 +379,16 @@ struct Backend {
 class Rules {
 public:
     Rules() = default;
-    Rules(Rules&& other) noexcept : rules_(std::exchange(other.rules_, nullptr)) {}
+    Rules(Rules&& other) noexcept : rules_(std::exchange(other.rules_, nullptr)), is_pinned_(other.is_pinned_) {}
     Rules& operator=(Rules&& other) noexcept {
         std::swap(rules_, other.rules_);
+        std::swap(is_pinned_, other.is_pinned_);
         return *this;
     }
     Rules(const Rules&) = delete;
     Rules& operator=(const Rules&) = delete;
     /// Also runs after an error, so it counts as a crash if the process ends within two seconds. Call `close` first.
-    ~Rules() { cairn_release(rules_, std::uncaught_exceptions() > 0); }
+    ~Rules() { cairn_release(rules_, !is_pinned_ && std::uncaught_exceptions() > 0); }
 
     /// Closes the rules now. With `failed`, health gates count a crash; otherwise an orderly exit.
     void close(bool failed = false) {
@@ -404,9 +405,18 @@ public:
     cairn_status open(const char* state, const char* channel, const char* zone = nullptr,
                       const char* shard = nullptr, const char* bundle = nullptr) {
         cairn_close(std::exchange(rules_, nullptr));
+        is_pinned_ = false;
         return cairn_open(state, channel, zone, shard, bundle, &rules_);
     }
     bool is_open() const { return rules_ != nullptr; }
+
+    /// Returns rules that stay on the version in effect, for one match; on failure they are not open. Their
+    /// `tick` applies only kill switches. Their destructor reports neither an exit nor a crash.
+    Rules pinned() const {
+        Rules match;
+        match.is_pinned_ = cairn_open_pinned(rules_, &match.rules_) == CAIRN_OK;
+        return match;
+    }
 
     /// Polls for a new version; call it about once a frame. Returns true if the version or the kill switches
     /// changed. If a version cannot be read, `status` reports it and the old one stays in effect.
@@ -502,6 +512,7 @@ private:
     }
 
     cairn_rules* rules_ = nullptr;
+    bool is_pinned_ = false;
 };
 
 /// The final result of one publish; see `cairn_receipt`. It owns its strings.

@@ -187,6 +187,16 @@ namespace Cairn
             Check(Native.cairn_open(Bytes(state), Bytes(channel), Bytes(zone), Bytes(shard), Bytes(bundle), out handle));
         }
 
+        private Rules(Handle handle) { this.handle = handle; }
+
+        /// <summary>Returns rules that stay on the version in effect, for one match. Their Tick applies only
+        /// kill switches. Disposing of them reports neither an exit nor a crash.</summary>
+        public Rules Pinned()
+        {
+            Check(Native.cairn_open_pinned(handle, out Handle pinned));
+            return new Rules(pinned);
+        }
+
         /// <summary>Closes the handle. It also runs after an exception, so health gates count a crash if the
         /// process ends within two seconds: see Finish.</summary>
         public void Dispose() { handle.Dispose(); }
@@ -569,6 +579,7 @@ namespace Cairn
             private const string Library = "cairn";
             [DllImport(Library)] internal static extern IntPtr cairn_error();
             [DllImport(Library)] internal static extern int cairn_open(byte[] state, byte[] channel, byte[] zone, byte[] shard, byte[] bundle, out Handle rules);
+            [DllImport(Library)] internal static extern int cairn_open_pinned(Handle rules, out Handle pinned);
             [DllImport(Library)] internal static extern void cairn_close(IntPtr rules);
             [DllImport(Library)] internal static extern void cairn_release(IntPtr rules, [MarshalAs(UnmanagedType.I1)] bool failed);
             [DllImport(Library)] internal static extern int cairn_idle(Handle rules);

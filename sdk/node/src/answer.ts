@@ -141,16 +141,26 @@ function known<T>(value: T | undefined): T {
   return value;
 }
 
-/** @internal */
-export function answers(reply: Reply, asked: readonly Asked[]): Answer[] {
+/** `invalid` has the problems of the contexts that were not sent, by index. @internal */
+export function answers(
+  reply: Reply,
+  asked: readonly Asked[],
+  invalid: ReadonlyMap<number, Problem>,
+): Answer[] {
   const all = new Reader(reply.body, reply.version);
   all.uint32(); // How old the newest word about the channel is.
-  return asked.map((one) => {
+  return asked.map((one, index) => {
     const { version } = reply;
+    const rejected = (error: Problem): Answer => {
+      return { version, error, fired: [], off: [], outcomes: [], misses: missesOf(one) };
+    };
+    const problem = invalid.get(index);
+    if (problem !== undefined) {
+      return rejected(problem);
+    }
     const read = new Reader(all.take(all.uint32()), version);
     if (read.uint16() !== 0) {
-      const error = new Problem(JSON.parse(read.rest()) as object);
-      return { version, error, fired: [], off: [], outcomes: [], misses: missesOf(one) };
+      return rejected(new Problem(JSON.parse(read.rest()) as object));
     }
     const [fired, off] = [read.list(() => read.rule()), read.list(() => read.rule())];
     const outcomes = read.list(() => read.outcome());

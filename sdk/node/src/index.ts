@@ -10,7 +10,7 @@ export { type AgentOptions, type EventKey, type Health } from "./client.js";
 export { Consumer, type ConsumerOptions } from "./consumer.js";
 export { Problem } from "./link.js";
 export { type Event, Publisher, PublishError, type PublisherOptions } from "./publisher.js";
-export { type Asked, type Context, type Misses, type Plain, type Question } from "./question.js";
+export { type Asked, type Context, type Misses, type Plain, playerId, type Question } from "./question.js";
 export { open, type Options, type Roll, Rules } from "./rules.js";
 export { type Delivery, type Gap, type Message, type Subscribed } from "./stream.js";
 export { type Cell, type CellKind, type Column, Row, Table } from "./table.js";

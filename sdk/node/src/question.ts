@@ -21,9 +21,10 @@ export interface Question {
   readonly on: string;
   /** Every field of the trigger. */
   readonly fields?: Readonly<Record<string, Plain>>;
-  /** The seed of the random draws, and the player id: 64 bits each, 0 by default. */
+  /** The seed of the random draws: 64 bits, 0 by default. */
   readonly seed?: bigint | number;
-  readonly player?: bigint | number;
+  /** The player: a 64-bit id, 0 by default, or a UUID with hyphens. */
+  readonly player?: bigint | number | string;
   /** Milliseconds since 1970; defaults to the current time. */
   readonly nowMs?: bigint | number;
   /** Hits in the windows of counters; 0 when left out. */
@@ -40,7 +41,25 @@ export type Asked = Context | { readonly context: Context; readonly misses: Miss
 
 /** @internal */
 export function missesOf(asked: Asked | undefined): Misses {
-  return asked !== undefined && "misses" in asked ? (asked.misses ?? {}) : {};
+  return asked && typeof asked === "object" && "misses" in asked ? (asked.misses ?? {}) : {};
+}
+
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
+
+/**
+ * Returns a player's unsigned id, as generated contexts take it. As in the HTTP API, that of a UUID is the XOR
+ * of its halves.
+ */
+export function playerId(player: bigint | number | string): bigint {
+  if (typeof player === "string" && UUID.test(player)) {
+    const bits = BigInt(`0x${player.replaceAll("-", "")}`);
+    return BigInt.asUintN(64, (bits >> 64n) ^ bits);
+  }
+  try {
+    return BigInt.asUintN(64, BigInt(player));
+  } catch {
+    throw new RangeError(`the player is ${String(player)}, expected an integer or a UUID with hyphens`);
+  }
 }
 
 // The bytes of a context, see docs/socket.md.
@@ -71,6 +90,11 @@ export function seedOnly(seed: bigint): Uint8Array {
   view.setUint32(0, 1, true);
   view.setBigUint64(16, seed, true);
   return bytes;
+}
+
+/** The trigger of a question. Empty for any other input, including an invalid one. @internal */
+export function triggerOf(asked: unknown): string {
+  return asked && typeof asked === "object" && "on" in asked && typeof asked.on === "string" ? asked.on : "";
 }
 
 /** One context as a frame has it. @internal */
@@ -131,7 +155,7 @@ function lay(question: Question, version: Version): Uint8Array {
   view.setUint32(4, index, true);
   put(8, BigInt(question.nowMs ?? Date.now()));
   put(16, BigInt(question.seed ?? 0));
-  put(24, BigInt(question.player ?? 0));
+  put(24, playerId(question.player ?? 0));
   if (trigger !== undefined) {
     view.setUint16(KNOWN_AT, about.counters.length, true);
     view.setUint16(KNOWN_AT + 2, about.timers.length, true);

@@ -1,9 +1,9 @@
 import { randomUUID } from "node:crypto";
 
 import { type Answer, answers, type Rolled, rolled } from "./answer.js";
-import { Broken, Link, post, type Reply } from "./link.js";
+import { Broken, Link, post, Problem, type Reply } from "./link.js";
 import { Activity, whenSettled } from "./progress.js";
-import { type Asked, type Misses, missesOf, named, pack, packSeed } from "./question.js";
+import { type Asked, type Misses, missesOf, named, pack, packSeed, triggerOf } from "./question.js";
 import type { Version } from "./version.js";
 
 const EVALUATE = 1;
@@ -156,10 +156,14 @@ export class Rules {
   async eval(...asked: readonly Asked[]): Promise<Answer[]> {
     for (;;) {
       const laidFor = this.version;
-      const reply = await this.#ask(EVALUATE, () => this.#pack(asked, laidFor));
-      const all = answers(reply, asked);
+      const { parts, invalid } = packBatch(asked, laidFor);
+      const reply = await this.#ask(EVALUATE, () => parts);
+      const all = answers(reply, asked, invalid);
       // Another version with other fields came in between: names are laid out anew.
       if (reply.version === laidFor || !all.some(({ error }) => error?.code === "bad-context")) {
+        for (const [index, problem] of invalid) {
+          this.#reportInvalid(triggerOf(asked[index]), problem, laidFor);
+        }
         return all;
       }
     }
@@ -196,21 +200,12 @@ export class Rules {
     return sent;
   }
 
-  /** Encodes a batch. If that fails, it tells the agent, so that its gates count the errors. */
-  #pack(asked: readonly Asked[], version: Version): Uint8Array[] {
-    return asked.flatMap((one) => {
-      try {
-        return pack(one, version);
-      } catch (error) {
-        if (version === this.#version && version.about.reports === true) {
-          const count = new Uint8Array(4);
-          new DataView(count.buffer).setUint32(0, asked.length, true);
-          const message = error instanceof Error ? error.message : String(error);
-          this.#link?.send(FAILED, [count, ...named("on" in one ? one.on : ""), ...named(message)]);
-        }
-        throw error;
-      }
-    });
+  /** Reports a context that could not be encoded, so that the agent's gates count the error. */
+  #reportInvalid(trigger: string, problem: Problem, version: Version): void {
+    if (version === this.#version && version.about.reports === true) {
+      const count = Uint8Array.of(1, 0, 0, 0);
+      this.#link?.send(FAILED, [count, ...named(trigger), ...named(problem.message)]);
+    }
   }
 
   /** @internal */
@@ -293,6 +288,21 @@ export class Rules {
       }
     }
   }
+}
+
+/** Encodes the valid contexts, and returns the problems of the others by index. */
+function packBatch(asked: readonly Asked[], version: Version) {
+  const invalid = new Map<number, Problem>();
+  const parts = asked.flatMap((one, index) => {
+    try {
+      return pack(one, version);
+    } catch (error) {
+      const detail = error instanceof Error ? error.message : String(error);
+      invalid.set(index, new Problem({ code: "bad-context", detail }));
+      return [];
+    }
+  });
+  return { parts, invalid };
 }
 
 /** The same promise, for as long as there is time. */

@@ -3,10 +3,12 @@
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 mod cross;
+mod dialogue;
 mod dotnet;
 mod events;
 mod exits;
 mod java;
+mod pins;
 mod project;
 mod reports;
 
@@ -143,11 +145,13 @@ fn cpp_passes_shared_cases() -> Result<()> {
         driver.env("LD_LIBRARY_PATH", package.join("lib"));
         Ok(driver)
     })?;
-    project.run_cases(&|| {
+    let driver = || -> Result<Command> {
         let mut driver = project.command(project.path().join("driver"))?;
         driver.env("LD_LIBRARY_PATH", package.join("lib"));
         Ok(driver)
-    })
+    };
+    project.run_cases(&driver)?;
+    pins::check(&project, driver()?)
 }
 
 #[test]
@@ -175,11 +179,13 @@ fn csharp_passes_shared_cases() -> Result<()> {
         driver.arg("EventsDriver.exe");
         Ok(driver)
     })?;
-    project.run_cases(&|| {
+    let driver = || -> Result<Command> {
         let mut driver = project.command(&mono)?;
         driver.arg("driver.exe");
         Ok(driver)
-    })
+    };
+    project.run_cases(&driver)?;
+    pins::check(&project, driver()?)
 }
 
 #[test]
@@ -195,6 +201,7 @@ fn python_passes_shared_cases() -> Result<()> {
     project.write("driver.py", include_str!("languages/driver.py"))?;
     project.write("content.py", include_str!("languages/content.py"))?;
     project.write("events.py", include_str!("languages/events.py"))?;
+    let tests = format!("{WORKSPACE}/tests/tests/it/languages/package_test.py");
     // Type-check the drivers against the package, and lint the sources.
     let tool = |arguments: &[&str]| -> Result<()> {
         let mut check = project.command("python3")?;
@@ -206,12 +213,21 @@ fn python_passes_shared_cases() -> Result<()> {
     let config = sources.join("pyproject.toml");
     let (sources, config) = (sources.to_string_lossy(), config.to_string_lossy());
     let package = format!("{sources}/src/cairn_game");
-    tool(&["mypy", "--strict", "--cache-dir=/dev/null", "driver.py", "events.py", &package])?;
+    tool(&[
+        "mypy",
+        "--strict",
+        "--cache-dir=/dev/null",
+        "driver.py",
+        "events.py",
+        &tests,
+        &package,
+    ])?;
     for subcommand in [&["check"][..], &["format", "--check"]] {
-        let files = ["driver.py", "content.py", "events.py", &sources];
+        let files = ["driver.py", "content.py", "events.py", &tests, &sources];
         let ruff = [&["ruff"], subcommand, &["--no-cache", "--config", &config], &files];
         tool(&ruff.concat())?;
     }
+    run(project.command("python3")?.env("PYTHONPATH", &site).arg(&tests))?;
     events::check_wrapper(&project, &|| {
         let mut driver = project.command("python3")?;
         driver.env("PYTHONPATH", &site).arg("events.py");
@@ -229,8 +245,12 @@ fn python_passes_shared_cases() -> Result<()> {
         ("recover interrupt", true),
         ("recover finish", true),
         ("recover with", true),
+        ("recover match", true),
+        ("fork 0", true),
+        ("fork 1", false),
     ];
-    exits::check_cases(&project, &driver, &exit_cases)
+    exits::check_cases(&project, &driver, &exit_cases)?;
+    pins::check(&project, driver()?)
 }
 
 /// Runs `go` offline in the project.
@@ -301,6 +321,7 @@ fn typescript_passes_shared_cases() -> Result<()> {
     project.write("driver.ts", include_str!("languages/driver.ts"))?;
     project.write("events.ts", include_str!("languages/events.ts"))?;
     project.write("events.test.ts", include_str!("languages/events.test.ts"))?;
+    project.write("rules.test.ts", include_str!("languages/rules.test.ts"))?;
     let compiler = tools("node-package").join("node_modules");
     let mut compile = project.command(node())?;
     compile
@@ -309,7 +330,7 @@ fn typescript_passes_shared_cases() -> Result<()> {
         .args(["--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess", "--types", "node"])
         .args(["--target", "es2022", "--module", "node16", "--typeRoots"])
         .arg(compiler.join("@types"));
-    run(compile.args(["driver.ts", "events.ts", "events.test.ts"]))?;
+    run(compile.args(["driver.ts", "events.ts", "events.test.ts", "rules.test.ts"]))?;
     let script = |file: &str| -> Result<Command> {
         let mut command = project.command(node())?;
         command.arg(file);
@@ -318,6 +339,7 @@ fn typescript_passes_shared_cases() -> Result<()> {
     project.run_cases(&|| script("driver.js"))?;
     let exit_cases = [("fail slowly", false), ("outlive rules", true)];
     exits::check_cases(&project, &|| script("driver.js"), &exit_cases)?;
+    run(&mut script("rules.test.js")?)?;
     run(&mut script("events.test.js")?)?;
     events::check(&|| script("events.js"))?;
     events::check_discovery(&|| script("events.js"))
@@ -332,7 +354,7 @@ fn typescript_passes_eslint() -> Result<()> {
     let mut lint = Command::new(node());
     lint.current_dir(WORKSPACE).arg(tools("eslint").join("node_modules/eslint/bin/eslint.js"));
     lint.args(["--max-warnings=0", "--config"]).arg(config);
-    run(lint.args(["sdk/node/src", "tests/tests/it/languages/events*.ts"])).map(drop)
+    run(lint.args(["sdk/node/src", "tests/tests/it/languages/{events,rules}*.ts"])).map(drop)
 }
 
 fn node() -> OsString {

@@ -204,6 +204,8 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         "src/cairn_game/_content.py",
         "src/cairn_game/_error.py",
         "src/cairn_game/_events_native.py",
+        "src/cairn_game/_fork.py",
+        "src/cairn_game/_inputs.py",
         "src/cairn_game/_native.py",
         "src/cairn_game/_values.py",
         "src/cairn_game/events.py",

@@ -15,16 +15,19 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
-from . import _native
+from . import _fork, _native
 from ._content import Cell, Content, Row, Table
 from ._error import RulesError
 from ._error import check as _check
+from ._inputs import default_seed as _default_seed
+from ._inputs import player_id
 from ._native import Agent, Kind, Status
 from ._native import decode as _text
 from ._values import EPOCH, MILLISECOND, Plain, Value
 
 if TYPE_CHECKING:
     from types import TracebackType
+    from uuid import UUID
 
 __version__ = "0.5.1"
 __all__ = [
@@ -45,6 +48,7 @@ __all__ = [
     "Status",
     "Table",
     "Value",
+    "player_id",
 ]
 
 Misses = dict[tuple[str, str], int]
@@ -186,11 +190,29 @@ class Rules:
         rules apply until an agent activates a version.
         """
         texts = (state, channel, zone, shard, bundle)
+        handle = _native.Handle()
+        encoded = [None if text is None else text.encode() for text in texts]
+        _check(_native.library.cairn_open(*encoded, _native.byref(handle)))
+        self._adopt(handle, is_pinned=False)
+
+    def _adopt(self, handle: _native.Handle, *, is_pinned: bool) -> None:
         # Held until an answer is copied: the next call writes the next one there.
         self._lock = _threading.Lock()
-        self._handle = _native.Handle()
-        encoded = [None if text is None else text.encode() for text in texts]
-        _check(_native.library.cairn_open(*encoded, _native.byref(self._handle)))
+        self._handle, self._is_pinned = handle, is_pinned
+        _fork.rules[id(self)] = self
+
+    def pinned(self) -> Rules:
+        """Return rules that stay on the version in effect, for one match.
+
+        Their :meth:`tick` applies only kill switches. Closing them reports neither an exit nor a
+        crash.
+        """
+        handle = _native.Handle()
+        with self._lock:
+            _check(_native.library.cairn_open_pinned(self._handle, _native.byref(handle)))
+        pinned = Rules.__new__(Rules)
+        pinned._adopt(handle, is_pinned=True)
+        return pinned
 
     def finish(self) -> None:
         """Close the handle and report an orderly exit, even while an error is being handled.
@@ -214,11 +236,15 @@ class Rules:
         main = _threading.main_thread()
         is_exiting = _threading.get_ident() == main.ident and not main.is_alive()
         with self._lock:
-            if failed or is_exiting:
-                _native.library.cairn_release(self._handle, failed)
-            else:
-                _native.library.cairn_close(self._handle)
-            self._handle = _native.Handle()
+            self._free(orderly=not (failed or is_exiting), failed=failed)
+
+    def _free(self, *, orderly: bool, failed: bool) -> None:
+        handle, self._handle = self._handle, _native.Handle()
+        if orderly:
+            _native.library.cairn_close(handle)
+        else:
+            # A server may survive an error that ends one match.
+            _native.library.cairn_release(handle, failed and not self._is_pinned)
 
     def __enter__(self) -> Rules:
         """Close it when the block ends."""
@@ -236,8 +262,7 @@ class Rules:
     def __del__(self) -> None:
         """Close the handle if it is still open, without reporting an orderly exit."""
         if getattr(self, "_handle", None):
-            _native.library.cairn_release(self._handle, False)
-            self._handle = _native.Handle()
+            self._free(orderly=False, failed=False)
 
     def idle(self) -> None:
         """Declare that the game stops ticking on purpose, until the next :meth:`tick`."""
@@ -309,8 +334,8 @@ class Rules:
         fields: Mapping[str, Plain] | None = None,
         *,
         now_ms: int | None = None,
-        seed: int = 0,
-        player: int = 0,
+        seed: int | None = None,
+        player: int | UUID | str = 0,
         rates: Mapping[str, int] | None = None,
         active: Mapping[str, bool] | None = None,
         misses: Mapping[tuple[str, str], int] | None = None,
@@ -319,7 +344,10 @@ class Rules:
 
         Every field of the trigger is required. Unless they are given, timers follow their schedules
         at ``now_ms`` (default: the system clock) and counters are 0.
+
+        ``seed`` determines every draw. Omitting it means 0, and warns once per process.
         """
+        seed = _default_seed() if seed is None else seed
         lent, count = _lend(misses)
         answer, call = _native.Answer(), _native.library.cairn_decide
         with self._lock:
@@ -332,18 +360,19 @@ class Rules:
         table: str,
         count: int = 1,
         *,
-        seed: int = 0,
+        seed: int | None = None,
         misses: Mapping[tuple[str, str], int] | None = None,
         on: str | None = None,
         fields: Mapping[str, Plain] | None = None,
-        player: int = 0,
+        player: int | UUID | str = 0,
         now_ms: int | None = None,
     ) -> Answer:
         """Roll a loot table, by its game id or its name in the rules.
 
         Conditional entries are evaluated against the trigger ``on`` and its fields. Without ``on``
-        they are excluded.
+        they are excluded. ``seed`` and ``player`` are as for :meth:`eval`.
         """
+        seed = _default_seed() if seed is None else seed
         lent, given = _lend(misses)
         answer = _native.Answer()
         library, name, into = _native.library, table.encode(), _native.byref(answer)
@@ -362,13 +391,13 @@ class Rules:
         fields: Mapping[str, Plain],
         now_ms: int | None,
         seed: int,
-        player: int,
+        player: int | UUID | str,
         rates: Mapping[str, int],
         active: Mapping[str, bool],
     ) -> None:
         library, handle = _native.library, self._handle
         now = _time.time_ns() // 1_000_000 if now_ms is None else now_ms
-        _check(library.cairn_begin(handle, on.encode(), now, seed, player))
+        _check(library.cairn_begin(handle, on.encode(), now, seed, player_id(player)))
         for name, value in fields.items():
             _check(library.cairn_set_text(handle, name.encode(), _plain(value).encode()))
         for name, count in rates.items():

@@ -259,6 +259,7 @@ def _load() -> CDLL:
     text, kept = c_char_p, (POINTER(Misses), c_size_t)
     functions = {
         "cairn_open": (text, text, text, text, text, POINTER(Handle)),
+        "cairn_open_pinned": (Handle, POINTER(Handle)),
         "cairn_tick": (Handle, POINTER(c_bool)),
         "cairn_idle": (Handle,),
         "cairn_signal": (Handle, c_bool, text),

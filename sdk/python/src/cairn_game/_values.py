@@ -15,9 +15,9 @@ EPOCH = _dt.datetime(1970, 1, 1, tzinfo=_dt.timezone.utc)
 MILLISECOND = _dt.timedelta(milliseconds=1)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False)
 class Value:
-    """A parameter, or a value of an outcome."""
+    """A parameter, or a value of an outcome. Truth, equality and hash are those of ``value``."""
 
     name: str
     kind: Kind
@@ -38,3 +38,22 @@ class Value:
         if self.kind is Kind.INSTANT:
             return EPOCH + self.raw * MILLISECOND
         return self.text if self.kind in (Kind.ENUM, Kind.SYMBOL) else self.raw
+
+    def _key(self) -> object:
+        try:
+            return self.value
+        except OverflowError:
+            # Python's durations and dates have a smaller range than 64 bits of milliseconds.
+            return self.kind, self.raw
+
+    def __bool__(self) -> bool:
+        """Return False for false, zero and an empty symbol."""
+        return bool(self._key())
+
+    def __eq__(self, other: object) -> bool:
+        """Compare with a Python value or another ``Value``. Names are ignored."""
+        return self._key() == (other._key() if isinstance(other, Value) else other)
+
+    def __hash__(self) -> int:
+        """Hash like the Python value."""
+        return hash(self._key())

@@ -18,6 +18,7 @@ from functools import cached_property
 from typing import Any, Generic, Literal, TypeVar
 
 from . import _events_native as native
+from . import _fork
 from ._events_native import EventsError, check, encode, millis, unsigned
 from ._native import Handle, Status, byref, decode, library
 
@@ -117,6 +118,7 @@ class _Client(abc.ABC, Generic[_Item]):
         # Held until a result is copied, because the next poll frees it.
         self._polling = threading.Lock()
         self._finalizer = weakref.finalize(self, self._handle.close, millis(_CLOSE_TIMEOUT))
+        _fork.clients[id(self)] = self
 
     @abc.abstractmethod
     def _next(self, handle: Handle, wait_ms: int) -> _Item | None: ...
@@ -126,12 +128,13 @@ class _Client(abc.ABC, Generic[_Item]):
         deadline = time.monotonic() + timeout
         while True:
             item, wait_ms = None, millis(min(timeout, _WAIT_SLICE))
-            if self._polling.acquire(timeout=wait_ms / 1000):
-                try:
-                    with self._handle.borrow() as handle:
+            # Borrowing fails after a fork, where the lock may never be released.
+            with self._handle.borrow() as handle:
+                if self._polling.acquire(timeout=wait_ms / 1000):
+                    try:
                         item = self._next(handle, wait_ms)
-                finally:
-                    self._polling.release()
+                    finally:
+                        self._polling.release()
             timeout = deadline - time.monotonic()
             if item is not None or timeout <= 0:
                 return item
@@ -156,7 +159,7 @@ class _Client(abc.ABC, Generic[_Item]):
         return Health(health.pending, health.problem.decode() or None)
 
     def close(self, timeout: float = _CLOSE_TIMEOUT) -> None:
-        """Flush, and close even if that fails. This also happens when the interpreter exits."""
+        """Flush, and close even if that fails. This also happens when the process exits."""
         timeout_ms = millis(timeout)
         if self._finalizer.detach():
             self._handle.close(timeout_ms)

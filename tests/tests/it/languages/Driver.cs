@@ -70,6 +70,7 @@ public static class Driver
 
     private static string Answer(Rules rules, string kind, string what, IDictionary<string, string> words, IList<Miss> misses)
     {
+        if (kind == "tick") return rules.Tick() ? "changed" : "unchanged";
         if (kind == "idle")
         {
             rules.Idle();
@@ -127,6 +128,12 @@ public static class Driver
                 string[] scope = place.Split('/');
                 places[place] = rules = new Rules(arguments[0], arguments[1], scope[0], scope[1]);
                 if (rules.SchemaHash != Schema.Hash) return 3;
+            }
+            if (all[0] == "pin")
+            {
+                places[all[1]] = rules.Pinned();
+                Console.WriteLine("pinned");
+                continue;
             }
             if (all[0] == "fail")
             {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
-use super::{Project, events, run, shared_rules, starter_rules, tools};
+use super::{Project, events, pins, run, shared_rules, starter_rules, tools};
 
 const NO_FEEDS: &str = "<configuration><packageSources><clear/></packageSources></configuration>";
 
@@ -46,5 +46,6 @@ fn dotnet_passes_the_manual_the_shared_cases_and_events() -> Result<()> {
         anyhow::Ok(driver)
     };
     events::check_wrapper(&project, &|| driver("EventsDriver"))?;
-    project.run_cases(&|| driver("Driver"))
+    project.run_cases(&|| driver("Driver"))?;
+    pins::check(&project, driver("Driver")?)
 }

@@ -106,6 +106,7 @@ static bool begin(cairn::Rules& rules, const std::string& on, const Words& words
 
 static std::string answer(cairn::Rules& rules, const std::string& kind, const std::string& what, const Words& words,
                           cairn::Misses& misses) {
+    if (kind == "tick") return rules.tick() ? "changed" : "unchanged";
     if (kind == "idle") return rules.idle() ? "idle" : "refused";
     if (kind == "fail") {
         static cairn::Rules until_exit;
@@ -165,6 +166,11 @@ int main(int count, char** arguments) {
         if (!live || cairn::Text(live->schema) != cairn::cases::schema) return 3;
         const auto params = cairn::cases::Params(rules.params(cairn::cases::typed_params));
         if (!params.coins() || *params.coins() != rules.param("coins")->raw) return 4;
+        if (kind == "pin") {
+            places[what] = rules.pinned();
+            std::cout << (places[what].is_open() ? "pinned" : "refused") << std::endl;
+            continue;
+        }
         std::cout << answer(rules, kind, what, words, misses) << std::endl;
     }
     for (auto& place : places) place.second.close();

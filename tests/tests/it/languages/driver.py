@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import datetime as dt
+import os
 import sys
 from decimal import Decimal
 
@@ -119,6 +121,9 @@ def fail(rules: Rules, how: str) -> None:
 
 def recover(rules: Rules, how: str) -> None:
     """End normally, and close the rules in an exception handler."""
+    if how == "match":
+        with contextlib.suppress(EOFError), rules.pinned():
+            raise EOFError
     try:
         raise KeyboardInterrupt if how == "interrupt" else EOFError
     except KeyboardInterrupt:
@@ -130,6 +135,20 @@ def recover(rules: Rules, how: str) -> None:
             with rules:
                 rules.tick()
     sys.exit(0)
+
+
+def fork(rules: Rules, status: str) -> None:
+    """End after a worker that uses the inherited rules and does not close them."""
+    reading, writing = os.pipe()
+    if os.fork() == 0:
+        # The test reads the last connection, so the parent reports first.
+        os.read(reading, 1)
+        rules.tick()
+        answer(rules, "param", "nobody", {}, {})
+        os._exit(int(status))
+    rules.close()
+    os.write(writing, b".")
+    sys.exit(os.waitstatus_to_exitcode(os.wait()[1]))
 
 
 def main() -> None:
@@ -151,10 +170,15 @@ def main() -> None:
         if kind == "idle":
             places[place].idle()
             continue
-        if kind == "recover":
-            recover(places[place], what)
-        if kind == "fail":
-            fail(places[place], what)
+        if kind == "tick":
+            print("changed" if places[place].tick() else "unchanged", flush=True)
+            continue
+        if kind == "pin":
+            places[what] = places[place].pinned()
+            print("pinned", flush=True)
+            continue
+        if end := {"recover": recover, "fail": fail, "fork": fork}.get(kind):
+            end(places[place], what)
         try:
             print(answer(places[place], kind, what, words, misses), flush=True)
         except RulesError:

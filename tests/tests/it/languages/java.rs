@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
-use super::{Project, cases, events, run, shared_rules, starter_rules, tools};
+use super::{Project, cases, events, pins, run, shared_rules, starter_rules, tools};
 
 const JAR: &str = concat!("cairn-game-", env!("CARGO_PKG_VERSION"), ".jar");
 /// Short-lived JVMs use less CPU without the optimizing compiler.
@@ -41,6 +41,7 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
     let as_module =
         ["-p", JAR, "--add-modules=cairn.game", "--enable-native-access=cairn.game", "Safety"];
     run(java(&as_module)?.arg(project.ready_field("/channel")?))?;
+    run(&mut java(&["-XX:SoftRefLRUPolicyMSPerMB=0", "Reload"])?)?;
     for property in ["-Dos.arch=riscv64", "-Dcairn.library=missing.so"] {
         let errors = String::from_utf8(java(&[property, "Events", "publish"])?.output()?.stderr)?;
         ensure!(
@@ -49,6 +50,7 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
         );
     }
     project.run_cases(&|| java(&["Driver"]))?;
+    pins::check(&project, java(&["Driver"])?)?;
     ensure!(temporary.read_dir()?.count() == 0, "the extracted library was left behind");
     events::check(&|| java(&["Events"]))?;
 

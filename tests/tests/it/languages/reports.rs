@@ -1,31 +1,25 @@
 //! Every SDK reports its evaluations, errors, name and version, and can fail a canary.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use cairn_harness::http;
 use serde_json::{Value, json};
 
+use super::dialogue::Dialogue;
 use super::{Project, cases};
 use crate::BINARY;
 use crate::control::fixture::eventually;
 
-pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
+pub(super) fn check(project: &Project, driver: Command) -> Result<()> {
     let (api, channel) = (start_canary(project, "10m")?, project.ready_field("/channel")?);
 
-    driver.args([project.ready_field("/nodes/0/state")?, channel]);
-    let mut game = driver.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-    let mut requests = game.stdin.take().context("no input")?;
-    let mut responses = BufReader::new(game.stdout.take().context("no output")?).lines();
-    let mut send = |line: &str| {
-        writeln!(requests, "{line}")?;
-        anyhow::Ok(responses.next().context("the driver has exited")??)
-    };
+    let mut game = Dialogue::start(project, driver)?;
     ensure!(
-        send("eval login now=1795208399999 seed=2 player=14 rate.logins=5")?.starts_with("fired=")
+        game.send("eval login now=1795208399999 seed=2 player=14 rate.logins=5")?
+            .starts_with("fired=")
     );
-    ensure!(send("eval nobody now=1 seed=1 player=1")? == "refused");
+    ensure!(game.send("eval nobody now=1 seed=1 player=1")? == "refused");
     let get = async |path: &str| http::send(api, "GET", path, &[], "").await?.ok();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(eventually(async || {
@@ -44,9 +38,8 @@ pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
         Ok(())
     }))?;
 
-    ensure!(send("signal chests_are_empty")? == "signalled");
-    drop(requests);
-    ensure!(game.wait()?.success());
+    ensure!(game.send("signal chests_are_empty")? == "signalled");
+    game.finish()?;
     expect_rollback(project, "chests_are_empty")
 }
 

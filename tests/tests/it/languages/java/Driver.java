@@ -95,6 +95,8 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
         switch (kind) {
             case "eval":
                 return eval();
+            case "tick":
+                return rules.tick() ? "changed" : "unchanged";
             case "idle":
                 rules.idle();
                 return "idle";
@@ -142,6 +144,11 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
                 var options = new Rules.Options().zone(at.split("/", 2)[0]).shard(at.split("/", 2)[1]);
                 return Rules.open(Path.of(arguments[0]), arguments[1], options);
             });
+            if (all[0].equals("pin")) {
+                scopes.put(all[1], rules.pinned());
+                System.out.println("pinned");
+                return;
+            }
             try {
                 System.out.println(new Driver(rules, all[1], words, misses).answer(all[0]));
             } catch (CairnException _) {

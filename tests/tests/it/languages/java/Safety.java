@@ -13,6 +13,7 @@ import cairn.game.Rules;
 import cairn.game.Status;
 import cairn.game.Table;
 import cairn.generated.Cases;
+import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
@@ -81,6 +82,29 @@ final class Safety {
             fails(Status.REFUSED, "101, expected 1 to 100", () -> new Cases.BossKillContext().setLevel(101));
             rules.begin("boss_kill", 0, -1, new UUID(1, 2)).set("first", true).set("zone", "crypt");
             fails(Status.REFUSED, "moon", () -> rules.set("zone", "moon"));
+        }
+    }
+
+    private static void typedGetters(String channel) {
+        try (Rules rules = Rules.open(GAMES, channel); Content content = rules.pin()) {
+            Instant newYear = Instant.parse("2026-01-01T00:00:00Z");
+            equal(true, rules.param("open").flag());
+            equal(100L, rules.param("coins").integer());
+            equal(new BigDecimal("1.250000"), rules.param("bonus").decimal());
+            equal(Duration.ofSeconds(90), rules.param("cooldown").duration());
+            equal(newYear, rules.param("opened").instant());
+            fails(Status.REFUSED, "`bonus` is DECIMAL, expected an integer", rules.param("bonus")::integer);
+
+            var greeting = rules.begin("login", 0, 0, 0).rate("logins", 3).decide().outcomes().getFirst();
+            equal(3L, greeting.value("logins").integer());
+            fails(Status.REFUSED, "`greeting` has no `coins`", () -> greeting.value("coins"));
+
+            Row sword = content.table("weapons").row("sword").orElseThrow();
+            equal(12L, sword.cell("damage").integer());
+            equal(new BigDecimal("1.500000"), sword.cell("weight").decimal());
+            equal(Duration.ofSeconds(1), sword.cell("reload").duration());
+            equal(newYear, sword.cell("added").instant());
+            fails(Status.REFUSED, "INT, expected a decimal", sword.cell("damage")::decimal);
         }
     }
 
@@ -194,6 +218,7 @@ final class Safety {
 
     public static void main(String[] arguments) throws Exception {
         inputs(arguments[0]);
+        typedGetters(arguments[0]);
         tickFollowsTheAgent(arguments[0]);
         closeDuringACall(arguments[0]);
         closeWhileThreadsRead(arguments[0]);

@@ -9,6 +9,9 @@ import java.lang.foreign.FunctionDescriptor;
 import java.lang.foreign.Linker;
 import java.lang.foreign.MemorySegment;
 import java.lang.invoke.MethodHandle;
+import java.math.BigDecimal;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -87,6 +90,30 @@ public final class Cell {
     public boolean flag() {
         require(kind == Kind.BOOL, "a bool");
         return raw != 0;
+    }
+
+    /** Returns an integer. */
+    public long integer() {
+        require(kind == Kind.INT, "an integer");
+        return raw;
+    }
+
+    /** Returns a decimal, exactly. */
+    public BigDecimal decimal() {
+        require(kind == Kind.DECIMAL, "a decimal");
+        return BigDecimal.valueOf(raw, 6);
+    }
+
+    /** Returns a duration. */
+    public Duration duration() {
+        require(kind == Kind.DURATION, "a duration");
+        return Duration.ofMillis(raw);
+    }
+
+    /** Returns an instant. */
+    public Instant instant() {
+        require(kind == Kind.INSTANT, "an instant");
+        return Instant.ofEpochMilli(raw);
     }
 
     /** Returns the text, the symbol, or the name of the enum value. */

@@ -5,7 +5,6 @@ import static java.lang.foreign.ValueLayout.ADDRESS;
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.invoke.MethodHandle;
-import java.lang.ref.Cleaner;
 import java.lang.ref.Reference;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -26,12 +25,11 @@ final class Handle {
         int apply(MemorySegment pointer, Arena arena) throws Throwable;
     }
 
-    private static final Cleaner CLEANER = Cleaner.create();
     private static final int CLOSED = Integer.MIN_VALUE;
 
     private final String name;
     private final MemorySegment pointer;
-    private final Runnable free;
+    private final Destructor free;
     /** The number of running calls, and the bit {@link #CLOSED}. */
     private final AtomicInteger state = new AtomicInteger();
     private final AtomicBoolean busy = new AtomicBoolean();
@@ -46,19 +44,7 @@ final class Handle {
         } catch (Throwable thrown) {
             throw Native.unchecked(thrown);
         }
-        Runnable destroy = new Destroy(destructor, pointer);
-        free = collect ? CLEANER.register(this, destroy)::clean : destroy;
-    }
-
-    private record Destroy(MethodHandle destructor, MemorySegment pointer) implements Runnable {
-        @Override
-        public void run() {
-            try {
-                destructor.invoke(pointer);
-            } catch (Throwable thrown) {
-                throw Native.unchecked(thrown);
-            }
-        }
+        free = new Destructor(destructor, pointer, collect);
     }
 
     /** Runs a call that may overlap others. */

@@ -2,12 +2,15 @@ package cairn.game;
 
 import java.io.IOException;
 import java.io.InputStream;
+import java.io.OutputStream;
 import java.lang.foreign.Arena;
 import java.lang.foreign.SymbolLookup;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.zip.CRC32;
+import java.util.zip.CheckedInputStream;
 
 /** Loads the native library: the file in the system property {@code cairn.library}, or the one in the jar. */
 @SuppressWarnings("restricted")
@@ -21,7 +24,7 @@ final class Library {
     static SymbolLookup load() {
         String named = System.getProperty("cairn.library");
         try {
-            return named == null ? extract() : SymbolLookup.libraryLookup(Path.of(named), Arena.global());
+            return named == null ? loadShared() : SymbolLookup.libraryLookup(Path.of(named), Arena.global());
         } catch (IOException | IllegalArgumentException cause) {
             String hint = named == null
                     ? "java.io.tmpdir must be writable and allow execution, and Linux needs glibc 2.28 or later;"
@@ -33,24 +36,58 @@ final class Library {
         }
     }
 
-    private static SymbolLookup extract() throws IOException {
-        // A relative name still resolves after a plugin's build has relocated this package.
-        try (InputStream library = Library.class.getResourceAsStream(platform() + "/native/" + FILE)) {
-            if (library == null) {
-                throw new UnsatisfiedLinkError("this Cairn jar has no library for " + platform()
-                        + ": use a jar for that platform, or pass -Dcairn.library=FILE");
+    /**
+     * Loads each build of the library once per JVM, however often a plugin is reloaded. Class loaders share no
+     * static fields, so a system property has the name of the loaded copy.
+     */
+    private static SymbolLookup loadShared() throws IOException {
+        // With the process id, a child JVM that is given these properties ignores this one.
+        String property = "cairn.library.loaded." + ProcessHandle.current().pid() + "." + fingerprint();
+        synchronized (property.intern()) {
+            String loaded = System.getProperty(property);
+            if (loaded != null) {
+                try {
+                    // By name, not by Path: the system finds a loaded library although its file is deleted.
+                    return SymbolLookup.libraryLookup(loaded, Arena.global());
+                } catch (IllegalArgumentException _) {
+                    // A system that does not gets another copy.
+                }
             }
-            Path file = Files.createTempFile(PREFIX, FILE);
-            try {
-                // Files.copy would replace the file, and lose its owner-only permissions.
-                try (var output = Files.newOutputStream(file)) {
-                    library.transferTo(output);
-                }
-                return SymbolLookup.libraryLookup(file, Arena.global());
-            } finally {
-                if (!file.toFile().delete()) {
-                    deleteOldCopies(file.getParent());
-                }
+            return extract(property);
+        }
+    }
+
+    private static InputStream resource() {
+        // A relative name still resolves after a plugin's build has relocated this package.
+        InputStream library = Library.class.getResourceAsStream(platform() + "/native/" + FILE);
+        if (library == null) {
+            throw new UnsatisfiedLinkError("this Cairn jar has no library for " + platform()
+                    + ": use a jar for that platform, or pass -Dcairn.library=FILE");
+        }
+        return library;
+    }
+
+    private static String fingerprint() throws IOException {
+        try (var library = new CheckedInputStream(resource(), new CRC32())) {
+            long bytes = library.transferTo(OutputStream.nullOutputStream());
+            return bytes + "-" + library.getChecksum().getValue();
+        }
+    }
+
+    private static SymbolLookup extract(String property) throws IOException {
+        Path file = Files.createTempFile(PREFIX, FILE);
+        try {
+            // Files.copy would replace the file, and lose its owner-only permissions.
+            try (InputStream library = resource(); OutputStream output = Files.newOutputStream(file)) {
+                library.transferTo(output);
+            }
+            String name = file.toRealPath().toString();
+            SymbolLookup lookup = SymbolLookup.libraryLookup(name, Arena.global());
+            System.setProperty(property, name);
+            return lookup;
+        } finally {
+            if (!file.toFile().delete()) {
+                deleteOldCopies(file.getParent());
             }
         }
     }

@@ -18,6 +18,17 @@ import java.util.OptionalLong;
 public record Outcome(String rule, String label, boolean broadcast, List<Value> values, List<Drop> drops) {
     static final int BYTES = 72;
 
+    /** Returns the value with this name, or throws {@link CairnException}. */
+    public Value value(String name) {
+        for (Value value : values) {
+            if (value.name().equals(name)) {
+                return value;
+            }
+        }
+        List<String> names = values.stream().map(Value::name).toList();
+        throw CairnException.refused("the outcome `" + label + "` has no `" + name + "`; its values are " + names);
+    }
+
     /** Returns the raw value with this name. */
     public OptionalLong raw(String name) {
         for (Value value : values) {

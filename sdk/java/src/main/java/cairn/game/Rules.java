@@ -29,6 +29,7 @@ public final class Rules implements AutoCloseable {
     private static final class C {
         static final MethodHandle OPEN =
                 Native.function("cairn_open", ADDRESS, ADDRESS, ADDRESS, ADDRESS, ADDRESS, ADDRESS);
+        static final MethodHandle OPEN_PINNED = Native.function("cairn_open_pinned", ADDRESS, ADDRESS);
         static final MethodHandle CLOSE = Native.link("cairn_close", FunctionDescriptor.ofVoid(ADDRESS));
         static final MethodHandle RELEASE = MethodHandles.insertArguments(
                 Native.link("cairn_release", FunctionDescriptor.ofVoid(ADDRESS, JAVA_BOOLEAN)), 1, false);
@@ -83,11 +84,12 @@ public final class Rules implements AutoCloseable {
 
     private final Handle handle;
     /** One flag, shared with the destructor, which must not refer to this object. */
-    private final boolean[] finished;
+    private final boolean[] finished = {false};
 
-    private Rules(boolean[] finished, Handle handle) {
-        this.finished = finished;
-        this.handle = handle;
+    private Rules(Handle.Command open) {
+        MethodHandle isFinished =
+                MethodHandles.insertArguments(MethodHandles.arrayElementGetter(boolean[].class), 0, finished, 0);
+        handle = new Handle("Rules", MethodHandles.guardWithTest(isFinished, C.CLOSE, C.RELEASE), true, open);
     }
 
     /** Opens the channel {@code RULESET/NAME} in an agent's games directory. A version must be live. */
@@ -97,17 +99,21 @@ public final class Rules implements AutoCloseable {
 
     /** Opens a channel for a zone or shard, or with a fallback bundle. */
     public static Rules open(Path games, String channel, Options options) {
-        boolean[] finished = {false};
-        MethodHandle isFinished =
-                MethodHandles.insertArguments(MethodHandles.arrayElementGetter(boolean[].class), 0, finished, 0);
-        MethodHandle destructor = MethodHandles.guardWithTest(isFinished, C.CLOSE, C.RELEASE);
-        return new Rules(finished, new Handle("Rules", destructor, true, (out, arena) -> (int) C.OPEN.invokeExact(
+        return new Rules((out, arena) -> (int) C.OPEN.invokeExact(
                 Native.string(arena, games.toString()),
                 Native.string(arena, channel),
                 Native.string(arena, options.zone),
                 Native.string(arena, options.shard),
                 Native.string(arena, options.bundle),
-                out)));
+                out));
+    }
+
+    /**
+     * Returns rules that stay on the version in effect, for one match. Their {@link #tick} applies only kill
+     * switches. Closing them reports neither an exit nor a crash.
+     */
+    public Rules pinned() {
+        return handle.exclusive((rules, _) -> new Rules((out, _) -> (int) C.OPEN_PINNED.invokeExact(rules, out)));
     }
 
     /** Returns the player id of a UUID, as the HTTP API derives it: the XOR of its halves. */
