@@ -55,9 +55,16 @@ pub struct Proposal {
     pub expected: u64,
     /// See [`crate::authority::is_scoped`].
     pub is_scoped: bool,
-    /// A description of the version's content, if agents before 0.5 would reject it. Relevant only while
-    /// [`ChannelView::without_content_support`] is not empty.
-    pub needs_0_5: Option<&'static str>,
+    /// The version's newest feature. Relevant only while [`ChannelView::before_0_6`] is not empty.
+    pub needs: Option<Needs>,
+}
+
+/// A feature of a version that older agents reject.
+#[derive(Clone, Copy, Debug)]
+pub enum Needs {
+    /// Content that needs 0.5, with its description.
+    Content(&'static str),
+    Templates,
 }
 
 /// The reason for rejecting a proposal. The channel is unchanged.
@@ -150,8 +157,8 @@ impl ChannelView {
         self.check_generation(&directive, proposal.expected, order(base).0)?;
         self.check_fleet(&directive, proposal.is_scoped)?;
         self.check_content(&directive, base)?;
-        if let Some(feature) = proposal.needs_0_5 {
-            self.check_readers(&directive, base, feature)?;
+        if let Some(needs) = proposal.needs {
+            self.check_readers(&directive, base, needs)?;
         }
         let base = predecessor(&directive, base, self.revoked && stored.is_none())?;
         let record = ChannelRecord::following(base, proposal.signed.clone());
@@ -252,7 +259,7 @@ impl ChannelView {
         &self,
         directive: &Directive,
         base: Option<&ChannelRecord>,
-        feature: &'static str,
+        needs: Needs,
     ) -> Result<(), Refusal> {
         let versions = base.map(ChannelRecord::versions).unwrap_or_default();
         let is_release = match versions.iter().position(|one| one.digest == directive.target.digest)
@@ -262,14 +269,14 @@ impl ChannelView {
             // A bridge rolls back by naming an earlier version.
             _ => directive.writer != BRIDGE || !self.is_rollback(directive, base),
         };
-        if !is_release || self.without_content_support.is_empty() {
+        let (feature, release, nodes) = match needs {
+            Needs::Content(feature) => (feature, "0.5", &self.without_content_support),
+            Needs::Templates => ("a version with templates", "0.6", &self.before_0_6),
+        };
+        if !is_release || nodes.is_empty() {
             return Ok(());
         }
-        Err(Refusal::Outdated {
-            feature,
-            release: "0.5",
-            nodes: self.without_content_support.clone(),
-        })
+        Err(Refusal::Outdated { feature, release, nodes: nodes.clone() })
     }
 
     fn check_fleet(&self, directive: &Directive, is_scoped: bool) -> Result<(), Refusal> {
@@ -414,7 +421,11 @@ mod tests {
             ..ChannelView::default()
         };
         let check = |known: &ChannelView, version, writer| {
-            known.check_readers(&change(Some(&record), version, writer).0, Some(&record), "content")
+            known.check_readers(
+                &change(Some(&record), version, writer).0,
+                Some(&record),
+                Needs::Content("content"),
+            )
         };
         for (version, writer) in [(3, ROLLOUT), (3, BRIDGE), (1, ROLLOUT)] {
             let refusal = check(&known, version, writer).unwrap_err().to_string();
@@ -424,6 +435,19 @@ mod tests {
         for (version, writer) in [(1, ROLLBACK), (3, ROLLBACK), (1, BRIDGE), (2, "cli freeze")] {
             assert_eq!(check(&known, version, writer), Ok(()), "{version} by {writer}");
         }
+    }
+
+    #[test]
+    fn nodes_before_0_6_block_template_release_but_not_rollback() {
+        let (_, record) = change(None, 1, ROLLOUT);
+        let known = ChannelView { before_0_6: vec!["old-1".to_owned()], ..ChannelView::default() };
+        let check = |writer, needs| {
+            known.check_readers(&change(Some(&record), 2, writer).0, Some(&record), needs)
+        };
+        let refusal = check(ROLLOUT, Needs::Templates).unwrap_err().to_string();
+        assert!(refusal.ends_with("0.6 on every agent; not upgraded yet: old-1"), "{refusal}");
+        assert_eq!(check(ROLLBACK, Needs::Templates), Ok(()));
+        assert_eq!(check(ROLLOUT, Needs::Content("content")), Ok(()));
     }
 
     #[test]

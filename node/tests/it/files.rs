@@ -129,3 +129,40 @@ fn watch_covers_files_and_schemas_outside_the_rule_directory() {
         watcher.until_stderr(expected);
     }
 }
+
+#[test]
+fn templates_are_checked_marked_and_planned() {
+    let home = project();
+    let dir = home.path();
+    let write = |path: &str, text: &str| fs::write(dir.join(path), text).unwrap();
+    let language = |name: &str| {
+        run(dir, &format!("build lobby --out {name}"), 0);
+        Upload::decode(&fs::read(dir.join(name)).unwrap()).unwrap().manifest.language
+    };
+    let rules = fs::read_to_string(dir.join("lobby/files.rules.hcl")).unwrap()
+        + "param \"pvp\" {\ntype = bool\ndefault = true\n}\n"
+        + "param \"maps\" {\ntype = list(text)\ndefault = [\"a\"]\n}\n";
+    let mark = |list: &str| {
+        let marked = format!("files \"config\" {{\ntemplates = [{list}]");
+        write("lobby/files.rules.hcl", &rules.replace("files \"config\" {", &marked));
+    };
+    write("config/a.yaml", "a: ${param.pvp}\n");
+    mark("");
+    assert_eq!(language("plain.bundle"), 1_001);
+    mark("\"b.yaml\"");
+    assert!(run(dir, "check lobby", 3).contains("`b.yaml` matches no file"));
+    mark("\"a.yaml\"");
+    run(dir, "check lobby --deny-warnings", 0);
+    assert_eq!(language("marked.bundle"), 2_001);
+    let plan = run(dir, "plan plain.bundle marked.bundle", 3);
+    assert!(plan.contains("a.yaml: no lines changed") && plan.contains("template"), "{plan}");
+    for (name, expected) in [
+        ("param.pvpp", "did you mean `pvp`?"),
+        ("param.maps", "cannot use a list"),
+        ("env.HOME", "unknown placeholder"),
+    ] {
+        write("config/a.yaml", &format!("a: ${{{name}}}\n"));
+        let output = run(dir, "check lobby", 3);
+        assert!(output.contains("a.yaml:1:4") && output.contains(expected), "{output}");
+    }
+}

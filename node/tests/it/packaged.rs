@@ -8,8 +8,16 @@ use cairn_harness::blocking::Cli;
 
 use crate::CAIRN;
 
-const PUBLIC: [&str; 6] =
-    ["cairn-build", "cairn-bundle", "cairn-merkle", "cairn-ruleset", "cairn-sdk", "cairn-sources"];
+/// `cairn-template` is internal, but `cairn-sources` depends on it.
+const PUBLIC: [&str; 7] = [
+    "cairn-build",
+    "cairn-bundle",
+    "cairn-merkle",
+    "cairn-ruleset",
+    "cairn-sdk",
+    "cairn-sources",
+    "cairn-template",
+];
 
 /// Returns the source files of the public libraries, from the compiler's dep-info (`.d`) files.
 fn build_inputs() -> BTreeSet<PathBuf> {

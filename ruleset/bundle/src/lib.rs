@@ -33,6 +33,7 @@ pub mod page;
 #[cfg(feature = "pin")]
 pub mod pin;
 pub mod pity;
+pub mod problem;
 pub mod reads;
 pub mod rng;
 pub mod schedule;

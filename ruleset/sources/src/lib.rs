@@ -20,7 +20,6 @@ mod input;
 mod platform;
 mod skipped;
 mod snapshot;
-mod syntax;
 pub mod table;
 
 use std::collections::BTreeSet;

@@ -1,5 +1,6 @@
 //! The interface through which the compiler gets files, since it does no I/O itself.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Grid, Problem};
@@ -32,6 +33,8 @@ pub struct FileSet {
     pub unchecked: Vec<String>,
     /// Pairs of a glob relative to `from` and the path of a JSON Schema.
     pub schemas: Vec<(String, String)>,
+    /// Globs of the files that agents render as templates.
+    pub templates: Vec<String>,
 }
 
 impl FileSet {
@@ -50,4 +53,8 @@ pub struct Files {
     pub files: Vec<(String, Vec<u8>)>,
     /// Errors and warnings.
     pub problems: Vec<Problem>,
+    /// The paths of the files that are templates.
+    pub templates: Vec<String>,
+    /// The parameters that templates use, each with the error to report if it is unavailable.
+    pub params: BTreeMap<String, Problem>,
 }

@@ -50,7 +50,6 @@ mod headings;
 mod inputs;
 mod list;
 pub(crate) mod number;
-mod problem;
 mod report;
 mod rows;
 mod suggestion;
@@ -58,8 +57,8 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub use cairn_bundle::problem::Problem;
 pub use grid::{CELLS_MAX, CellKind, Grid, GridCell, GridRow, Layout, SOURCE_BYTES_MAX};
 pub(crate) use headings::is_total;
 pub use inputs::{FileSet, Files, Inputs};
-pub use problem::Problem;
 pub use table::{TableRows, TableSpec, read_tables};

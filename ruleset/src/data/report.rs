@@ -48,8 +48,9 @@ impl Report {
         }
     }
 
-    pub(super) fn warning(&mut self, problem: Problem) {
-        self.problems.push(Problem { is_warning: true, ..problem });
+    pub(super) fn warning(&mut self, mut problem: Problem) {
+        problem.is_warning = true;
+        self.problems.push(problem);
     }
 
     /// Adds an error about a row, or about its cell in `source`. `describe` runs only if the error is shown.
@@ -75,10 +76,9 @@ impl Report {
         let column = source.and_then(|source| source.column);
         let line = column.and_then(|column| row.cell(column)).map_or(row.line, |cell| cell.line);
         let column = column.filter(|_| grid.is_sheet()).map_or(0, |column| column as u32 + 1);
-        self.error(Problem {
-            help,
-            ..grid.error(format!("{location}: {message}")).at(line, column)
-        });
+        let mut problem = grid.error(format!("{location}: {message}")).at(line, column);
+        problem.help = help;
+        self.error(problem);
     }
 
     /// The problems, and a count of those that are not shown.

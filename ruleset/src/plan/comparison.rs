@@ -115,6 +115,9 @@ impl<'a> Comparison<'a> {
                 unified = Unified { old, new, edits };
             }
             let Entry { kind, action, totals, detail_count, ref breaks, .. } = *entry;
+            let is_template = [prev, curr].map(|side| {
+                side.file(name).filter(|_| kind == AnyKind::File).map(|file| file.is_template)
+            });
             ContentChange {
                 kind,
                 name,
@@ -125,6 +128,7 @@ impl<'a> Comparison<'a> {
                 tables,
                 detail_count,
                 unified,
+                is_template,
             }
         })
     }
@@ -182,7 +186,8 @@ fn files(prev: Content<'_>, curr: Content<'_>) -> Vec<Entry> {
     let paths: BTreeSet<&str> = prev.files().chain(curr.files()).map(|file| file.path).collect();
     let entries = paths.into_iter().filter_map(|path| {
         let (old, new) = (bytes(prev, path), bytes(curr, path));
-        let (totals, edits) = (old != new).then(|| file::compare(old, new))?;
+        let (totals, edits) =
+            (prev.file(path) != curr.file(path)).then(|| file::compare(old, new))?;
         Some(Entry { edits, ..Entry::new(AnyKind::File, path, (old, new), totals) })
     });
     entries.collect()

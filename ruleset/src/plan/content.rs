@@ -129,9 +129,9 @@ impl fmt::Display for Totals {
                 ];
                 counted(&counts, "no rows changed")
             }
-            Totals::TextFile { lines_added, lines_removed, .. } => counted(
+            Totals::TextFile { lines_added, lines_removed, new_bytes, .. } => counted(
                 &[(lines_added, "line", "added"), (lines_removed, "line", "removed")],
-                "empty",
+                if new_bytes > Some(0) { "no lines changed" } else { "empty" },
             ),
             Totals::BinaryFile { old_bytes: Some(old), new_bytes: Some(new) } => {
                 format!("binary, {old} → {new} bytes")
@@ -163,13 +163,25 @@ pub struct ContentChange<'a> {
     pub(super) tables: Tables<'a>,
     pub(super) detail_count: usize,
     pub(super) unified: Unified<'a>,
+    /// For the old and the new version; `None` where there is no such file.
+    pub(super) is_template: [Option<bool>; 2],
 }
 
 impl<'a> ContentChange<'a> {
     /// A table's changed key, columns, rows and cells, produced on demand. A removed table has none.
+    /// A file has one detail if it becomes a template or stops being one.
     pub fn details(self) -> impl Iterator<Item = Detail> + use<'a> {
         let shown = self.detail_count.min(self.extent.limit(DETAILS_MAX));
-        self.tables.details().take(shown).map(move |detail| self.extent.detail(&detail))
+        let marking = match self.is_template {
+            [Some(old), Some(new)] if old != new => Some(Detail::changed("template", old, new)),
+            [None, Some(true)] => Some(Detail::added("template", true)),
+            _ => None,
+        };
+        self.tables
+            .details()
+            .take(shown)
+            .chain(marking)
+            .map(move |detail| self.extent.detail(&detail))
     }
 
     /// The lines of an added or changed text file's unified diff, produced on demand.

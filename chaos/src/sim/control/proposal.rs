@@ -74,7 +74,7 @@ impl Cluster {
             return;
         };
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
-        let proposal = Proposal { signed, expected, is_scoped, needs_0_5: None };
+        let proposal = Proposal { signed, expected, is_scoped, needs: None };
         let (agent, step) = (process.id(), Step::Prepare(proposal));
         self.schedule(InFlight { agent, writer, purpose, action, decided, directive, step });
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_bundle::content::chunk;
 use cairn_bundle::manifest::FragmentKind;
 use cairn_bundle::meta::EXTENDED_LOOT_FORMAT;
-use cairn_control::admission::{ChannelView, Proposal, Refusal};
+use cairn_control::admission::{ChannelView, Needs, Proposal, Refusal};
 use cairn_control::authority;
 use cairn_coordinator::{Coordinator, CoordinatorError};
 use cairn_gossip::{Directive, SignedDirective, Verify as _};
@@ -50,10 +50,10 @@ impl AgentHandle {
         let Directive { channel, generation, reason, target, .. } = directive;
 
         let is_scoped = authority::is_scoped(verifier, &signed);
-        let mut proposal = Proposal { is_scoped, signed, expected, needs_0_5: None };
+        let mut proposal = Proposal { is_scoped, signed, expected, needs: None };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
-        if !view.without_content_support.is_empty() {
-            proposal.needs_0_5 = self.needs_0_5(target.digest).await;
+        if !view.before_0_6.is_empty() {
+            proposal.needs = self.needs(target.digest).await;
         }
         let conflict =
             |actual| ProposeError::Conflict { channel: channel.clone(), expected, actual };
@@ -114,22 +114,27 @@ impl AgentHandle {
         }
     }
 
-    /// See [`Proposal::needs_0_5`]. Returns `None` if the version is unreadable: a local disk fault must not
+    /// See [`Proposal::needs`]. Returns `None` if the version is unreadable: a local disk fault must not
     /// block a rollback, and older agents reject an unsupported version themselves.
-    async fn needs_0_5(&self, digest: Digest) -> Option<&'static str> {
+    async fn needs(&self, digest: Digest) -> Option<Needs> {
         let (store, verifier) = (self.store().clone(), self.shared.verifier.clone());
         let read = tokio::task::spawn_blocking(move || {
             let envelope = store.envelope(&digest).map_err(|error| with_sources(&error))?;
             let manifest = verifier.open_envelope(&digest, &envelope.ok_or("it is not stored")?)?;
+            if chunk::has_templates(&manifest) {
+                return Ok(Some(Needs::Templates));
+            }
             if chunk::has_content(&manifest) {
-                return Ok(Some("a version with files, data tables, or text and list parameters"));
+                let feature = "a version with files, data tables, or text and list parameters";
+                return Ok(Some(Needs::Content(feature)));
             }
             let loot = manifest.fragments.iter().find(|entry| entry.kind == FragmentKind::Loot);
             let Some(loot) = loot else { return Ok(None) };
             let loot = store.fragment(&loot.digest).map_err(|error| with_sources(&error))?;
             let format = loot.ok_or("its loot tables are not stored")?.first().copied();
-            Ok((format == Some(EXTENDED_LOOT_FORMAT))
-                .then_some("a loot table with `chance`, `unique` or a count from 0"))
+            Ok((format == Some(EXTENDED_LOOT_FORMAT)).then_some(Needs::Content(
+                "a loot table with `chance`, `unique` or a count from 0",
+            )))
         });
         read.await.unwrap_or_else(|error| Err(error.to_string())).unwrap_or_else(|reason| {
             tracing::warn!(%digest, reason, "cannot tell whether older agents support a version");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_core::StageFault;
 use cairn_merkle::Digest;
-use cairn_types::status::{CHECK_CODE, is_host_fault};
+use cairn_types::status::{CHECK_CODE, TEMPLATE_CODE, is_host_fault};
 use cairn_types::text::with_sources;
 use thiserror::Error;
 
@@ -64,6 +64,9 @@ pub enum StageError {
         /// The exit status and the tail of the output.
         reason: String,
     },
+    /// A template lacks a value on this host, or refuses one.
+    #[error("{reason}")]
+    Template { reason: String },
     /// The version's files cannot be written to the agent's files directory, or checked there.
     #[error("{reason}")]
     Files { reason: String },
@@ -86,6 +89,7 @@ impl StageError {
             StageError::Compile { .. } => "stage.compile",
             StageError::Smoke { .. } => "stage.smoke",
             StageError::Check { .. } => CHECK_CODE,
+            StageError::Template { .. } => TEMPLATE_CODE,
             StageError::Files { .. } => "host.files",
             StageError::NoEnvelope { .. } | StageError::Lost { .. } => "host.content",
             StageError::ImageFile { .. } => "host.image",

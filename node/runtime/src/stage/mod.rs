@@ -27,6 +27,7 @@ use cairn_bundle::image::{self, ImageError};
 use cairn_bundle::limits::DIALECT;
 use cairn_bundle::manifest::{FragmentKind, Manifest};
 use cairn_bundle::scope::Scope;
+use cairn_bundle::value::Value;
 use cairn_merkle::Digest;
 use cairn_sdk::chain;
 use cairn_store::{Store, StoreError, create_dir};
@@ -61,6 +62,15 @@ impl Staged {
     /// The version's files, data tables, and text and list parameters.
     pub fn content(&self) -> Content<'_> {
         self.loaded.version().content()
+    }
+
+    /// Returns a parameter's value in the agent's zone and shard; `None` for a list or an unknown name.
+    pub fn param(&self, name: &str) -> Option<Value> {
+        let version = self.loaded.version();
+        match version.content().param(name) {
+            Some(param) => param.at(version.scope()).0.to_value(),
+            None => version.param(name),
+        }
     }
 
     /// Returns whether the version has content, and so is too large to keep in memory while unused.

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{COLUMNS_MAX, ContentError, FILES_MAX, PATH_BYTES_MAX, ROWS_MAX, TABLES_MAX, invalid};
+use super::{
+    COLUMNS_MAX, ContentError, FILES_MAX, FORMAT, PATH_BYTES_MAX, ROWS_MAX, TABLES_MAX, invalid,
+};
 use crate::bounded;
 use crate::ir::EnumDef;
 use crate::limits::{OVERRIDES_MAX, PARAMS_MAX};
@@ -234,6 +236,9 @@ pub(super) struct TableEntry {
 pub(super) struct FileEntry {
     pub(super) path: String,
     pub(super) length: usize,
+    /// Stored in [`super::TEMPLATE_LIST`].
+    #[serde(skip)]
+    pub(super) is_template: bool,
 }
 
 /// Each list is in ascending order of its names.
@@ -248,6 +253,25 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
+    /// Returns a stream's validated catalog, and the bytes after it.
+    pub(super) fn read(stream: &[u8]) -> Result<(Catalog, &[u8]), ContentError> {
+        let Some((format, rest)) = stream.split_first() else { return invalid("it is empty") };
+        if *format != FORMAT {
+            return invalid(format!("it has format {format}, and this build reads {FORMAT}"));
+        }
+        let parts = rest
+            .split_first_chunk()
+            .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
+        let Some((catalog, rest)) = parts else { return invalid("its catalog is truncated") };
+        let catalog = match postcard::take_from_bytes::<Catalog>(catalog) {
+            Ok((catalog, [])) => catalog,
+            Ok(_) => return invalid("its catalog has trailing bytes"),
+            Err(error) => return invalid(format!("its catalog does not decode: {error}")),
+        };
+        catalog.check()?;
+        Ok((catalog, rest))
+    }
+
     pub(super) fn check(&self) -> Result<(), ContentError> {
         check_names("parameters", self.params.iter().map(|one| &one.def.name), PARAMS_MAX)?;
         check_names("data tables", self.tables.iter().map(|one| &one.def.name), TABLES_MAX)?;

@@ -8,12 +8,17 @@ use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 
+use super::TEMPLATE_LIST;
+use super::catalog::Catalog;
 use crate::bundle_error::BundleError;
 use crate::inclusion;
 use crate::manifest::{FragmentEntry, FragmentKind, Manifest};
 
 /// Added to [`Manifest::language`] in a bundle with content, which releases before 0.5 then reject as too new.
 pub const LANGUAGE_OFFSET: u32 = 1_000;
+/// Replaces [`LANGUAGE_OFFSET`] in a bundle with templates, which agents of 0.5 would write unrendered. Images
+/// have neither offset, so older SDKs still load them.
+const TEMPLATES_OFFSET: u32 = 2_000;
 
 /// A chunk's name is this prefix and its position. No other fragment's name contains this character.
 const PREFIX: char = '@';
@@ -69,9 +74,16 @@ pub fn has_content(manifest: &Manifest) -> bool {
     entries(manifest).next().is_some()
 }
 
+/// Whether a bundle has templates.
+#[must_use]
+pub fn has_templates(manifest: &Manifest) -> bool {
+    has_content(manifest) && manifest.language >= TEMPLATES_OFFSET
+}
+
 /// The dialect of a bundle's rules.
 pub(crate) fn dialect(manifest: &Manifest) -> u32 {
     match has_content(manifest) {
+        true if has_templates(manifest) => manifest.language - TEMPLATES_OFFSET,
         true => manifest.language.saturating_sub(LANGUAGE_OFFSET),
         false => manifest.language,
     }
@@ -108,6 +120,7 @@ pub fn attach(
     }
     manifest.fragments.sort_by(|a, b| a.name.cmp(&b.name));
     manifest.root = inclusion::root(&manifest.fragments);
-    manifest.language += LANGUAGE_OFFSET;
+    let list = Catalog::read(stream).ok().and_then(|(catalog, _)| catalog.file(TEMPLATE_LIST));
+    manifest.language += if list.is_some() { TEMPLATES_OFFSET } else { LANGUAGE_OFFSET };
     manifest.check()
 }

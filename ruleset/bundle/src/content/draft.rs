@@ -1,6 +1,6 @@
 //! Collects a version's content and encodes it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::catalog::{
     Catalog, CellType, FileEntry, Kind, ParamDef, ParamEntry, TableDef, TableEntry,
@@ -8,7 +8,7 @@ use super::catalog::{
 use super::cell::{Key, width};
 use super::index::Index;
 use super::row::Layout;
-use super::{ContentError, FORMAT, invalid};
+use super::{ContentError, FORMAT, TEMPLATE_LIST, invalid};
 use crate::limits::BUNDLE_BYTES_MAX;
 use crate::scope::Scope;
 
@@ -33,6 +33,7 @@ pub struct Draft {
     params: BTreeMap<String, (ParamEntry, Vec<u8>)>,
     tables: BTreeMap<String, (TableEntry, Vec<u8>)>,
     files: BTreeMap<String, Vec<u8>>,
+    templates: BTreeSet<String>,
 }
 
 impl Draft {
@@ -45,6 +46,11 @@ impl Draft {
     /// Adds a file. [`Draft::encode`] checks its path.
     pub fn add_file(&mut self, path: String, bytes: Vec<u8>) {
         self.files.insert(path, bytes);
+    }
+
+    /// Marks a file as a template. [`Draft::encode`] checks that it was added.
+    pub fn mark_template(&mut self, path: String) {
+        self.templates.insert(path);
     }
 
     /// Adds a parameter with its default and its overrides.
@@ -99,14 +105,19 @@ impl Draft {
         if self.is_empty() {
             return Ok(Vec::new());
         }
-        let file = |(path, bytes): (&String, &Vec<u8>)| FileEntry {
-            path: path.clone(),
+        let list: String = self.templates.iter().flat_map(|path| [path.as_str(), "\n"]).collect();
+        let mut files: BTreeMap<&str, &[u8]> =
+            self.files.iter().map(|(path, bytes)| (path.as_str(), bytes.as_slice())).collect();
+        files.extend((!list.is_empty()).then_some((TEMPLATE_LIST, list.as_bytes())));
+        let file = |(&path, bytes): (&&str, &&[u8])| FileEntry {
+            path: path.to_owned(),
             length: bytes.len(),
+            is_template: self.templates.contains(path),
         };
         let catalog = Catalog {
             params: self.params.values().map(|(entry, _)| entry.clone()).collect(),
             tables: self.tables.values().map(|(entry, _)| entry.clone()).collect(),
-            files: self.files.iter().map(file).collect(),
+            files: files.iter().map(file).collect(),
         };
         catalog.check()?;
         let catalog = postcard::to_stdvec(&catalog).or_else(|error| invalid(error.to_string()))?;
@@ -114,7 +125,7 @@ impl Draft {
         let mut parts: Vec<&[u8]> = vec![&[FORMAT], &length, &catalog];
         parts.extend(self.params.values().map(|(_, bytes)| bytes.as_slice()));
         parts.extend(self.tables.values().map(|(_, bytes)| bytes.as_slice()));
-        parts.extend(self.files.values().map(Vec::as_slice));
+        parts.extend(files.into_values());
         let total: usize = parts.iter().map(|part| part.len()).sum();
         if total > BUNDLE_BYTES_MAX {
             return invalid(format!(

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::catalog::{Catalog, ParamEntry, TableEntry};
 use super::cell::Key;
 use super::row::Layout;
-use super::{ContentError, FORMAT, invalid};
+use super::{ContentError, TEMPLATE_LIST, invalid};
 use crate::limits::BUNDLE_BYTES_MAX;
 
 /// The positions of everything in one content stream. It takes 12 bytes per table row.
@@ -116,21 +116,10 @@ fn hash(key: Key<'_>) -> u64 {
 impl Index {
     /// Validates a stream, in linear time. An empty one is a version without content.
     pub(crate) fn of(stream: &[u8]) -> Result<Index, ContentError> {
-        let Some((format, rest)) = stream.split_first() else { return Ok(Index::default()) };
-        if *format != FORMAT {
-            return invalid(format!("it has format {format}, and this build reads {FORMAT}"));
+        if stream.is_empty() {
+            return Ok(Index::default());
         }
-        let parts = rest
-            .split_first_chunk()
-            .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
-        let Some((catalog, rest)) = parts else { return invalid("its catalog is truncated") };
-        let catalog = match postcard::take_from_bytes::<Catalog>(catalog) {
-            Ok((catalog, [])) => catalog,
-            Ok(_) => return invalid("its catalog has trailing bytes"),
-            Err(error) => return invalid(format!("its catalog does not decode: {error}")),
-        };
-        catalog.check()?;
-
+        let (mut catalog, rest) = Catalog::read(stream)?;
         let (mut index, mut at) = (Index::default(), stream.len() - rest.len());
         for ParamEntry { def, scopes } in &catalog.params {
             match Rows::scan(Layout::for_param(&def.ty), 1 + scopes.len(), stream, &mut at) {
@@ -152,9 +141,18 @@ impl Index {
             at = at.saturating_add(file.length);
             index.files.push(start..at);
         }
-        match at == stream.len() {
-            true => Ok(Index { catalog, ..index }),
-            false => invalid(format!("it is {} bytes long, its catalog says {at}", stream.len())),
+        if at != stream.len() {
+            return invalid(format!("it is {} bytes long, its catalog says {at}", stream.len()));
         }
+        if let Some(list) = catalog.file(TEMPLATE_LIST) {
+            catalog.files.remove(list);
+            for path in String::from_utf8_lossy(&stream[index.files.remove(list)]).lines() {
+                match catalog.file(path) {
+                    Some(file) => catalog.files[file].is_template = true,
+                    None => return invalid("it lists a template that is not among its files"),
+                }
+            }
+        }
+        Ok(Index { catalog, ..index })
     }
 }

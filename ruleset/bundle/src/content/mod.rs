@@ -14,6 +14,9 @@
 //!
 //! No part holds another part's offset, so an edit changes only nearby bytes and at most one length in the
 //! catalog. [`Draft`] writes the stream; [`Content`] reads it.
+//!
+//! A version with templates has one more file, `.cairn-templates`, with their paths, one per line. SDK 0.5
+//! would reject a new field in the catalog, but accepts this. [`Content`] does not list it.
 
 mod catalog;
 mod cell;
@@ -32,6 +35,9 @@ pub use view::{Content, File, Param, Row, Table};
 
 /// Version of the stream.
 pub const FORMAT: u8 = 1;
+
+/// The path of the list of templates. No `files` block can produce it.
+const TEMPLATE_LIST: &str = ".cairn-templates";
 
 /// Maximum number of files in a version.
 pub const FILES_MAX: usize = 5_000;

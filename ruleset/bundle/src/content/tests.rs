@@ -172,3 +172,18 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn templates_are_listed_in_a_hidden_file() {
+    let mut draft = Draft::default();
+    draft.add_file("c/a".to_owned(), b"A".to_vec());
+    draft.mark_template("c/b".to_owned());
+    assert!(draft.encode().is_err());
+    draft.add_file("c/b".to_owned(), b"B".to_vec());
+    let stream = draft.encode().unwrap();
+    assert_eq!(stream, include_bytes!("templates-1.bin"));
+    let index = Index::of(&stream).unwrap();
+    let files = Content::new(&index, &stream).files();
+    let files: Vec<_> = files.map(|file| (file.path, file.bytes[0], file.is_template)).collect();
+    assert_eq!(files, [("c/a", b'A', false), ("c/b", b'B', true)]);
+}

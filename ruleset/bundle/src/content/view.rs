@@ -50,7 +50,8 @@ impl<'a> Content<'a> {
 
     fn file_view(self, at: usize) -> File<'a> {
         let bytes = &self.stream[self.index.files[at].clone()];
-        File { path: &self.index.catalog.files[at].path, bytes }
+        let entry = &self.index.catalog.files[at];
+        File { path: &entry.path, bytes, is_template: entry.is_template }
     }
 
     /// The data tables, in ascending order of their names.
@@ -108,6 +109,8 @@ pub struct File<'a> {
     pub path: &'a str,
     /// The file's unmodified content.
     pub bytes: &'a [u8],
+    /// Whether agents substitute its `${…}` placeholders when they write it to disk.
+    pub is_template: bool,
 }
 
 /// A data table.

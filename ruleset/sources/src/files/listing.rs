@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::content::{FILES_MAX, check_path};
 use cairn_ruleset::data::{FileSet, Problem};
 
-use super::globs::Globs;
+use super::globs;
 use crate::input::{self, Stamp};
 
 /// Maximum number of directory entries that a block may examine, selected or not.
@@ -63,7 +63,8 @@ impl Listing {
 
     fn walk(&mut self, rules: &Path, set: &FileSet) -> Result<(), Problem> {
         let from = &set.from;
-        let (include, exclude) = (Globs::new(from, &set.include)?, Globs::new(from, &set.exclude)?);
+        let (include, exclude) =
+            (globs::compile(from, &set.include)?, globs::compile(from, &set.exclude)?);
         self.folder = input::locate(rules, from)?;
         self.prefix = input::normalize(from)?;
         if !self.prefix.is_empty() {

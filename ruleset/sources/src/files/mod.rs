@@ -5,17 +5,18 @@ mod listing;
 mod private_key;
 #[cfg(feature = "schemas")]
 mod schemas;
+mod templates;
 #[cfg(test)]
 mod tests;
 
 use cairn_ruleset::content::FILES_MAX;
 use cairn_ruleset::data::{FileSet, Files, Problem};
 use cairn_ruleset::limits::BUNDLE_BYTES_MAX;
+use cairn_template::syntax::{Format, Text};
 
 use crate::input;
-use crate::syntax::{Format, Text};
-use globs::Globs;
 pub(crate) use listing::Listing;
+use templates::Templates;
 
 /// Maximum number of problems reported per block. Errors come first, and the excess is only counted.
 const PROBLEMS_MAX: usize = 100;
@@ -50,7 +51,7 @@ pub(crate) fn over_limit<'a>(
 
 /// Reads the listed files into `found`, and checks them.
 pub(crate) fn read(read_file: ReadFile<'_>, set: &FileSet, listing: Listing, found: &mut Files) {
-    let Files { files, problems, .. } = found;
+    let Files { files, problems, templates: marked, params, .. } = found;
     problems.clone_from(&listing.problems);
     for (path, stamp) in &listing.files {
         let name = listing.name(path);
@@ -63,10 +64,12 @@ pub(crate) fn read(read_file: ReadFile<'_>, set: &FileSet, listing: Listing, fou
             Err(problem) => problems.push(problem),
         }
     }
-    match Globs::new(&set.from, &set.unchecked) {
+    let templates = templates::parse(set, &listing, files, params, problems);
+    marked.extend(templates.keys().map(|&path| path.to_owned()));
+    match globs::compile(&set.from, &set.unchecked) {
         Ok(unchecked) => {
             let checked = files.iter().filter(|(path, _)| !unchecked.matches(path));
-            check(read_file, set, &listing, checked, problems);
+            check(read_file, set, &listing, checked, &templates, problems);
         }
         Err(problem) => problems.push(problem),
     }
@@ -85,6 +88,7 @@ fn check<'a>(
     set: &FileSet,
     listing: &Listing,
     files: impl Iterator<Item = &'a (String, Vec<u8>)>,
+    templates: &Templates<'_>,
     problems: &mut Vec<Problem>,
 ) {
     let mut valid = Vec::new();
@@ -92,10 +96,18 @@ fn check<'a>(
         let name = listing.name(path);
         problems.extend(private_key::warning(&name, bytes));
         let Some(format) = Format::of(path) else { continue };
-        match Text::decode(&name, format, bytes).and_then(|text| text.check(problems)) {
-            Ok(()) => valid.push((path.as_str(), format, bytes.as_slice())),
-            Err(problem) => problems.push(problem),
+        let skeleton = match templates.get(path.as_str()) {
+            Some(Some(template)) => Some(template.skeleton()),
+            Some(None) => continue,
+            None => None,
+        };
+        let bytes = skeleton.map_or(bytes.as_slice(), |skeleton| skeleton.text.as_bytes());
+        let mut found = Vec::new();
+        match Text::decode(&name, format, bytes).and_then(|text| text.check(&mut found)) {
+            Ok(()) => valid.push((path.as_str(), format, bytes, skeleton)),
+            Err(problem) => found.push(problem),
         }
+        problems.extend(templates::locate(skeleton, found));
     }
     #[cfg(feature = "schemas")]
     schemas::validate(read_file, set, listing, &valid, problems);

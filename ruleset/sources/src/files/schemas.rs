@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use cairn_ruleset::data::{FileSet, Problem};
+use cairn_template::Skeleton;
+use cairn_template::syntax::{At, Format, Text};
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Retrieve, Uri, ValidationError, Validator};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
 
-use super::{Globs, Listing, ReadFile};
+use super::{Listing, ReadFile, globs, templates};
 use crate::input;
-use crate::syntax::{At, Format, Text};
 
 const SCHEMA_BYTES_MAX: u64 = 4 << 20;
 /// Maximum number of files that one schema may reference.
@@ -21,16 +22,19 @@ const VIOLATIONS_MAX: usize = 10;
 /// The URI of the rule set's folder. It is nested, so that a `$ref` that escapes it can be detected.
 const BASE: &str = "cairn:///above/parent/rules/";
 
+/// A file's path, format and bytes. A template has a skeleton, and the bytes are the skeleton's.
+type Parsed<'a> = (&'a str, Format, &'a [u8], Option<&'a Skeleton<'a>>);
+
 /// Validates each of the parsed `files` against every schema whose pattern matches it.
 pub(super) fn validate(
     read_file: ReadFile<'_>,
     set: &FileSet,
     listing: &Listing,
-    files: &[(&str, Format, &[u8])],
+    files: &[Parsed<'_>],
     problems: &mut Vec<Problem>,
 ) {
     for (pattern, schema) in &set.schemas {
-        let globs = Globs::new(&set.from, std::slice::from_ref(pattern));
+        let globs = globs::compile(&set.from, std::slice::from_ref(pattern));
         let (globs, validator) = match globs.and_then(|globs| Ok((globs, load(read_file, schema)?)))
         {
             Ok(loaded) => loaded,
@@ -45,11 +49,11 @@ pub(super) fn validate(
             let help = "correct the pattern in `schemas`; it is relative to `from`";
             problems.push(Problem::warning(schema, message).help(help));
         }
-        for (path, format, bytes) in files.iter().filter(|(path, ..)| applies(path)) {
+        for (path, format, bytes, skeleton) in files.iter().filter(|(path, ..)| applies(path)) {
             let name = listing.name(path);
             let text = Text::decode(&name, *format, bytes);
-            match text.and_then(|text| violations(&text, &validator, schema)) {
-                Ok(found) => problems.extend(found),
+            match text.and_then(|text| violations(&text, *skeleton, &validator, schema)) {
+                Ok(found) => problems.extend(templates::locate(*skeleton, found)),
                 Err(problem) => problems.push(problem),
             }
         }
@@ -60,7 +64,19 @@ fn is_data(format: Format) -> bool {
     format != Format::Xml
 }
 
-fn violations(text: &Text, validator: &Validator, schema: &str) -> Result<Vec<Problem>, Problem> {
+/// Whether a violation may be caused by a template's sample values. Keys never depend on them.
+fn depends_on_host(error: &ValidationError, skeleton: Option<&Skeleton>) -> bool {
+    use ValidationErrorKind::{AdditionalProperties, Required};
+    !matches!(error.kind(), AdditionalProperties { .. } | Required { .. })
+        && skeleton.is_some_and(|one| !one.markers(&error.instance().to_string()).is_empty())
+}
+
+fn violations(
+    text: &Text,
+    skeleton: Option<&Skeleton>,
+    validator: &Validator,
+    schema: &str,
+) -> Result<Vec<Problem>, Problem> {
     let mut found = Vec::new();
     let documents = text.documents()?;
     if documents.is_empty() && !validator.is_valid(&Value::Null) {
@@ -70,7 +86,8 @@ fn violations(text: &Text, validator: &Validator, schema: &str) -> Result<Vec<Pr
     }
     for document in documents {
         let value = document.to_json();
-        for error in validator.iter_errors(&value).take(VIOLATIONS_MAX - found.len()) {
+        let errors = validator.iter_errors(&value).filter(|one| !depends_on_host(one, skeleton));
+        for error in errors.take(VIOLATIONS_MAX - found.len()) {
             let mut pointer = error.instance_path().to_string();
             let message = format!("{}{}", prefix(&pointer), describe(&error));
             if let ValidationErrorKind::AdditionalProperties { unexpected } = error.kind()

@@ -233,3 +233,13 @@ fn a_snapshot_changes_with_its_inputs_only() {
         snapshot = now;
     }
 }
+
+#[test]
+#[cfg(feature = "schemas")]
+fn schemas_skip_only_the_values_with_placeholders() {
+    let schema = r#"{"required": ["c"], "additionalProperties": {"type": "boolean"}}"#;
+    let disk = Disk::with(&[("c/a.json", r#"{"a": ${var.a}, "b": 1}"#), ("s.json", schema)]);
+    let mut set = with_schema("*.json", "s.json");
+    set.templates.push("a.json".to_owned());
+    disk.assert_problems(&set, &["c/a.json:1:1: \"c\" is a required", "c/a.json:1:22: /b: "]);
+}

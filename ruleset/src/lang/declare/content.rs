@@ -9,7 +9,7 @@ use super::scope::Scope;
 use super::{constant, file_sets};
 use crate::content::{ContentError, Datum, Draft, FILES_MAX};
 use crate::data::{FileSet, Inputs, Problem, TableSpec, read_tables};
-use crate::lang::diagnostics::names::Names;
+use crate::lang::diagnostics::names::{Names, similar};
 use crate::lang::session::{At, Session};
 use crate::lang::{Code, Diagnostic, Severity};
 use crate::limits::BUNDLE_BYTES_MAX;
@@ -53,7 +53,7 @@ pub(crate) fn declare(
     match access {
         Access::Read(inputs) => {
             load_tables(session, scope, inputs);
-            load_files(session, &mut scope.content.draft, &sets, inputs);
+            load_files(session, scope, &sets, inputs);
         }
         Access::Refuse => {
             for &at in tables.iter().chain(files) {
@@ -117,7 +117,7 @@ fn collect_texts(cell: &Datum, texts: &mut BTreeSet<String>) {
 
 fn load_files(
     session: &mut Session<'_>,
-    draft: &mut Draft,
+    scope: &mut Scope,
     sets: &[(FileSet, At)],
     inputs: &dyn Inputs,
 ) {
@@ -125,6 +125,12 @@ fn load_files(
     for (set, from) in sets {
         let loaded = inputs.files(set);
         loaded.problems.into_iter().for_each(|problem| report(session, *from, problem));
+        for (name, problem) in loaded.params {
+            if let Some(problem) = check_template_param(scope, &name, problem) {
+                report(session, *from, problem);
+            }
+            scope.external.insert(name);
+        }
         count += loaded.files.len();
         total_bytes += loaded.files.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
         if count > FILES_MAX || total_bytes > BUNDLE_BYTES_MAX {
@@ -140,10 +146,28 @@ fn load_files(
             );
             return;
         }
+        let draft = &mut scope.content.draft;
+        for path in loaded.templates {
+            draft.mark_template(format!("{}/{path}", set.name));
+        }
         for (path, bytes) in loaded.files {
             draft.add_file(format!("{}/{path}", set.name), bytes);
         }
     }
+}
+
+/// Completes `problem` if templates cannot use the parameter `name`.
+fn check_template_param(scope: &Scope, name: &str, mut problem: Problem) -> Option<Problem> {
+    let Some(index) = scope.param_names.find(name) else {
+        problem.message.push_str(": there is no such parameter");
+        return Some(problem.help(match similar(name, scope.param_names.iter()) {
+            Some(other) => format!("did you mean `{other}`?"),
+            None => format!("declare it in a `param \"{name}\"` block"),
+        }));
+    };
+    let param = scope.content.params.get(index.checked_sub(scope.params.len())?)?;
+    problem.message.push_str(": templates cannot use a list");
+    param.ty?.is_list.then(|| problem.help("use a parameter of type `text`"))
 }
 
 /// Reports a problem in a table source or a plain file at its block's `from`.

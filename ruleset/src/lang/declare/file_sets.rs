@@ -13,7 +13,7 @@ use crate::lang::syntax::tree::NodeKind;
 use crate::lang::{Code, Diagnostic};
 
 pub(crate) const FILES: Schema =
-    schema("files", &["from"], &["include", "exclude", "unchecked", "schemas"], &[]);
+    schema("files", &["from"], &["include", "exclude", "unchecked", "schemas", "templates"], &[]);
 
 /// Reads all `files` blocks. Returns those without errors, each with its `from`.
 pub(crate) fn declare(
@@ -28,13 +28,15 @@ pub(crate) fn declare(
         let name = label(session, &block, "files", &mut names, index, FILE_SET_COUNT_MAX);
         let from = block.value("from").and_then(|at| Some((path(session, at, "`from`")?, at)));
         let globs = |name| block.value(name).map(|at| globs(session, at, name));
-        let [include, exclude, unchecked] = ["include", "exclude", "unchecked"].map(globs);
+        let [include, exclude, unchecked, templates] =
+            ["include", "exclude", "unchecked", "templates"].map(globs);
         let schemas = block.value("schemas").map(|at| schemas(session, at));
         let (Some(name), Some((from, from_at))) = (name, from) else { continue };
         let mut set = FileSet::new(name, from);
         set.include = include.unwrap_or_default();
         set.exclude = exclude.unwrap_or_default();
         set.unchecked = unchecked.unwrap_or_default();
+        set.templates = templates.unwrap_or_default();
         set.schemas = schemas.unwrap_or_default();
         scope.content.first_block.get_or_insert(at);
         if session.error_count() == errors && !block.incomplete {

@@ -34,7 +34,7 @@ use super::syntax::tree::Tree;
 use super::{Checked, Diagnostic, Problems, Source, Span};
 use crate::data::Inputs;
 use crate::ir::Program;
-use recorded::{RecordedTables, Recorder};
+use recorded::{Recorded, Recorder};
 
 /// A checked rule set, with the data needed to answer editor queries.
 pub struct Analysis {
@@ -46,7 +46,7 @@ pub struct Analysis {
     cases: Vec<Case>,
     problems: Problems,
     /// `None` for an analysis without inputs.
-    table_sources: Option<RecordedTables>,
+    table_sources: Option<Recorded>,
 }
 
 impl Analysis {

@@ -1,4 +1,4 @@
-//! The table sources that an analysis has read, kept so that a rename can be checked against them.
+//! The inputs that an analysis has read, kept so that a rename can be checked against them.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,36 +6,46 @@ use std::sync::Arc;
 
 use crate::data::{FileSet, Files, Grid, Inputs, Problem};
 
-/// Table sources by path and sheet. It supplies no plain files, because no rename affects them.
+/// The inputs that can contain names. It supplies no plain files.
 #[derive(Default)]
-pub(super) struct RecordedTables(BTreeMap<(String, Option<String>), Result<Arc<Grid>, Problem>>);
+pub(super) struct Recorded {
+    /// Table sources by path and sheet.
+    tables: BTreeMap<(String, Option<String>), Result<Arc<Grid>, Problem>>,
+    /// [`Files::params`] by block.
+    params: BTreeMap<String, BTreeMap<String, Problem>>,
+}
 
-impl Inputs for RecordedTables {
+impl Inputs for Recorded {
     fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
-        let known = self.0.get(&(from.to_owned(), sheet.map(str::to_owned)));
+        let known = self.tables.get(&(from.to_owned(), sheet.map(str::to_owned)));
         known.cloned().unwrap_or_else(|| Err(Problem::error(from, "the file has not been read")))
     }
 
-    fn files(&self, _: &FileSet) -> Files {
-        Files::default()
+    fn files(&self, set: &FileSet) -> Files {
+        Files {
+            params: self.params.get(&set.name).cloned().unwrap_or_default(),
+            ..Files::default()
+        }
     }
 }
 
-/// Forwards to other inputs, and records the table sources.
+/// Forwards to other inputs, and records them.
 pub(super) struct Recorder<'a> {
     pub(super) inputs: &'a dyn Inputs,
-    pub(super) recorded: RefCell<RecordedTables>,
+    pub(super) recorded: RefCell<Recorded>,
 }
 
 impl Inputs for Recorder<'_> {
     fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
         let grid = self.inputs.table(from, sheet);
         let key = (from.to_owned(), sheet.map(str::to_owned));
-        self.recorded.borrow_mut().0.insert(key, grid.clone());
+        self.recorded.borrow_mut().tables.insert(key, grid.clone());
         grid
     }
 
     fn files(&self, set: &FileSet) -> Files {
-        self.inputs.files(set)
+        let files = self.inputs.files(set);
+        self.recorded.borrow_mut().params.insert(set.name.clone(), files.params.clone());
+        files
     }
 }

@@ -1,6 +1,6 @@
 //! Checks that XML is well-formed. Entities are never expanded, and no DTD is loaded.
 
-use cairn_ruleset::data::Problem;
+use cairn_bundle::problem::Problem;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use quick_xml::Reader;
 use quick_xml::escape::{EscapeError, resolve_xml_entity, unescape_with};
@@ -8,6 +8,7 @@ use quick_xml::events::{BytesStart, Event};
 
 use super::Text;
 use super::node::At;
+use super::token::{Style, Token};
 
 const DEPTH_MAX: usize = 1_024;
 
@@ -85,6 +86,38 @@ pub(super) fn check(file: &Text, warnings: &mut Vec<Problem>) -> Result<(), Prob
                 };
             }
             _ => {}
+        }
+    }
+}
+
+/// Checks a file and appends its tokens. A text token, possibly empty, precedes each piece of markup.
+pub(super) fn tokenize(file: &Text, tokens: &mut Vec<Token>) -> Result<(), Problem> {
+    check(file, &mut Vec::new())?;
+    let unescaped = |raw: &str| {
+        let text = unescape_with(raw, |name| resolve_xml_entity(name).or(Some("")));
+        Style::Escaped.token(text.unwrap_or_default())
+    };
+    let (mut reader, mut text_start) = (Reader::from_str(&file.text), 0);
+    loop {
+        let at = reader.buffer_position() as usize;
+        let event = reader.read_event().map_err(|error| file.invalid(At::Byte(at), error))?;
+        if matches!(event, Event::Text(_) | Event::GeneralRef(_)) {
+            continue;
+        }
+        tokens.push(unescaped(file.text.get(text_start..at).unwrap_or_default()));
+        text_start = reader.buffer_position() as usize;
+        match &event {
+            Event::Start(tag) | Event::Empty(tag) => {
+                tokens.push(Style::Structure.token(format!("<{}", tag.name().0)));
+                for attribute in tag.attributes().flatten() {
+                    tokens.push(Style::Structure.token(attribute.key.0));
+                    tokens.push(unescaped(&attribute.value));
+                }
+            }
+            Event::CData(_) => tokens.push(Style::Literal.token(&*event)),
+            Event::Comment(_) => tokens.push(Style::Comment.token(&*event)),
+            Event::Eof => return Ok(()),
+            _ => tokens.push(Style::Structure.token(&*event)),
         }
     }
 }

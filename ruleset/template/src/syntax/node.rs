@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// A position in a decoded file.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum At {
+pub enum At {
     Byte(usize),
     /// A line and a column, both from 1.
     Line(u32, u32),
@@ -15,7 +15,7 @@ pub(crate) enum At {
 
 /// A value. YAML aliases share their nodes.
 #[derive(Debug)]
-pub(crate) struct Node {
+pub struct Node {
     pub(super) at: At,
     pub(super) kind: Kind,
 }
@@ -28,7 +28,7 @@ pub(super) enum Kind {
 }
 
 impl Node {
-    pub(crate) fn to_json(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         match &self.kind {
             Kind::Scalar(value) => value.clone(),
             Kind::List(items) => items.iter().map(|item| item.to_json()).collect(),
@@ -39,7 +39,7 @@ impl Node {
     }
 
     /// The position of the value at a JSON pointer, or of its nearest ancestor.
-    pub(crate) fn find(&self, pointer: &str) -> At {
+    pub fn find(&self, pointer: &str) -> At {
         let mut node = self;
         for step in pointer.split('/').skip(1) {
             let child = match &node.kind {

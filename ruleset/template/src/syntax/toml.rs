@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use ::toml::Spanned;
 use ::toml::de::{DeTable, DeValue};
-use cairn_ruleset::data::Problem;
+use cairn_bundle::problem::Problem;
 
 use super::node::{self, At, Kind, Node};
 use super::{DEPTH_MAX, Text, VALUES_MAX};

@@ -4,11 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use cairn_ruleset::data::Problem;
+use cairn_bundle::problem::Problem;
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Tag};
 use serde_json::Value;
 
 use super::node::{self, At, Kind, Node};
+use super::token::{Style, Token};
 use super::yaml_indentation::{Padded, tabbed_lines};
 use super::{DEPTH_MAX, Text, VALUES_MAX};
 
@@ -19,6 +20,7 @@ const BYTES_PER_VALUE: usize = 64;
 pub(super) fn parse(
     file: &Text,
     build_tree: bool,
+    mut tokens: Option<&mut Vec<Token>>,
     warnings: &mut Vec<Problem>,
 ) -> Result<Vec<Rc<Node>>, Problem> {
     file.check_characters()?;
@@ -63,9 +65,15 @@ pub(super) fn parse(
             {
                 return Err(tab(span.start.line()));
             }
+            if let Some(tokens) = &mut tokens {
+                tokens.push(reader.token(&event));
+            }
             reader.event(event, position(span.start))?;
         };
         drop(events);
+        if let Some(tokens) = &mut tokens {
+            tokens.clear();
+        }
         // A tab after `:` is valid, but the parser rejects it.
         if error.info().starts_with("':' must be followed") && text.contains(":\t") {
             text = text.replace(":\t", ": ").into();
@@ -126,6 +134,12 @@ struct OpenNode {
     keys: BTreeMap<String, u32>,
 }
 
+impl OpenNode {
+    fn expects_key(&self) -> bool {
+        matches!(self.node.kind, Kind::Map(_)) && self.key.is_none()
+    }
+}
+
 struct Reader<'a> {
     file: &'a Text<'a>,
     build_tree: bool,
@@ -139,6 +153,20 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    fn token(&self, event: &Event) -> Token {
+        let Event::Scalar(text, style, ..) = event else {
+            return Style::Structure.token(format!("{event:?}"));
+        };
+        let style = match style {
+            _ if self.open.iter().any(OpenNode::expects_key) => Style::Structure,
+            ScalarStyle::Plain => Style::Bare,
+            ScalarStyle::DoubleQuoted => Style::Escaped,
+            ScalarStyle::SingleQuoted => Style::Literal,
+            ScalarStyle::Literal | ScalarStyle::Folded => Style::Block,
+        };
+        style.token(&**text)
+    }
+
     fn event(&mut self, event: Event, at: At) -> Result<(), Problem> {
         match event {
             Event::DocumentStart(_) => self.anchors.clear(),
@@ -219,8 +247,7 @@ impl Reader<'_> {
         if anchor > 0 {
             self.anchors.insert(anchor, value.clone());
         }
-        let is_key = |open: &OpenNode| matches!(open.node.kind, Kind::Map(_)) && open.key.is_none();
-        self.value_count += usize::from(!self.open.last().is_some_and(is_key));
+        self.value_count += usize::from(!self.open.last().is_some_and(OpenNode::expects_key));
         if build_tree && self.value_count > VALUES_MAX {
             return Err(file.too_many_values());
         }

@@ -1,14 +1,11 @@
 //! Checks the syntax of JSON, YAML, TOML and XML files. The parsed form is only used for validation: a
 //! version carries the original bytes.
-#![cfg_attr(
-    not(feature = "schemas"),
-    expect(dead_code, reason = "only schemas need parsed values")
-)]
 
 mod json;
 mod node;
 #[cfg(test)]
 mod tests;
+mod token;
 mod toml;
 mod xml;
 mod yaml;
@@ -17,11 +14,11 @@ mod yaml_indentation;
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use cairn_ruleset::data::Problem;
+use cairn_bundle::problem::{Problem, line_col};
 use encoding_rs::{DecoderResult, Encoding, UTF_8};
 
-pub(crate) use node::At;
-use node::Node;
+pub use node::{At, Node};
+pub(crate) use token::{Style, Token};
 
 /// Maximum nesting depth of values, equal to serde_json's limit.
 const DEPTH_MAX: usize = 128;
@@ -34,7 +31,7 @@ const UNCHECKED: &str = "or list it in `unchecked` to carry it as it is";
 
 /// A format that is recognized by a file's extension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Format {
+pub enum Format {
     Json,
     Yaml,
     Toml,
@@ -42,7 +39,7 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    pub(crate) fn of(path: &str) -> Option<Format> {
+    pub fn of(path: &str) -> Option<Format> {
         match path.rsplit_once('.')?.1.to_ascii_lowercase().as_str() {
             "json" => Some(Format::Json),
             "yaml" | "yml" => Some(Format::Yaml),
@@ -63,7 +60,7 @@ impl Format {
 }
 
 /// A decoded file, without its byte order mark.
-pub(crate) struct Text<'a> {
+pub struct Text<'a> {
     name: &'a str,
     format: Format,
     encoding: &'static Encoding,
@@ -72,7 +69,7 @@ pub(crate) struct Text<'a> {
 
 impl<'a> Text<'a> {
     /// Decodes by the byte order mark or the XML declaration, and otherwise as UTF-8.
-    pub(crate) fn decode(name: &'a str, format: Format, bytes: &'a [u8]) -> Result<Self, Problem> {
+    pub fn decode(name: &'a str, format: Format, bytes: &'a [u8]) -> Result<Self, Problem> {
         let mut file = Text { name, format, encoding: UTF_8, text: Cow::Borrowed("") };
         if matches!(format, Format::Yaml | Format::Toml) && bytes.len() > PARSED_BYTES_MAX {
             let (length, format) = (bytes.len(), format.name());
@@ -109,7 +106,7 @@ impl<'a> Text<'a> {
     }
 
     /// Returns the first syntax error, and adds warnings to `warnings`.
-    pub(crate) fn check(&self, warnings: &mut Vec<Problem>) -> Result<(), Problem> {
+    pub fn check(&self, warnings: &mut Vec<Problem>) -> Result<(), Problem> {
         if self.encoding != UTF_8 && matches!(self.format, Format::Json | Format::Toml) {
             let (format, encoding) = (self.format.name(), self.encoding.name());
             let message = format!("the file is {encoding}, but {format} must be UTF-8");
@@ -118,26 +115,38 @@ impl<'a> Text<'a> {
         }
         match self.format {
             Format::Json => json::check(self, warnings).map(drop),
-            Format::Yaml => yaml::parse(self, false, warnings).map(drop),
+            Format::Yaml => yaml::parse(self, false, None, warnings).map(drop),
             Format::Toml => toml::check(self),
             Format::Xml => xml::check(self, warnings),
         }
     }
 
     /// The file's documents; only YAML can have several, and XML has none.
-    pub(crate) fn documents(&self) -> Result<Vec<Rc<Node>>, Problem> {
+    pub fn documents(&self) -> Result<Vec<Rc<Node>>, Problem> {
         match self.format {
             Format::Json => json::parse(self).map(|root| vec![root]),
-            Format::Yaml => yaml::parse(self, true, &mut Vec::new()),
+            Format::Yaml => yaml::parse(self, true, None, &mut Vec::new()),
             Format::Toml => toml::parse(self).map(|root| vec![root]),
             Format::Xml => Ok(Vec::new()),
         }
     }
 
-    pub(crate) fn error(&self, at: At, message: impl Into<String>) -> Problem {
+    /// Checks the syntax, and returns the file's tokens.
+    pub(crate) fn tokens(&self) -> Result<Vec<Token>, Problem> {
+        let mut tokens = Vec::new();
+        match self.format {
+            Format::Json => token::flatten(&self.text, &*json::parse(self)?, &mut tokens),
+            Format::Yaml => drop(yaml::parse(self, false, Some(&mut tokens), &mut Vec::new())?),
+            Format::Toml => token::flatten(&self.text, &*toml::parse(self)?, &mut tokens),
+            Format::Xml => xml::tokenize(self, &mut tokens)?,
+        }
+        Ok(tokens)
+    }
+
+    pub fn error(&self, at: At, message: impl Into<String>) -> Problem {
         let (line, column) = match at {
             At::Line(line, column) => (line, column),
-            At::Byte(offset) => cairn_ruleset::lang::line_col(&self.text, offset as u32),
+            At::Byte(offset) => line_col(&self.text, offset as u32),
         };
         Problem::error(self.name, message).at(line, column)
     }
