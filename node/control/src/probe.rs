@@ -84,6 +84,11 @@ impl Probe {
         }
     }
 
+    /// Records that the server is being reloaded, so that the next result counts as that of a new version.
+    pub fn pause(&mut self) {
+        self.version = None;
+    }
+
     /// Records the agent's shutdown, after which a server that is down cannot reach the threshold.
     pub fn stop(&mut self) {
         let is_early = |(_, since)| self.progressed_at.since(since) < EARLY_EXIT;
@@ -109,7 +114,7 @@ impl Probe {
             games.is_starting = true;
         } else {
             games.quiet_for = games.quiet_for.max(now.since(self.progressed_at));
-            games.probe_error = self.error().map(str::to_owned);
+            games.probe_error = games.probe_error.take().or(self.error().map(str::to_owned));
         }
     }
 

@@ -6,11 +6,6 @@ use std::path::Path;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Returns whether a file is readable and has exactly these bytes.
-pub(super) fn has_bytes(path: &Path, bytes: &[u8]) -> bool {
-    equals(path, bytes.len() as u64, bytes).unwrap_or(false)
-}
-
 /// Returns whether two files are readable and identical.
 pub(super) fn is_copy(copy: &Path, original: &Path) -> bool {
     let compare = |original: File| {

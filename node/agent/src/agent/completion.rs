@@ -1,10 +1,10 @@
 //! Completions that tasks, threads and dropped handles report to the event loop.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use cairn_control::survey::Reply;
 use cairn_coordinator::{Leadership, NodeRecord, Revision};
+use cairn_core::files::{Changes, Reload};
 use cairn_core::{SessionId, StageFault};
 use cairn_gossip::{BlobRef, Peer};
 use cairn_merkle::Digest;
@@ -28,9 +28,9 @@ pub(crate) enum Completion {
         digest: Digest,
         result: Result<Staged, StageError>,
     },
-    /// A step on a channel's plain files has ended.
+    /// A step on a server's plain files has ended.
     Files {
-        channel: String,
+        server: usize,
         done: FilesDone,
     },
     /// A preview has finished. `took` is its evaluation time.
@@ -71,9 +71,10 @@ pub(crate) struct Requester {
     pub(crate) id: u64,
 }
 
-/// The result of a step on a channel's plain files.
+/// The result of a step on a server's plain files.
 pub(crate) enum FilesDone {
-    /// The files are current. Contains their folder if the server has yet to reload them.
-    Swapped(Result<Option<PathBuf>, StageFault>),
-    Reloaded(Result<(), StageFault>),
+    /// The changes that the server has yet to reload, and the remaining drift.
+    Installed(Result<(Option<Changes>, Option<String>), StageFault>),
+    Reloaded(Reload),
+    Scanned(Option<String>),
 }

@@ -14,8 +14,6 @@ use cairn_gossip::Address;
 use cairn_runtime::stage::Compile;
 use cairn_trust::tls::CredentialFiles;
 
-use super::files::FilesConfig;
-use super::probes::ProbeConfig;
 use crate::telemetry::Metrics;
 
 /// The settings that an agent starts with.
@@ -69,10 +67,8 @@ pub struct AgentConfig {
     pub channels: Vec<String>,
     /// A world-readable directory from which games that run as other users read the rules.
     pub games: Option<PathBuf>,
-    /// Settings for writing the versions' plain files. `None` writes none.
-    pub files: Option<FilesConfig>,
-    /// The health probe of a server without an SDK.
-    pub probe: Option<ProbeConfig>,
+    /// The local servers without an SDK.
+    pub servers: Vec<cairn_servers::Server>,
     /// Machine code shared by agents of one machine. Default: `STATE/code`.
     ///
     /// It must be as private as the state directory, because cached code is executed without verification.
@@ -121,8 +117,7 @@ impl AgentConfig {
             api: None,
             channels,
             games: None,
-            files: None,
-            probe: None,
+            servers: Vec::new(),
             code_cache: None,
             compile: Compile::default(),
             limits: Limits::default(),

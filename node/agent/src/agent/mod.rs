@@ -13,8 +13,7 @@
 //! | `consumers`, `publishers`, `retention` | sessions, waiting publishes, and the event log's health |
 //! | `uploads`, `proposals` | pending bundle uploads and directives |
 //! | `activation`, `prestaging`, `retry` | staged versions, and retries after local faults |
-//! | `files`, `compare` | plain files on disk, and the commands that check and reload them |
-//! | `probes`, `command` | health probes of servers without an SDK, and child processes |
+//! | `files`, `probes` | the files, reloads and health probes of servers without an SDK |
 //! | `kill_switch` | the kill switches that local games read |
 //! | `reports`, `surveys`, `survey_requests` | local games' reports, and cross-node queries about them |
 //! | `keys` | the key list and `controller.key` |
@@ -22,7 +21,7 @@
 //! | `archive` | the passes that reconcile etcd with this node |
 //! | `drain` | a graceful shutdown |
 //! | `bundle_intake`, `directive_intake`, `versions`, `dead_letter`, `election` | the handle's work outside the loop |
-//! | `recovery`, `advertised`, `games`, `api_file` | the state directory, the gossip address, and the files for games |
+//! | `recovery`, `advertised`, `games`, `compare`, `api_file` | the state directory, the gossip address, and the files for games |
 
 mod activation;
 mod advertised;
@@ -32,7 +31,6 @@ mod bundle_intake;
 mod cache;
 mod census_file;
 mod clock_skew;
-mod command;
 mod compare;
 mod completion;
 mod config;
@@ -92,10 +90,8 @@ pub use error::{
     AddBundleError, ConsumeError, Ended, KillError, NoCoordinator, ProposeError, PublishError,
     RenewKeysError, StartError, Stopped,
 };
-pub use files::FilesConfig;
 pub use handle::AgentHandle;
 pub use intake::Intake;
-pub use probes::{ProbeConfig, ProbeTarget, ProbeUrl};
 pub use request::{
     Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };
@@ -121,7 +117,6 @@ fn check(config: &AgentConfig) -> Result<(), StartError> {
     if config.coordinator.is_none() || !config.channels.is_empty() {
         check_channels(&config.channels)?;
     }
-    config.probe.as_ref().map(ProbeConfig::validate).transpose()?;
     if config.limits.deliveries_count_max == 0 || config.limits.requests_count_max == 0 {
         return refuse("limits", "0", "a queue's capacity must be at least 1");
     }
@@ -137,6 +132,16 @@ pub fn check_channels(channels: &[String]) -> Result<(), StartError> {
     for channel in channels {
         if cairn_coordinator::codec::check_channel(channel).is_err() {
             return refuse("channel", channel, "expected <ruleset>/<name>");
+        }
+        // Released games compute the file name, so it cannot be made unique.
+        let stem = cairn_sdk::live::file_stem;
+        let collides = |other: &&String| *other != channel && stem(other) == stem(channel);
+        if let Some(other) = channels.iter().find(collides) {
+            let reason = format!(
+                "it would share the file live/{}.live with {other}; rename one, or use two agents",
+                stem(channel)
+            );
+            return refuse("channel", channel, &reason);
         }
     }
     Ok(())

@@ -38,3 +38,14 @@ impl Arrival {
         if is_rollback { Arrival::Rollback } else { Arrival::Release }
     }
 }
+
+/// Returns whether replacing the version `live` is a rollback. Releasing an earlier version again is not one:
+/// that keeps `live` in the rollback history.
+#[must_use]
+pub fn is_rollback(arrival: Arrival, live: Option<Digest>, directive: Option<&Directive>) -> bool {
+    let is_abandoned = |(live, directive): (Digest, &Directive)| {
+        directive.writer == ROLLBACK
+            || directive.line().iter().all(|earlier| earlier.digest != live)
+    };
+    arrival != Arrival::Release && live.zip(directive).is_some_and(is_abandoned)
+}

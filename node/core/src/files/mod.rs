@@ -3,8 +3,10 @@
 
 mod arrival;
 mod history;
+mod manifest;
 mod reload;
 
-pub use arrival::Arrival;
+pub use arrival::{Arrival, is_rollback};
 pub use history::History;
-pub use reload::{Action, Reloader};
+pub use manifest::{Changes, Digests, Entry, Found, Manifest, Update};
+pub use reload::{Action, Reload, Reloader, Reloaders};

@@ -4,8 +4,8 @@
 //! except for the last. Only a rollback does not wait: it interrupts the reload.
 //!
 //! A generation counts as served once its reload has ended. Commands and bake times therefore wait for it,
-//! also under a leader that does not know about files. A failed reload reverts nothing. It is repeated at
-//! the next generation and at the next start, but not on a timer, because the command may restart a server.
+//! also under a leader that does not know about files. A failed reload reverts nothing. It is retried with
+//! backoff, as is one that the server postpones, and stays reported until a retry succeeds.
 
 use std::time::Duration;
 
@@ -15,9 +15,37 @@ use cairn_merkle::Digest;
 use crate::input::StageFault;
 use crate::status::ActivationRecord;
 
-/// The backoff after the first failed swap; each further failure doubles it.
-const BACKOFF_MIN: Duration = Duration::from_millis(250);
-const BACKOFF_MAX: Duration = Duration::from_secs(30);
+/// The first and the longest backoff. Each further attempt doubles it.
+type Backoff = (Duration, Duration);
+const SWAP_BACKOFF: Backoff = (Duration::from_millis(250), Duration::from_secs(30));
+/// Long, because each attempt may restart the server.
+const FAILURE_BACKOFF: Backoff = (Duration::from_secs(5), Duration::from_secs(300));
+/// Short, because the gap between two matches is.
+const BUSY_BACKOFF: Backoff = (Duration::from_secs(1), Duration::from_secs(10));
+
+/// The result of [`Action::Reload`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reload {
+    Done,
+    /// The server has postponed the reload, and still runs its previous files.
+    Busy(StageFault),
+    Failed(StageFault),
+}
+
+/// The consecutive attempts that ended in one way, with the last one's fault.
+#[derive(Debug, Default)]
+struct Attempts {
+    count: u32,
+    fault: Option<StageFault>,
+}
+
+impl Attempts {
+    fn back_off(&mut self, fault: StageFault, (first, longest): Backoff, now: Time) -> Step {
+        let delay = first.saturating_mul(2_u32.saturating_pow(self.count));
+        *self = Attempts { count: self.count.saturating_add(1), fault: Some(fault) };
+        Step::Backoff(now.plus(delay.min(longest)))
+    }
+}
 
 /// A step for the shell to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,16 +68,16 @@ enum Step {
     Interrupted,
 }
 
-/// The progress of one channel's files.
+/// The progress of one server's files.
 #[derive(Debug, Default)]
 pub struct Reloader {
     live: Option<ActivationRecord>,
     step: Step,
     /// The last generation whose swap and reload succeeded.
     effective: Option<ActivationRecord>,
-    /// The failure that keeps the live generation from taking effect.
-    fault: Option<StageFault>,
-    swap_failures: u32,
+    failed_swaps: Attempts,
+    failed_reloads: Attempts,
+    postponed: Attempts,
     has_swapped: bool,
 }
 
@@ -59,7 +87,7 @@ impl Reloader {
         if self.live.replace(record.clone()).as_ref() == Some(record) {
             return None;
         }
-        (self.fault, self.swap_failures) = (None, 0);
+        self.reset_attempts();
         match self.step {
             Step::Idle | Step::Backoff(_) => self.swap(),
             Step::Reloading(digest) if is_rollback && digest != record.digest => {
@@ -79,27 +107,29 @@ impl Reloader {
         };
         match result {
             Ok(true) => {
-                (self.step, self.fault) = (Step::Reloading(digest), None);
+                (self.step, self.failed_swaps) = (Step::Reloading(digest), Attempts::default());
                 return Some(Action::Reload);
             }
-            Ok(false) => self.finish(Ok(())),
-            Err(fault) => {
-                let backoff = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.swap_failures));
-                self.swap_failures = self.swap_failures.saturating_add(1);
-                self.step = Step::Backoff(now.plus(backoff.min(BACKOFF_MAX)));
-                self.fault = Some(fault);
-            }
+            Ok(false) => self.finish(),
+            Err(fault) => self.step = self.failed_swaps.back_off(fault, SWAP_BACKOFF, now),
         }
         None
     }
 
     /// Handles the result of [`Action::Reload`]. It also applies to later generations of the same version,
     /// such as a rollout's next step.
-    pub fn on_reloaded(&mut self, result: Result<(), StageFault>) -> Option<Action> {
+    pub fn on_reloaded(&mut self, result: Reload, now: Time) -> Option<Action> {
         if self.live_digest().map(Step::Reloading) != Some(self.step) {
             return self.swap();
         }
-        self.finish(result);
+        match result {
+            Reload::Done => self.finish(),
+            Reload::Busy(fault) => self.step = self.postponed.back_off(fault, BUSY_BACKOFF, now),
+            Reload::Failed(fault) => {
+                self.postponed = Attempts::default();
+                self.step = self.failed_reloads.back_off(fault, FAILURE_BACKOFF, now);
+            }
+        }
         None
     }
 
@@ -109,7 +139,7 @@ impl Reloader {
         if let Step::Backoff(until) = self.step { Some(until) } else { None }
     }
 
-    /// Repeats a failed swap once its backoff has passed.
+    /// Repeats the swap and the reload once their backoff has passed.
     pub fn poll(&mut self, now: Time) -> Option<Action> {
         self.next_poll().filter(|due| *due <= now).and_then(|_| self.swap())
     }
@@ -125,16 +155,17 @@ impl Reloader {
     #[must_use]
     pub fn report(&self, desired: u64) -> (Option<&ActivationRecord>, Option<&StageFault>) {
         let live = self.live.as_ref().filter(|live| live.generation >= desired);
-        match live.and(self.fault.as_ref()) {
-            Some(fault) if self.step == Step::Idle => (live, Some(fault)),
-            fault => (self.effective.as_ref(), fault),
+        let transient = self.failed_swaps.fault.as_ref().or(self.postponed.fault.as_ref());
+        match live.and(self.failure()) {
+            Some(failure) => (live, Some(failure)),
+            None => (self.effective.as_ref(), live.and(transient)),
         }
     }
 
     /// Returns the failure of the live version's reload, if any.
     #[must_use]
     pub fn failure(&self) -> Option<&StageFault> {
-        self.fault.as_ref().filter(|_| self.step == Step::Idle)
+        self.failed_reloads.fault.as_ref()
     }
 
     fn live_digest(&self) -> Option<Digest> {
@@ -146,17 +177,55 @@ impl Reloader {
         Some(Action::Swap)
     }
 
-    fn finish(&mut self, result: Result<(), StageFault>) {
-        if result.is_ok() {
-            self.effective.clone_from(&self.live);
-        }
-        (self.step, self.fault) = (Step::Idle, result.err());
+    fn finish(&mut self) {
+        self.effective.clone_from(&self.live);
+        self.step = Step::Idle;
+        self.reset_attempts();
+    }
+
+    fn reset_attempts(&mut self) {
+        (self.failed_swaps, self.failed_reloads, self.postponed) = Default::default();
+    }
+}
+
+/// The servers of one channel on a host. A generation is served once all of them serve it.
+#[derive(Debug)]
+pub struct Reloaders<'a>(pub Vec<&'a Reloader>);
+
+impl<'a> Reloaders<'a> {
+    /// Combines [`Reloader::report`]: the oldest generation, and the most severe fault.
+    #[must_use]
+    pub fn report(&self, desired: u64) -> (Option<&'a ActivationRecord>, Option<&'a StageFault>) {
+        let mut all = self.0.clone();
+        all.sort_by_key(|one| (one.failure().is_none(), one.failed_swaps.fault.is_none()));
+        let served = all.iter().map(|one| one.report(desired).0);
+        let oldest = served.min_by_key(|record| record.map(|record| record.generation));
+        (oldest.flatten(), all.iter().find_map(|one| one.report(desired).1))
+    }
+
+    #[must_use]
+    pub fn failure(&self) -> Option<&'a StageFault> {
+        self.0.iter().find_map(|one| one.failure())
+    }
+
+    #[must_use]
+    pub fn has_swapped(&self) -> bool {
+        self.0.iter().all(|one| one.has_swapped())
+    }
+
+    /// Returns whether a reload is running or postponed.
+    #[must_use]
+    pub fn is_reloading(&self) -> bool {
+        self.0
+            .iter()
+            .any(|one| matches!(one.step, Step::Reloading(_)) || one.postponed.fault.is_some())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Action::{Interrupt, Reload, Swap};
+    use super::Action::{Interrupt, Swap};
+    use super::Reload::{Busy, Done, Failed};
     use super::*;
 
     fn record(generation: u64, version: u8) -> ActivationRecord {
@@ -179,7 +248,7 @@ mod tests {
         assert_eq!(reloader.on_activated(&record(1, 1), false), Some(Swap));
         assert_eq!(reloader.on_swapped(Ok(false), Time::ZERO), None);
         assert_eq!(reloader.on_activated(&record(2, 2), false), Some(Swap));
-        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Reload));
+        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Action::Reload));
         reloader
     }
 
@@ -187,7 +256,7 @@ mod tests {
     fn generation_is_served_after_reload() {
         let mut reloader = reloading();
         assert_eq!(reported(&reloader, 2), (1, false));
-        assert_eq!(reloader.on_reloaded(Ok(())), None);
+        assert_eq!(reloader.on_reloaded(Done, Time::ZERO), None);
         assert_eq!(reported(&reloader, 2), (2, false));
         assert_eq!(reloader.on_activated(&record(2, 2), false), None);
     }
@@ -195,11 +264,11 @@ mod tests {
     #[test]
     fn failed_generation_is_always_reported_with_its_fault() {
         let mut reloader = reloading();
-        assert_eq!(reloader.on_reloaded(Err(fault())), None);
-        assert_eq!((reported(&reloader, 2), reloader.next_poll()), ((2, true), None));
+        assert_eq!(reloader.on_reloaded(Failed(fault()), Time::ZERO), None);
+        assert_eq!(reported(&reloader, 2), (2, true));
         assert_eq!((reported(&reloader, 3), reloader.failure()), ((1, false), Some(&fault())));
         assert_eq!(reloader.on_activated(&record(3, 2), true), Some(Swap));
-        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Reload));
+        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Action::Reload));
         assert_eq!(reported(&reloader, 3), (1, false));
     }
 
@@ -207,7 +276,7 @@ mod tests {
     fn result_applies_to_next_generation_of_same_version() {
         let mut reloader = reloading();
         assert_eq!(reloader.on_activated(&record(3, 2), true), None);
-        assert_eq!(reloader.on_reloaded(Err(fault())), None);
+        assert_eq!(reloader.on_reloaded(Failed(fault()), Time::ZERO), None);
         assert_eq!(reported(&reloader, 3), (3, true));
     }
 
@@ -215,11 +284,44 @@ mod tests {
     fn newer_versions_wait_and_only_the_last_is_reloaded() {
         let mut reloader = reloading();
         assert_eq!(reloader.on_activated(&record(3, 3), false), None);
-        assert_eq!(reloader.on_reloaded(Err(fault())), Some(Swap));
+        assert_eq!(reloader.on_reloaded(Failed(fault()), Time::ZERO), Some(Swap));
         assert_eq!(reloader.on_activated(&record(4, 4), false), None);
         assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Swap));
-        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Reload));
+        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Action::Reload));
         assert_eq!(reported(&reloader, 4), (1, false));
+    }
+
+    #[test]
+    fn failed_and_postponed_reloads_stay_reported_until_a_retry_succeeds() {
+        for (result, served, backoffs) in [
+            (Failed(fault()), 2, [5, 10, 20, 40, 80, 160, 300]),
+            (Busy(fault()), 1, [1, 2, 4, 8, 10, 10, 10]),
+        ] {
+            let (mut reloader, mut now) = (reloading(), Time::ZERO);
+            for seconds in backoffs {
+                assert_eq!(reloader.on_reloaded(result.clone(), now), None);
+                now = now.plus(Duration::from_secs(seconds));
+                assert_eq!((reloader.next_poll(), reloader.poll(now)), (Some(now), Some(Swap)));
+                assert_eq!(reloader.on_swapped(Ok(true), now), Some(Action::Reload));
+                assert_eq!(reported(&reloader, 2), (served, true));
+                assert_eq!(reloader.failure().is_some(), served == 2);
+            }
+            reloader.on_reloaded(Done, now);
+            assert_eq!((reported(&reloader, 2), reloader.next_poll()), ((2, false), None));
+        }
+    }
+
+    #[test]
+    fn host_reports_its_slowest_server_and_its_worst_fault() {
+        let pending = StageFault { code: "pending".to_owned(), ..fault() };
+        let [done, busy, failed] = [Done, Busy(pending.clone()), Failed(fault())].map(|result| {
+            let mut reloader = reloading();
+            reloader.on_reloaded(result, Time::ZERO);
+            reloader
+        });
+        let old = record(1, 1);
+        assert_eq!(Reloaders(vec![&done, &busy]).report(2), (Some(&old), Some(&pending)));
+        assert_eq!(Reloaders(vec![&busy, &failed]).report(2), (Some(&old), Some(&fault())));
     }
 
     #[test]
@@ -228,7 +330,7 @@ mod tests {
         assert_eq!(reloader.on_activated(&record(3, 1), true), Some(Interrupt));
         // An interruption is not a failure, even if the interrupted version is live again.
         assert_eq!(reloader.on_activated(&record(4, 2), true), None);
-        assert_eq!(reloader.on_reloaded(Err(fault())), Some(Swap));
+        assert_eq!(reloader.on_reloaded(Failed(fault()), Time::ZERO), Some(Swap));
         assert_eq!(reported(&reloader, 4), (1, false));
     }
 

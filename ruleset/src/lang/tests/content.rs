@@ -99,7 +99,7 @@ fn files_block_passes_all_attributes_to_inputs() {
         }
         fn files(&self, set: &FileSet) -> Files {
             assert_eq!(*set, self.0);
-            Files { files: Vec::new(), problems: vec![Problem::error("etc", "asked")] }
+            Files { problems: vec![Problem::error("etc", "asked")], ..Files::default() }
         }
     }
     let rules = r#"files "conf" {

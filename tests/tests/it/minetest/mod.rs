@@ -162,7 +162,7 @@ async fn crashing_version_stops_at_canary(worlds: &mut Worlds) -> Result<()> {
     worlds.fleet.await_live(CHANNEL, "1.2.0").await?;
     worlds.await_drops("default:diamond").await?;
     let starts = worlds.start_counts();
-    ensure!(matches!(starts[..], [2, 3.., 2]), "only the canary must crash: {starts:?}");
+    ensure!(matches!(starts[..], [2, (3..), 2]), "only the canary must crash: {starts:?}");
     Ok(())
 }
 

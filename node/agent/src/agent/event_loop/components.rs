@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_control::{Facts, Host};
-use cairn_core::files::Reloader;
+use cairn_core::files::Reloaders;
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
 use cairn_runtime::live::LiveTable;
@@ -63,8 +63,12 @@ impl Host for Components {
         self.activator.fault(channel, generation).cloned()
     }
 
-    fn files(&self, channel: &str) -> Option<&Reloader> {
-        self.activator.files.reloader(channel)
+    fn files(&self, channel: &str) -> Option<Reloaders<'_>> {
+        self.activator.files.reloaders(channel)
+    }
+
+    fn drift(&self, channel: &str) -> Option<String> {
+        self.activator.files.drift(channel)
     }
 
     fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection> {
@@ -82,8 +86,10 @@ impl Host for Components {
 
     fn liveness(&self, channel: &str) -> Liveness {
         let mut games = self.live.liveness(channel);
-        if let Some((probe, live)) = self.probes.for_channel(channel).zip(self.live.load(channel)) {
-            probe.add_to(&mut games, live.digest(), self.clock.now());
+        if let Some(live) = self.live.load(channel) {
+            for probe in self.probes.for_channel(channel) {
+                probe.add_to(&mut games, live.digest(), self.clock.now());
+            }
         }
         games
     }

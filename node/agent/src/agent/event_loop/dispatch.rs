@@ -225,7 +225,7 @@ impl EventLoop {
             Completion::Prestaged { ruleset, digest, result } => {
                 io.activator.on_prestaged(ruleset, digest, result, core, fx)
             }
-            Completion::Files { channel, done } => io.activator.files.on_done(&channel, done, fx),
+            Completion::Files { server, done } => io.activator.files.on_done(server, done, fx),
             Completion::Previewed { requester, reply, took } => {
                 io.surveys.on_preview_done((requester, reply, took), replica, &mut io.peers, fx)
             }

@@ -67,14 +67,20 @@ pub(in crate::agent) fn launch(
 ) -> Result<AgentHandle, StartError> {
     let dir = Arc::new(StateDir::open(&config.state_dir)?);
     config.games.as_deref().map(games::prepare).transpose()?;
-    let files = config.files.as_ref().map(|files| Files::open(files, &config.channels));
-    let files = files.transpose()?.unwrap_or_default();
     let verifier = Arc::new(Verifier::new(config.trust.clone()));
     let Opened { identity, store, recovered } = recovery::open(&dir, &verifier, &config.channels)?;
     let fleet = FleetFile::open(store.clone());
     config.fleet.check(fleet.id()).map_err(StartError::Fleet)?;
     let (node, boot, notices) =
         (identity.node(), recovered.replica.boot, &recovered.replica.notices);
+    let host = Arc::new(cairn_servers::Identity {
+        name: config.name.clone(),
+        id: node.to_string(),
+        zone: config.scope.zone.clone(),
+        shard: config.scope.shard.clone(),
+        labels: config.labels.clone(),
+    });
+    let files = Files::open(&config.servers, &host, &dir.path("checks"))?;
     let keys = Keys::recover(
         verifier.clone(),
         store.clone(),
@@ -171,7 +177,7 @@ pub(in crate::agent) fn launch(
             metrics.clone(),
             files,
         ),
-        probes: Probes::new(config.probe.as_ref(), config.files.as_ref(), &config.channels),
+        probes: Probes::new(&config.servers, host),
         kill_switches: KillSwitches::new(
             live.clone(),
             store.clone(),

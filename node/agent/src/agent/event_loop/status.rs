@@ -62,7 +62,7 @@ impl EventLoop {
                 },
             });
             // Readiness does not wait for the reload: the server may start only once this node is ready.
-            checks.extend(self.io.activator.files.reloader(channel).map(|files| Check {
+            checks.extend(self.io.activator.files.reloaders(channel).map(|files| Check {
                 name: format!("files {channel}"),
                 ok: files.has_swapped(),
                 required: true,

@@ -593,3 +593,11 @@ async fn non_loopback_gossip_requires_cluster_key() {
     // Startup fails before the state directory is created.
     assert!(!dir.exists());
 }
+
+#[test]
+fn channels_that_share_a_live_file_are_refused() {
+    let check = |other: &str| super::check_channels(&["arena/eu_prod".into(), other.into()]);
+    assert!(check("arena/eu_prod").is_ok() && check("arena/eu-prod").is_ok());
+    let error = check("arena_eu/prod").unwrap_err().to_string();
+    assert!(error.contains("arena/eu_prod") && error.contains("arena_eu/prod"), "{error}");
+}

@@ -1,5 +1,6 @@
-use std::os::unix::fs::{MetadataExt as _, symlink};
+use std::os::unix::fs::symlink;
 
+use cairn_types::text::with_sources;
 use tempfile::TempDir;
 
 use super::*;
@@ -11,15 +12,23 @@ fn tree(motd: &str) -> Tree<'_> {
     Tree::new(files.into_iter())
 }
 
-fn open(home: &TempDir) -> Directory {
-    Directory::open(&home.path().join("srv/files"), "hunt/prod", 0).unwrap()
+fn open(home: &TempDir) -> Versions {
+    Versions::open(&home.path().join("srv/files"), "hunt/prod", 0).unwrap()
 }
 
-fn motd(directory: &Directory) -> String {
+fn motd(directory: &Versions) -> String {
     fs::read_to_string(directory.path.join("current/config/motd")).unwrap()
 }
 
-fn sets_count(directory: &Directory) -> usize {
+fn is_intact(folder: &Path) -> bool {
+    let root = Root::open(folder).unwrap();
+    tree("one")
+        .digests
+        .iter()
+        .all(|(path, digest)| root.inspect(path).unwrap().digest() == Some(*digest))
+}
+
+fn sets_count(directory: &Versions) -> usize {
     list_dir(&directory.path.join(VERSIONS)).unwrap().len()
 }
 
@@ -32,7 +41,7 @@ fn swap_keeps_the_old_folder_intact_and_links_unchanged_files() {
     assert_eq!(motd(&directory), "one");
     assert_eq!(directory.swap(&tree("two"), 0).unwrap().folder, staged);
     assert_eq!(motd(&directory), "two");
-    assert!(tree("one").find_damage(&old).unwrap().is_none());
+    assert!(is_intact(&old));
 
     let link = fs::read_link(directory.path.join(CURRENT)).unwrap();
     assert_eq!(link, Path::new("versions").join(tree("two").name()));
@@ -77,8 +86,13 @@ fn every_kind_of_edit_is_repaired_without_writing_outside() {
         edit(&folder, outside.path()).unwrap();
         drop(directory);
         let mut directory = open(&home);
-        assert!(!directory.swap(&tree("one"), 0).unwrap().is_reloaded, "edit {index}");
-        assert!(tree("one").find_damage(&folder).unwrap().is_none(), "edit {index}");
+        let keeps_folder = matches!(index, 0 | 2..=5);
+        assert_eq!(
+            directory.swap(&tree("one"), 0).unwrap().is_reloaded,
+            keeps_folder,
+            "edit {index}"
+        );
+        assert!(is_intact(&folder), "edit {index}");
         assert_eq!(motd(&directory), "one");
         assert!(list_dir(outside.path()).unwrap().is_empty(), "edit {index}");
     }
@@ -106,6 +120,35 @@ fn swap_to_identical_files_is_a_no_op() {
     directory.mark_reloaded().unwrap();
     fs::write(&own, "").unwrap();
     assert!(directory.swap(&tree("one"), 0).unwrap().is_reloaded && own.exists());
+}
+
+#[test]
+fn foreign_and_edited_files_outlive_restarts_and_their_set() {
+    let home = TempDir::new().unwrap();
+    let folder = open(&home).swap(&tree("one"), 0).unwrap().folder;
+    fs::write(folder.join("config/world.sav"), "world").unwrap();
+    let mut directory = open(&home);
+    directory.swap(&tree("one"), 0).unwrap();
+    fs::remove_file(folder.join("config/motd")).unwrap();
+    fs::write(folder.join("config/motd"), "edited").unwrap();
+    for index in 1..=4 {
+        directory.swap(&tree(&index.to_string()), index * HOUR_MS).unwrap();
+    }
+    let preserved = folder.with_extension(format!("preserved-{}", 4 * HOUR_MS));
+    let mut names = list_dir(&preserved.join("config")).unwrap();
+    names.sort();
+    assert_eq!(names, ["motd", "world.sav"]);
+}
+
+#[test]
+fn rollback_renews_the_time_of_changed_files_only() {
+    let home = TempDir::new().unwrap();
+    let mut directory = open(&home);
+    let [one, two, back] = ["one", "two", "one"].map(|motd| {
+        let config = directory.swap(&tree(motd), 0).unwrap().folder.join("config");
+        ["motd", "maps/crypt.xml"].map(|name| config.join(name).metadata().unwrap().mtime())
+    });
+    assert!(one[0] < two[0] && two[0] < back[0] && one[1] == back[1]);
 }
 
 #[test]
@@ -148,7 +191,7 @@ fn empty_version_is_ignored_until_the_channel_has_had_files() {
 fn second_agent_and_symlinked_channel_directory_are_rejected() {
     let (home, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let first = open(&home);
-    let refusal = |channel| with_sources(&Directory::open(&first.root, channel, 0).err().unwrap());
+    let refusal = |channel| with_sources(&Versions::open(&first.root, channel, 0).err().unwrap());
     assert!(refusal("hunt/prod").contains("another agent"));
     symlink(outside.path(), first.root.join("linked")).unwrap();
     assert!(refusal("linked/prod").contains("create the directory"));

@@ -1,6 +1,8 @@
-//! Runs `--check-files`, `--on-activate` and `--health-command`.
+//! Runs hooks and health commands.
 
+use std::ffi::OsString;
 use std::io;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -11,8 +13,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
 
-use super::error::StartError;
-use super::refuse;
+use crate::output::{self, Log};
 
 const SHELL: &str = "/bin/sh";
 /// Characters that a shell interprets.
@@ -25,28 +26,39 @@ const LOGGED_BYTES_MAX: usize = 4 << 10;
 const REASON_BYTES_MAX: usize = 320;
 /// The default capacity of a pipe.
 const PIPE_BYTES: usize = 64 << 10;
+/// The interval at which the log of a running hook is bounded.
+const TRIM_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The files that a command runs on.
-#[derive(Clone, Debug)]
-pub(super) struct Subject {
-    pub(super) folder: PathBuf,
-    pub(super) channel: String,
-    pub(super) version: String,
+#[derive(Debug)]
+pub(crate) struct Environment {
+    /// The working directory, and `CAIRN_FOLDER`.
+    folder: Option<PathBuf>,
+    variables: Vec<(String, OsString)>,
+    /// Keeps the output out of errors and the agent's log. Masking would miss a secret that the command has
+    /// encoded, wrapped or cut short.
+    hides_output: bool,
 }
 
-/// The environment variables of a command. `folder`, if set, is also its working directory.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Environment<'a> {
-    pub(super) folder: Option<&'a Path>,
-    pub(super) channel: &'a str,
-    pub(super) version: &'a str,
+impl Environment {
+    pub(crate) fn new(hides_output: bool) -> Environment {
+        Environment { folder: None, variables: Vec::new(), hides_output }
+    }
+
+    pub(crate) fn in_folder(self, folder: Option<PathBuf>) -> Environment {
+        Environment { folder, ..self }
+    }
+
+    /// Sets the variable `CAIRN_{name}`.
+    pub(crate) fn set(&mut self, name: &str, value: impl Into<OsString>) {
+        self.variables.push((format!("CAIRN_{name}"), value.into()));
+    }
 }
 
-/// A command failure. Callers prefix the message with the command's flag.
+/// A command failure. Callers prefix the message with the command's name.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CommandError {
+pub(crate) enum CommandError {
     #[error("cannot be run: {0}")]
-    Start(io::Error),
+    Start(#[from] io::Error),
     #[error("failed ({status}){output}")]
     Failed { status: ExitStatus, output: String },
     #[error("timed out after {}{output}", duration::format_exact(*timeout))]
@@ -54,36 +66,50 @@ pub(super) enum CommandError {
 }
 
 /// Rejects a command line that uses shell syntax on a host without a shell.
-pub(super) fn validate(setting: &'static str, line: &str) -> Result<(), StartError> {
+pub(crate) fn validate(line: &str) -> Result<(), &'static str> {
     if line.contains(|c| SHELL_SYNTAX.contains(c)) && !Path::new(SHELL).exists() {
-        let reason = "there is no /bin/sh here, so it must be a program and plain words";
-        return refuse(setting, line, reason);
+        return Err("there is no /bin/sh here, so it must be a program and plain words");
     }
     Ok(())
 }
 
-/// Runs a command line in the subject's folder, and logs its output if it fails.
-pub(super) async fn run(
+/// Runs a command line with its output in `log`. The timeout, and dropping the future, kill its process
+/// group. Processes that it leaves behind when it exits are neither killed nor awaited.
+pub(crate) async fn run_hook(
     line: &str,
-    subject: &Subject,
+    environment: &Environment,
     timeout: Duration,
+    log: Option<Log>,
+    on_failure: impl FnOnce(&CommandError, &str),
 ) -> Result<(), CommandError> {
-    let Subject { folder, channel, version } = subject;
-    let log =
-        |output: &str| tracing::warn!(channel, version, ?output, "output of a failed command");
-    execute(line, Environment { folder: Some(folder), channel, version }, timeout, log).await
+    let discard = || std::fs::File::options().write(true).open("/dev/null");
+    let file = log.as_ref().map_or_else(discard, |log| log.file.try_clone())?;
+    let mut group = spawn(line, environment, file.into())?;
+    let mut exited = std::pin::pin!(tokio::time::timeout(timeout, group.0.wait()));
+    let status = loop {
+        tokio::select! {
+            status = &mut exited => break status.ok().transpose()?,
+            () = tokio::time::sleep(TRIM_INTERVAL) => log.iter().for_each(|log| output::trim(&log.file)),
+        }
+    };
+    let tail = log.as_ref().map(|log| log.tail(LOGGED_BYTES_MAX)).unwrap_or_default();
+    if let Some(log) = log.filter(|_| environment.hides_output && !tail.is_empty()) {
+        return outcome(status, timeout, format!("; its output is in {}", log.path.display()));
+    }
+    let text = String::from_utf8_lossy(&tail);
+    outcome(status, timeout, output_tail(&text, environment.folder.as_deref()))
+        .inspect_err(|error| on_failure(error, &text))
 }
 
-/// Runs a command line. The timeout, and dropping the future, kill its process group.
-/// Processes that it leaves behind when it exits are neither killed nor awaited.
-pub(super) async fn execute(
+/// Like [`run_hook`], but captures the output in memory.
+pub(crate) async fn run_probe(
     line: &str,
-    environment: Environment<'_>,
+    environment: &Environment,
     timeout: Duration,
-    on_failure: impl FnOnce(&str),
 ) -> Result<(), CommandError> {
-    let argv = to_argv(line, Path::new(SHELL).exists());
-    let (mut group, mut pipe) = spawn(&argv, environment).map_err(CommandError::Start)?;
+    let (reader, writer) = io::pipe()?;
+    let mut pipe = Receiver::from_owned_fd(reader.into())?;
+    let mut group = spawn(line, environment, writer.into())?;
     let (mut output, mut buffer) = (Vec::new(), vec![0; PIPE_BYTES]);
     let exited = tokio::time::timeout(timeout, async {
         loop {
@@ -98,17 +124,20 @@ pub(super) async fn execute(
     // This does not block, and fails if the pipe is empty.
     let count = rustix::io::read(&pipe, &mut buffer[..]).unwrap_or(0);
     append(&mut output, &buffer[..count]);
-    let status = exited.ok().transpose().map_err(CommandError::Start)?;
-    if status.is_some_and(|status| status.success()) {
-        return Ok(());
+    let text = String::from_utf8_lossy(if environment.hides_output { &[] } else { &output });
+    outcome(exited.ok().transpose()?, timeout, output_tail(&text, environment.folder.as_deref()))
+}
+
+fn outcome(
+    status: Option<ExitStatus>,
+    timeout: Duration,
+    output: String,
+) -> Result<(), CommandError> {
+    match status {
+        Some(status) if status.success() => Ok(()),
+        Some(status) => Err(CommandError::Failed { status, output }),
+        None => Err(CommandError::Timeout { timeout, output }),
     }
-    let text = String::from_utf8_lossy(&output);
-    on_failure(&text);
-    let output = output_tail(&text, environment.folder);
-    Err(match status {
-        Some(status) => CommandError::Failed { status, output },
-        None => CommandError::Timeout { timeout, output },
-    })
 }
 
 /// Returns the program and its arguments. Container images may have no shell.
@@ -116,24 +145,23 @@ fn to_argv(line: &str, has_shell: bool) -> Vec<&str> {
     if has_shell { vec![SHELL, "-c", line] } else { line.split_whitespace().collect() }
 }
 
-fn spawn(argv: &[&str], environment: Environment<'_>) -> io::Result<(Group, Receiver)> {
+fn spawn(line: &str, environment: &Environment, writer: OwnedFd) -> io::Result<Group> {
+    let argv = to_argv(line, Path::new(SHELL).exists());
     let (program, arguments) = argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-    let (reader, writer) = io::pipe()?;
-    let pipe = Receiver::from_owned_fd(reader.into())?;
+    let folder = environment.folder.as_deref();
     let child = Command::new(program)
         .args(arguments)
-        .current_dir(environment.folder.unwrap_or(Path::new("/")))
+        .current_dir(folder.unwrap_or(Path::new("/")))
         .env_clear()
         .envs(INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?))))
-        .envs(environment.folder.map(|folder| ("CAIRN_FOLDER", folder)))
-        .env("CAIRN_CHANNEL", environment.channel)
-        .env("CAIRN_VERSION", environment.version)
+        .envs(folder.map(|folder| ("CAIRN_FOLDER", folder)))
+        .envs(environment.variables.iter().cloned())
         .stdin(Stdio::null())
         .stdout(writer.try_clone()?)
         .stderr(writer)
         .process_group(0)
         .spawn()?;
-    Ok((Group(child), pipe))
+    Ok(Group(child))
 }
 
 /// A child that leads its own process group. Dropping it kills the group, unless the child has exited.
@@ -174,12 +202,15 @@ mod tests {
 
     async fn reason(line: &str) -> String {
         let folder = tempfile::tempdir().unwrap();
-        let subject = Subject {
-            folder: folder.path().to_owned(),
-            channel: "hunt/prod".to_owned(),
-            version: "$(exit 9)".to_owned(),
-        };
-        run(line, &subject, Duration::from_secs(60)).await.unwrap_err().to_string()
+        let mut environment = Environment::new(false).in_folder(Some(folder.path().to_owned()));
+        environment.set("CHANNEL", "hunt/prod");
+        environment.set("VERSION", "$(exit 9)");
+        let log = Log::open(&crate::root::Root::open(folder.path()).unwrap(), "test");
+        let timeout = Duration::from_secs(60);
+        let reason =
+            run_hook(line, &environment, timeout, log, |_, _| {}).await.unwrap_err().to_string();
+        assert_eq!(run_probe(line, &environment, timeout).await.unwrap_err().to_string(), reason);
+        reason
     }
 
     #[tokio::test]
@@ -198,7 +229,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn background_process_holding_the_pipe_is_not_awaited() {
+    async fn background_process_holding_the_output_is_not_awaited() {
         let line = r#"(while test -d "$CAIRN_FOLDER"; do sleep 0.1; done) & false"#;
         assert_eq!(reason(line).await, "failed (exit status: 1)");
     }

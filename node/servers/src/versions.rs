@@ -5,22 +5,30 @@
 //! | `current` | a relative link to `versions/NAME`, replaced by a rename |
 //! | `versions/NAME` | one set of files; it gets this name only when it is complete and durable |
 //! | `.history` | the sets that have been live: a [`History`] |
-//! | `.reloaded` | exists if `--on-activate` has succeeded since `current` or its files last changed |
+//! | `.reloaded` | exists if `--on-activate` has succeeded since `current` last changed |
 //! | `.lock` | locked by the agent that uses the directory |
-//! | `.tmp` | whatever is being written or deleted |
+//! | `.tmp` | whatever is being written |
+//! | `versions/NAME.preserved-TIME` | the content of an expired set that Cairn did not write; never deleted |
+//! | `.cairn/sets/NAME` | the digests of a set's files, as JSON |
+//! | `.cairn/salt` | random bytes, hashed into the names of sets with secrets |
 //!
 //! Nothing here depends on the state directory. A swap to a retained set needs no free block.
 
-use std::fs::{self, File, TryLockError};
+mod set;
+
+use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use cairn_core::files::History;
+use cairn_core::files::{History, Manifest};
 use cairn_store::StoreError;
-use cairn_types::text::with_sources;
 
-use super::tree::{Tree, list_dir, make_dir, remove, rename, sync_dir, write_new};
+use crate::install::Install;
+use crate::root::{Access, Root, warn};
+use crate::tree::{READ_ONLY, Tree, list_dir, make_dirs, remove, rename, sync_dir, write_new};
 
+const SALT: &str = ".cairn/salt";
 const CURRENT: &str = "current";
 const VERSIONS: &str = "versions";
 const HISTORY: &str = ".history";
@@ -30,12 +38,12 @@ const TEMPORARY: &str = ".tmp";
 const HISTORY_BYTES_MAX: u64 = 1 << 20;
 
 /// A channel's directory of file sets. All methods block.
-pub(super) struct Directory {
+pub(crate) struct Versions {
     /// `DIR`, as an absolute path.
     root: PathBuf,
     path: PathBuf,
     /// Excludes other agents.
-    lock: File,
+    lock: Option<File>,
     history: History,
     /// The set that was staged last. It is retained although it has not been live.
     candidate: Option<String>,
@@ -44,20 +52,19 @@ pub(super) struct Directory {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Swapped {
-    pub(super) folder: PathBuf,
-    pub(super) is_reloaded: bool,
+pub(crate) struct Swapped {
+    pub(crate) folder: PathBuf,
+    pub(crate) is_reloaded: bool,
 }
 
-impl Directory {
+impl Versions {
     /// Creates and locks the directory. It changes nothing that readers see.
-    pub(super) fn open(root: &Path, channel: &str, time_ms: u64) -> Result<Directory, StoreError> {
+    pub(crate) fn open(root: &Path, channel: &str, time_ms: u64) -> Result<Versions, StoreError> {
         let path = root.join(channel);
-        make_dirs(root, &path)?;
-        let (root, lock) = (root.to_owned(), lock(&path)?);
-        let history = read_history(&path.join(HISTORY))?;
+        let (root, history) = (root.to_owned(), read_history(&path.join(HISTORY))?);
         let mut directory =
-            Directory { root, path, lock, history, candidate: None, last_swapped: None };
+            Versions { root, path, lock: None, history, candidate: None, last_swapped: None };
+        directory.attach()?;
         if let Some(current) = directory.current().filter(|name| !directory.history.contains(name))
         {
             directory.history.record(&current, time_ms);
@@ -66,7 +73,7 @@ impl Directory {
     }
 
     /// Writes a candidate's files. Returns their folder if they have never been live, and so need checking.
-    pub(super) fn stage(
+    pub(crate) fn stage(
         &mut self,
         tree: &Tree<'_>,
         time_ms: u64,
@@ -80,10 +87,10 @@ impl Directory {
         Ok((!self.history.contains(&name)).then(|| self.folder(&name)))
     }
 
-    /// Makes these files current, and repairs them if they are missing or were edited. Files that this
-    /// process has already made current are not repaired: that would reload every node at once, outside a
-    /// rollout's gates.
-    pub(super) fn swap(&mut self, tree: &Tree<'_>, time_ms: u64) -> Result<Swapped, StoreError> {
+    /// Makes these files current, and repairs them if they are missing or were edited. A repair needs no
+    /// reload. Files that this process has already made current are not repaired: that would change every node at
+    /// once, outside a rollout's gates.
+    pub(crate) fn swap(&mut self, tree: &Tree<'_>, time_ms: u64) -> Result<Swapped, StoreError> {
         let (name, temporary) = (tree.name(), self.path.join(TEMPORARY));
         let folder = self.folder(&name);
         if self.is_unused(tree) {
@@ -93,16 +100,23 @@ impl Directory {
             || self.current_folder().as_ref() != Some(&folder)
         {
             self.prepare(tree, &name, time_ms)?;
+            if let Some(current) = self.current_folder() {
+                set::log_foreign(&self.home()?, &current);
+            }
         }
         self.record(&name, time_ms);
         if self.current().as_ref() != Some(&name) {
             self.require_reload()?;
             let current = self.path.join(CURRENT);
-            // A rename cannot replace a directory, which an operator may have copied over the link.
-            if current.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+            warn(
+                set::refresh_times(&folder, &tree.digests, &current),
+                "cannot set modification times",
+            );
+            // An operator may have copied something over the link.
+            if current.symlink_metadata().is_ok_and(|found| !found.is_symlink()) {
                 let backup = self.path.join(format!("{CURRENT}.replaced-{time_ms}"));
                 rename(&current, &backup)?;
-                tracing::warn!(to = %backup.display(), "`current` was a directory; moved it aside");
+                tracing::warn!(to = %backup.display(), "`current` was not a link; moved it aside");
             }
             std::os::unix::fs::symlink(Path::new(VERSIONS).join(&name), &temporary)
                 .map_err(StoreError::io("create the link", &temporary))?;
@@ -115,59 +129,78 @@ impl Directory {
     }
 
     /// Returns the folder that `current` points to, if it exists.
-    pub(super) fn current_folder(&self) -> Option<PathBuf> {
+    fn current_folder(&self) -> Option<PathBuf> {
         self.current().map(|name| self.folder(&name)).filter(|folder| folder.is_dir())
     }
 
     /// Records that the server has reloaded the current files.
-    pub(super) fn mark_reloaded(&self) -> Result<(), StoreError> {
+    pub(crate) fn mark_reloaded(&self) -> Result<(), StoreError> {
         let path = self.path.join(RELOADED);
-        remove(&path).and_then(|()| write_new(&path, &[]))
+        remove(&path).and_then(|()| write_new(&path, &[], READ_ONLY))
     }
 
     /// Returns whether the channel has never had files. No command runs on such a channel.
     fn is_unused(&self, tree: &Tree<'_>) -> bool {
-        tree.is_empty() && self.current().is_none()
+        tree.digests.is_empty() && self.current().is_none()
     }
 
     /// Deletes expired sets, then writes or repairs the folder of `tree`.
     fn prepare(&mut self, tree: &Tree<'_>, name: &str, time_ms: u64) -> Result<(), StoreError> {
-        self.restore()?;
+        self.attach()?;
+        make_dirs(&self.root, &self.path.join(VERSIONS))?;
         let temporary = self.path.join(TEMPORARY);
-        remove(&temporary)?;
+        // Releases before 0.6 left an expired set here if it had another user's files.
+        remove(&temporary).or_else(|_| set::retire(&self.home()?, &temporary, time_ms))?;
         warn(self.collect_garbage(name, time_ms), "cannot delete old files");
-        let result = self.write(tree, name, &temporary);
+        let result = self.write(tree, name, time_ms);
         // Remove partial output, which could keep the disk full.
         result.and(remove(&temporary))
     }
 
-    /// Creates the directories again if they were deleted.
-    fn restore(&mut self) -> Result<(), StoreError> {
-        let is_lost = !self.path.exists();
-        make_dirs(&self.root, &self.path.join(VERSIONS))?;
-        if is_lost {
-            self.lock = lock(&self.path)?;
+    /// Creates and locks the directory, also after it was deleted.
+    pub(crate) fn attach(&mut self) -> Result<(), StoreError> {
+        make_dirs(&self.root, &self.path)?;
+        self.home()?.lock(".lock", &mut self.lock)
+    }
+
+    /// If a set has secrets, salts its name, and lets the group of `DIR` read it.
+    pub(crate) fn protect_secrets(&self, tree: &mut Tree<'_>) -> Result<(), StoreError> {
+        if !tree.secret.is_empty() {
+            let home = self.home()?;
+            if home.read(SALT)?.is_none() {
+                home.replace(SALT, &rand::random::<[u8; 32]>()[..], Access::PRIVATE)?;
+            }
+            tree.salt = home.read(SALT)?;
+            tree.base_access.group = self.root.metadata().ok().map(|root| root.gid());
         }
         Ok(())
     }
 
-    fn write(&self, tree: &Tree<'_>, name: &str, temporary: &Path) -> Result<(), StoreError> {
-        let (folder, current) = (self.folder(name), self.current());
-        let exists = folder.symlink_metadata().is_ok();
-        let damage = if exists { tree.find_damage(&folder)? } else { None };
-        if exists && damage.is_none() {
-            return Ok(());
+    fn home(&self) -> Result<Root, StoreError> {
+        Root::open(&self.path)
+    }
+
+    fn write(&self, tree: &Tree<'_>, name: &str, time_ms: u64) -> Result<(), StoreError> {
+        let (home, folder) = (self.home()?, self.folder(name));
+        warn(set::record(&home, &folder, &tree.digests), "cannot record a set's files");
+        if folder.symlink_metadata().is_ok() {
+            let repair =
+                Install { home: &home, prefix: &format!("{VERSIONS}/{name}/"), tree, time_ms };
+            match repair.run(&mut Manifest::installed(&tree.digests), |_| true) {
+                Ok(()) => return Ok(()),
+                failed => warn(failed, "cannot repair a set of files; replacing its folder"),
+            }
         }
-        if current.as_deref() == Some(name) {
+        if self.current().as_deref() == Some(name) {
             self.require_reload()?;
         }
-        if let Some(damage) = damage {
-            tracing::warn!(folder = %folder.display(), "files were changed on disk; repairing them");
-            tree.repair(&folder, &damage, temporary)?;
-        } else {
-            tree.write(temporary, current.map(|name| self.folder(&name)).as_deref())?;
-            rename(temporary, &folder)?;
+        let base = self.current_folder().and_then(|current| Root::open(&current).ok());
+        let temporary = self.path.join(TEMPORARY);
+        tree.write(&temporary, base.as_ref())?;
+        if folder.symlink_metadata().is_ok() {
+            set::retire(&home, &folder, time_ms)?;
         }
+        rename(&temporary, &folder)?;
         sync_dir(&self.path.join(VERSIONS))
     }
 
@@ -181,7 +214,7 @@ impl Directory {
     fn record(&mut self, name: &str, time_ms: u64) {
         if self.history.record(name, time_ms) {
             let (temporary, text) = (self.path.join(TEMPORARY), self.history.to_string());
-            let result = write_new(&temporary, text.as_bytes())
+            let result = write_new(&temporary, text.as_bytes(), READ_ONLY)
                 .and_then(|()| rename(&temporary, &self.path.join(HISTORY)));
             warn(result.and(remove(&temporary)), "cannot record which files have been live");
         }
@@ -189,7 +222,7 @@ impl Directory {
 
     /// Deletes expired sets, except `keep`. Each set is removed atomically.
     fn collect_garbage(&self, keep: &str, time_ms: u64) -> Result<(), StoreError> {
-        let (versions, temporary) = (self.path.join(VERSIONS), self.path.join(TEMPORARY));
+        let (versions, home) = (self.path.join(VERSIONS), self.home()?);
         let current = self.current();
         let in_use = [Some(keep), current.as_deref(), self.candidate.as_deref()];
         for entry in list_dir(&versions)? {
@@ -198,8 +231,9 @@ impl Directory {
                 && !in_use.contains(&Some(&name))
                 && !self.history.retains(&name, time_ms)
             {
-                rename(&versions.join(&entry), &temporary)?;
-                remove(&temporary)?;
+                let folder = versions.join(&entry);
+                let retired = set::retire(&home, &folder, time_ms);
+                warn(retired.and_then(|()| set::forget(&home, &folder)), "cannot delete old files");
             }
         }
         Ok(())
@@ -217,32 +251,6 @@ impl Directory {
     }
 }
 
-/// Creates `path` and its missing parents durably. `root` and its parents are the operator's choice and may
-/// be links; no directory below it may.
-fn make_dirs(root: &Path, path: &Path) -> Result<(), StoreError> {
-    let dirs = path.ancestors().take_while(|dir| !root.starts_with(dir) || !dir.is_dir());
-    for dir in dirs.collect::<Vec<_>>().into_iter().rev() {
-        let is_new = !dir.exists();
-        make_dir(dir)?;
-        dir.parent().filter(|_| is_new).map_or(Ok(()), sync_dir)?;
-    }
-    Ok(())
-}
-
-/// The lock is on a file that only this user can open; any reader could lock the directory itself.
-fn lock(dir: &Path) -> Result<File, StoreError> {
-    use std::os::unix::fs::OpenOptionsExt as _;
-    let (path, mut options) = (dir.join(".lock"), File::options());
-    let no_follow = rustix::fs::OFlags::NOFOLLOW.bits().cast_signed();
-    options.write(true).create(true).mode(0o600).custom_flags(no_follow);
-    let file = options.open(&path).map_err(StoreError::io("open", &path))?;
-    let locked = file.try_lock().map_err(|error| match error {
-        TryLockError::WouldBlock => std::io::Error::other("another agent uses this directory"),
-        TryLockError::Error(error) => error,
-    });
-    locked.map(|()| file).map_err(StoreError::io("lock", &path))
-}
-
 fn read_history(path: &Path) -> Result<History, StoreError> {
     let mut bytes = Vec::new();
     match File::open(path).and_then(|file| file.take(HISTORY_BYTES_MAX).read_to_end(&mut bytes)) {
@@ -250,12 +258,6 @@ fn read_history(path: &Path) -> Result<History, StoreError> {
             Err(StoreError::io("read", path)(error))
         }
         _ => Ok(History::parse(&String::from_utf8_lossy(&bytes))),
-    }
-}
-
-fn warn(result: Result<(), StoreError>, message: &str) {
-    if let Err(error) = result {
-        tracing::warn!(reason = with_sources(&error), "{message}");
     }
 }
 

@@ -1,0 +1,289 @@
+//! Plain files for servers without an SDK.
+//!
+//! A candidate's files are rendered and checked as the last step of staging; prestaging does neither. Once it
+//! is live, each server's [`Reloader`] decides when to install and to reload, and its [`Deployer`] performs
+//! those steps outside the event loop.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_core::files::{self, Action, Arrival, Changes, Reload, Reloader, Reloaders};
+use cairn_core::{ActivationRecord, Agent};
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+use cairn_runtime::stage::{StageError, Staged};
+use cairn_servers::{Deployer, Deployment, Identity, Server};
+use cairn_store::StoreError;
+use tokio::sync::oneshot;
+
+use super::completion::{Completion, FilesDone};
+use super::effects::Effects;
+
+const DRIFT_INTERVAL: Duration = Duration::from_secs(15);
+
+#[derive(Default)]
+pub(super) struct Files {
+    /// The servers that have files, by their index in the configuration.
+    servers: BTreeMap<usize, Managed>,
+    /// Each channel's last version that went through staging.
+    candidates: BTreeMap<String, Candidate>,
+    /// Dropping a channel's guard kills its running checks.
+    check_guards: BTreeMap<String, oneshot::Sender<()>>,
+}
+
+#[derive(Clone, Copy)]
+struct Candidate {
+    digest: Digest,
+    arrival: Arrival,
+    is_rollback: bool,
+}
+
+struct Managed {
+    index: usize,
+    deployer: Deployer,
+    reloader: Reloader,
+    live: Option<Deployment>,
+    /// Whether this process staged the live version, as opposed to recovering it at startup.
+    was_staged: bool,
+    /// The result of the last install.
+    changes: Changes,
+    /// Dropping this kills the running reload.
+    reload_guard: Option<oneshot::Sender<()>>,
+    drift: Option<String>,
+    /// `None` while a scan runs.
+    scan_due: Option<Time>,
+}
+
+/// The checks of one candidate.
+pub(super) struct FileStaging {
+    deployers: Vec<Deployer>,
+    candidate: Candidate,
+    /// Completes when the channel has another candidate.
+    superseded: oneshot::Receiver<()>,
+}
+
+impl FileStaging {
+    /// Every server must accept the version. Returns `None` if a newer candidate cancels the work.
+    pub(super) async fn run(self, staged: Staged) -> Option<Result<Staged, StageError>> {
+        let Candidate { digest, arrival, is_rollback } = self.candidate;
+        let version = Deployment { digest, staged: staged.clone(), is_rollback };
+        let checks: Vec<_> =
+            self.deployers.iter().map(|one| one.check(&version, arrival)).collect();
+        tokio::select! {
+            biased;
+            _ = self.superseded => None,
+            result = futures::future::try_join_all(checks) => Some(result.map(|_| staged)),
+        }
+    }
+}
+
+impl Files {
+    /// Creates and locks the servers' directories.
+    pub(super) fn open(
+        servers: &[Server],
+        node: &Arc<Identity>,
+        scratch: &Path,
+    ) -> Result<Files, StoreError> {
+        let mut files = Files::default();
+        for (index, server) in servers.iter().enumerate() {
+            let deployer = Deployer::open(Arc::new(server.clone()), node.clone(), scratch)?;
+            files.servers.extend(deployer.map(|deployer| (index, Managed::new(index, deployer))));
+        }
+        Ok(files)
+    }
+
+    fn on_channel(&self, channel: &str) -> impl Iterator<Item = &Managed> {
+        self.servers.values().filter(move |one| one.deployer.server().channel == channel)
+    }
+
+    pub(super) fn reloaders(&self, channel: &str) -> Option<Reloaders<'_>> {
+        let all: Vec<_> = self.on_channel(channel).map(|one| &one.reloader).collect();
+        (!all.is_empty()).then_some(Reloaders(all))
+    }
+
+    /// Returns the reloaders that a server's probe waits for. A probe without files covers its whole channel.
+    pub(super) fn reloaders_of(&self, server: usize, channel: &str) -> Option<Reloaders<'_>> {
+        let own = self.servers.get(&server).map(|one| Reloaders(vec![&one.reloader]));
+        own.or_else(|| self.reloaders(channel))
+    }
+
+    pub(super) fn drift(&self, channel: &str) -> Option<String> {
+        let all: Vec<_> = self.on_channel(channel).filter_map(|one| one.drift.as_deref()).collect();
+        (!all.is_empty()).then(|| all.join("; "))
+    }
+
+    /// Supersedes a channel's previous candidate. Returns the work for the new one, unless it is live already.
+    pub(super) fn staging(
+        &mut self,
+        channel: &str,
+        digest: Digest,
+        core: &Agent,
+    ) -> Option<FileStaging> {
+        let deployers: Vec<_> = self.on_channel(channel).map(|one| one.deployer.clone()).collect();
+        if deployers.is_empty() {
+            return None;
+        }
+        let (guard, superseded) = oneshot::channel();
+        self.check_guards.insert(channel.to_owned(), guard);
+        let known = core.channels().into_iter().find(|known| known.channel == channel)?;
+        let live = known.live.map(|live| live.digest);
+        if live == Some(digest) {
+            return None;
+        }
+        let arrival = Arrival::of(digest, core.replica().channel(channel), &known.kept);
+        let is_rollback = files::is_rollback(arrival, live, core.replica().directive(channel));
+        let candidate = Candidate { digest, arrival, is_rollback };
+        self.candidates.insert(channel.to_owned(), candidate);
+        Some(FileStaging { deployers, candidate, superseded })
+    }
+
+    pub(super) fn on_activated(
+        &mut self,
+        channel: &str,
+        record: &ActivationRecord,
+        staged: &Staged,
+        fx: &mut Effects,
+    ) {
+        let candidate = self.candidates.get(channel).filter(|one| one.digest == record.digest);
+        let is_rollback = candidate.is_some_and(|one| one.is_rollback);
+        let was_live = candidate.is_some_and(|one| one.arrival != Arrival::Release);
+        let live = Deployment { digest: record.digest, staged: staged.clone(), is_rollback };
+        for server in
+            self.servers.values_mut().filter(|one| one.deployer.server().channel == channel)
+        {
+            (server.live, server.was_staged) = (Some(live.clone()), candidate.is_some());
+            let action = server.reloader.on_activated(record, was_live);
+            server.perform(action, fx);
+        }
+    }
+
+    pub(super) fn on_done(&mut self, server: usize, done: FilesDone, fx: &mut Effects) {
+        if let Some(server) = self.servers.get_mut(&server) {
+            let action = server.on_done(done, fx.now());
+            server.perform(action, fx);
+            fx.schedule_report();
+        }
+    }
+
+    pub(super) fn next_poll(&self) -> Option<Time> {
+        self.servers
+            .values()
+            .flat_map(|one| [one.reloader.next_poll(), one.scan_due])
+            .flatten()
+            .min()
+    }
+
+    /// Starts the retries and drift scans that are due.
+    pub(super) fn poll(&mut self, fx: &mut Effects) {
+        for server in self.servers.values_mut() {
+            let action = server.reloader.poll(fx.now());
+            server.perform(action, fx);
+            if server.scan_due.take_if(|due| *due <= fx.now()).is_some() {
+                let deployer = server.deployer.clone();
+                server.spawn(fx, async move { FilesDone::Scanned(deployer.scan().await) });
+            }
+        }
+    }
+
+    /// Waits for the threads that are still writing.
+    pub(super) async fn finish(&self) {
+        for server in self.servers.values() {
+            server.deployer.finish().await;
+        }
+    }
+}
+
+impl Managed {
+    fn new(index: usize, deployer: Deployer) -> Managed {
+        Managed {
+            index,
+            deployer,
+            reloader: Reloader::default(),
+            live: None,
+            was_staged: false,
+            changes: Changes::default(),
+            reload_guard: None,
+            drift: None,
+            scan_due: Some(Time::ZERO),
+        }
+    }
+
+    fn on_done(&mut self, done: FilesDone, now: Time) -> Option<Action> {
+        let known = self.reloader.report(0).1;
+        let channel = &self.deployer.server().channel;
+        match done {
+            FilesDone::Installed(Ok((changes, drift))) => {
+                let must_reload = changes.is_some();
+                self.changes = changes.unwrap_or_default();
+                self.set_drift(drift);
+                self.reloader.on_swapped(Ok(must_reload), now)
+            }
+            FilesDone::Installed(Err(fault)) => {
+                if known != Some(&fault) {
+                    tracing::warn!(channel, %fault, "cannot install the files; retrying");
+                }
+                self.reloader.on_swapped(Err(fault), now)
+            }
+            FilesDone::Reloaded(result) => {
+                if let (Reload::Busy(fault), None) = (&result, known) {
+                    tracing::info!(channel, detail = fault.detail, "the server is busy; retrying");
+                }
+                self.reloader.on_reloaded(result, now)
+            }
+            FilesDone::Scanned(drift) => {
+                self.scan_due = Some(now.plus(DRIFT_INTERVAL));
+                self.set_drift(drift);
+                None
+            }
+        }
+    }
+
+    fn set_drift(&mut self, drift: Option<String>) {
+        if drift.is_some() && drift != self.drift {
+            let channel = &self.deployer.server().channel;
+            tracing::warn!(channel, drift, "files differ from the live version");
+        }
+        self.drift = drift;
+    }
+
+    fn perform(&mut self, action: Option<Action>, fx: &mut Effects) {
+        let (Some(action), Some(live)) = (action, &self.live) else { return };
+        let (deployer, live) = (self.deployer.clone(), live.clone());
+        match action {
+            Action::Swap => {
+                // The server or its values may be new, and then nothing has checked the live version's files.
+                let is_unchecked = !self.was_staged && !self.reloader.has_swapped();
+                let install = async move {
+                    if is_unchecked {
+                        deployer.check(&live, Arrival::Release).await?;
+                    }
+                    let changes = deployer.install(&live).await?;
+                    Ok::<_, StageError>((changes, deployer.scan().await))
+                };
+                self.spawn(fx, async {
+                    FilesDone::Installed(install.await.map_err(|error| error.fault()))
+                });
+            }
+            Action::Reload => {
+                let (guard, interrupted) = oneshot::channel();
+                self.reload_guard = Some(guard);
+                let changes = std::mem::take(&mut self.changes);
+                self.spawn(fx, async move {
+                    FilesDone::Reloaded(tokio::select! {
+                        result = deployer.reload(&live, &changes) => result,
+                        // The reloader ignores the result of an interrupted reload.
+                        _ = interrupted => Reload::Done,
+                    })
+                });
+            }
+            Action::Interrupt => self.reload_guard = None,
+        }
+    }
+
+    fn spawn(&self, fx: &mut Effects, step: impl Future<Output = FilesDone> + Send + 'static) {
+        let server = self.index;
+        fx.spawn(async move { Some(Completion::Files { server, done: step.await }) });
+    }
+}

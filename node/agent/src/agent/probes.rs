@@ -1,0 +1,127 @@
+//! Schedules the health probes of servers without an SDK. A [`Probe`] decides what their results mean.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_control::probe::Probe;
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+use cairn_runtime::live::LiveTable;
+use cairn_servers::{Identity, Layout, Server};
+use tokio::task::JoinSet;
+
+use super::files::Files;
+
+pub(super) struct Probes {
+    node: Arc<Identity>,
+    servers: Vec<Probed>,
+    running: JoinSet<Outcome>,
+}
+
+struct Probed {
+    /// The server's index in the configuration.
+    index: usize,
+    server: Arc<Server>,
+    interval: Duration,
+    probe: Probe,
+    /// `None` while a probe runs.
+    due: Option<Time>,
+}
+
+pub(super) struct Outcome {
+    /// The position in [`Probes::servers`].
+    position: usize,
+    version: Digest,
+    started: Time,
+    result: Result<(), String>,
+}
+
+impl Probes {
+    pub(super) fn new(servers: &[Server], node: Arc<Identity>) -> Probes {
+        let probed = servers.iter().enumerate().filter_map(|(index, server)| {
+            let config = server.probe.as_ref()?;
+            let reloads =
+                |one: &Server| one.channel == server.channel && one.hooks.reload.is_some();
+            let may_restart = match server.layout {
+                Layout::None => servers.iter().any(reloads),
+                _ => reloads(server),
+            };
+            let (server, probe) =
+                (Arc::new(server.clone()), Probe::new(config.tolerance, may_restart));
+            Some(Probed { index, server, interval: config.interval, probe, due: Some(Time::ZERO) })
+        });
+        Probes { node, servers: probed.collect(), running: JoinSet::new() }
+    }
+
+    pub(super) fn for_channel(&self, channel: &str) -> impl Iterator<Item = &Probe> {
+        self.servers.iter().filter(move |one| one.server.channel == channel).map(|one| &one.probe)
+    }
+
+    pub(super) fn next_poll(&self) -> Option<Time> {
+        self.servers.iter().filter_map(|one| one.due).min()
+    }
+
+    /// Starts the probes that are due.
+    pub(super) fn poll(&mut self, live: &LiveTable, files: &Files, now: Time) {
+        for (position, one) in self.servers.iter_mut().enumerate() {
+            if one.due.take_if(|due| *due <= now).is_none() {
+                continue;
+            }
+            let files = files.reloaders_of(one.index, &one.server.channel);
+            let is_reloading = files.as_ref().is_some_and(|files| files.is_reloading());
+            if is_reloading {
+                one.probe.pause();
+            }
+            // Until the reload has finished, a probe would test the previous version.
+            let reloaded = files.map(|files| files.report(0).0.map(|one| one.digest));
+            let is_in_effect =
+                |digest| !is_reloading && reloaded.is_none_or(|reloaded| reloaded == Some(digest));
+            let Some(live) =
+                live.load(&one.server.channel).filter(|live| is_in_effect(live.digest()))
+            else {
+                one.due = Some(now.plus(one.interval));
+                continue;
+            };
+            let (server, node) = (one.server.clone(), self.node.clone());
+            self.running.spawn(async move {
+                let result = server.run_probe(&node, live.version()).await;
+                Outcome { position, version: live.digest(), started: now, result }
+            });
+        }
+    }
+
+    /// Waits for a probe to finish. Returns `None` immediately if none is running. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Option<Outcome> {
+        self.running.join_next().await?.ok()
+    }
+
+    /// Records an outcome, unless its version was replaced meanwhile, and schedules the next probe.
+    pub(super) fn record(&mut self, outcome: Outcome, live: &LiveTable) {
+        let Outcome { position, version, started, result } = outcome;
+        let Probed { server, interval, probe, due, .. } = &mut self.servers[position];
+        let channel = &server.channel;
+        *due = Some(started.plus(*interval));
+        if live.load(channel).is_none_or(|live| live.digest() != version) {
+            return;
+        }
+        let (had_failed, is_ok) = (probe.error().is_some(), result.is_ok());
+        tracing::debug!(channel, ?result, "health probe ended");
+        probe.record(version, started, result);
+        match probe.error() {
+            Some(error) if !had_failed => tracing::warn!(channel, error, "the server is unhealthy"),
+            None if had_failed && is_ok => tracing::info!(channel, "the server is healthy again"),
+            _ => {}
+        }
+    }
+
+    /// Notifies the probes of a graceful shutdown. Returns whether any probe is configured.
+    pub(super) fn stop(&mut self) -> bool {
+        self.servers.iter_mut().for_each(|one| one.probe.stop());
+        !self.servers.is_empty()
+    }
+
+    /// Kills the commands that are still running.
+    pub(super) async fn finish(&mut self) {
+        self.running.shutdown().await;
+    }
+}

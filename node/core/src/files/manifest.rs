@@ -1,0 +1,200 @@
+//! The record of the files that Cairn manages in a directory, and the decisions that follow from it.
+//!
+//! The manifest is also a write-ahead log: it is stored before the first file changes. After a crash, each
+//! file has either its desired content or a disposable one, so installing any version completes the work.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+/// Forgetting a disposable content costs only a redundant backup.
+const DISPOSABLE_MAX: usize = 4;
+/// Forgetting a set of files costs only another check.
+const HISTORY_MAX: usize = 64;
+
+/// The content hashes of a set of files, by relative path.
+pub type Digests = BTreeMap<String, Digest>;
+
+/// Stored as JSON. Readers ignore unknown fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    pub files: BTreeMap<String, Entry>,
+    /// The folders that Cairn created, and so may remove once they are empty.
+    pub folders: BTreeSet<String>,
+    /// Set from the start of an install until the server has reloaded.
+    pub pending: Option<Changes>,
+    /// The names of the sets of files that have been installed, newest first.
+    pub history: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// `None` for a file that has yet to be removed.
+    pub desired: Option<Digest>,
+    /// Other contents that need no backup, because Cairn wrote them or has a copy. Newest first.
+    pub disposable: Vec<Digest>,
+    /// The backup path and mode of the unmanaged file that a release replaced. A rollback restores it.
+    pub original: Option<(String, u32)>,
+}
+
+/// The changes that a server has not loaded yet.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Changes {
+    pub paths: BTreeSet<String>,
+    pub is_rollback: bool,
+}
+
+/// The state of a path on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Found {
+    Missing,
+    /// A regular file. It has no digest if it is unreadable, or larger than any version.
+    File {
+        digest: Option<Digest>,
+        mode: u32,
+    },
+    /// A folder, link or special file.
+    Other,
+}
+
+impl Found {
+    #[must_use]
+    pub fn digest(self) -> Option<Digest> {
+        if let Found::File { digest, .. } = self { digest } else { None }
+    }
+}
+
+/// The treatment of a managed path during an install.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Update {
+    Keep,
+    /// Write the desired content, or remove the file if it has none.
+    Apply,
+    BackUpAndApply,
+}
+
+impl Entry {
+    pub fn mark_disposable(&mut self, digest: Option<Digest>) {
+        digest.into_iter().for_each(|one| prepend(&mut self.disposable, one, DISPOSABLE_MAX));
+    }
+
+    /// Describes how the path differs from the installed version, if it does.
+    #[must_use]
+    pub fn drift(&self, found: Found, is_rewritten: bool) -> Option<&'static str> {
+        match (self.desired, found) {
+            (None, Found::File { .. }) => Some("could not be removed"),
+            (None, _) => None,
+            (_, Found::Missing) => Some("is missing"),
+            (_, Found::Other) => Some("is not a regular file"),
+            _ if is_rewritten || found.digest() == self.desired => None,
+            _ if found.digest().is_none() => Some("is unreadable"),
+            _ => Some("is modified"),
+        }
+    }
+}
+
+impl Manifest {
+    /// Returns the manifest of a completely installed and reloaded set of files.
+    #[must_use]
+    pub fn installed(files: &Digests) -> Manifest {
+        let mut manifest = Manifest::default();
+        manifest.begin("", files, false);
+        Manifest { files: manifest.files, ..Manifest::default() }
+    }
+
+    /// Returns the paths that installing `files` adds, changes or removes.
+    #[must_use]
+    pub fn changes(&self, files: &Digests) -> BTreeSet<String> {
+        let desired = |path: &String| self.files.get(path)?.desired.as_ref();
+        let paths = self.files.keys().chain(files.keys());
+        paths.filter(|path| desired(path) != files.get(*path)).cloned().collect()
+    }
+
+    /// Makes the set `name` the desired one. Returns whether any file changes.
+    pub fn begin(&mut self, name: &str, files: &Digests, is_rollback: bool) -> bool {
+        let paths = self.changes(files);
+        if paths.is_empty() {
+            self.pending.iter_mut().for_each(|pending| pending.is_rollback |= is_rollback);
+            return false;
+        }
+        for path in &paths {
+            let entry = self.files.entry(path.clone()).or_default();
+            let previous = std::mem::replace(&mut entry.desired, files.get(path).copied());
+            entry.mark_disposable(previous);
+            entry.original.take_if(|_| entry.desired.is_none() && !is_rollback);
+        }
+        prepend(&mut self.history, name.to_owned(), HISTORY_MAX);
+        let pending = self.pending.get_or_insert_default();
+        pending.paths.extend(paths);
+        pending.is_rollback = is_rollback;
+        true
+    }
+
+    /// Decides how to bring a path to its desired content and `mode`. A file that the server rewrites is left
+    /// alone once the server has loaded it; before that, a rewrite would bring back the old settings.
+    #[must_use]
+    pub fn update(&self, path: &str, found: Found, mode: u32, is_rewritten: bool) -> Update {
+        let Some(Entry { desired, disposable, .. }) = self.files.get(path) else {
+            return Update::Keep;
+        };
+        let is_loaded = self.pending.as_ref().is_none_or(|pending| !pending.paths.contains(path));
+        let is_disposable = |digest| *desired == Some(digest) || disposable.contains(&digest);
+        match (desired, found) {
+            (None, Found::Other) => Update::Keep,
+            (_, Found::Missing) => Update::Apply,
+            (Some(_), Found::File { .. }) if is_rewritten && is_loaded => Update::Keep,
+            (Some(_), _) if found == (Found::File { digest: *desired, mode }) => Update::Keep,
+            _ if found.digest().is_some_and(is_disposable) => Update::Apply,
+            _ => Update::BackUpAndApply,
+        }
+    }
+}
+
+fn prepend<T: PartialEq>(list: &mut Vec<T>, item: T, max: usize) {
+    list.retain(|known| *known != item);
+    list.insert(0, item);
+    list.truncate(max);
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::{btree_map, vec};
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn files(contents: std::ops::Range<u8>) -> impl Strategy<Value = Digests> {
+        btree_map(
+            any::<u8>().prop_map(|n| (n % 4).to_string()),
+            contents.prop_map(|n| Digest([n; 32])),
+            0..4,
+        )
+    }
+
+    proptest! {
+        /// Each round edits some files, and starts an install that may crash after a few of them.
+        #[test]
+        fn exactly_the_edits_are_backed_up(rounds in vec((files(100..200), files(0..3), 0..6_usize), 1..8)) {
+            let (mut manifest, mut disk) = (Manifest::default(), Digests::new());
+            let is_edit = |digest: &Digest| digest.0[0] >= 100;
+            for (edits, version, crash_after) in rounds {
+                disk.extend(edits);
+                manifest.begin("", &version, false);
+                for path in manifest.files.keys().take(crash_after) {
+                    let file = |digest: &Digest| Found::File { digest: Some(*digest), mode: 0 };
+                    let update = manifest.update(path, disk.get(path).map_or(Found::Missing, file), 0, false);
+                    prop_assert_eq!(update == Update::BackUpAndApply, disk.get(path).is_some_and(is_edit));
+                    if update != Update::Keep {
+                        disk.remove(path);
+                        disk.extend(version.get(path).map(|digest| (path.clone(), *digest)));
+                    }
+                }
+                if crash_after >= manifest.files.len() {
+                    manifest.files.retain(|_, entry| entry.desired.is_some());
+                    prop_assert!(disk.iter().filter(|(_, digest)| !is_edit(digest)).eq(&version));
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,354 @@
+//! The steps that put a version into effect on one server: render, check, install, reload.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use cairn_core::StageFault;
+use cairn_core::files::{Arrival, Changes, Reload};
+use cairn_merkle::Digest;
+use cairn_runtime::stage::{StageError, Staged};
+use cairn_store::StoreError;
+use cairn_types::status::{RELOAD_FAILED_CODE, RELOAD_PENDING_CODE, RELOAD_TIMEOUT_CODE};
+use cairn_types::text::with_sources;
+use tokio::sync::Mutex;
+
+use crate::command::{self, CommandError, Environment};
+use crate::config::{Identity, Server};
+use crate::output::{self, Log};
+use crate::render::{Rendered, render};
+use crate::renderings;
+use crate::root::{PRIVATE, warn};
+use crate::site::Site;
+use crate::tree::Tree;
+
+/// Linux limits an environment variable to 128 KiB.
+const CHANGED_BYTES_MAX: usize = 64 << 10;
+
+/// A version to deploy.
+#[derive(Clone)]
+pub struct Deployment {
+    pub digest: Digest,
+    pub staged: Staged,
+    pub is_rollback: bool,
+}
+
+/// A handle to one server. Its disk operations run in blocking threads, one at a time and in order.
+#[derive(Clone)]
+pub struct Deployer {
+    server: Arc<Server>,
+    node: Arc<Identity>,
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    site: Site,
+    /// The rendering that was checked last.
+    candidate: Option<(Digest, Vec<Rendered>)>,
+    /// The installed rendering. Later generations of the version reuse it: a changed secret must not restart
+    /// servers that a rollout has not reached.
+    live: Option<(Digest, Vec<Rendered>)>,
+}
+
+#[derive(Default)]
+struct CancelOnDrop(Arc<AtomicBool>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Deployer {
+    /// Creates and locks the server's directory; `None` if it has no files. `scratch` is a private directory.
+    pub fn open(
+        server: Arc<Server>,
+        node: Arc<Identity>,
+        scratch: &Path,
+    ) -> Result<Option<Deployer>, StoreError> {
+        let state = |site| Arc::new(Mutex::new(State { site, candidate: None, live: None }));
+        let site = Site::open(server.clone(), scratch)?;
+        Ok(site.map(|site| Deployer { server, node, state: state(site) }))
+    }
+
+    pub fn server(&self) -> &Server {
+        &self.server
+    }
+
+    /// Renders a candidate's files, and checks them unless they have been live on this host. Dropping the
+    /// future cancels the work.
+    pub async fn check(&self, version: &Deployment, arrival: Arrival) -> Result<(), StageError> {
+        let guard = CancelOnDrop::default();
+        let (candidate, cancelled) = (version.clone(), guard.0.clone());
+        let staged = self.blocking(move |this, state| {
+            let rendered = this.render(&candidate, &state.site)?;
+            let (_, rendered) = state.candidate.insert((candidate.digest, rendered));
+            let tree = this.tree(&candidate.staged, rendered)?.cancel_on(&cancelled);
+            // A renamed or misspelled block would remove every managed file.
+            if let Some(block) = this.server.instance().and_then(|one| one.block.as_ref())
+                && tree.digests.is_empty()
+                && arrival == Arrival::Release
+                && !state.site.has_installed(&tree)
+            {
+                let reason =
+                    this.server.label(format!("the version has no `files \"{block}\"` block"));
+                return Err(StageError::Check { reason });
+            }
+            state.site.stage(tree, candidate.is_rollback).map_err(|error| this.disk_error(&error))
+        });
+        let staged = match staged.await {
+            // The install reports it. One broken instance must not hold back the rollback of the others.
+            Err(StageError::Files { .. })
+                if version.is_rollback && self.server.instance().is_some() =>
+            {
+                None
+            }
+            staged => staged?,
+        };
+        let Some(((folder, changes), line)) = staged.zip(self.server.hooks.check.as_ref()) else {
+            return Ok(());
+        };
+        let environment = self.environment(version, &changes).in_folder(Some(folder));
+        let result = self.run_check(line, environment, arrival).await;
+        self.with_site(|site| site.clear_scratch()).await;
+        result
+    }
+
+    async fn run_check(
+        &self,
+        line: &str,
+        environment: Environment,
+        arrival: Arrival,
+    ) -> Result<(), StageError> {
+        if arrival == Arrival::AlreadyServed {
+            return Ok(());
+        }
+        let name = self.hook_name("check", "--check-files");
+        let Err(error) = self.run_hook(&name, line, &environment).await else { return Ok(()) };
+        let reason = format!("{name} {error}");
+        let has_files = self.with_site(|site| site.has_files()).await == Some(true);
+        if arrival == Arrival::Rollback && has_files {
+            // A check that cannot finish, or that also rejects the live files, does not block a rollback.
+            let live = environment.in_folder(self.server.folder());
+            if !matches!(error, CommandError::Failed { .. })
+                || self.run_hook(&name, line, &live).await.is_err()
+            {
+                tracing::warn!(
+                    channel = self.server.channel,
+                    reason,
+                    "the check is broken; rolling back anyway"
+                );
+                return Ok(());
+            }
+        }
+        Err(match error {
+            CommandError::Start(_) => StageError::Files { reason },
+            _ => StageError::Check { reason },
+        })
+    }
+
+    /// Makes a version's files the live ones. Returns the changes that the server must reload.
+    pub async fn install(&self, version: &Deployment) -> Result<Option<Changes>, StageError> {
+        let version = version.clone();
+        self.blocking(move |this, State { site, candidate, live }| {
+            let is_version = |one: &mut (Digest, Vec<Rendered>)| one.0 == version.digest;
+            let rendered = match candidate.take_if(is_version).or_else(|| live.take_if(is_version))
+            {
+                Some((_, rendered)) => rendered,
+                None => this.render(&version, site)?,
+            };
+            let (digest, rendered) = live.insert((version.digest, rendered));
+            let installed =
+                site.install(this.tree(&version.staged, rendered)?, version.is_rollback);
+            let changes = installed.map_err(|error| this.disk_error(&error))?;
+            let retained =
+                site.home().and_then(|home| renderings::retain(&home, *digest, rendered));
+            warn(retained, "cannot retain the rendered templates for a rollback");
+            Ok(changes)
+        })
+        .await
+    }
+
+    /// Runs the `stop` and `reload` hooks, and records their success. Dropping the future kills them.
+    pub async fn reload(&self, version: &Deployment, changes: &Changes) -> Reload {
+        let result = self.try_reload(version, changes).await;
+        let (channel, version) = (&self.server.channel, version.staged.version());
+        match result {
+            Ok(()) => {
+                let instance = self.server.instance().map(|one| &one.name);
+                tracing::info!(channel, instance, version, "reloaded");
+                let message = "cannot record the reload, so it will be repeated";
+                self.with_site(move |site| warn(site.mark_reloaded(), message)).await;
+                Reload::Done
+            }
+            Err(fault) if fault.code == RELOAD_PENDING_CODE => Reload::Busy(fault),
+            Err(fault) => {
+                let StageFault { code, detail } = &fault;
+                tracing::error!(
+                    channel,
+                    version,
+                    code,
+                    detail,
+                    "reload failed; retrying with backoff"
+                );
+                Reload::Failed(fault)
+            }
+        }
+    }
+
+    async fn try_reload(&self, version: &Deployment, changes: &Changes) -> Result<(), StageFault> {
+        let fault = |code: &str, detail| StageFault { code: code.to_owned(), detail };
+        let missing =
+            || fault(RELOAD_FAILED_CODE, self.server.label("the folder of the files is missing"));
+        let folder = self.server.folder().ok_or_else(missing)?;
+        let environment = self.environment(version, changes).in_folder(Some(folder));
+        let mut reinstalled = Ok(None);
+        if let Some(line) = &self.server.hooks.stop {
+            self.run_reload_hook(&self.server.label("stop"), line, &environment).await?;
+            // Even if this fails, the server must start again.
+            reinstalled = self.install(version).await;
+        }
+        if let Some(line) = &self.server.hooks.reload {
+            self.run_reload_hook(&self.hook_name("reload", "--on-activate"), line, &environment)
+                .await?;
+        }
+        reinstalled.map(drop).map_err(|error| fault(RELOAD_FAILED_CODE, error.to_string()))
+    }
+
+    async fn run_reload_hook(
+        &self,
+        name: &str,
+        line: &str,
+        environment: &Environment,
+    ) -> Result<(), StageFault> {
+        let Err(error) = self.run_hook(name, line, environment).await else { return Ok(()) };
+        let (code, detail) = match &error {
+            CommandError::Failed { output, .. } if self.is_busy(&error) => {
+                (RELOAD_PENDING_CODE, format!("{name} is postponed{output}"))
+            }
+            CommandError::Timeout { .. } => (RELOAD_TIMEOUT_CODE, format!("{name} {error}")),
+            _ => (RELOAD_FAILED_CODE, format!("{name} {error}")),
+        };
+        Err(StageFault { code: code.to_owned(), detail })
+    }
+
+    fn is_busy(&self, error: &CommandError) -> bool {
+        let busy = self.server.hooks.busy_exit_code.map(i32::from);
+        busy.is_some()
+            && matches!(error, CommandError::Failed { status, .. } if status.code() == busy)
+    }
+
+    /// Describes the drift of the live files, and bounds the hooks' logs.
+    pub async fn scan(&self) -> Option<String> {
+        let drift = self.with_site(|site| {
+            site.home().iter().for_each(output::trim_all);
+            site.drift()
+        });
+        Some(self.server.label(drift.await??))
+    }
+
+    /// Waits until no disk operation is running.
+    pub async fn finish(&self) {
+        drop(self.state.lock().await);
+    }
+
+    fn render(&self, version: &Deployment, site: &Site) -> Result<Vec<Rendered>, StageError> {
+        render(&version.staged, &self.server, &self.node).or_else(|reason| {
+            let reason = self.server.label(reason);
+            let retained =
+                site.home().ok().and_then(|home| renderings::find(&home, version.digest));
+            if retained.is_some() {
+                let (channel, version) = (&self.server.channel, version.staged.version());
+                tracing::warn!(
+                    channel,
+                    version,
+                    reason,
+                    "cannot render; reusing the retained rendering"
+                );
+            }
+            retained.ok_or(StageError::Template { reason })
+        })
+    }
+
+    /// Combines a version's plain files with its rendered templates.
+    fn tree<'a>(
+        &self,
+        staged: &'a Staged,
+        rendered: &'a [Rendered],
+    ) -> Result<Tree<'a>, StageError> {
+        let server = &self.server;
+        let plain = staged.content().files().map(|file| (file.path, file.bytes));
+        let files = plain.chain(rendered.iter().map(|file| (file.path.as_str(), &file.bytes[..])));
+        let mut tree =
+            Tree::new(files.filter_map(|(path, bytes)| Some((server.target(path)?, bytes))));
+        let secret = rendered.iter().filter(|file| file.has_secret);
+        tree.secret =
+            secret.filter_map(|file| server.target(&file.path)).map(str::to_owned).collect();
+        let is_reserved =
+            |path: &&String| path.to_lowercase().split('/').any(|name| name.starts_with(PRIVATE));
+        if let Some(path) =
+            tree.digests.keys().find(is_reserved).filter(|_| server.instance().is_some())
+        {
+            let reason = format!("cannot install {path}: exclude `{PRIVATE}*`, which is reserved");
+            return Err(StageError::Check { reason: server.label(reason) });
+        }
+        Ok(tree)
+    }
+
+    fn environment(&self, version: &Deployment, changes: &Changes) -> Environment {
+        let mut environment = self.server.environment(&self.node, version.staged.version());
+        let paths = changes.paths.iter().map(String::as_str).collect::<Vec<_>>().join("\n");
+        environment
+            .set("CHANGED_FILES", if paths.len() > CHANGED_BYTES_MAX { "*" } else { &paths });
+        environment.set("ROLLBACK", if changes.is_rollback { "1" } else { "0" });
+        environment
+    }
+
+    fn hook_name(&self, key: &str, flag: &str) -> String {
+        self.server.label(if self.server.instance().is_some() { key } else { flag })
+    }
+
+    async fn run_hook(
+        &self,
+        name: &str,
+        line: &str,
+        environment: &Environment,
+    ) -> Result<(), CommandError> {
+        let heading = format!("{:.0} {name}", jiff::Timestamp::now());
+        let log =
+            self.with_site(move |site| Log::open(&site.home().ok()?, &heading)).await.flatten();
+        let on_failure = |error: &CommandError, output: &str| {
+            if !self.is_busy(error) {
+                tracing::warn!(
+                    channel = self.server.channel,
+                    name,
+                    ?output,
+                    "output of a failed command"
+                );
+            }
+        };
+        command::run_hook(line, environment, self.server.hooks.timeout, log, on_failure).await
+    }
+
+    fn disk_error(&self, error: &StoreError) -> StageError {
+        StageError::Files { reason: self.server.label(with_sources(error)) }
+    }
+
+    /// Returns `None` if the operation panics, or the runtime is stopping.
+    async fn with_site<T: Send + 'static>(
+        &self,
+        operation: impl FnOnce(&mut Site) -> T + Send + 'static,
+    ) -> Option<T> {
+        self.blocking(|_, state| Ok(operation(&mut state.site))).await.ok()
+    }
+
+    /// Once started, `operation` completes even if the future is dropped.
+    async fn blocking<T: Send + 'static>(
+        &self,
+        operation: impl FnOnce(&Deployer, &mut State) -> Result<T, StageError> + Send + 'static,
+    ) -> Result<T, StageError> {
+        let (this, mut state) = (self.clone(), self.state.clone().lock_owned().await);
+        let done = tokio::task::spawn_blocking(move || operation(&this, &mut state)).await;
+        done.unwrap_or_else(|error| Err(StageError::Interrupted { reason: error.to_string() }))
+    }
+}

@@ -1,0 +1,67 @@
+//! Detects managed files that differ from the installed version.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt as _;
+
+use cairn_core::files::{Found, Manifest};
+use cairn_template::Patterns;
+
+use crate::root::Root;
+
+const NAMED_MAX: usize = 3;
+
+/// A file's inode number and status change time, in seconds.
+type Stamp = (u64, i64);
+
+/// Reads a file again only if its stamp has changed.
+#[derive(Default)]
+pub(crate) struct Scanner {
+    /// The paths of the files with secrets.
+    secret: BTreeSet<String>,
+    cache: BTreeMap<String, (Stamp, Found)>,
+}
+
+impl Scanner {
+    pub(crate) fn new(secret: BTreeSet<String>) -> Scanner {
+        Scanner { secret, cache: BTreeMap::new() }
+    }
+
+    /// Describes the first few differences.
+    pub(crate) fn scan(
+        &mut self,
+        root: &Root,
+        manifest: &Manifest,
+        rewritten: &Patterns,
+        time_ms: u64,
+    ) -> Option<String> {
+        let is_public = root.dir.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
+        let mut findings = manifest.files.iter().filter_map(|(path, entry)| {
+            let found = self.inspect(root, path, time_ms);
+            let is_exposed = matches!(found, Found::File { mode, .. } if mode & 0o004 != 0)
+                && is_public
+                && self.secret.contains(path);
+            let drift = entry.drift(found, rewritten.matches(path));
+            let drift = drift.or(is_exposed.then_some("has a secret and is world-readable"))?;
+            Some(format!("{path} {drift}"))
+        });
+        let named = findings.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+        match findings.count() {
+            0 => Some(named).filter(|named| !named.is_empty()),
+            more => Some(format!("{named}, and {more} more")),
+        }
+    }
+
+    fn inspect(&mut self, root: &Root, path: &str, time_ms: u64) -> Found {
+        let metadata = root.open_file(path).ok().and_then(|file| file.metadata().ok());
+        let stamp = metadata.map(|found| (found.ino(), found.ctime()));
+        // A file that has just changed can change again within the same second.
+        let stamp = stamp.filter(|(_, changed)| *changed < (time_ms / 1_000).cast_signed() - 2);
+        if let Some((_, found)) = self.cache.get(path).filter(|(known, _)| Some(*known) == stamp) {
+            return *found;
+        }
+        let found = root.inspect(path).unwrap_or(Found::File { digest: None, mode: 0 });
+        let stamp = stamp.filter(|_| found.digest().is_some());
+        self.cache.extend(stamp.map(|stamp| (path.to_owned(), (stamp, found))));
+        found
+    }
+}

@@ -1,0 +1,126 @@
+//! In-place updates of the files that a [`Manifest`] lists. Nothing else in the folder is touched.
+
+use cairn_core::files::{Found, Manifest, Update};
+
+use crate::root::{Access, PRIVATE, Result, Root, warn};
+use crate::tree::{Tree, parents};
+
+pub(crate) struct Install<'a> {
+    /// The directory with the agent's private folder, which holds the backups.
+    pub(crate) home: &'a Root,
+    /// The path of the files in `home`: empty, or with a trailing slash.
+    pub(crate) prefix: &'a str,
+    pub(crate) tree: &'a Tree<'a>,
+    pub(crate) time_ms: u64,
+}
+
+impl Install<'_> {
+    /// Records what exists before the install, so that a rollback can return to it. The first install has no
+    /// earlier state to return to.
+    pub(crate) fn survey(&self, manifest: &mut Manifest) -> Result<()> {
+        for folder in self.tree.folders() {
+            if self.home.inspect(&self.locate(folder))? != Found::Other {
+                manifest.folders.insert(folder.to_owned());
+            }
+        }
+        for path in self.tree.digests.keys().filter(|_| !manifest.history.is_empty()) {
+            if !manifest.files.contains_key(path)
+                && let found @ Found::File { digest: Some(digest), mode } =
+                    self.home.inspect(&self.locate(path))?
+            {
+                let backup = self.back_up(path, found)?;
+                let entry = manifest.files.entry(path.clone()).or_default();
+                entry.original = Some((backup, mode));
+                entry.mark_disposable(Some(digest));
+            }
+        }
+        Ok(())
+    }
+
+    /// Updates the selected files. One that fails does not keep the others from being updated.
+    pub(crate) fn run(&self, manifest: &mut Manifest, select: impl Fn(&str) -> bool) -> Result<()> {
+        let paths = manifest.files.keys().filter(|path| select(path)).cloned();
+        let (desired, obsolete): (Vec<_>, Vec<_>) =
+            paths.partition(|path| self.tree.digests.contains_key(path));
+        // Obsolete files go last, because an old file may refer to them, unless they are in the way.
+        let folders = self.tree.folders();
+        let (blocking, obsolete): (Vec<_>, Vec<_>) = obsolete.into_iter().partition(|path| {
+            folders.contains(path.as_str())
+                || parents(path).any(|parent| self.tree.digests.contains_key(parent))
+        });
+        self.remove(manifest, &blocking);
+        let results: Vec<_> = desired.iter().map(|path| self.update(manifest, path)).collect();
+        self.remove(manifest, &obsolete);
+        results.into_iter().collect()
+    }
+
+    /// Removes files, and Cairn's folders that become empty. A file that remains is reported as drift.
+    fn remove(&self, manifest: &mut Manifest, paths: &[String]) {
+        for path in paths {
+            let removed = self.update(manifest, path).map(|()| drop(manifest.files.remove(path)));
+            warn(removed, "cannot remove a file of an earlier version");
+            for folder in parents(path) {
+                if manifest.folders.contains(folder) && self.home.prune(&self.locate(folder)) {
+                    manifest.folders.remove(folder);
+                }
+            }
+        }
+    }
+
+    fn update(&self, manifest: &mut Manifest, path: &str) -> Result<()> {
+        let (location, access) = (self.locate(path), self.tree.access(path));
+        let found = self.home.inspect(&location)?;
+        let is_rewritten = self.tree.rewritten.matches(path);
+        let update = manifest.update(path, found, access.file_mode, is_rewritten);
+        let Some(entry) = manifest.files.get_mut(path).filter(|_| update != Update::Keep) else {
+            return Ok(());
+        };
+        if update == Update::BackUpAndApply {
+            self.back_up(path, found)?;
+            entry.mark_disposable(found.digest());
+        }
+        let original = entry.original.as_ref().and_then(|(backup, mode)| {
+            Some((self.home.open_file(backup).ok()?, Access { file_mode: mode & 0o777, ..access }))
+        });
+        match (self.tree.bytes(path), original) {
+            (Some(bytes), _) => self.home.replace(&location, bytes, access)?,
+            (None, Some((backup, access))) => self.home.replace(&location, backup, access)?,
+            (None, None) => self.home.remove(&location)?,
+        }
+        if let Some(pending) = &mut manifest.pending {
+            pending.paths.insert(path.to_owned());
+        } else {
+            let path = self.home.path.join(location);
+            tracing::warn!(path = %path.display(), "restored a file, without a reload");
+        }
+        Ok(())
+    }
+
+    /// Preserves content that Cairn did not write, and returns its new path in `home`.
+    fn back_up(&self, path: &str, found: Found) -> Result<String> {
+        let (home, location) = (self.home, self.locate(path));
+        let name = |time_ms| format!("{PRIVATE}/backups/{time_ms}/{path}");
+        let mut time_ms = self.time_ms;
+        while home.inspect(&name(time_ms))? != Found::Missing {
+            time_ms += 1;
+        }
+        let mut backup = name(time_ms);
+        if found.digest().is_some() {
+            home.replace(&backup, home.open_file(&location)?, Access::PRIVATE)?;
+        } else if home.rename(&location, &backup).is_err() {
+            // Another user's folder can be renamed, but not moved.
+            backup = format!("{location}.preserved-{time_ms}");
+            home.rename(&location, &backup)?;
+        }
+        tracing::warn!(
+            path = %home.path.join(location).display(),
+            backup = %home.path.join(&backup).display(),
+            "replacing content that Cairn did not write; kept a backup"
+        );
+        Ok(backup)
+    }
+
+    fn locate(&self, path: &str) -> String {
+        format!("{}{path}", self.prefix)
+    }
+}

@@ -1,0 +1,206 @@
+use std::fs;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+use cairn_template::Patterns;
+use tempfile::TempDir;
+
+use super::*;
+use crate::config::{Hooks, Instance};
+use crate::tree::list_dir;
+
+/// An instance in `game`, which rewrites `*.ini`, beside the folder `outside`.
+struct Host {
+    dir: TempDir,
+    site: Site,
+}
+
+/// Parses `PATH=TEXT ...`. The text `secret` counts as one.
+fn tree(files: &str) -> Tree<'_> {
+    let files = files.split(' ').filter_map(|file| file.split_once('='));
+    let mut tree = Tree::new(files.clone().map(|(path, text)| (path, text.as_bytes())));
+    tree.secret = files.filter(|one| one.1 == "secret").map(|one| one.0.to_owned()).collect();
+    tree
+}
+
+fn open(dir: &TempDir) -> Result<Site> {
+    let directory = dir.path().join("game");
+    let server = Server {
+        layout: Layout::Instance(Instance {
+            name: "one".to_owned(),
+            directory,
+            block: None,
+            mode: 0o664,
+        }),
+        hooks: Hooks { reload: Some("true".to_owned()), ..Hooks::default() },
+        rewritten: Patterns::new(&["*.ini".to_owned()]).unwrap(),
+        ..Server::default()
+    };
+    Site::open(Arc::new(server), dir.path()).map(Option::unwrap)
+}
+
+/// Lists the files below a folder as `PATH=TEXT`, and its empty folders.
+fn listing(folder: &Path) -> Vec<String> {
+    let mut all = Vec::new();
+    for name in list_dir(folder).unwrap_or_default().iter().filter(|name| *name != ".cairn") {
+        let (path, name) = (folder.join(name), name.display());
+        match (fs::read_to_string(&path), listing(&path)) {
+            (Ok(text), _) => all.push(format!("{name}={text}")),
+            (_, inner) if inner.is_empty() => all.push(format!("{name}/")),
+            (_, inner) => all.extend(inner.iter().map(|one| format!("{name}/{one}"))),
+        }
+    }
+    all.sort();
+    all
+}
+
+impl Host {
+    fn with(files: &str) -> Host {
+        let dir = TempDir::new().unwrap();
+        fs::create_dir(dir.path().join("outside")).unwrap();
+        let mut host = Host { site: open(&dir).unwrap(), dir };
+        host.deploy(files, false);
+        host
+    }
+
+    fn restart(&mut self) {
+        // Closing is not enough: another test's child process may have inherited the descriptor.
+        self.site.lock.take().unwrap().unlock().unwrap();
+        self.site = open(&self.dir).unwrap();
+    }
+
+    /// Installs and reloads. Returns the changed files.
+    fn deploy(&mut self, files: &str, is_rollback: bool) -> String {
+        self.site.stage(tree(files), is_rollback).unwrap();
+        let changes = self.site.install(tree(files), is_rollback).unwrap().unwrap_or_default();
+        self.site.mark_reloaded().unwrap();
+        Vec::from_iter(changes.paths).join(" ")
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.site.home.join(path)
+    }
+
+    fn edit(&self, path: &str, text: &str) {
+        fs::create_dir_all(self.path(path).parent().unwrap()).unwrap();
+        fs::write(self.path(path), text).unwrap();
+    }
+
+    #[track_caller]
+    fn expect(&self, files: &str, backups: &str) {
+        assert_eq!(listing(&self.site.home).join(" "), files);
+        let all = listing(&self.path(".cairn/backups"));
+        let all: Vec<_> = all.iter().map(|one| one.split_once('/').unwrap().1).collect();
+        assert_eq!(all.join(" "), backups);
+    }
+}
+
+#[test]
+fn only_managed_files_and_folders_change() {
+    let mut host = Host::with("a=1 b=1 maps/x=1 mods/m/y=1");
+    host.edit("maps/own", "map");
+    fs::create_dir(host.path("save")).unwrap();
+    let times = |host: &Host| ["a", "b"].map(|path| host.path(path).metadata().unwrap().mtime());
+    let before = times(&host);
+    assert_eq!(host.deploy("a=2 b=1 save/z=1", false), "a maps/x mods/m/y save/z");
+    assert!(times(&host)[0] > before[0] && times(&host)[1] == before[1]);
+    host.deploy("a/inner=3", false);
+    host.deploy("a=4", false);
+    host.expect("a=4 maps/own=map save/", "");
+    assert!(open(&host.dir).is_err(), "a second agent");
+}
+
+#[test]
+fn edits_are_drift_until_a_restart_restores_them_without_a_reload() {
+    let files = "a=1 b=1 c.ini=1";
+    let mut host = Host::with(files);
+    host.edit("a", "edit");
+    host.edit("c.ini", "rewritten");
+    fs::remove_file(host.path("b")).unwrap();
+    assert_eq!(host.deploy(files, false), "");
+    assert_eq!(host.site.drift().unwrap(), "a is modified, b is missing");
+    host.restart();
+    assert_eq!((host.deploy(files, false), host.site.drift()), (String::new(), None));
+    host.expect("a=1 b=1 c.ini=rewritten", "a=edit");
+}
+
+#[test]
+fn rewritten_file_is_installed_again_until_the_server_has_loaded_it() {
+    let mut host = Host::with("c.ini=1");
+    for _ in 0..3 {
+        host.edit("c.ini", "old");
+        assert!(host.site.install(tree("c.ini=2"), false).unwrap().is_some());
+        host.expect("c.ini=2", "c.ini=old");
+    }
+}
+
+#[test]
+fn only_a_rollback_restores_a_file_that_a_release_took_over() {
+    for (is_rollback, files) in [(true, "a=1 bans=own"), (false, "a=1")] {
+        let mut host = Host::with("a=1");
+        host.edit("bans", "own");
+        host.deploy("a=1 bans=2", false);
+        host.deploy("a=1", is_rollback);
+        host.expect(files, "bans=own");
+    }
+}
+
+#[test]
+fn interrupted_install_completes_with_either_version() {
+    let (old, new) = ("a=1 old=1", "a=2 mods/x=2 new=2");
+    for files in [old, new] {
+        let mut host = Host::with(old);
+        host.edit("mods", "an obstacle");
+        assert!(host.site.install(tree(new), false).is_err());
+        fs::rename(host.path("mods"), host.path(".cairn.tmp")).unwrap();
+        host.restart();
+        assert_eq!(host.deploy(files, false), "a mods/x new old");
+        host.expect(files, "");
+    }
+}
+
+#[test]
+fn links_never_lead_outside() {
+    let mut host = Host::with("a=1 b=1 mods/x=1");
+    host.edit("../outside/x", "1");
+    for path in ["a", "b", "mods"] {
+        remove(&host.path(path)).unwrap();
+    }
+    symlink("../outside/x", host.path("a")).unwrap();
+    symlink("../outside/x", host.path(".cairn.tmp")).unwrap();
+    fs::hard_link(host.path("../outside/x"), host.path("b")).unwrap();
+    symlink("../outside", host.path("mods")).unwrap();
+    assert!(host.site.stage(tree("mods/x=2"), false).is_err());
+    assert!(host.site.install(tree("a=2 b=2 mods/x=2"), false).is_err());
+    host.deploy("a=3 b=3", false);
+    remove(&host.path(".cairn")).unwrap();
+    symlink("../outside", host.path(".cairn")).unwrap();
+    assert!(host.site.install(tree("a=4"), false).is_err());
+    assert_eq!(listing(&host.path("../outside")), ["x=1"]);
+}
+
+#[test]
+fn secrets_are_not_world_readable() {
+    let mut host = Host::with("etc/a=1 rcon.ini=secret");
+    let mode = |path| host.path(path).metadata().unwrap().mode() & 0o777;
+    assert_eq!(
+        ["etc", "etc/a", "rcon.ini", ".cairn", MANIFEST].map(mode),
+        [0o775, 0o664, 0o660, 0o700, 0o600]
+    );
+    fs::set_permissions(host.path("rcon.ini"), fs::Permissions::from_mode(0o644)).unwrap();
+    assert_eq!(host.site.drift().unwrap(), "rcon.ini has a secret and is world-readable");
+}
+
+#[test]
+fn lost_manifest_makes_every_file_foreign() {
+    let mut host = Host::with("a=1 b=1");
+    host.edit(MANIFEST, "{");
+    host.deploy("a=2", false);
+    host.expect("a=2 b=1", "a=1");
+}
+
+#[test]
+fn manifest_format_is_stable() {
+    let golden = include_str!("../golden/manifest-1.json");
+    let manifest: Manifest = serde_json::from_str(golden).unwrap();
+    assert_eq!(serde_json::to_string(&manifest).unwrap(), golden.trim_end());
+}
