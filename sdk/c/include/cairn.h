@@ -680,7 +680,8 @@ enum cairn_status cairn_open(const char *state,
  * version. It shares the thread and the reports of `rules`, and may serve another thread and outlive
  * `rules`. Closing it reports no exit. On failure, `pinned` is set to null.
  */
-enum cairn_status cairn_open_pinned(struct cairn_rules *rules, struct cairn_rules **pinned);
+enum cairn_status cairn_open_pinned(struct cairn_rules *rules,
+                                    struct cairn_rules **pinned);
 
 /**
  * Closes a handle and frees all memory that its results point to. Accepts null. It reports an orderly
