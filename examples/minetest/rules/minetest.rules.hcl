@@ -4,6 +4,8 @@ ruleset "minetest" {
 }
 
 loot_table "stone" {
+  id = "default:stone"
+
   entry "cobble" {
     item   = "default:cobble"
     weight = 99
