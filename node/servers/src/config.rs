@@ -9,6 +9,8 @@ use cairn_template::{Patterns, Value};
 use crate::command::Environment;
 use crate::probe::ProbeConfig;
 
+pub(crate) const SECRETS_MARKER: &str = ".cairn/has-secrets";
+
 /// A program that follows a channel without an SDK.
 #[derive(Clone, Debug, Default)]
 pub struct Server {
@@ -97,6 +99,16 @@ impl Server {
         folder.is_dir().then_some(folder)
     }
 
+    /// Secrets outlive their setting, in retained renderings and in the server's own files.
+    fn has_secrets(&self) -> bool {
+        let home = match &self.layout {
+            Layout::None => None,
+            Layout::Current { root } => Some(root.join(&self.channel)),
+            Layout::Instance(instance) => Some(instance.directory.clone()),
+        };
+        self.secrets.is_some() || home.is_some_and(|home| home.join(SECRETS_MARKER).exists())
+    }
+
     /// Prefixes a message with the instance's name.
     pub(crate) fn label(&self, message: impl std::fmt::Display) -> String {
         let prefix = self.instance().map(|instance| format!("{}: ", instance.name));
@@ -105,7 +117,7 @@ impl Server {
 
     /// Returns the environment that all hooks and probes share.
     pub(crate) fn environment(&self, node: &Identity, version: &str) -> Environment {
-        let mut environment = Environment::new(self.secrets.is_some());
+        let mut environment = Environment::new(self.has_secrets());
         environment.set("CHANNEL", &self.channel);
         environment.set("VERSION", version);
         environment.set("NODE_NAME", &node.name);

@@ -1,5 +1,6 @@
 //! The steps that put a version into effect on one server: render, check, install, reload.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,15 +40,24 @@ pub struct Deployer {
     server: Arc<Server>,
     node: Arc<Identity>,
     state: Arc<Mutex<State>>,
+    /// Serializes checks, because preparing one removes the files of another.
+    checking: Arc<Mutex<()>>,
 }
 
 struct State {
     site: Site,
     /// The rendering that was checked last.
-    candidate: Option<(Digest, Vec<Rendered>)>,
+    candidate: Option<Rendering>,
     /// The installed rendering. Later generations of the version reuse it: a changed secret must not restart
     /// servers that a rollout has not reached.
-    live: Option<(Digest, Vec<Rendered>)>,
+    live: Option<Rendering>,
+}
+
+struct Rendering {
+    digest: Digest,
+    files: Vec<Rendered>,
+    /// Set if these are the retained files, because rendering has failed.
+    error: Option<String>,
 }
 
 #[derive(Default)]
@@ -68,7 +78,7 @@ impl Deployer {
     ) -> Result<Option<Deployer>, StoreError> {
         let state = |site| Arc::new(Mutex::new(State { site, candidate: None, live: None }));
         let site = Site::open(server.clone(), scratch)?;
-        Ok(site.map(|site| Deployer { server, node, state: state(site) }))
+        Ok(site.map(|site| Deployer { server, node, state: state(site), checking: Arc::default() }))
     }
 
     pub fn server(&self) -> &Server {
@@ -78,11 +88,11 @@ impl Deployer {
     /// Renders a candidate's files, and checks them unless they have been live on this host. Dropping the
     /// future cancels the work.
     pub async fn check(&self, version: &Deployment, arrival: Arrival) -> Result<(), StageError> {
+        let _checking = self.checking.lock().await;
         let guard = CancelOnDrop::default();
         let (candidate, cancelled) = (version.clone(), guard.0.clone());
         let staged = self.blocking(move |this, state| {
-            let rendered = this.render(&candidate, &state.site)?;
-            let (_, rendered) = state.candidate.insert((candidate.digest, rendered));
+            let rendered = &state.candidate.insert(this.render(&candidate, &state.site)?).files;
             let tree = this.tree(&candidate.staged, rendered)?.cancel_on(&cancelled);
             // A renamed or misspelled block would remove every managed file.
             if let Some(block) = this.server.instance().and_then(|one| one.block.as_ref())
@@ -98,7 +108,7 @@ impl Deployer {
         });
         let staged = match staged.await {
             // The install reports it. One broken instance must not hold back the rollback of the others.
-            Err(StageError::Files { .. })
+            Err(StageError::Files { .. } | StageError::Template { .. })
                 if version.is_rollback && self.server.instance().is_some() =>
             {
                 None
@@ -151,13 +161,13 @@ impl Deployer {
     pub async fn install(&self, version: &Deployment) -> Result<Option<Changes>, StageError> {
         let version = version.clone();
         self.blocking(move |this, State { site, candidate, live }| {
-            let is_version = |one: &mut (Digest, Vec<Rendered>)| one.0 == version.digest;
+            let is_version = |one: &mut Rendering| one.digest == version.digest;
             let rendered = match candidate.take_if(is_version).or_else(|| live.take_if(is_version))
             {
-                Some((_, rendered)) => rendered,
+                Some(rendered) => rendered,
                 None => this.render(&version, site)?,
             };
-            let (digest, rendered) = live.insert((version.digest, rendered));
+            let Rendering { digest, files: rendered, .. } = live.insert(rendered);
             let installed =
                 site.install(this.tree(&version.staged, rendered)?, version.is_rollback);
             let changes = installed.map_err(|error| this.disk_error(&error))?;
@@ -201,18 +211,36 @@ impl Deployer {
         let missing =
             || fault(RELOAD_FAILED_CODE, self.server.label("the folder of the files is missing"));
         let folder = self.server.folder().ok_or_else(missing)?;
-        let environment = self.environment(version, changes).in_folder(Some(folder));
-        let mut reinstalled = Ok(None);
-        if let Some(line) = &self.server.hooks.stop {
-            self.run_reload_hook(&self.server.label("stop"), line, &environment).await?;
-            // Even if this fails, the server must start again.
-            reinstalled = self.install(version).await;
-        }
-        if let Some(line) = &self.server.hooks.reload {
-            self.run_reload_hook(&self.hook_name("reload", "--on-activate"), line, &environment)
+        let mut environment = self.environment(version, changes).in_folder(Some(folder));
+        // Once a hook has run, it is unknown what the server has loaded, unless the first one was postponed.
+        let (mut loaded, is_same) = self.with_site(Site::take_loaded).await.unwrap_or_default();
+        environment.set("SAME_AS_LOADED", if is_same { "1" } else { "0" });
+        let hooks = &self.server.hooks;
+        if let Some(line) = &hooks.stop {
+            self.run_reload_hook(&self.server.label("stop"), line, &environment, loaded.take())
                 .await?;
         }
-        reinstalled.map(drop).map_err(|error| fault(RELOAD_FAILED_CODE, error.to_string()))
+        // Even if this fails, the server must start again.
+        let reinstalled = self.reinstall(version, changes).await;
+        if let Some(line) = &hooks.reload {
+            let name = self.hook_name("reload", "--on-activate");
+            self.run_reload_hook(&name, line, &environment, loaded).await?;
+        }
+        reinstalled.map_err(|error| fault(RELOAD_FAILED_CODE, error.to_string()))
+    }
+
+    async fn reinstall(&self, version: &Deployment, changes: &Changes) -> Result<(), StageError> {
+        let may_differ =
+            |path: &String| self.server.hooks.stop.is_some() || self.server.rewritten.matches(path);
+        let paths: BTreeSet<_> =
+            changes.paths.iter().filter(|path| may_differ(path)).cloned().collect();
+        let staged = version.staged.clone();
+        self.blocking(move |this, State { site, live, .. }| {
+            let Some(live) = live.as_ref().filter(|_| !paths.is_empty()) else { return Ok(()) };
+            site.reinstall(this.tree(&staged, &live.files)?, &paths)
+                .map_err(|error| this.disk_error(&error))
+        })
+        .await
     }
 
     async fn run_reload_hook(
@@ -220,10 +248,12 @@ impl Deployer {
         name: &str,
         line: &str,
         environment: &Environment,
+        loaded: Option<String>,
     ) -> Result<(), StageFault> {
         let Err(error) = self.run_hook(name, line, environment).await else { return Ok(()) };
         let (code, detail) = match &error {
             CommandError::Failed { output, .. } if self.is_busy(&error) => {
+                self.with_site(|site| site.loaded = loaded).await;
                 (RELOAD_PENDING_CODE, format!("{name} is postponed{output}"))
             }
             CommandError::Timeout { .. } => (RELOAD_TIMEOUT_CODE, format!("{name} {error}")),
@@ -240,11 +270,14 @@ impl Deployer {
 
     /// Describes the drift of the live files, and bounds the hooks' logs.
     pub async fn scan(&self) -> Option<String> {
-        let drift = self.with_site(|site| {
+        let drift = self.blocking(|_, State { site, live, .. }| {
             site.home().iter().for_each(output::trim_all);
-            site.drift()
+            let error = live.as_ref().and_then(|live| live.error.as_ref());
+            Ok(site
+                .drift()
+                .or(error.map(|error| format!("an earlier rendering is in use: {error}"))))
         });
-        Some(self.server.label(drift.await??))
+        Some(self.server.label(drift.await.ok()??))
     }
 
     /// Waits until no disk operation is running.
@@ -252,22 +285,16 @@ impl Deployer {
         drop(self.state.lock().await);
     }
 
-    fn render(&self, version: &Deployment, site: &Site) -> Result<Vec<Rendered>, StageError> {
-        render(&version.staged, &self.server, &self.node).or_else(|reason| {
-            let reason = self.server.label(reason);
-            let retained =
-                site.home().ok().and_then(|home| renderings::find(&home, version.digest));
-            if retained.is_some() {
-                let (channel, version) = (&self.server.channel, version.staged.version());
-                tracing::warn!(
-                    channel,
-                    version,
-                    reason,
-                    "cannot render; reusing the retained rendering"
-                );
-            }
-            retained.ok_or(StageError::Template { reason })
-        })
+    fn render(&self, version: &Deployment, site: &Site) -> Result<Rendering, StageError> {
+        let digest = version.digest;
+        let error = match render(&version.staged, &self.server, &self.node) {
+            Ok(files) => return Ok(Rendering { digest, files, error: None }),
+            Err(error) => error,
+        };
+        match site.home().ok().and_then(|home| renderings::find(&home, digest)) {
+            Some(files) => Ok(Rendering { digest, files, error: Some(error) }),
+            None => Err(StageError::Template { reason: self.server.label(error) }),
+        }
     }
 
     /// Combines a version's plain files with its rendered templates.

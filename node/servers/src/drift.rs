@@ -37,10 +37,14 @@ impl Scanner {
         let is_public = root.dir.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
         let mut findings = manifest.files.iter().filter_map(|(path, entry)| {
             let found = self.inspect(root, path, time_ms);
+            let is_rewritten = rewritten.matches(path);
             let is_exposed = matches!(found, Found::File { mode, .. } if mode & 0o004 != 0)
-                && is_public
+                && (is_public || !is_rewritten)
                 && self.secret.contains(path);
-            let drift = entry.drift(found, rewritten.matches(path));
+            let drift = entry.drift(found, is_rewritten);
+            let is_closed = found.digest() == entry.desired && root.excludes_owner(path);
+            let drift = drift
+                .or(is_closed.then_some("has neither the owner nor the group of its directory"));
             let drift = drift.or(is_exposed.then_some("has a secret and is world-readable"))?;
             Some(format!("{path} {drift}"))
         });

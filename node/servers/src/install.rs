@@ -15,15 +15,14 @@ pub(crate) struct Install<'a> {
 }
 
 impl Install<'_> {
-    /// Records what exists before the install, so that a rollback can return to it. The first install has no
-    /// earlier state to return to.
+    /// Records what exists before the install, so that a rollback can return to it.
     pub(crate) fn survey(&self, manifest: &mut Manifest) -> Result<()> {
         for folder in self.tree.folders() {
             if self.home.inspect(&self.locate(folder))? != Found::Other {
                 manifest.folders.insert(folder.to_owned());
             }
         }
-        for path in self.tree.digests.keys().filter(|_| !manifest.history.is_empty()) {
+        for path in self.tree.digests.keys() {
             if !manifest.files.contains_key(path)
                 && let found @ Found::File { digest: Some(digest), mode } =
                     self.home.inspect(&self.locate(path))?

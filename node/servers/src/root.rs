@@ -153,6 +153,17 @@ impl Root {
         Ok(if_exists(found)?.unwrap_or(Found::Missing))
     }
 
+    /// Returns whether a file is closed to both the owner and the group of the directory, as after a `chown`
+    /// of the directory alone.
+    pub(crate) fn excludes_owner(&self, path: &str) -> bool {
+        let file = self.open_file(path).ok().and_then(|file| file.metadata().ok());
+        file.zip(self.dir.metadata().ok()).is_some_and(|(file, dir)| {
+            file.mode() & 0o004 == 0
+                && ![0, file.uid()].contains(&dir.uid())
+                && file.gid() != dir.gid()
+        })
+    }
+
     /// Fails if a link or a file is in place of one of the folders above `path`.
     pub(crate) fn check_parents(&self, path: &str) -> Result<()> {
         match self.at("write", path, None, |_, _| Ok(())) {

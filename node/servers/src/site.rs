@@ -9,10 +9,13 @@
 //! | `backups/TIME` | overwritten content that Cairn did not write; never deleted |
 //! | `logs` | see [`output`](crate::output) |
 //! | `lock` | locked by the agent of an instance |
+//! | `reserve` | space that a rollback of an instance frees, in case the disk is full |
+//! | `has-secrets` | exists once a secret has been written here |
 //! | `salt`, `sets` | see [`versions`](crate::versions) |
 
+use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +24,7 @@ use cairn_core::files::{Changes, Manifest};
 use cairn_store::StoreError;
 use cairn_types::clock::wall_ms;
 
-use crate::config::{Layout, Server};
+use crate::config::{Layout, SECRETS_MARKER, Server};
 use crate::drift::Scanner;
 use crate::install::Install;
 use crate::root::{Access, Result, Root, kind, warn};
@@ -29,6 +32,8 @@ use crate::tree::{Tree, make_dirs, parents, remove};
 use crate::versions::Versions;
 
 const MANIFEST: &str = ".cairn/manifest.json";
+const RESERVE: &str = ".cairn/reserve";
+const RESERVE_BYTES: u64 = 1 << 20;
 
 pub(crate) struct Site {
     server: Arc<Server>,
@@ -42,6 +47,8 @@ pub(crate) struct Site {
     manifest: Manifest,
     /// Set once this process has completely installed the manifest's files.
     scanner: Option<Scanner>,
+    /// The name of the set of the last successful reload, unless another may have begun since.
+    pub(crate) loaded: Option<String>,
 }
 
 impl Site {
@@ -61,8 +68,16 @@ impl Site {
             }
         };
         let manifest = Manifest::default();
-        let mut site =
-            Site { server, home, versions, scratch, lock: None, manifest, scanner: None };
+        let mut site = Site {
+            server,
+            home,
+            versions,
+            scratch,
+            lock: None,
+            manifest,
+            scanner: None,
+            loaded: None,
+        };
         match site.attach() {
             Err(error) if kind(&error) == Some(ErrorKind::WouldBlock) => return Err(error),
             // One broken directory must not take the agent away from the other servers.
@@ -104,6 +119,9 @@ impl Site {
     /// Prepares an operation on `tree`, and applies the server's settings to it.
     fn configure(&mut self, tree: &mut Tree<'_>) -> Result<Root> {
         let home = self.attach()?;
+        if !tree.secret.is_empty() {
+            home.open_private(SECRETS_MARKER)?;
+        }
         tree.rewritten = self.server.rewritten.clone();
         if let Some(instance) = self.server.instance() {
             let owner = home.dir.metadata().map_err(StoreError::io("inspect", &self.home))?;
@@ -135,6 +153,13 @@ impl Site {
     ) -> Result<Option<(PathBuf, Changes)>> {
         let home = self.configure(&mut tree)?;
         let changes = Changes { paths: self.manifest.changes(&tree.digests), is_rollback };
+        if is_rollback && !changes.paths.is_empty() {
+            self.manifest.rollback_to = Some(tree.name());
+            warn(
+                home.remove(RESERVE).and_then(|()| self.save(&home)),
+                "cannot record the rollback",
+            );
+        }
         if let Some(versions) = &mut self.versions {
             return Ok(versions.stage(&tree, wall_ms())?.map(|folder| (folder, changes)));
         }
@@ -190,24 +215,61 @@ impl Site {
             self.manifest.files.retain(|_, entry| entry.desired.is_some());
         } else {
             saved?;
-            let (is_new, is_pending) = (self.scanner.is_none(), self.manifest.pending.is_some());
-            let select = |path: &str| is_new || (is_pending && tree.rewritten.matches(path));
-            if let Err(error) = install.run(&mut self.manifest, select) {
-                // Record the backups, so that the retries make no more of them.
-                return self.save(&home).and(Err(error));
+            if self.scanner.is_none() {
+                let changed = self.manifest.pending.clone().unwrap_or_default().paths;
+                if let Err(error) = install.run(&mut self.manifest, |path| changed.contains(path)) {
+                    // Record the backups, so that the retries make no more of them.
+                    return self.save(&home).and(Err(error));
+                }
+                let restored = install.run(&mut self.manifest, |path| !changed.contains(path));
+                warn(restored, "cannot restore a file; reporting it as drift");
             }
         }
         self.scanner.get_or_insert_with(|| Scanner::new(tree.secret.clone()));
         self.manifest.pending.take_if(|_| self.server.hooks.reload.is_none());
         warn(self.save(&home), "cannot update the manifest");
+        if self.manifest.pending.is_none() {
+            self.settle(&home);
+        }
         Ok(self.manifest.pending.clone())
+    }
+
+    /// Installs changed files again just before a reload: the server may have saved its old settings over them.
+    pub(crate) fn reinstall(&mut self, mut tree: Tree<'_>, paths: &BTreeSet<String>) -> Result<()> {
+        let home = self.configure(&mut tree)?;
+        let prefix =
+            self.versions.as_ref().map(|_| Versions::prefix(&tree.name())).unwrap_or_default();
+        // On a full disk, the stored manifest may be outdated.
+        self.manifest.begin(&tree.name(), &tree.digests, false);
+        let install = Install { home: &home, prefix: &prefix, tree: &tree, time_ms: wall_ms() };
+        let result = install.run(&mut self.manifest, |path| paths.contains(path));
+        warn(self.save(&home), "cannot update the manifest");
+        result
+    }
+
+    /// Forgets the loaded set. Returns it, and whether it is the installed one.
+    pub(crate) fn take_loaded(&mut self) -> (Option<String>, bool) {
+        let is_same =
+            self.loaded.is_some() && self.loaded.as_ref() == self.manifest.history.first();
+        (self.loaded.take(), is_same)
+    }
+
+    /// Ends a deployment.
+    fn settle(&mut self, home: &Root) {
+        self.loaded = self.manifest.history.first().cloned();
+        if self.versions.is_none() && home.open_file(RESERVE).is_err() {
+            let reserved =
+                home.replace(RESERVE, std::io::repeat(1).take(RESERVE_BYTES), Access::PRIVATE);
+            warn(reserved, "cannot reserve space for a rollback");
+        }
     }
 
     /// Records that the server has reloaded the live files.
     pub(crate) fn mark_reloaded(&mut self) -> Result<()> {
         self.versions.as_ref().map_or(Ok(()), Versions::mark_reloaded)?;
         self.manifest.pending = None;
-        self.save(&self.home()?)
+        let home = self.home()?;
+        self.save(&home).map(|()| self.settle(&home))
     }
 
     /// Describes the differences between the live files and the installed version.

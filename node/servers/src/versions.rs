@@ -176,6 +176,11 @@ impl Versions {
         Ok(())
     }
 
+    /// Returns a set's relative path, with a trailing slash.
+    pub(crate) fn prefix(name: &str) -> String {
+        format!("{VERSIONS}/{name}/")
+    }
+
     fn home(&self) -> Result<Root, StoreError> {
         Root::open(&self.path)
     }
@@ -184,8 +189,7 @@ impl Versions {
         let (home, folder) = (self.home()?, self.folder(name));
         warn(set::record(&home, &folder, &tree.digests), "cannot record a set's files");
         if folder.symlink_metadata().is_ok() {
-            let repair =
-                Install { home: &home, prefix: &format!("{VERSIONS}/{name}/"), tree, time_ms };
+            let repair = Install { home: &home, prefix: &Versions::prefix(name), tree, time_ms };
             match repair.run(&mut Manifest::installed(&tree.digests), |_| true) {
                 Ok(()) => return Ok(()),
                 failed => warn(failed, "cannot repair a set of files; replacing its folder"),

@@ -21,6 +21,8 @@ const DISK_FULL_HINT: &str =
 pub enum StartError {
     #[error("setting {setting} is {value}: {reason}")]
     Setting { setting: &'static str, value: String, reason: String },
+    #[error("cannot use a server's directory")]
+    Files(#[source] cairn_store::StoreError),
     /// The state directory conflicts with `--fleet`.
     #[error("the state directory {0}")]
     Fleet(identity::FleetMismatch),
@@ -82,7 +84,7 @@ impl StartError {
                  state directory (a new origin)"
                     .into(),
             ),
-            StartError::Setting { .. } | StartError::Engine { .. } => None,
+            StartError::Setting { .. } | StartError::Engine { .. } | StartError::Files(_) => None,
         }
     }
 }

@@ -26,6 +26,8 @@ pub struct Manifest {
     pub pending: Option<Changes>,
     /// The names of the sets of files that have been installed, newest first.
     pub history: Vec<String>,
+    /// The set that was staged for a rollback. After a crash, installing it is still a rollback.
+    pub rollback_to: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +120,7 @@ impl Manifest {
             self.pending.iter_mut().for_each(|pending| pending.is_rollback |= is_rollback);
             return false;
         }
+        let is_rollback = self.rollback_to.take().as_deref() == Some(name) || is_rollback;
         for path in &paths {
             let entry = self.files.entry(path.clone()).or_default();
             let previous = std::mem::replace(&mut entry.desired, files.get(path).copied());

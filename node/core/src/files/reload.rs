@@ -1,7 +1,8 @@
 //! The state machine that puts a live version's files into effect: swap, then reload.
 //!
 //! One step runs at a time, so a reload never spans a swap, and versions that go live meanwhile are skipped
-//! except for the last. Only a rollback does not wait: it interrupts the reload.
+//! except for the last. Only a rollback does not wait: it interrupts the reload, unless that retries a
+//! postponed one.
 //!
 //! A generation counts as served once its reload has ended. Commands and bake times therefore wait for it,
 //! also under a leader that does not know about files. A failed reload reverts nothing. It is retried with
@@ -87,10 +88,12 @@ impl Reloader {
         if self.live.replace(record.clone()).as_ref() == Some(record) {
             return None;
         }
+        // A busy server usually answers at once, and killing the hook would leave its answer unknown.
+        let interrupts = is_rollback && self.postponed.fault.is_none();
         self.reset_attempts();
         match self.step {
             Step::Idle | Step::Backoff(_) => self.swap(),
-            Step::Reloading(digest) if is_rollback && digest != record.digest => {
+            Step::Reloading(digest) if interrupts && digest != record.digest => {
                 self.step = Step::Interrupted;
                 Some(Action::Interrupt)
             }

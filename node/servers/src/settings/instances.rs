@@ -119,6 +119,12 @@ fn hooks(table: &Table<'_>, common: &Hooks) -> Result<Hooks, Failure> {
         busy_exit_code: table.parse("busy_exit_code", values::exit_code)?,
         timeout: table.parse("command_timeout", values::timeout)?.unwrap_or(common.timeout),
     };
+    // A server that saves its old settings as it exits would restart with them, and nothing would show it.
+    if let (Some(entry), Some(_), None) = (table.get("rewritten"), &hooks.reload, &hooks.stop) {
+        return Err(entry.error("`rewritten` and `reload` require `stop`".to_owned()).hint(
+            "set `stop` to the command that stops the server, or to \"true\" if it rewrites nothing during a reload",
+        ));
+    }
     let stop = table.get("stop").filter(|_| hooks.stop.is_some());
     match stop.or(table.get("busy_exit_code")) {
         Some(entry) if hooks.reload.is_none() => Err(entry

@@ -100,6 +100,7 @@ fn invalid_instance_is_refused_with_its_line() {
         ("health_failures = 0", "`health_failures` is \"0\""),
         ("health_url = 'udp://a:1'", "`health_url` is invalid"),
         ("health_url = 'tcp://a:1'\nhealth_command = 'x'", "both"),
+        ("rewritten = ['x']\nreload = 'y'", "`rewritten` and `reload` require `stop`"),
         ("rewritten = 'x'", "`rewritten` is of type string"),
         ("secrets = 'public'", "`secrets` is \"public\""),
         ("variables = { a-b = 1 }", "\"a-b\" is not a valid name"),

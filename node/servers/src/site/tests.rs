@@ -129,6 +129,7 @@ fn rewritten_file_is_installed_again_until_the_server_has_loaded_it() {
     for _ in 0..3 {
         host.edit("c.ini", "old");
         assert!(host.site.install(tree("c.ini=2"), false).unwrap().is_some());
+        host.site.reinstall(tree("c.ini=2"), &["c.ini".to_owned()].into()).unwrap();
         host.expect("c.ini=2", "c.ini=old");
     }
 }
@@ -142,6 +143,26 @@ fn only_a_rollback_restores_a_file_that_a_release_took_over() {
         host.deploy("a=1", is_rollback);
         host.expect(files, "bans=own");
     }
+}
+
+#[test]
+fn first_files_are_rolled_back_after_a_crash() {
+    let mut host = Host::with("");
+    host.edit("a", "own");
+    host.deploy("a=2", false);
+    host.site.stage(tree(""), true).unwrap();
+    host.restart();
+    host.deploy("", false);
+    host.expect("a=own", "a=own");
+}
+
+#[test]
+fn unchanged_file_behind_a_link_does_not_block_a_rollback() {
+    let mut host = Host::with("a=2 maps/x=1");
+    remove(&host.path("maps")).unwrap();
+    symlink("../outside", host.path("maps")).unwrap();
+    assert_eq!(host.deploy("a=1 maps/x=1", true), "a");
+    assert_eq!(host.site.drift().unwrap(), "maps/x is missing");
 }
 
 #[test]
@@ -203,4 +224,13 @@ fn manifest_format_is_stable() {
     let golden = include_str!("../golden/manifest-1.json");
     let manifest: Manifest = serde_json::from_str(golden).unwrap();
     assert_eq!(serde_json::to_string(&manifest).unwrap(), golden.trim_end());
+}
+
+#[test]
+fn exposed_secret_in_a_private_directory_is_drift_unless_the_server_rewrites_it() {
+    let mut host = Host::with("a=secret b.ini=secret");
+    for (path, mode) in [("", 0o770), ("a", 0o644), ("b.ini", 0o644)] {
+        fs::set_permissions(host.path(path), fs::Permissions::from_mode(mode)).unwrap();
+    }
+    assert_eq!(host.site.drift().unwrap(), "a has a secret and is world-readable");
 }

@@ -95,8 +95,8 @@ fn drift(channel: &ChannelStatus) -> Option<Check> {
     Some(Check::finding(
         "files",
         format!("{} has drift: {}", channel.channel, channel.drift.as_ref()?),
-        "restart the agent, which restores the files and keeps a copy; if the server writes them, \
-         list them in `rewritten` or --rewritten-files",
+        "correct any missing value and restart the agent, which restores the files and keeps a copy; \
+         list files that the server writes in `rewritten` or --rewritten-files",
     ))
 }
 

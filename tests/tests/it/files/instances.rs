@@ -63,7 +63,8 @@ async fn two_instances_get_their_own_files_and_keep_their_saves() -> Result<()> 
 async fn drift_is_reported_and_restored_without_a_reload() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::with_agents(1).await?;
-    let settings = "rewritten = ['bans.*']\nreload = 'echo reload >> ../host-1.calls'";
+    let settings =
+        "rewritten = ['bans.*']\nstop = 'true'\nreload = 'echo reload >> ../host-1.calls'";
     cluster.add_instances(&[("lobby", settings)]).await?;
     cluster.add_scripted(2, "1m").await?;
     cluster.publish_config("1.0.0", &[("bans.txt", ""), ("motd", "one")]).await?;

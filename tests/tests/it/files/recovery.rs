@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use cairn_harness::deadline;
 
 use super::{await_channel, files_containing};
-use crate::control::fixture::{Cluster, PROD};
+use crate::control::fixture::{Cluster, PROD, Role};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
@@ -101,7 +101,7 @@ async fn new_host_serves_last_good_version_if_its_check_rejects_the_desired_one(
     cluster.release(PROD, "2.0.0").await?;
     let files = format!("CAIRN_FILES={}", cluster.host_path(1, "files").display());
     let check = "CAIRN_CHECK_FILES=! grep broken config/motd";
-    cluster.add_agent(&[PROD], &[&files, check, "--ephemeral"]).await?;
+    cluster.add(Role::SeedsOnly, &[PROD], &[&files, check, "--ephemeral"]).await?;
 
     cluster.agents[1].ready().await?;
     ensure!(cluster.motd(1)? == "one");

@@ -38,7 +38,10 @@ async fn busy_server_holds_the_canary_and_is_named_by_rollback() -> Result<()> {
     fs::write(&players, "")?;
     let rollout = cli.spawn(&format!("rollout 2.0.0 {CANARY} --watch"))?;
     await_channel(&cluster, "/rejected/code", "host.reload_pending").await?;
-    // The bake time is far shorter than the delay of the first retry.
+    eventually(async || {
+        assert_contains(&cli.ok("rollout status").await?, &["no evidence from node-1"])
+    })
+    .await?;
     let refusals = cluster.path("lobby/refusals");
     eventually(async || assert_contains(&fs::read_to_string(&refusals)?, &["busy\nbusy"])).await?;
     cluster.assert_serves(0, PROD, "1.0.0").await?;
@@ -55,6 +58,19 @@ async fn busy_server_holds_the_canary_and_is_named_by_rollback() -> Result<()> {
     cluster.assert_file("lobby/loaded", "two")?;
     fs::remove_file(&players)?;
     eventually(async || cluster.assert_file("lobby/loaded", "one")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hook_learns_that_a_rollback_only_undoes_a_postponed_version() -> Result<()> {
+    let _serial = deadline::lock();
+    let settings = "busy_exit_code = 75\n\
+        reload = 'grep -q one motd || exit 75; printf $CAIRN_ROLLBACK$CAIRN_SAME_AS_LOADED > flags'";
+    let cluster = cluster(settings).await?;
+    cluster.assert_file("lobby/flags", "00")?;
+    let _rollout = cluster.cli(0)?.spawn("rollout 2.0.0 --reason test")?;
+    await_channel(&cluster, "/rejected/code", "host.reload_pending").await?;
+    cluster.cli(0)?.ok("rollback --reason test").await?;
+    cluster.assert_file("lobby/flags", "11")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

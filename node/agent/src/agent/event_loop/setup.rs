@@ -80,7 +80,8 @@ pub(in crate::agent) fn launch(
         shard: config.scope.shard.clone(),
         labels: config.labels.clone(),
     });
-    let files = Files::open(&config.servers, &host, &dir.path("checks"))?;
+    let files =
+        Files::open(&config.servers, &host, &dir.path("checks")).map_err(StartError::Files)?;
     let keys = Keys::recover(
         verifier.clone(),
         store.clone(),
