@@ -36,6 +36,9 @@ pub struct Status {
     /// Whether `joining` is set only because former members have not reconnected.
     #[serde(default)]
     pub awaits_members: bool,
+    /// Whether this controller has just started, and is still storing the records that it read from its coordinator.
+    #[serde(default)]
+    pub storing_records: bool,
     /// The nodes that were rejected in the last few seconds because they belong to another fleet.
     #[serde(default)]
     pub locked_out: Vec<LockedOut>,
@@ -136,10 +139,11 @@ impl Status {
         }
     }
 
-    /// Returns whether this is a controller that still waits for its coordinator's first answer. With an
+    /// Returns whether this is a controller that has not stored its coordinator's first answer. With an
     /// empty disk, it knows no channel until then.
     pub fn is_loading(&self) -> bool {
-        self.controller && self.coordinator.detail.as_deref() == Some(NO_ANSWER_YET)
+        self.storing_records
+            || (self.controller && self.coordinator.detail.as_deref() == Some(NO_ANSWER_YET))
     }
 
     /// Returns the channels that this node or another one serves.

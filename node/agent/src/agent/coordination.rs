@@ -135,6 +135,11 @@ impl Coordination {
         }
     }
 
+    /// Returns whether the watch has delivered a record that is not durable here yet.
+    pub(super) fn is_ahead_of(&self, replica: &Replica) -> bool {
+        self.stored.iter().any(|(channel, (_, order))| *order > replica.order(channel))
+    }
+
     /// Returns whether the registry lists another node.
     pub(super) fn has_seeds(&self) -> bool {
         !self.seeds.is_empty()

@@ -6,6 +6,9 @@ use cairn_types::status::{Check, Readiness, Status};
 use super::EventLoop;
 use crate::telemetry::NodeState;
 
+/// Bounds [`Status::storing_records`], because the replica may refuse a record for good.
+const STARTUP_MS: u64 = 10_000;
+
 impl EventLoop {
     pub(super) fn status(&mut self) -> Status {
         let (replica, now) = (self.core.replica(), self.fx.now());
@@ -31,6 +34,8 @@ impl EventLoop {
             log,
             warnings: crate::agent::retention::warnings(&self.core, now),
             ephemeral: replica.config().is_ephemeral,
+            storing_records: now.as_millis() < STARTUP_MS
+                && self.io.coordination.is_ahead_of(replica),
             uptime_ms: now.as_millis(),
             ..Status::default()
         };
