@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt as _;
 
-use cairn_core::files::{Found, Manifest};
+use cairn_core::files::{Entry, Found};
 use cairn_template::Patterns;
 
 use crate::root::Root;
@@ -13,30 +13,37 @@ const NAMED_MAX: usize = 3;
 /// A file's inode number and status change time, in seconds.
 type Stamp = (u64, i64);
 
-/// Reads a file again only if its stamp has changed.
-#[derive(Default)]
 pub(crate) struct Scanner {
+    /// The entries as installed. The manifest on disk may be lost together with the files.
+    files: BTreeMap<String, Entry>,
     /// The paths of the files with secrets.
     secret: BTreeSet<String>,
-    cache: BTreeMap<String, (Stamp, Found)>,
+    cache: Cache,
 }
 
+/// Reads a file again only if its stamp has changed.
+#[derive(Default)]
+struct Cache(BTreeMap<String, (Stamp, Found)>);
+
 impl Scanner {
-    pub(crate) fn new(secret: BTreeSet<String>) -> Scanner {
-        Scanner { secret, cache: BTreeMap::new() }
+    pub(crate) fn new(files: BTreeMap<String, Entry>, secret: BTreeSet<String>) -> Scanner {
+        Scanner { files, secret, cache: Cache::default() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.files.is_empty()
     }
 
     /// Describes the first few differences.
     pub(crate) fn scan(
         &mut self,
         root: &Root,
-        manifest: &Manifest,
         rewritten: &Patterns,
         time_ms: u64,
     ) -> Option<String> {
         let is_public = root.dir.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
-        let mut findings = manifest.files.iter().filter_map(|(path, entry)| {
-            let found = self.inspect(root, path, time_ms);
+        let mut findings = self.files.iter().filter_map(|(path, entry)| {
+            let found = self.cache.inspect(root, path, time_ms);
             let is_rewritten = rewritten.matches(path);
             let is_exposed = matches!(found, Found::File { mode, .. } if mode & 0o004 != 0)
                 && (is_public || !is_rewritten)
@@ -54,18 +61,20 @@ impl Scanner {
             more => Some(format!("{named}, and {more} more")),
         }
     }
+}
 
+impl Cache {
     fn inspect(&mut self, root: &Root, path: &str, time_ms: u64) -> Found {
         let metadata = root.open_file(path).ok().and_then(|file| file.metadata().ok());
         let stamp = metadata.map(|found| (found.ino(), found.ctime()));
         // A file that has just changed can change again within the same second.
         let stamp = stamp.filter(|(_, changed)| *changed < (time_ms / 1_000).cast_signed() - 2);
-        if let Some((_, found)) = self.cache.get(path).filter(|(known, _)| Some(*known) == stamp) {
+        if let Some((_, found)) = self.0.get(path).filter(|(known, _)| Some(*known) == stamp) {
             return *found;
         }
         let found = root.inspect(path).unwrap_or(Found::File { digest: None, mode: 0 });
         let stamp = stamp.filter(|_| found.digest().is_some());
-        self.cache.extend(stamp.map(|stamp| (path.to_owned(), (stamp, found))));
+        self.0.extend(stamp.map(|stamp| (path.to_owned(), (stamp, found))));
         found
     }
 }

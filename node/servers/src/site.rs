@@ -225,7 +225,8 @@ impl Site {
                 warn(restored, "cannot restore a file; reporting it as drift");
             }
         }
-        self.scanner.get_or_insert_with(|| Scanner::new(tree.secret.clone()));
+        self.scanner
+            .get_or_insert_with(|| Scanner::new(self.manifest.files.clone(), tree.secret.clone()));
         self.manifest.pending.take_if(|_| self.server.hooks.reload.is_none());
         warn(self.save(&home), "cannot update the manifest");
         if self.manifest.pending.is_none() {
@@ -274,10 +275,10 @@ impl Site {
 
     /// Describes the differences between the live files and the installed version.
     pub(crate) fn drift(&mut self) -> Option<String> {
-        let scanner = self.scanner.as_mut().filter(|_| !self.manifest.files.is_empty())?;
+        let scanner = self.scanner.as_mut().filter(|scanner| !scanner.is_empty())?;
         let folder = self.home.join(if self.versions.is_some() { "current" } else { "" });
         match Root::open(&folder) {
-            Ok(root) => scanner.scan(&root, &self.manifest, &self.server.rewritten, wall_ms()),
+            Ok(root) => scanner.scan(&root, &self.server.rewritten, wall_ms()),
             Err(error) => Some(cairn_types::text::with_sources(&error)),
         }
     }

@@ -234,3 +234,11 @@ fn exposed_secret_in_a_private_directory_is_drift_unless_the_server_rewrites_it(
     }
     assert_eq!(host.site.drift().unwrap(), "a has a secret and is world-readable");
 }
+
+#[test]
+fn lost_directory_stays_drift_when_a_candidate_is_staged() {
+    let mut host = Host::with("a=1");
+    remove(&host.site.home).unwrap();
+    host.site.stage(tree("a=2"), false).unwrap();
+    assert_eq!(host.site.drift().unwrap(), "a is missing");
+}
