@@ -51,9 +51,11 @@ fn texts(root: &Path) -> Vec<(String, String)> {
     let guide = fs::read_to_string(root.join("docs/language.md")).expect("the guide");
     let good = blocks(&guide).filter(|(info, _)| info.is_empty());
     texts.push(("language".into(), good.map(|(_, text)| text).collect()));
-    let data = fs::read_to_string(root.join("docs/data.md")).expect("the page on data");
-    texts.push(("data".into(), blocks(&data).map(|(_, text)| text).collect()));
     let read = |path: &str| fs::read_to_string(root.join(path)).expect(path);
+    for name in ["data", "files", "templates"] {
+        let page = read(&format!("docs/{name}.md"));
+        texts.push((name.into(), blocks(&page).map(|(_, text)| text).collect()));
+    }
     texts.push(("game".into(), read("ruleset/src/lang/tests/game.rules.hcl")));
     let fixture =
         ["base", "crypt"].map(|f| read(&format!("node/tests/fixtures/hunt/{f}.rules.hcl")));
