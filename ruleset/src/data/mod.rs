@@ -52,6 +52,7 @@ mod list;
 pub(crate) mod number;
 mod report;
 mod rows;
+mod spec;
 mod suggestion;
 mod table;
 #[cfg(test)]
@@ -61,4 +62,5 @@ pub use cairn_bundle::problem::Problem;
 pub use grid::{CELLS_MAX, CellKind, Grid, GridCell, GridRow, Layout, SOURCE_BYTES_MAX};
 pub(crate) use headings::is_total;
 pub use inputs::{FileSet, Files, Inputs};
-pub use table::{TableRows, TableSpec, read_tables};
+pub use spec::{ColumnOptions, Rounding, TableSpec, TextFormat};
+pub use table::{TableRows, read_tables};

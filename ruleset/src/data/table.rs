@@ -1,37 +1,14 @@
 //! Reads declared tables, and checks their keys and references.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::cell::{Mismatch, format_raw};
 use super::headings::{self, Headings};
 use super::report::Report;
 use super::suggestion::did_you_mean;
-use super::{Grid, Inputs, Problem, rows};
+use super::{Grid, Inputs, Problem, TableSpec, rows};
 use crate::content::{Datum, Kind, Reference, TableDef};
-
-/// A `data_table` block.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct TableSpec {
-    /// The columns and key. A column that references a table has the kind of that table's key, and one that
-    /// references loot tables is a symbol or text.
-    pub def: TableDef,
-    /// The source file, relative to the rule set's folder.
-    pub from: String,
-    /// The sheet of a workbook.
-    pub sheet: Option<String>,
-    /// The heading in the source by column name, for columns that declare one.
-    pub headings: BTreeMap<String, String>,
-}
-
-impl TableSpec {
-    /// A table whose headings are its columns' names.
-    #[must_use]
-    pub fn new(def: TableDef, from: impl Into<String>) -> TableSpec {
-        TableSpec { def, from: from.into(), sheet: None, headings: BTreeMap::new() }
-    }
-}
 
 /// The outcome of reading one table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
