@@ -59,7 +59,7 @@ pub(crate) fn read(session: &mut Session<'_>, at: At, scope: &mut Scope) {
 }
 
 /// Reads a literal of the parameter's type and range. `subject` is "default" or "override".
-fn value(
+pub(super) fn value(
     session: &mut Session<'_>,
     scope: &Scope,
     param: &Block,

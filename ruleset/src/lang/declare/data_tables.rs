@@ -2,11 +2,11 @@
 
 use super::blocks::{label, schema};
 use super::constant::{self, shorten};
-use super::content::path;
 use super::scope::Scope;
 use super::shape::{self, Block, Schema};
+use super::table_options;
 use super::value_type::{self, Item, ValueType};
-use crate::content::{self, Datum, Reference, TableDef};
+use crate::content::{self, Datum, KEY_COLUMNS_MAX, Reference, TableDef};
 use crate::data::TableSpec;
 use crate::ir::Type;
 use crate::lang::check::index::Symbol;
@@ -16,18 +16,38 @@ use crate::lang::session::{At, Session};
 use crate::lang::syntax::tree::NodeKind;
 use crate::lang::{Code, Diagnostic};
 
-pub(crate) const DATA_TABLE: Schema =
-    schema("data_table", &["from", "key"], &["sheet", "doc"], &["column"]);
-pub(crate) const COLUMN: Schema =
-    schema("column", &[], &["type", "range", "optional", "heading", "references", "doc"], &[]);
+pub(crate) const DATA_TABLE: Schema = schema(
+    "data_table",
+    &["from", "key"],
+    &["sheet", "heading_row", "first_row", "comments", "encoding", "records", "doc"],
+    &["column"],
+);
+pub(crate) const COLUMN: Schema = schema(
+    "column",
+    &[],
+    &[
+        "type",
+        "range",
+        "optional",
+        "heading",
+        "position",
+        "default",
+        "round",
+        "time_zone",
+        "format",
+        "references",
+        "doc",
+    ],
+    &[],
+);
 
 pub(crate) struct DataTable {
     pub(crate) name: String,
     pub(crate) block: Block,
     pub(crate) columns: Vec<Column>,
     pub(crate) column_names: Names,
-    /// Index of the key column; `None` after a reported error.
-    pub(crate) key: Option<usize>,
+    /// Indices of the key columns; `None` after a reported error.
+    pub(crate) keys: Option<Vec<usize>>,
     /// Whether a column or a part of the block was lost to a reported error.
     pub(crate) is_incomplete: bool,
     /// `None` if the declaration has a reported error.
@@ -69,7 +89,7 @@ pub(crate) fn declare(session: &mut Session<'_>, blocks: &[At], scope: &mut Scop
             block,
             columns: Vec::new(),
             column_names: Names::default(),
-            key: None,
+            keys: None,
             spec: None,
             rows: None,
         });
@@ -77,7 +97,7 @@ pub(crate) fn declare(session: &mut Session<'_>, blocks: &[At], scope: &mut Scop
     let mut tables = std::mem::take(&mut scope.content.tables);
     for (index, table) in tables.iter_mut().enumerate() {
         columns(session, scope, index, table);
-        table.key = key(session, index, table);
+        table.keys = keys(session, index, table);
     }
     // All types are resolved before any is replaced, so that the order of the tables does not matter.
     let columns = tables.iter().flat_map(|table| &table.columns);
@@ -87,7 +107,10 @@ pub(crate) fn declare(session: &mut Session<'_>, blocks: &[At], scope: &mut Scop
         column.ty = ty;
     }
     for index in 0..tables.len() {
-        tables[index].key = tables[index].key.filter(|key| is_key(session, &tables[index], *key));
+        let keys = tables[index].keys.take();
+        tables[index].keys = keys.filter(|keys| {
+            keys.iter().all(|key| is_key(session, &tables[index], *key, keys.len() > 1))
+        });
         tables[index].spec = spec(session, scope, &tables, &tables[index]);
     }
     scope.content.tables = tables;
@@ -199,17 +222,37 @@ impl DataTable {
     }
 }
 
-fn key(session: &mut Session<'_>, index: usize, table: &DataTable) -> Option<usize> {
-    let at = table.block.value("key")?;
-    let name = constant::text(session, at, "`key`")?;
-    table.column(session, index, at, &name)
+fn keys(session: &mut Session<'_>, index: usize, table: &DataTable) -> Option<Vec<usize>> {
+    let (at, mut keys) = (table.block.value("key")?, Vec::new());
+    for at in table_options::items(session, at) {
+        let name = constant::text(session, at, "`key`")?;
+        let column = table.column(session, index, at, &name)?;
+        if keys.contains(&column) || keys.len() == KEY_COLUMNS_MAX {
+            let message = format!("`{name}` cannot be added to the key");
+            let cause = format!("a key has up to {KEY_COLUMNS_MAX} different columns");
+            session.error(Code::WrongShape, at, message, cause, "remove it, or write `key = []`");
+            return None;
+        }
+        keys.push(column);
+    }
+    if keys.len() != 1 && !(1..COLUMN_COUNT_MAX).contains(&table.columns.len()) {
+        let (count, max) = (table.columns.len(), COLUMN_COUNT_MAX - 1);
+        let message = format!("this table has {count} columns, allowed are 1 to {max}");
+        let cause = "a composite key or a row number takes one more column";
+        session.error(Code::TooMany, at, message, cause, "add or remove a `column`");
+        return None;
+    }
+    Some(keys)
 }
 
 /// Checks that a column can be the key, and reports an error otherwise.
-fn is_key(session: &mut Session<'_>, table: &DataTable, key: usize) -> bool {
+fn is_key(session: &mut Session<'_>, table: &DataTable, key: usize, is_part: bool) -> bool {
     let column = &table.columns[key];
     let (Some(ty), Some(at)) = (column.ty, table.block.value("key")) else { return false };
-    let is_exact = !matches!(ty.item, Item::Raw(ty, _) if !matches!(ty, Type::Int | Type::Enum(_)));
+    let is_exact = match ty.item {
+        Item::Text | Item::Symbol | Item::Raw(Type::Int | Type::Enum(_), _) => true,
+        Item::Raw(ty, _) => is_part && ty == Type::Bool,
+    };
     let is_key = is_exact && !ty.is_list && !column.is_optional;
     if !is_key {
         let message = format!("the column `{}` cannot be the key", column.name);
@@ -271,7 +314,13 @@ fn key_item(
 ) -> Option<Item> {
     for _ in 0..=tables.len() {
         let Target::Table(index) = target else { return Some(Item::Symbol) };
-        let key = &tables[index].columns[tables[index].key?];
+        let [key] = tables[index].keys.as_ref()?[..] else {
+            let message = format!("the table `{}` has no single key column", tables[index].name);
+            let help = "remove `references`, or give that table a key of one column";
+            session.error(Code::TypeMismatch, at, message, "a reference is one key value", help);
+            return None;
+        };
+        let key = &tables[index].columns[key];
         match (key.ty, key.block.value("type")) {
             (None, None) => target = key.target?,
             (ty, _) => return ty.map(|ty| ty.item),
@@ -294,7 +343,9 @@ fn spec(
     tables: &[DataTable],
     table: &DataTable,
 ) -> Option<TableSpec> {
-    let from = table.block.value("from").and_then(|at| path(session, at, "`from`"));
+    let errors = session.error_count();
+    let mut spec = TableSpec::new(TableDef::new(&table.name, Vec::new(), 0), "");
+    table_options::source(session, &table.block, &mut spec);
     let mut text = |name: &str| match table.block.value(name) {
         Some(at) => constant::text(session, at, &format!("`{name}`")).map(Some),
         None => Some(None),
@@ -310,10 +361,13 @@ fn spec(
             Target::Loot => Reference::Loot,
         });
         columns.push(def);
+        let options = table_options::column(session, scope, &column.block, column.ty?);
+        spec.columns.extend(options.map(|options| (column.name.clone(), options)));
     }
-    let mut spec = TableSpec::new(TableDef::new(&table.name, columns, table.key?), from?);
+    spec.def = TableDef::with_key_columns(&table.name, columns, table.keys.as_ref()?);
     (spec.sheet, spec.def.doc) = (sheet?, doc?.unwrap_or_default());
     let heading = |column: &Column| Some((column.name.clone(), column.heading.clone()?));
     spec.headings = table.columns.iter().filter_map(heading).collect();
-    (!table.is_incomplete).then_some(spec)
+    (!table.is_incomplete && !spec.from.is_empty() && session.error_count() == errors)
+        .then_some(spec)
 }

@@ -25,7 +25,8 @@ impl Analysis {
     pub(super) fn data_table(&self, table: &DataTable) -> String {
         let mut text = format!("```hcl\ndata_table \"{}\"\n```", table.name);
         for (index, column) in table.columns.iter().enumerate().take(LISTED_MAX) {
-            let key = if table.key == Some(index) { " (key)" } else { "" };
+            let key =
+                if table.keys.iter().any(|keys| keys.contains(&index)) { " (key)" } else { "" };
             let _ = write!(text, "\n- `{}`: {}{key}", column.name, self.column_type(column));
         }
         append_omitted(&mut text, table.columns.len());

@@ -317,3 +317,22 @@ fn the_examples_of_the_data_page_compile() {
     ]);
     assert!(!content(&rules, &folder).is_empty());
 }
+
+#[test]
+fn invalid_source_and_column_options_are_reported_once() {
+    for (table, column, expected) in [
+        ("key = [\"id\", \"id\"]", "", "`id` cannot be added to the key"),
+        ("key = []\nheading_row = 3\nfirst_row = 3", "", "`first_row` is 3, allowed are 4 to"),
+        ("key = []\ncomments = [\"\"]", "", "`comments` has an empty or repeated string"),
+        ("key = []", "references = data.t", "has no single key column"),
+        ("key = []", "position = 0", "`position` is 0"),
+        ("key = []", "round = \"even\"", "`round` cannot be \"even\""),
+        ("key = []", "time_zone = \"UTC\"", "applies only to instant columns"),
+        ("key = []", "default = 10", "the default 10 is outside 0 to 9"),
+    ] {
+        let column = format!("column \"id\" {{\ntype = int(0, 9)\n{column}\n}}");
+        let text = format!("data_table \"t\" {{\nfrom = \"t.csv\"\n{table}\n{column}\n}}\n");
+        let found = diagnostics(&text, &Folder::of(&[("t.csv", "id\n1\n")]));
+        assert!(matches!(&found[..], [one] if one.contains(expected)), "{found:?}");
+    }
+}
