@@ -2,8 +2,12 @@
 //!
 //! `cargo xtask bench large`. One embedded controller publishes a version, and then versions with one changed
 //! cell each; 19 agents fetch them. Traffic is the bytes of all gossip frames, without TLS and TCP overhead.
-//! The run fails if a ratio is over its budget.
+//! The run fails if a traffic ratio is over its budget.
+//!
+//! It first measures how `init` and `build` grow with a table's source, which needs GNU `time`. The argument
+//! `sources` runs only that part.
 
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -28,6 +32,15 @@ const SAMPLE_PERIOD: Duration = Duration::from_millis(20);
 const EDIT_PERCENT_MAX: f64 = 1.0;
 /// Budget for the publishing node's traffic, in multiples of the compressed size.
 const COPIES_MAX: f64 = 6.0;
+/// Budget for the CPU time and the peak memory of ten times the rows, as a multiple.
+const GROWTH_MAX: f64 = 13.0;
+/// Each source's shape, file, header, and repeated text, in which `@` is a counter. The text has two rows.
+const SOURCES: [[&str; 4]; 4] = [
+    ["composite key", "t.csv", "class,level,hp\nstring,int,int\n", "mage,@,5\n#,,\nmonk,@,5\n"],
+    ["no key", "t.csv", "item,weight\n", "item @,1.5\nitem @,1.5\n"],
+    ["nested records", "t.yml", "Body:\n", "- {Id: @0, Drop: 1}\n- {Id: @1, Drop: [{Item: @}]}\n"],
+    ["flat map", "t.yml", "", "name_@: Sword @\nhint_@: Deals @ damage\n"],
+];
 
 /// The bytes that one release cost.
 struct Traffic {
@@ -48,11 +61,46 @@ struct Bench {
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> Result<()> {
+    SOURCES.into_iter().try_for_each(measure_source)?;
+    if std::env::args().any(|argument| argument == "sources") {
+        return Ok(());
+    }
     run_until_signal(async {
         measure(FEW_ROWS).await?;
         measure(ROWS).await
     })
     .await
+}
+
+fn measure_source([shape, file, header, text]: [&str; 4]) -> Result<()> {
+    let costs = |rows: usize| -> Result<_> {
+        let folder = tempfile::TempDir::with_prefix("game")?;
+        let body: String = (1..=rows / 2).map(|n| text.replace('@', &n.to_string())).collect();
+        std::fs::write(folder.path().join(file), format!("{header}{body}"))?;
+        let init = cost(folder.path(), &["init", "--table", file])?;
+        Ok([init, cost(folder.path(), &["build", ".", "--version", "1.0.0", "--out", "bundle"])?])
+    };
+    let pairs = costs(FEW_ROWS)?.into_iter().zip(costs(ROWS)?);
+    for (verb, (few, (seconds, megabytes))) in ["init", "build"].into_iter().zip(pairs) {
+        let (time, memory) = (seconds / few.0, megabytes / few.1);
+        println!(
+            "figure: `{verb}`, {shape}: {ROWS} rows against {FEW_ROWS} | {seconds:.1} s, {time:.1}×; {megabytes:.0} MB, {memory:.1}× | {GROWTH_MAX}×"
+        );
+    }
+    Ok(())
+}
+
+/// Runs a command, and returns its CPU seconds and its peak memory in megabytes.
+fn cost(folder: &std::path::Path, arguments: &[&str]) -> Result<(f64, f64)> {
+    let mut time = Command::new("time");
+    time.args(["-f", "%U %S %M", BINARY]).args(arguments).current_dir(folder);
+    let output = time.output().context("cannot run GNU `time`")?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{arguments:?} failed: {stderr}");
+    let mut words = stderr.split_whitespace().rev();
+    let mut next = || words.next().and_then(|word| word.parse::<f64>().ok()).context("no timing");
+    let (kib, system, user) = (next()?, next()?, next()?);
+    Ok((user + system, kib * 1024.0 / 1e6))
 }
 
 async fn measure(rows: usize) -> Result<()> {
