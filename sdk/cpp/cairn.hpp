@@ -14,6 +14,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -313,6 +314,16 @@ public:
         cairn_row found;
         return result(cairn_table_row_int(&table_, key, &found), found, status);
     }
+    /// The row with a key of several columns. Each part is text, an integer or a bool, in the order of the key.
+    /// An enum part is the value's name. Unlike other lookups, it may allocate.
+    template <typename First, typename... Rest>
+    std::optional<Row> row_by_parts(const First& first, const Rest&... rest) const {
+        static_assert(sizeof...(Rest) > 0, "use `row` for a key of one column");
+        std::string key;
+        append_part(key, first);
+        (append_part(key += ',', rest), ...);
+        return row(key);
+    }
     /// The row at a position below `size`. Rows are in ascending order of their keys.
     std::optional<Row> at(std::size_t position) const {
         cairn_row found;
@@ -322,6 +333,19 @@ public:
 private:
     friend class Content;
     Table(std::shared_ptr<const cairn_content> pin, const cairn_table& table) : pin_(std::move(pin)), table_(table) {}
+    template <typename Part>
+    static void append_part(std::string& key, const Part& part) {
+        if constexpr (std::is_same_v<Part, bool>) {
+            key += part ? "true" : "false";
+        } else if constexpr (std::is_integral_v<Part>) {
+            key += std::to_string(part);
+        } else {
+            for (const char letter : std::string_view(part)) {
+                if (letter == ',' || letter == '\\') key += '\\';
+                key += letter;
+            }
+        }
+    }
     static std::optional<Row> result(cairn_status ended, const cairn_row& found, cairn_status* status) {
         if (status) *status = ended;
         return found.found ? std::optional<Row>(Row(found)) : std::nullopt;

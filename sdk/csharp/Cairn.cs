@@ -9,6 +9,7 @@
 using System;
 using System.Collections;
 using System.Collections.Generic;
+using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 
@@ -801,6 +802,9 @@ namespace Cairn
                 return Found(Content.Native.cairn_table_row_int(ref table, key, out Content.NativeRow row), row);
             }
         }
+        /// <summary>The row with a key of several columns. Each part is text, an integer or a bool, in the order of
+        /// the key. An enum part is the value's name. Unlike other lookups, it allocates.</summary>
+        public ContentRow? RowByParts(params object[] parts) { return Row(string.Join(",", Array.ConvertAll(parts, KeyPart))); }
         /// <summary>The row at a position below Count. Rows are in ascending order of their keys.</summary>
         public ContentRow At(int position)
         {
@@ -809,6 +813,18 @@ namespace Cairn
                 int status = Content.Native.cairn_table_row_at(ref table, (UIntPtr)unchecked((uint)position), out Content.NativeRow row);
                 return Found(status, row) ?? throw new ArgumentOutOfRangeException(nameof(position));
             }
+        }
+
+        private static string KeyPart(object part)
+        {
+            if (part is string || part is ContentBytes) return part.ToString().Replace("\\", "\\\\").Replace(",", "\\,");
+            if (part is bool) return (bool)part ? "true" : "false";
+            TypeCode type = Convert.GetTypeCode(part);
+            if (part is Enum || type < TypeCode.SByte || type > TypeCode.UInt64)
+            {
+                throw new ArgumentException("a key part must be text, an integer or a bool, not " + (part?.GetType().Name ?? "null"));
+            }
+            return Convert.ToString(part, CultureInfo.InvariantCulture);
         }
 
         private ContentRow? Found(int status, Content.NativeRow row)

@@ -2,7 +2,9 @@ package cairn
 
 import (
 	"errors"
+	"fmt"
 	"sort"
+	"strings"
 )
 
 // Table is a data table of one version. It is immutable and safe for concurrent use. Reading it needs no
@@ -75,6 +77,18 @@ func (table *Table) RowInt(key int64) (Row, bool) {
 	}
 	return table.At(at), true
 }
+
+// RowByParts returns the row with a key of several columns. Each part is a string, an integer, a bool or a
+// value of a generated enum, in the order of the key. Unlike other lookups, it allocates.
+func (table *Table) RowByParts(parts ...any) (Row, bool) {
+	texts := make([]string, len(parts))
+	for at, part := range parts {
+		texts[at] = keyEscapes.Replace(fmt.Sprint(part))
+	}
+	return table.Row(strings.Join(texts, ","))
+}
+
+var keyEscapes = strings.NewReplacer(`\`, `\\`, `,`, `\,`)
 
 // Row is a row of a data table. The zero Row has no cells.
 type Row struct {

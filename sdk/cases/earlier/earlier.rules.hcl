@@ -83,6 +83,24 @@ data_table "levels" {
   column "level" { type = int }
 }
 
+data_table "stats" {
+  from = "../rules/stats.csv"
+  key  = ["tier", "class", "level", "hard"]
+
+  column "class" { type = text }
+  column "level" { type = int }
+  column "tier" { type = rarity }
+  column "hard" { type = bool }
+  column "hp" { type = int }
+}
+
+data_table "waves" {
+  from = "../rules/waves.csv"
+  key  = []
+
+  column "foes" { type = int }
+}
+
 # The key is now another enum.
 data_table "homes" {
   from = "homes.csv"
@@ -114,6 +132,14 @@ data_table "retyped" {
 data_table "rekeyed" {
   from = "../rules/pairs.csv"
   key  = "b"
+
+  column "a" { type = int }
+  column "b" { type = int }
+}
+
+data_table "swapped" {
+  from = "../rules/pairs.csv"
+  key  = ["b", "a"]
 
   column "a" { type = int }
   column "b" { type = int }

@@ -92,6 +92,24 @@ data_table "homes" {
   column "host" { type = symbol }
 }
 
+data_table "stats" {
+  from = "stats.csv"
+  key  = ["tier", "class", "level", "hard"]
+
+  column "class" { type = text }
+  column "level" { type = int }
+  column "tier" { type = rarity }
+  column "hard" { type = bool }
+  column "hp" { type = int }
+}
+
+data_table "waves" {
+  from = "waves.csv"
+  key  = []
+
+  column "foes" { type = int }
+}
+
 # Each of these has changed since ../earlier in a way that its generated code must reject.
 data_table "renamed" {
   from = "pairs.csv"
@@ -112,6 +130,14 @@ data_table "retyped" {
 data_table "rekeyed" {
   from = "pairs.csv"
   key  = "a"
+
+  column "a" { type = int }
+  column "b" { type = int }
+}
+
+data_table "swapped" {
+  from = "pairs.csv"
+  key  = ["a", "b"]
 
   column "a" { type = int }
   column "b" { type = int }

@@ -113,6 +113,11 @@ export class Table implements Iterable<Row> {
     return undefined;
   }
 
+  /** The row with a key of several columns, in the order of the key. An enum part is the value's name. */
+  rowByParts(...parts: readonly (string | number | bigint | boolean)[]): Row | undefined {
+    return this.row(parts.map((part) => String(part).replace(/[\\,]/g, "\\$&")).join(","));
+  }
+
   /** The row at a position from 0 to `size - 1`. Rows are in ascending order of their keys. */
   at(position: number): Row | undefined {
     const start = this.#starts[position];

@@ -39,9 +39,27 @@ fn read(member: &Member, is_optional: bool) -> (String, String) {
     }
 }
 
+fn key_part(name: &str, item: &Item) -> (String, String) {
+    let ty = match item {
+        Item::Flag => "bool",
+        Item::Number => "std::int64_t",
+        Item::Text => "std::string_view",
+        Item::Enum(EnumIdents { ident, names, .. }) => {
+            let at = format!("static_cast<std::size_t>({name})");
+            let text = format!("{at} < {names}.size() ? {names}[{at}] : std::string_view()");
+            return (format!("{ident} {name}"), text);
+        }
+    };
+    (format!("{ty} {name}"), name.to_owned())
+}
+
 fn table(def: &Table, _: &mut Scope) -> String {
     let Table { name, quoted, ident, row, key, doc, columns, .. } = def;
-    let key_ty = if def.has_int_key { "std::int64_t" } else { "std::string_view" };
+    let (params, find) = match def.composite_key(key_part) {
+        Some((params, args)) => (params, format!("row_by_parts({args})")),
+        None if def.has_int_key => ("std::int64_t key".to_owned(), "row(key)".to_owned()),
+        None => ("std::string_view key".to_owned(), "row(key)".to_owned()),
+    };
     let indexes = format!("std::array<std::size_t, {}>", columns.len());
     let resolve = each(columns, |Member { quoted, index, ty, is_optional, .. }| {
         format!("if (!resolve({index}, {quoted}, {ty}, {is_optional})) return std::nullopt;")
@@ -83,7 +101,7 @@ fn table(def: &Table, _: &mut Scope) -> String {
                 return {ident}(*table, columns);
             }}
             /// The row with this key.
-            std::optional<{row}> row({key_ty} key) const {{ return typed(table_.row(key)); }}
+            std::optional<{row}> row({params}) const {{ return typed(table_.{find}); }}
             /// The number of rows.
             std::size_t size() const {{ return table_.size(); }}
             /// The row at a position below `size`. Rows are in ascending order of their keys.

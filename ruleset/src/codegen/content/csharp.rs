@@ -43,16 +43,32 @@ fn property(member: &Member, cell: &str) -> String {
     )
 }
 
+fn key_part(name: &str, item: &Item) -> (String, String) {
+    let ty = match item {
+        Item::Flag => "bool",
+        Item::Number => "long",
+        Item::Text => "string",
+        Item::Enum(EnumIdents { ident, names, .. }) => {
+            return (format!("{ident} {name}"), format!("{names}.All[(int){name}]"));
+        }
+    };
+    (format!("{ty} {name}"), name.to_owned())
+}
+
 fn table(def: &Table, _: &mut Scope) -> String {
     let Table { name, quoted, ident, row, key, doc, columns, .. } = def;
-    let key_types: &[&str] =
-        if def.has_int_key { &["long"] } else { &["string", "global::Cairn.ContentBytes"] };
-    let lookups = each(key_types, |ty| {
+    let single = |ty: &str| (format!("{ty} key"), "Row(key)".to_owned());
+    let overloads = match def.composite_key(key_part) {
+        Some((params, args)) => vec![(params, format!("RowByParts({args})"))],
+        None if def.has_int_key => vec![single("long")],
+        None => vec![single("string"), single("global::Cairn.ContentBytes")],
+    };
+    let lookups = each(overloads, |(params, find)| {
         format!(
             "/// <summary>The row with this key, or null.</summary>
-            public {row}? Row({ty} key)
+            public {row}? Row({params})
             {{
-                var row = table.Row(key);
+                var row = table.{find};
                 return row.HasValue ? new {row}(row.Value, columns) : default({row}?);
             }}"
         )

@@ -135,10 +135,24 @@ fn method(row: &str, column: &Member) -> String {
     format!("\n// {ident} is {doc}{unknown}\nfunc (row {row}) {ident}() {returned} {{\n{body}\n}}")
 }
 
+fn key_part(name: &str, item: &Item) -> (String, String) {
+    let ty = match item {
+        Item::Flag => "bool",
+        Item::Number => "int64",
+        Item::Text => "string",
+        Item::Enum(EnumIdents { ident, .. }) => ident.as_str(),
+    };
+    (format!("{name} {ty}"), name.to_owned())
+}
+
 fn table(def: &Table, types: &mut Scope) -> String {
     let Table { name, quoted, ident, row, key, doc, columns, .. } = def;
     let new = types.allocate(format!("New{ident}"));
-    let (key_ty, find) = if def.has_int_key { ("int64", "RowInt") } else { ("string", "Row") };
+    let (params, find) = match def.composite_key(key_part) {
+        Some((params, args)) => (params, format!("RowByParts({args})")),
+        None if def.has_int_key => ("key int64".to_owned(), "RowInt(key)".to_owned()),
+        None => ("key string".to_owned(), "Row(key)".to_owned()),
+    };
     let expected =
         each(columns, |Member { quoted, ty, kind, is_list, is_optional, item, .. }| {
             let values = match item {
@@ -166,8 +180,8 @@ fn table(def: &Table, types: &mut Scope) -> String {
         }}
 
         // Row returns the row with this key.
-        func (table *{ident}) Row(key {key_ty}) ({row}, bool) {{
-            row, ok := table.table.{find}(key)
+        func (table *{ident}) Row({params}) ({row}, bool) {{
+            row, ok := table.table.{find}
             return {row}{{row, table.columns}}, ok
         }}
 

@@ -46,9 +46,26 @@ fn accessor(member: &Member, cell: &str) -> String {
     )
 }
 
+fn key_part(name: &str, item: &Item) -> (String, String) {
+    let ty = match item {
+        Item::Flag => "boolean",
+        Item::Number => "long",
+        Item::Text => "String",
+        Item::Enum(EnumIdents { ident, .. }) => {
+            return (format!("{ident} {name}"), format!("{name}.text()"));
+        }
+    };
+    (format!("{ty} {name}"), name.to_owned())
+}
+
 fn table(def: &Table, _: &mut Scope) -> String {
     let Table { name, quoted, ident, row, key, columns, .. } = def;
-    let (doc, key_type) = (javadoc(&def.doc), if def.has_int_key { "long" } else { "String" });
+    let doc = javadoc(&def.doc);
+    let (params, find) = match def.composite_key(key_part) {
+        Some((params, args)) => (params, format!("rowByParts({args})")),
+        None if def.has_int_key => ("long key".to_owned(), "row(key)".to_owned()),
+        None => ("String key".to_owned(), "row(key)".to_owned()),
+    };
     let resolve = each(columns, |Member { quoted, ty, is_optional, .. }| {
         format!("table.column({quoted}, {ty}, {is_optional}),")
     });
@@ -68,8 +85,8 @@ fn table(def: &Table, _: &mut Scope) -> String {
             }}
 
             /** Looks up a row. */
-            public Optional<{row}> row({key_type} key) {{
-                return table.row(key).map(row -> new {row}(row, columns));
+            public Optional<{row}> row({params}) {{
+                return table.{find}.map(row -> new {row}(row, columns));
             }}
 
             /** Returns a view of the rows, in ascending order of their keys. */

@@ -66,12 +66,24 @@ pub(super) struct Table {
     pub(super) ident: String,
     /// The identifier of the row type.
     pub(super) row: String,
-    /// The name of the key column, quoted.
+    /// The name of the key column, quoted. A synthetic column's name changes with its parts.
     pub(super) key: String,
     pub(super) has_int_key: bool,
+    /// The argument name and the index in `columns` of each declared key column.
+    key_parts: Vec<(String, usize)>,
     /// One line for a comment, with the name and the description.
     pub(super) doc: String,
     pub(super) columns: Vec<Member>,
+}
+
+impl Table {
+    /// The parameter list of a lookup by a composite key, and the arguments that it passes to the SDK. `part`
+    /// renders one of each from a name and a type. `None` unless the key has several columns.
+    fn composite_key(&self, part: fn(&str, &Item) -> (String, String)) -> Option<(String, String)> {
+        let parts = self.key_parts.iter().map(|(name, at)| part(name, &self.columns[*at].item));
+        let (params, args): (Vec<_>, Vec<_>) = parts.unzip();
+        (params.len() > 1).then(|| (params.join(", "), args.join(", ")))
+    }
 }
 
 /// The generated declarations; none if there is no data table and no text or list parameter.
@@ -126,7 +138,7 @@ impl Generator<'_> {
     fn table(&self, def: &TableDef, types: &mut Scope) -> Table {
         let [ident, row] = ["Table", "Row"].map(|end| types.allocate(pascal(&def.name) + end));
         let mut scope = self.scope(&row);
-        let columns = def.columns.iter().enumerate().map(|(index, column)| {
+        let columns = def.declared_columns().iter().enumerate().map(|(index, column)| {
             let target = match &column.references {
                 Some(Reference::Table(table)) => format!("a key of `{table}`"),
                 Some(Reference::Loot) => "a loot table".to_owned(),
@@ -136,13 +148,23 @@ impl Generator<'_> {
             let member = self.member(&mut scope, index, &column.name, &column.ty, &notes);
             Member { is_optional: column.is_optional, ..member }
         });
-        let key = &def.columns[def.key];
+        let (key, key_columns) = (&def.columns[def.key], def.key_columns());
+        let numbering =
+            if key_columns.is_empty() { "a row's key is its number, from 1" } else { "" };
+        let mut arguments = self.scope("");
+        let key_parts = key_columns.into_iter().map(|index| {
+            // The prefix avoids every language's reserved words and the templates' own names.
+            let mut name = (self.backend.member)(&format!("key_{}", def.columns[index].name));
+            name.replace_range(..1, "k");
+            (arguments.allocate(name), index)
+        });
         Table {
             name: comment(&def.name),
             quoted: quoted(&def.name),
             key: quoted(&key.name),
             has_int_key: key.ty.kind == Kind::Int,
-            doc: doc_line(&format!("the data table `{}`", def.name), &[&def.doc]),
+            doc: doc_line(&format!("the data table `{}`", def.name), &[numbering, &def.doc]),
+            key_parts: key_parts.collect(),
             columns: columns.collect(),
             ident,
             row,

@@ -3,7 +3,7 @@
 use super::{ContentBackend, EnumIdents, Item, Member, Table};
 use crate::codegen::names::Scope;
 use crate::codegen::rust::KEYWORDS;
-use crate::codegen::text::each;
+use crate::codegen::text::{each, only_if};
 
 const VERSION: &str = "::std::sync::Arc<::cairn_sdk::Version>";
 const ERROR: &str = "::cairn_sdk::content::ContentError";
@@ -48,9 +48,27 @@ fn read(Member { item, is_list, is_optional, .. }: &Member) -> (String, String) 
     }
 }
 
+fn key_part(name: &str, item: &Item) -> (String, String) {
+    let ty = match item {
+        Item::Flag => "bool",
+        Item::Number => "i64",
+        Item::Text => "&str",
+        Item::Enum(EnumIdents { ident, .. }) => {
+            return (format!("{name}: {ident}"), format!("{name}.name().into()"));
+        }
+    };
+    (format!("{name}: {ty}"), format!("{name}.into()"))
+}
+
 fn table(def: &Table, _: &mut Scope) -> String {
     let Table { name, quoted, ident, row, key, doc, columns, .. } = def;
-    let (count, key_ty) = (columns.len(), if def.has_int_key { "i64" } else { "&str" });
+    let count = columns.len();
+    let (params, find) = match def.composite_key(key_part) {
+        Some((params, args)) => (params, format!("row_by_parts(&[{args}])")),
+        None if def.has_int_key => ("key: i64".to_owned(), "row(key)".to_owned()),
+        None => ("key: &str".to_owned(), "row(key)".to_owned()),
+    };
+    let allow = only_if(def.key_parts.len() > 1, "#[allow(clippy::all, clippy::pedantic)]");
     let resolve = each(columns, |Member { quoted, ty, is_optional, .. }| {
         format!("version.expect_column(table, {quoted}, {ty}, {is_optional})?,")
     });
@@ -80,9 +98,9 @@ fn table(def: &Table, _: &mut Scope) -> String {
                 ];
                 Ok(Self {{ version: ::std::sync::Arc::clone(version), index: table.index(), columns }})
             }}
-            /// The row with this key.
-            pub fn row(&self, key: {key_ty}) -> Option<{row}<'_>> {{
-                let row = self.version.content().table_at(self.index)?.row(key)?;
+            /// The row with this key.{allow}
+            pub fn row(&self, {params}) -> Option<{row}<'_>> {{
+                let row = self.version.content().table_at(self.index)?.{find}?;
                 Some({row} {{ row, columns: &self.columns }})
             }}
             /// The rows, in ascending order of their keys.

@@ -88,9 +88,23 @@ fn getter(column: &Member) -> String {
     format!("/** {doc} */\nget {ident}(): {ty}{absent} {{\n{body}\n}}")
 }
 
+fn key_part(name: &str, item: &Item) -> (String, String) {
+    let ty = match item {
+        Item::Flag => "boolean",
+        Item::Number => "number | bigint",
+        Item::Text => "string",
+        Item::Enum(EnumIdents { ident, .. }) => ident.as_str(),
+    };
+    (format!("{name}: {ty}"), name.to_owned())
+}
+
 fn table(def: &Table, _: &mut Scope) -> String {
     let Table { name, quoted, ident, row, key, doc, columns, .. } = def;
-    let key_ty = if def.has_int_key { "number | bigint" } else { "string" };
+    let (params, find) = match def.composite_key(key_part) {
+        Some((params, args)) => (params, format!("rowByParts({args})")),
+        None if def.has_int_key => ("key: number | bigint".to_owned(), "row(key)".to_owned()),
+        None => ("key: string".to_owned(), "row(key)".to_owned()),
+    };
     let expected =
         each(columns, |Member { quoted, ty, kind, is_list, is_optional, item, .. }| {
             let values = match item {
@@ -111,8 +125,8 @@ fn table(def: &Table, _: &mut Scope) -> String {
             ]);
           }}
           /** The row with this key. */
-          row(key: {key_ty}): {row} | undefined {{
-            const row = this.#table.row(key);
+          row({params}): {row} | undefined {{
+            const row = this.#table.{find};
             return row && new {row}(row, this.#columns);
           }}
           /** The number of rows. */

@@ -46,6 +46,10 @@ pub(crate) fn queries() -> Vec<String> {
     queries.extend(["weapons", "levels", "homes", "nothing"].map(|name| format!("keys {name}")));
     let changed = ["homes", "renamed", "retyped", "rekeyed", "loosened", "class"];
     queries.extend(changed.map(|name| format!("typed {name}")));
+    let classes = ["mage", r"é,|\,/%", "monk", ""];
+    queries.extend(classes.map(|key| format!("typed stats text={}", escaped(key.as_bytes()))));
+    queries.extend((0..5).map(|number| format!("typed waves int={number}")));
+    queries.extend(["typed swapped", "keys stats", "keys waves"].map(str::to_owned));
     let paths = ["server.yaml", "empty.txt", "items/icon.bin", "items", "Server.yaml"];
     queries.extend(paths.map(|path| format!("file config/{path}")));
     // A loot table is not a data table, and each kind of parameter has its own call.
@@ -103,6 +107,13 @@ fn typed_answer(
                 [row.gems().show(), row.coins().show(), row.level().show()].join(" ")
             })
         }
+        ("stats", Key::Text(key)) => data::StatsTable::new(version)?
+            .row(data::Rarity::Rare, key, -3, true)
+            .map_or_else(none, |row| row.hp().show()),
+        ("waves", Key::Int(key)) => {
+            data::WavesTable::new(version)?.row(key).map_or_else(none, |row| row.foes().show())
+        }
+        ("swapped", _) => data::SwappedTable::new(version)?.rows().count().to_string(),
         ("homes", _) => data::HomesTable::new(version)?.rows().count().to_string(),
         ("renamed", _) => data::RenamedTable::new(version)?.rows().count().to_string(),
         ("retyped", _) => data::RetypedTable::new(version)?.rows().count().to_string(),

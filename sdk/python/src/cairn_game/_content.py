@@ -32,6 +32,12 @@ def _items(cell: _native.Cell) -> list[Plain]:
     return items
 
 
+def _key_part(part: int | str) -> str:
+    if isinstance(part, str):
+        return part.replace("\\", "\\\\").replace(",", "\\,")
+    return str(part if isinstance(part, bool) else operator.index(part)).lower()
+
+
 class Content:
     """The data tables, plain files, and text and list parameters of one version.
 
@@ -93,9 +99,10 @@ class _Columns(dict[str, int]):
         raise KeyError(name)
 
 
-class Table(Mapping[int | str, "Row"]):
+class Table(Mapping[Any, "Row"]):
     """A data table: a read-only mapping from keys, in ascending order, to rows.
 
+    A key of several columns is a tuple, ``stats["mage", 3]``, or the text that iteration yields.
     A missing key raises KeyError, and a key of the wrong type raises :class:`RulesError`.
     """
 
@@ -113,11 +120,11 @@ class Table(Mapping[int | str, "Row"]):
         """The names of the columns, in the order of their declaration."""
         return list(self._columns)
 
-    def __getitem__(self, key: int | str) -> Row:
+    def __getitem__(self, key: int | str | tuple[int | str, ...]) -> Row:
         """Look up a row in constant time. An enum key is the value's name."""
         row = _native.Row()
-        if isinstance(key, str):
-            text = key.encode()
+        if isinstance(key, str | tuple):
+            text = (key if isinstance(key, str) else ",".join(map(_key_part, key))).encode()
             check(library.cairn_table_row(byref(self._table), text, len(text), byref(row)))
         elif operator.index(key) in _INT64:
             check(library.cairn_table_row_int(byref(self._table), operator.index(key), byref(row)))

@@ -45,6 +45,9 @@ public static class ContentDriver
             case "levels":
                 LevelsRow? level = new LevelsTable(content).Row(long.Parse(key));
                 return level == null ? "none" : Cells(level.Value.Gems, level.Value.Coins, level.Value.Level);
+            case "stats": return new StatsTable(content).Row(Rarity.Rare, key, -3, true)?.Hp.ToString() ?? "none";
+            case "waves": return new WavesTable(content).Row(long.Parse(key))?.Foes.ToString() ?? "none";
+            case "swapped": return Show(new SwappedTable(content));
             case "homes": return Show(new HomesTable(content));
             case "renamed": return Show(new RenamedTable(content));
             case "retyped": return Show(new RetypedTable(content));

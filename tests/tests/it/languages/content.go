@@ -104,6 +104,18 @@ func typed(version *cairn.Version, what, key string, number int64) string {
 			return "none"
 		}
 		return optional(row.Gems()) + " " + show(row.Coins()) + " " + show(row.Level())
+	case "stats":
+		if row, ok := must(earlier.NewStatsTable(version)).Row(earlier.RarityRare, key, -3, true); ok {
+			return show(row.Hp())
+		}
+		return "none"
+	case "waves":
+		if row, ok := must(earlier.NewWavesTable(version)).Row(number); ok {
+			return show(row.Foes())
+		}
+		return "none"
+	case "swapped":
+		return checked(earlier.NewSwappedTable(version))
 	case "homes":
 		return checked(earlier.NewHomesTable(version))
 	case "renamed":

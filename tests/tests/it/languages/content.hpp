@@ -95,6 +95,19 @@ static std::string typed(const cairn::Content& content, const std::string& what,
         const auto row = table.row(std::stoll(key));
         return row ? cells(row->gems(), row->coins(), row->level()) : "none";
     }
+    if (what == "stats") {
+        const auto table = earlier::StatsTable::open(content).value();
+        const auto row = table.row(earlier::Rarity::Rare, key, -3, true);
+        // A string literal must not be taken for a bool.
+        if (!content.table("stats")->row_by_parts("rare", std::string("mage"), -3, false)) return "no untyped row";
+        return row ? show(row->hp()) : "none";
+    }
+    if (what == "waves") {
+        const auto table = earlier::WavesTable::open(content).value();
+        const auto row = table.row(std::stoll(key));
+        return row ? show(row->foes()) : "none";
+    }
+    if (what == "swapped") return opened<earlier::SwappedTable>(content);
     if (what == "homes") return opened<earlier::HomesTable>(content);
     if (what == "renamed") return opened<earlier::RenamedTable>(content);
     if (what == "retyped") return opened<earlier::RetypedTable>(content);

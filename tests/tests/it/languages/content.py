@@ -55,6 +55,10 @@ def check_borrowing(state: str, channel: str) -> None:
         name, pinned = content.file("config/server.yaml")[6:11], weakref.ref(content)
         # This key would wrap around to 1 in 64 bits.
         assert 2**64 + 1 not in content.table("levels")
+        assert content.table("stats")["rare", "é,|\\,/%", -3, True]["hp"] == 50
+        assert content.table("stats")["rare", "mage", -3, False]["hp"] == 20
+        assert content.table("stats").get(("rare", "mage", -3)) is None
+        assert ("rare,mage", -3, True) not in content.table("stats")
     del content
     assert pinned() is not None
     assert name.readonly

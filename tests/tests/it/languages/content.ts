@@ -40,6 +40,12 @@ function typed(version: Version, what: string, key: string): string {
       const row = new earlier.LevelsTable(version).row(BigInt(key));
       return row === undefined ? "none" : cells(row.gems, row.coins, row.level);
     }
+    case "stats":
+      return String(new earlier.StatsTable(version).row("rare", key, -3, true)?.hp ?? "none");
+    case "waves":
+      return String(new earlier.WavesTable(version).row(BigInt(key))?.foes ?? "none");
+    case "swapped":
+      return `${new earlier.SwappedTable(version).size} rows`;
     case "homes":
       return `${new earlier.HomesTable(version).size} rows`;
     case "renamed":

@@ -56,6 +56,11 @@ final class ContentDriver {
                     .orElse("none");
             case "levels" -> new Earlier.LevelsTable(content).row(Long.parseLong(key))
                     .map(row -> cells(row.gems(), row.coins(), row.level())).orElse("none");
+            case "stats" -> new Earlier.StatsTable(content).row(Earlier.Rarity.RARE, key, -3, true)
+                    .map(row -> show(row.hp())).orElse("none");
+            case "waves" -> new Earlier.WavesTable(content).row(Long.parseLong(key))
+                    .map(row -> show(row.foes())).orElse("none");
+            case "swapped" -> show(new Earlier.SwappedTable(content));
             case "homes" -> show(new Earlier.HomesTable(content));
             case "renamed" -> show(new Earlier.RenamedTable(content));
             case "retyped" -> show(new Earlier.RetypedTable(content));

@@ -13,6 +13,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.StringJoiner;
 import java.util.function.Function;
 
 /** A data table of a {@link Content}. A lookup takes constant time, and refuses a key of the wrong type. */
@@ -94,6 +95,23 @@ public final class Table {
     /** Looks up a row whose key is an int. */
     public Optional<Row> row(long key) {
         return find((out, _) -> (int) ROW_INT.invokeExact(table, key, out));
+    }
+
+    /**
+     * Looks up a row whose key has several columns. Each part is a string, an integer or a boolean, in the order of
+     * the key. An enum part is the value's name.
+     */
+    public Optional<Row> rowByParts(Object... parts) {
+        var key = new StringJoiner(",");
+        for (Object part : parts) {
+            key.add(switch (part) {
+                case String text -> text.replace("\\", "\\\\").replace(",", "\\,");
+                case Long _, Integer _, Short _, Byte _, Boolean _ -> part.toString();
+                default -> throw new IllegalArgumentException(
+                        "a key part must be a string, an integer or a boolean, not " + part.getClass().getName());
+            });
+        }
+        return row(key.toString());
     }
 
     /** Returns a view of the rows, in ascending order of their keys. */
