@@ -7,6 +7,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use cairn_ruleset::content::TableDef;
+use cairn_ruleset::data::TableSpec;
 use cairn_ruleset::import;
 use cairn_ruleset::lang::Source;
 use cairn_types::exit::Exit;
@@ -41,12 +43,18 @@ pub struct Args {
     /// Bundle this folder's files unchanged, instead of writing starter rules
     #[arg(long, value_name = "DIR", conflicts_with = "table")]
     files: Option<PathBuf>,
-    /// Generate a data table declaration for this CSV, TSV, XLSX, ODS, JSON or YAML file
+    /// Generate a data table declaration for this CSV, TSV, XLSX, ODS, JSON or YAML file; repeat it for one table from several files
     #[arg(long, value_name = "FILE")]
-    table: Option<PathBuf>,
+    table: Vec<PathBuf>,
     /// Sheet of the workbook given to --table
     #[arg(long, value_name = "NAME", requires = "table")]
     sheet: Option<String>,
+    /// Encoding of the text given to --table, if it is not Unicode: gbk, shift_jis, windows-1251
+    #[arg(long, value_name = "NAME", requires = "table")]
+    encoding: Option<String>,
+    /// Key that holds the records in the JSON or YAML given to --table; repeat it for a path
+    #[arg(long, value_name = "KEY", requires = "table")]
+    records: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -62,12 +70,15 @@ struct Document<'a> {
 /// Exit code 7 if the folder is not empty, 2 if it is unreadable, 1 for write errors.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let folder = &args.folder;
-    if let Some(file) = &args.table {
-        return table::run(folder, file, args.sheet.as_deref(), format);
+    if !args.table.is_empty() {
+        let mut spec = TableSpec::new(TableDef::new("", Vec::new(), 0), "");
+        (spec.sheet, spec.encoding) = (args.sheet.clone(), args.encoding.clone());
+        spec.records.clone_from(&args.records);
+        return table::run(folder, &args.table, spec, format);
     }
     // Canonicalize, so that `.` yields a name.
     let canonical = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
-    let name = import::word(&canonical.file_name().unwrap_or_default().to_string_lossy());
+    let name = import::distinct_word(&canonical.file_name().unwrap_or_default().to_string_lossy());
     let path_arg = quoted(folder);
     let (sources, next) = match &args.files {
         Some(content_dir) => {

@@ -166,13 +166,26 @@ fn init_table_handles_awkward_headings_and_notes_ambiguities() {
                1,b,x,x,x,x,1,1,008,\"1,500\",\n";
     let text = scaffold("weapons.csv", csv.as_bytes());
     for expected in [
-        "`hp` is left out: its heading is repeated",
+        "position = 8",
         "`ID` is not the key",
         "`price` is text because in line 4, `1,500` is ambiguous",
         r#""code" { type = text }"#,
     ] {
         assert!(text.contains(expected), "{expected} is not in {text}");
     }
+}
+
+#[test]
+fn init_table_reads_other_scripts_and_encodings() {
+    let text = scaffold("weapons.csv", b"id,name\n1,\xc9p\xe9e\n");
+    assert!(text.contains("windows-1252 is a guess"), "{text}");
+    let folder = folder_with("道具.csv", b"id,name\n1,\xb5\xc0\xbe\xdf\n");
+    let dir = folder.path();
+    fs::write(dir.join("怪物.csv"), "id,name\n2,Rat\n").unwrap();
+    assert!(cairn().dir(dir).stderr(3, "init game --table 道具.csv").contains("--encoding"));
+    cairn().dir(dir).ok("init game --table 道具.csv --table 怪物.csv --encoding gbk");
+    cairn().dir(dir).ok("init game --table 怪物.csv");
+    cairn().dir(dir).ok("check game");
 }
 
 #[test]
@@ -186,9 +199,7 @@ fn init_adds_a_table_to_a_rule_set_and_overwrites_nothing() {
     cairn().dir(dir).ok("check game");
     cairn().dir(dir).exits(7, &init);
 
-    for (csv, cause) in
-        [("a,b\n1,x\n1,x\n", "no column can be the key"), ("a,b\nx,1,500\n", "3 fields")]
-    {
+    for (csv, cause) in [("a,b\n", "no rows"), ("a,b\nx,1,500\n", "3 fields")] {
         fs::write(dir.join("bad.csv"), csv).unwrap();
         let err = cairn().dir(dir).stderr(3, "init other --table bad.csv");
         assert!(err.contains(cause), "{err}");

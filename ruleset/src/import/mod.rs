@@ -28,7 +28,7 @@ mod table_names;
 mod tests;
 mod values;
 
-pub use declaration::{Declaration, declaration};
+pub use declaration::{Declaration, declaration, propose, records_path};
 pub use document::{
     DOCUMENT_BYTES_MAX, DocumentError, NESTING_MAX, NODE_COUNT_MAX, VALUES_BYTES_MAX,
 };
@@ -36,8 +36,8 @@ pub use existing::{ruleset, superseded};
 pub use hytale::hytale;
 pub use leaves::leaves;
 pub use minecraft::{ATOM_COUNT_MAX, CASE_COUNT_MAX, TRIGGERED_COUNT_MAX, loot_tables};
-pub use naming::word;
-pub use records::records;
+pub use naming::{distinct_word, word};
+pub use records::{records, records_with};
 pub use report::{Effect, Fate, Item, Report};
 pub use values::{LINE_COUNT_MAX, suggest, values};
 

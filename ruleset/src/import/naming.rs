@@ -48,6 +48,17 @@ pub fn word(text: &str) -> String {
     slug(text, NAME_BYTES_MAX)
 }
 
+/// Like [`word`], but text in a script other than Latin ends in its hash, so that `道具` and `怪物` get
+/// different names that do not depend on each other.
+pub fn distinct_word(text: &str) -> String {
+    let is_lost = |c: char| c.is_alphanumeric() && c >= '\u{370}';
+    if !text.contains(is_lost) {
+        return word(text);
+    }
+    let hash = blake3::hash(text.as_bytes()).to_hex();
+    word(&format!("{text} u{}", &hash[..HASH_DIGITS]))
+}
+
 /// Like [`word`], but short enough for a file stem or trigger name.
 pub(super) fn short_name(text: &str) -> String {
     slug(text, SHORT_BYTES_MAX)
@@ -114,6 +125,15 @@ mod tests {
             assert_eq!(word(text), expected);
             assert!(crate::lang::is_name(expected));
         }
+    }
+
+    #[test]
+    fn other_scripts_get_distinct_names() {
+        for (one, other) in [("道具", "怪物"), ("a_меч", "a_лук")] {
+            assert_ne!(distinct_word(one), distinct_word(other));
+            assert!(crate::lang::is_name(&distinct_word(one)));
+        }
+        assert_eq!(distinct_word("Max HP"), "max_hp");
     }
 
     #[test]

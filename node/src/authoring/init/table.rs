@@ -1,9 +1,9 @@
 //! `cairn init --table`: writes the declaration of a data table for an existing source.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use cairn_ruleset::data::{Inputs as _, Problem};
+use cairn_ruleset::data::{Problem, SOURCE_BYTES_MAX, TableSpec};
 use cairn_ruleset::import;
 use cairn_ruleset::lang::{Options, SUFFIX, Source};
 use cairn_sources::{Folder, SourcesError};
@@ -24,22 +24,22 @@ struct Document<'a> {
     notes: &'a [String],
 }
 
-/// Adds one rule file to `folder`. It includes a `ruleset` block if the folder has no rule set yet.
+/// Adds one rule file for `files`, at least one, to `folder`. It includes a `ruleset` block if the folder has no rule set yet.
 ///
 /// # Errors
 /// Exit code 2 for a path that is missing or outside the parent of `folder`, 3 for a source without a valid
 /// table, 7 if the rule file exists. Nothing is written on error.
 pub(super) fn run(
     folder: &Path,
-    file: &Path,
-    sheet: Option<&str>,
+    files: &[PathBuf],
+    spec: TableSpec,
     format: Format,
 ) -> Result<Exit, Failure> {
     let is_new = !folder.exists();
     fs::create_dir_all(folder).map_err(|error| {
         Failure::internal(format!("cannot create {}: {error}", folder.display()))
     })?;
-    let outcome = add(folder, file, sheet, format);
+    let outcome = add(folder, files, spec, format);
     if outcome.is_err() && is_new {
         // Best-effort cleanup: the original error takes precedence.
         let _ = fs::remove_dir(folder);
@@ -47,7 +47,12 @@ pub(super) fn run(
     outcome
 }
 
-fn add(folder: &Path, file: &Path, sheet: Option<&str>, format: Format) -> Result<Exit, Failure> {
+fn add(
+    folder: &Path,
+    files: &[PathBuf],
+    mut spec: TableSpec,
+    format: Format,
+) -> Result<Exit, Failure> {
     let resolve = |path: &Path| {
         fs::canonicalize(path).map_err(|error| {
             Failure::usage(format!("cannot read {}: {error}", path.display()))
@@ -55,33 +60,48 @@ fn add(folder: &Path, file: &Path, sheet: Option<&str>, format: Format) -> Resul
         })
     };
     let base = resolve(folder)?;
-    let from = relative(&base, &resolve(file)?).ok_or_else(|| {
-        Failure::usage(format!(
-            "a rule set in {} cannot reach {}",
-            folder.display(),
-            file.display()
-        ))
-        .hint("move the file into that folder or beside it, or name the file's own folder")
-    })?;
+    for file in files {
+        let from = relative(&base, &resolve(file)?).ok_or_else(|| {
+            Failure::usage(format!(
+                "a rule set in {} cannot reach {}",
+                folder.display(),
+                file.display()
+            ))
+            .hint("move the file into that folder or beside it, or name the file's own folder")
+        })?;
+        spec.more_files.push(from);
+    }
+    let (file, paths) = (&files[0], spec.more_files.clone());
+    spec.from = spec.more_files.remove(0);
     let existing = match cairn_sources::read(folder) {
         Err(SourcesError::Empty { .. } | SourcesError::TestsOnly { .. }) => None,
         sources => import::ruleset(&sources.map_err(|error| local::unreadable(folder, &error))?),
     };
 
     let invalid = |problem: Problem| {
+        let file = &files[paths.iter().position(|from| *from == problem.file).unwrap_or(0)];
         let problem = Problem::error(file.display().to_string(), problem.message)
             .at(problem.line, problem.column)
             .help(problem.help.unwrap_or_else(|| "nothing was written".to_owned()));
-        let hint =
-            problem.help.as_deref().unwrap_or_default().replace("`sheet = \"…\"`", "--sheet");
+        let mut hint = problem.help.clone().unwrap_or_default();
+        for name in ["sheet", "encoding", "records"] {
+            hint = hint.replace(&format!("`{name} = \"…\"`"), &format!("--{name}"));
+        }
         Failure::new(Exit::Findings, problem.to_string()).hint(hint)
     };
-    let grid = Folder::new(folder).table(&from, sheet).map_err(invalid)?;
+    let is_readable = |file: fs::Metadata| file.is_file() && file.len() <= SOURCE_BYTES_MAX as u64;
+    if spec.records.is_empty() && fs::metadata(file).is_ok_and(is_readable) {
+        // The proposal reports read errors.
+        let text = fs::read_to_string(file).unwrap_or_default();
+        spec.records = import::records_path(&spec.from, &text).map_err(invalid)?;
+    }
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
-    let table = import::word(sheet.unwrap_or(&stem));
-    let declaration = import::declaration(&table, &from, &grid).map_err(invalid)?;
+    let table = import::distinct_word(spec.sheet.as_deref().unwrap_or(&stem));
+    spec.def.name.clone_from(&table);
+    let declaration = import::propose(spec, &Folder::new(folder)).map_err(invalid)?;
 
-    let default_name = || import::word(&base.file_name().unwrap_or_default().to_string_lossy());
+    let default_name =
+        || import::distinct_word(&base.file_name().unwrap_or_default().to_string_lossy());
     let ruleset = existing.as_ref().map_or_else(default_name, |(name, _)| name.clone());
     let head =
         format!("ruleset \"{ruleset}\" {{\n  dialect = 1\n  context = \"{ruleset}@1\"\n}}\n\n");
