@@ -1,7 +1,7 @@
 //! Infers the type of a column.
 
 use crate::content::{CellType, Datum, Kind};
-use crate::data::cell::{CellParser, Mismatch, check_identifier};
+use crate::data::cell::{CellParser, Mismatch, SPREADSHEET_ERRORS, check_identifier};
 use crate::data::grid::quoted;
 use crate::data::{CellKind, ColumnOptions, Grid, GridCell, Layout, TextFormat};
 
@@ -181,9 +181,19 @@ impl<'a> Column<'a> {
 
     /// Keeps the values as text, after no type fitted for `reason`.
     fn fall_back(&mut self, reason: &str) -> Result<String, String> {
+        let is_error = |(grid, cell): &(&Grid, GridCell<'_>)| {
+            cell.kind == CellKind::Error
+                || (grid.is_sheet() && SPREADSHEET_ERRORS.contains(&cell.text))
+        };
         let has = |kind| self.cells().any(|cell| cell.kind == kind);
         let (format, remark) = if has(CellKind::List) || has(CellKind::Map) {
             (TextFormat::Json, "is JSON text because its values are nested or mixed".to_owned())
+        } else if let Some((grid, cell)) = self.scalars().find(is_error) {
+            let error = locate(grid, cell, &quoted(cell.text));
+            (
+                TextFormat::Raw,
+                format!("serves a failed formula {error}; fix it and remove `format`"),
+            )
         } else if has(CellKind::Date) {
             (
                 TextFormat::Raw,

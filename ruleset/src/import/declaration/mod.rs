@@ -240,7 +240,9 @@ fn render(
             ("optional", is_optional.then(|| "true".to_owned())),
             (
                 "heading",
-                heading.filter(|text| text != name && options.position.is_none()).map(string),
+                heading
+                    .filter(|text| *text != name.as_str() && options.position.is_none())
+                    .map(string),
             ),
             ("position", options.position.map(|at| at.to_string())),
             ("format", format.map(string)),

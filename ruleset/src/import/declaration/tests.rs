@@ -88,6 +88,7 @@ fn every_shape_is_proposed_and_builds_without_warnings() {
         ("a.csv", "kind|description|hp\na|Small|1\na|Large|2", 2, "key = []"),
         ("a.csv", "price|kind\n1|a\n2|a", 2, "key = []"),
         ("a.csv", "id|lang|on\n1|no|yes", 1, "as bool. # The column `on` reads `yes` as bool"),
+        ("a.csv", "id|x\n1|#N/A", 1, "serves a failed formula in line 2"),
         ("a.csv", "id|range\n1|30m", 1, "`30m` may not be meant as duration"),
         ("a.csv", "id|x\n1|0.12345678\n2|1", 2, "`round = "),
         ("a.yml", "Body: [{Id: 1}]\nFooter: {Imports: [{a: 1}, {a: 2}]}", 1, r#"records = "Body""#),
