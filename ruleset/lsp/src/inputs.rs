@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use cairn_ruleset::data::{FileSet, Files, Grid, Inputs, Problem};
+use cairn_ruleset::data::{FileSet, Files, Grid, Inputs, Problem, TableSource};
 use cairn_ruleset::lang::Source;
 use cairn_ruleset::lang::ide::Analysis;
 use cairn_sources::{Folder, Snapshot};
@@ -15,7 +15,7 @@ type Entries<K, V> = RefCell<BTreeMap<K, (Snapshot, V)>>;
 /// The inputs of the last analysis. They are read from disk, even if the editor has them open.
 #[derive(Default)]
 pub(super) struct Cache {
-    tables: Entries<(String, Option<String>), Result<Arc<Grid>, Problem>>,
+    tables: Entries<TableSource, Result<Arc<Grid>, Problem>>,
     sets: Entries<FileSet, Files>,
 }
 
@@ -55,8 +55,11 @@ impl Reader<'_> {
 
 impl Inputs for Reader<'_> {
     fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
-        let key = (from.to_owned(), sheet.map(str::to_owned));
-        self.cached(|cache| &cache.tables, key, |folder| folder.table(from, sheet))
+        self.table_source(&TableSource::new(from, sheet))
+    }
+
+    fn table_source(&self, source: &TableSource) -> Result<Arc<Grid>, Problem> {
+        self.cached(|cache| &cache.tables, source.clone(), |folder| folder.table_source(source))
     }
 
     fn files(&self, set: &FileSet) -> Files {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::sync::Arc;
 
-use cairn_ruleset::data::{FileSet, Files, Grid, Inputs, Problem, SOURCE_BYTES_MAX};
+use cairn_ruleset::data::{FileSet, Files, Grid, Inputs, Problem, SOURCE_BYTES_MAX, TableSource};
 
 use crate::files::{self, Listing};
 use crate::input::{self, Stamp};
@@ -42,8 +42,12 @@ impl Folder {
 
 impl Inputs for Folder {
     fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
-        let bytes = self.read(from, SOURCE_BYTES_MAX as u64)?;
-        crate::table::parse(from, &bytes, sheet).map(Arc::new)
+        self.table_source(&TableSource::new(from, sheet))
+    }
+
+    fn table_source(&self, source: &TableSource) -> Result<Arc<Grid>, Problem> {
+        let bytes = self.read(&source.from, SOURCE_BYTES_MAX as u64)?;
+        crate::table::parse_with(source, &bytes).map(Arc::new)
     }
 
     fn files(&self, set: &FileSet) -> Files {

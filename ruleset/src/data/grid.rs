@@ -15,6 +15,12 @@ const WIDTH_MAX: usize = 16_384;
 pub(crate) const HEADING_ROWS_MAX: usize = 100;
 /// The column that holds the map keys when the source is a map of records.
 pub(crate) const MAP_KEY: usize = 0;
+/// The column that holds the values of a flat map or list.
+pub(crate) const FLAT_VALUE: usize = 1;
+/// The first column that holds a field of records.
+pub(crate) const FIRST_FIELD: usize = 2;
+/// Maximum number of warnings from parsing a source. Further ones are dropped.
+pub(crate) const WARNINGS_MAX: usize = 20;
 
 /// The kind of file that a [`Grid`] came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +50,7 @@ pub enum CellKind {
     Error,
     /// A formula without a saved result.
     Formula,
-    /// A list of JSON or YAML.
+    /// A list of JSON or YAML. Like a map, it has text only if a column reads it as JSON.
     List,
     /// A map of JSON or YAML. Its fields are columns of their own.
     Map,
@@ -80,6 +86,7 @@ pub struct Grid {
     guessed_encoding: Option<&'static str>,
     /// The field names of records, by column.
     pub(crate) fields: Vec<String>,
+    pub(super) warnings: Vec<Problem>,
     text: String,
     entries: Vec<Entry>,
     rows: Vec<RowEntry>,
@@ -135,6 +142,7 @@ impl Grid {
             layout,
             guessed_encoding: None,
             fields: Vec::new(),
+            warnings: Vec::new(),
             text: String::new(),
             entries: Vec::new(),
             rows: Vec::new(),
@@ -176,6 +184,13 @@ impl Grid {
     /// Records that the text was decoded with an assumed encoding.
     pub fn set_guessed_encoding(&mut self, encoding: &'static str) {
         self.guessed_encoding = Some(encoding);
+    }
+
+    /// Adds a warning for the tables that read this source. Only the first 20 are kept.
+    pub fn warn(&mut self, problem: Problem) {
+        if self.warnings.len() < WARNINGS_MAX {
+            self.warnings.push(problem);
+        }
     }
 
     /// Returns the memory used by the cells.
@@ -256,11 +271,7 @@ impl Grid {
 
     /// The rows, without a sheet's empty ones.
     pub fn rows(&self) -> impl Iterator<Item = GridRow<'_>> + Clone {
-        self.rows_from(0)
-    }
-
-    pub(crate) fn rows_from(&self, first: usize) -> impl Iterator<Item = GridRow<'_>> + Clone {
-        (first..self.row_count()).map(|index| self.row(index))
+        (0..self.row_count()).map(|index| self.row(index))
     }
 
     pub(crate) fn row(&self, index: usize) -> GridRow<'_> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Grid, Problem};
+use super::{Grid, Problem, TableSource};
 
 /// Supplies the files that `data_table` and `files` blocks name. Paths are relative to the rule set's folder.
 pub trait Inputs {
@@ -12,6 +12,24 @@ pub trait Inputs {
     /// # Errors
     /// If the file is missing, malformed or over a limit.
     fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem>;
+
+    /// The cells of a table source, parsed with its options. The compiler calls this method, so a wrapper must
+    /// forward it. The default calls [`Inputs::table`].
+    ///
+    /// # Errors
+    /// As [`Inputs::table`]. The default also fails if the source needs an option to be parsed correctly.
+    fn table_source(&self, source: &TableSource) -> Result<Arc<Grid>, Problem> {
+        let grid = self.table(&source.from, source.sheet.as_deref())?;
+        let option = match grid.is_sheet() {
+            true if source.encoding.is_some() && grid.guessed_encoding().is_some() => "encoding",
+            false if !source.records.is_empty() => "records",
+            false if source.has_json_values || !source.fields.is_empty() => "format",
+            _ => return Ok(grid),
+        };
+        Err(grid
+            .error(format!("this program cannot read a source with `{option}`"))
+            .help("implement `Inputs::table_source`, or build with `cairn`"))
+    }
 
     /// The files that a `files` block selects.
     fn files(&self, set: &FileSet) -> Files;

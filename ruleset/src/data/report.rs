@@ -25,6 +25,7 @@ pub(super) struct Report {
     problems: Vec<Problem>,
     /// The number of errors by heading. `None` counts errors about entire rows.
     counts: BTreeMap<Option<String>, usize>,
+    warning_counts: BTreeMap<Option<String>, usize>,
     shown: usize,
     hidden: usize,
 }
@@ -67,23 +68,31 @@ impl Report {
             self.hidden += 1;
             return;
         }
-        let Mismatch { message, help } = describe();
-        let mut location = grid.row_name(row);
-        if let Some(source) = source {
-            let noun = if grid.is_sheet() { "column" } else { "field" };
-            location = format!("{location}, {noun} {}", quoted(&source.heading));
+        self.error(locate(grid, row, source, describe()));
+    }
+
+    /// Adds a warning about a cell. Only a column's first few are shown.
+    pub(super) fn cell_warning(
+        &mut self,
+        grid: &Grid,
+        row: &GridRow<'_>,
+        source: Option<&Source>,
+        mut mismatch: Mismatch,
+    ) {
+        let count =
+            self.warning_counts.entry(source.map(|source| source.heading.clone())).or_default();
+        *count += 1;
+        if *count == COLUMN_ERRORS_MAX {
+            mismatch.message += " (further warnings for this column are not shown)";
         }
-        let column = source.and_then(|source| source.column);
-        let line = column.and_then(|column| row.cell(column)).map_or(row.line, |cell| cell.line);
-        let column = column.filter(|_| grid.is_sheet()).map_or(0, |column| column as u32 + 1);
-        let mut problem = grid.error(format!("{location}: {message}")).at(line, column);
-        problem.help = help;
-        self.error(problem);
+        if *count <= COLUMN_ERRORS_MAX {
+            self.warning(locate(grid, row, source, mismatch));
+        }
     }
 
     /// The problems, and a count of those that are not shown.
     pub(super) fn finish(mut self) -> Vec<Problem> {
-        if let Some(first) = self.problems.first().filter(|_| self.hidden > 0) {
+        if let Some(first) = self.problems.iter().find(|one| !one.is_warning && self.hidden > 0) {
             let at_least = if self.is_full() { "at least " } else { "" };
             let errors = if self.hidden == 1 { "error is" } else { "errors are" };
             let message = format!("{at_least}{} more {errors} not shown", self.hidden);
@@ -91,4 +100,18 @@ impl Report {
         }
         self.problems
     }
+}
+
+fn locate(grid: &Grid, row: &GridRow<'_>, source: Option<&Source>, mismatch: Mismatch) -> Problem {
+    let mut location = grid.row_name(row);
+    if let Some(source) = source {
+        let noun = if grid.is_sheet() { "column" } else { "field" };
+        location = format!("{location}, {noun} {}", quoted(&source.heading));
+    }
+    let column = source.and_then(|source| source.column);
+    let line = column.and_then(|column| row.cell(column)).map_or(row.line, |cell| cell.line);
+    let column = column.filter(|_| grid.is_sheet()).map_or(0, |column| column as u32 + 1);
+    let mut problem = grid.error(format!("{location}: {}", mismatch.message)).at(line, column);
+    problem.help = mismatch.help;
+    problem
 }

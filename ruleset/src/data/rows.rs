@@ -1,45 +1,75 @@
 //! Converts the rows of one source to typed values.
 
 use super::TableSpec;
+use super::amount::{MarkHint, detect_mark};
 use super::cell::{CellParser, Mismatch, check_identifier};
-use super::grid::{CELLS_MAX, Grid, GridCell, GridRow, Layout, MAP_KEY, quoted};
+use super::grid::{
+    CELLS_MAX, CellKind, Grid, GridCell, GridRow, Layout, MAP_KEY, SOURCE_BYTES_MAX, quoted,
+};
 use super::headings::{Headings, is_total};
 use super::report::Report;
-use crate::content::{Column, Datum, ROWS_MAX};
+use crate::content::{Column, Datum, Kind, ROWS_MAX};
 
-/// The values of the rows below the headings. A cell with an error becomes [`Datum::Empty`]. The result is
-/// incomplete if the report is full, and `None` if the table is over a limit.
-pub(super) fn read(
-    spec: &TableSpec,
-    grid: &Grid,
-    headings: &Headings,
-    report: &mut Report,
-) -> Option<Vec<Vec<Datum>>> {
-    let count = grid.row_count() - headings.first_row;
-    if count > ROWS_MAX {
-        report.error(grid.over_limit(&format!("{ROWS_MAX} rows")));
-        return None;
-    }
-    let mut reader = RowReader::new(spec, grid, headings);
-    let (mut rows, mut cells) = (Vec::with_capacity(count), count * spec.def.columns.len());
-    for row in grid.rows_from(headings.first_row) {
-        if cells > CELLS_MAX {
-            report.error(grid.over_limit(&format!("{CELLS_MAX} cells")));
+/// The values of a table's data rows. A cell with an error is [`Datum::Empty`].
+#[derive(Default)]
+pub(super) struct Rows {
+    pub(super) values: Vec<Vec<Datum>>,
+    /// The number of data rows in the sources. `values` has fewer if the report is full.
+    pub(super) count: usize,
+    cell_count: usize,
+}
+
+impl Rows {
+    /// Appends the rows of a source. Returns `None` after reporting that the table is over a limit.
+    pub(super) fn read(
+        &mut self,
+        spec: &TableSpec,
+        grid: &Grid,
+        headings: &Headings,
+        report: &mut Report,
+    ) -> Option<()> {
+        self.count += headings.row_count;
+        if self.count > ROWS_MAX {
+            report.error(grid.over_limit(&format!("{ROWS_MAX} rows")));
             return None;
         }
-        if report.is_full() {
-            break;
-        }
-        let values = reader.read(&row, report);
-        for value in &values {
-            if let Datum::List(items) = value {
-                cells += items.len();
+        self.cell_count += headings.row_count * spec.def.columns.len();
+        self.values.reserve(headings.row_count);
+        let mut reader = RowReader::new(spec, grid, headings);
+        for row in headings.rows(grid) {
+            if self.cell_count > CELLS_MAX {
+                report.error(grid.over_limit(&format!("{CELLS_MAX} cells")));
+                return None;
             }
+            if reader.default_bytes > SOURCE_BYTES_MAX {
+                report.error(
+                    grid.over_limit(&format!("{SOURCE_BYTES_MAX} bytes (64 MiB) of defaults")),
+                );
+                return None;
+            }
+            if report.is_full() {
+                break;
+            }
+            let mut values = reader.read(&row, report);
+            values.extend(spec.def.synthetic_key(&values, self.values.len() + 1));
+            for value in &values {
+                if let Datum::List(items) = value {
+                    self.cell_count += items.len();
+                }
+            }
+            self.values.push(values);
         }
-        rows.push(values);
+        reader.warn_of_odd_rows(report);
+        Some(())
     }
-    reader.warn_of_odd_rows(report);
-    Some(rows)
+}
+
+fn text_bytes(value: &Datum) -> usize {
+    match value {
+        Datum::Text(text) => text.len(),
+        Datum::List(items) => items.iter().map(text_bytes).sum(),
+        _ => 0,
+    }
 }
 
 struct RowReader<'a> {
@@ -47,6 +77,10 @@ struct RowReader<'a> {
     grid: &'a Grid,
     headings: &'a Headings,
     parsers: Vec<CellParser<'a>>,
+    defaults: Vec<Option<&'a Datum>>,
+    /// The total size of the text that was copied from `defaults`.
+    default_bytes: usize,
+    keys: Vec<usize>,
     /// The declared columns that read each column of the source.
     readers: Vec<Vec<usize>>,
     /// The current row's cell for each declared column.
@@ -55,18 +89,47 @@ struct RowReader<'a> {
 
 impl<'a> RowReader<'a> {
     fn new(spec: &'a TableSpec, grid: &'a Grid, headings: &'a Headings) -> RowReader<'a> {
-        let (mut parsers, mut readers) = (Vec::new(), Vec::<Vec<usize>>::new());
-        for (index, (column, source)) in spec.def.columns.iter().zip(&headings.sources).enumerate()
-        {
-            let cells =
-                grid.rows_from(headings.first_row).filter_map(|row| row.cell(source.column?));
-            parsers.push(CellParser::new(grid, &column.ty, cells));
+        let (columns, mut readers) = (spec.def.declared_columns(), Vec::<Vec<usize>>::new());
+        for (index, source) in headings.sources.iter().enumerate() {
             if let Some(at) = source.column {
                 readers.resize(readers.len().max(at + 1), Vec::new());
                 readers[at].push(index);
             }
         }
-        RowReader { spec, grid, headings, cells: vec![None; parsers.len()], parsers, readers }
+        // One pass finds an example of each decimal mark for all columns.
+        let mut marked = vec![[None; 2]; columns.len()];
+        let is_decimal = |index: &usize| columns[*index].ty.kind == Kind::Decimal;
+        if readers.iter().flatten().any(is_decimal) {
+            let cells = headings.rows(grid).flat_map(|row| row.cells());
+            for cell in cells.filter(|cell| cell.kind == CellKind::Text) {
+                for index in readers.get(cell.column).into_iter().flatten() {
+                    if is_decimal(index)
+                        && let MarkHint::Mark(mark) = detect_mark(cell.text)
+                    {
+                        marked[*index][mark as usize] = Some(cell);
+                    }
+                }
+            }
+        }
+        let (mut parsers, mut defaults) = (Vec::new(), Vec::new());
+        for (column, cells) in columns.iter().zip(marked) {
+            let options = spec.columns.get(&column.name);
+            let parser = CellParser::new(grid, &column.ty, cells.into_iter().flatten());
+            parsers.push(options.into_iter().fold(parser, CellParser::with_options));
+            defaults.push(options.and_then(|options| options.default.as_ref()));
+        }
+        let (keys, cells) = (spec.def.key_columns(), vec![None; columns.len()]);
+        RowReader {
+            spec,
+            grid,
+            headings,
+            parsers,
+            defaults,
+            default_bytes: 0,
+            keys,
+            readers,
+            cells,
+        }
     }
 
     fn read(&mut self, row: &GridRow<'a>, report: &mut Report) -> Vec<Datum> {
@@ -80,28 +143,42 @@ impl<'a> RowReader<'a> {
             report.row_error(self.grid, row, None, || mismatch);
             return vec![Datum::Empty; self.cells.len()];
         }
-        let value = |(index, column): (usize, &Column)| {
-            let value = match index == self.spec.def.key {
-                true => self.key(row, column),
-                false => self.value(index, self.cells[index], column),
+        let mut values = Vec::with_capacity(self.spec.def.columns.len());
+        for (index, column) in self.spec.def.declared_columns().iter().enumerate() {
+            let (cell, source) = (self.cells[index], self.headings.sources.get(index));
+            let value = match self.keys.contains(&index) {
+                true => self.key(index, row, column),
+                false => self.value(index, cell, column),
             };
-            value.unwrap_or_else(|mismatch| {
-                report.row_error(self.grid, row, self.headings.sources.get(index), || mismatch);
+            if value.is_ok()
+                && let Some(warning) = cell.and_then(|cell| self.parsers[index].warning(cell))
+            {
+                report.cell_warning(self.grid, row, source, warning);
+            }
+            if cell.is_none() {
+                self.default_bytes += self.defaults[index].map_or(0, text_bytes);
+            }
+            values.push(value.unwrap_or_else(|mismatch| {
+                report.row_error(self.grid, row, source, || mismatch);
                 Datum::Empty
-            })
-        };
-        self.spec.def.columns.iter().enumerate().map(value).collect()
+            }));
+        }
+        values
     }
 
     /// Rejects a row whose cells have shifted, and a second row of headings.
     fn shape_error(&self, row: &GridRow<'_>) -> Option<Mismatch> {
-        let width = self.grid.row(self.headings.first_row.checked_sub(1)?).width;
+        let width = self.grid.row(self.headings.top?).width;
         let mut pairs = self.cells.iter().zip(&self.headings.sources);
         let (message, help) = match self.grid.layout() {
-            Layout::Delimited(separator) if row.width > width => (
-                format!("it has {} fields, but the row of headings has {width}", row.width),
-                format!("put a value that contains {separator:?} in double quotes"),
-            ),
+            Layout::Delimited(separator)
+                if self.headings.width.is_some_and(|max| row.width > max) =>
+            {
+                (
+                    format!("it has {} fields, but the row of headings has {width}", row.width),
+                    format!("put a value that contains {separator:?} in double quotes"),
+                )
+            }
             _ if self.cells.len() > 1
                 && pairs
                     .all(|(cell, source)| cell.is_some_and(|cell| cell.text == source.heading)) =>
@@ -119,13 +196,16 @@ impl<'a> RowReader<'a> {
         cell: Option<GridCell<'_>>,
         column: &Column,
     ) -> Result<Datum, Mismatch> {
+        if let (None, Some(default)) = (cell, self.defaults[index]) {
+            return Ok(default.clone());
+        }
         match cell {
             Some(cell) => self.parsers[index].parse(cell),
             None if column.is_optional => Ok(Datum::Empty),
             None if column.ty.is_list => Ok(Datum::List(Vec::new())),
             None => Err(Mismatch {
                 message: "the value is missing".to_owned(),
-                help: Some(match index == self.spec.def.key {
+                help: Some(match self.keys.contains(&index) {
                     true => "every row needs a key; remove the row if it is not data".to_owned(),
                     false => "fill it in, or declare the column with `optional = true`".to_owned(),
                 }),
@@ -134,8 +214,7 @@ impl<'a> RowReader<'a> {
     }
 
     /// The key from its column or from the record's map. If there are both, they must agree.
-    fn key(&self, row: &GridRow<'a>, column: &Column) -> Result<Datum, Mismatch> {
-        let index = self.spec.def.key;
+    fn key(&self, index: usize, row: &GridRow<'a>, column: &Column) -> Result<Datum, Mismatch> {
         let (own, outer) =
             (self.cells[index], self.headings.is_map.then(|| row.cell(MAP_KEY)).flatten());
         let key = self.value(index, own.or(outer), column)?;
@@ -152,9 +231,9 @@ impl<'a> RowReader<'a> {
         Ok(key)
     }
 
-    /// Warns of data above the headings, of a row of totals, and of a table without rows.
+    /// Warns of rows above the headings, of short rows, and of a row of totals.
     fn warn_of_odd_rows(&mut self, report: &mut Report) {
-        let (grid, first_row) = (self.grid, self.headings.first_row);
+        let (grid, headings) = (self.grid, self.headings);
         let mut warn = |row: &GridRow<'_>, message: &str, help: &str| {
             let problem = grid.error(format!("{}: {message}", grid.row_name(row)));
             report.warning(problem.at(row.line, 0).help(help));
@@ -164,24 +243,34 @@ impl<'a> RowReader<'a> {
             self.read(row, &mut own);
             row.cells().count() > 1 && !own.has_errors()
         };
-        if let Some(row) = grid.rows().take(first_row.saturating_sub(1)).find(is_data) {
+        let titles = || headings.titles.iter().map(|index| grid.row(*index));
+        let top = headings.top.map(|top| grid.row(top));
+        if let Some(row) = titles().find(is_data) {
             let message = "it looks like data, but is above the headings and is left out";
             warn(&row, message, "move the headings to the top, or remove the row");
+        } else if let Some((row, top)) = titles().next().zip(top.as_ref()) {
+            let help = format!("declare `heading_row = {}` to skip it", top.number);
+            warn(&row, "the text above the headings is left out", &help);
+        }
+        // Separators after the last heading do not count.
+        let last = top.filter(|_| headings.width.is_some()).and_then(|top| top.cells().last());
+        let width = last.map_or(0, |cell| cell.column + 1);
+        let mut short = headings.rows(grid).filter(|row| row.width < width);
+        if let Some(row) = short.next() {
+            let mut message = format!("it has only {} of {width} fields", row.width);
+            if let more @ 1.. = short.count() {
+                message += &format!(" ({} rows are short)", more + 1);
+            }
+            warn(&row, &message, "the last cells are read as empty; add the missing separators");
         }
         let key = self.headings.sources.get(self.spec.def.key).and_then(|source| source.column);
-        let last = grid.rows_from(first_row.max(grid.row_count().saturating_sub(1))).next();
         let is_totals = |row: &GridRow<'_>| {
             let labels = [row.cells().next(), key.and_then(|key| row.cell(key))];
             grid.is_sheet() && labels.iter().flatten().any(|cell| is_total(cell.text))
         };
-        match last {
-            Some(row) if is_totals(&row) => warn(
-                &row,
-                "it looks like a row of totals, but is read as data",
-                "remove the row, or move it up if it is data",
-            ),
-            Some(_) => {}
-            None => report.warning(grid.error("the table has no rows")),
+        if let Some(row) = headings.rows(grid).next_back().filter(is_totals) {
+            let message = "it looks like a row of totals, but is read as data";
+            warn(&row, message, "remove the row, or move it up if it is data");
         }
     }
 }

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::cell::{Mismatch, format_raw};
+use super::grid::quoted;
 use super::headings::{self, Headings};
 use super::report::Report;
+use super::rows::Rows;
 use super::suggestion::did_you_mean;
-use super::{Grid, Inputs, Problem, TableSpec, rows};
+use super::{Grid, GridRow, Inputs, Problem, TableSpec, omitted};
 use crate::content::{Datum, Kind, Reference, TableDef};
 
 /// The outcome of reading one table.
@@ -57,23 +59,54 @@ pub fn read_tables(
 /// A table whose cells have been read, possibly with errors.
 struct Table<'a> {
     def: &'a TableDef,
-    grid: Arc<Grid>,
-    headings: Headings,
+    parts: Vec<Part<'a>>,
+    /// The number of data rows in the sources.
+    row_count: usize,
     rows: Vec<Vec<Datum>>,
     /// Indices of the rows that have a valid key, in ascending order of their keys.
     by_key: Vec<usize>,
 }
 
+/// One of a table's source files.
+struct Part<'a> {
+    from: &'a str,
+    grid: Arc<Grid>,
+    headings: Headings,
+    /// Index of its first row in the table.
+    start: usize,
+}
+
 impl<'a> Table<'a> {
     fn read(spec: &'a TableSpec, inputs: &dyn Inputs, report: &mut Report) -> Option<Table<'a>> {
-        let grid = inputs.table(&spec.from, spec.sheet.as_deref());
-        let grid = grid.map_err(|problem| report.error(problem)).ok()?;
-        let headings = headings::find(spec, &grid, report)?;
-        let rows = rows::read(spec, &grid, &headings, report)?;
+        let (mut parts, mut rows) = (Vec::new(), Rows::default());
+        for from in std::iter::once(&spec.from).chain(&spec.more_files) {
+            let grid = inputs.table_source(&spec.source(from));
+            let Ok(grid) = grid.map_err(|problem| report.error(problem)) else { continue };
+            grid.warnings.iter().for_each(|problem| report.warning(problem.clone()));
+            let Some(headings) = headings::find(spec, &grid, report) else { continue };
+            if let Some(problem) = omitted::warning(spec, &grid, &headings) {
+                report.warning(problem);
+            }
+            let start = rows.count;
+            rows.read(spec, &grid, &headings, report)?;
+            parts.push(Part { from, grid, headings, start });
+        }
+        if parts.len() <= spec.more_files.len() {
+            return None;
+        }
+        for (index, problem) in &parts[0].headings.absent {
+            if parts.iter().all(|part| part.headings.sources[*index].column.is_none()) {
+                report.error(problem.clone());
+            }
+        }
+        let (row_count, rows) = (rows.count, rows.values);
+        if row_count == 0 {
+            report.warning(parts[0].grid.error("the table has no rows"));
+        }
         let key = |row: usize| rows[row].get(spec.def.key).filter(|key| **key != Datum::Empty);
         let mut by_key: Vec<usize> = (0..rows.len()).filter(|row| key(*row).is_some()).collect();
         by_key.sort_by_key(|row| key(*row));
-        let table = Table { def: &spec.def, grid, headings, rows, by_key };
+        let table = Table { def: &spec.def, parts, row_count, rows, by_key };
         table.check_keys(report);
         Some(table)
     }
@@ -84,7 +117,12 @@ impl<'a> Table<'a> {
 
     /// Whether every row's key is known, so that a value which is not among them is a dangling reference.
     fn has_all_keys(&self) -> bool {
-        self.by_key.len() == self.grid.row_count() - self.headings.first_row
+        self.by_key.len() == self.row_count
+    }
+
+    fn locate(&self, row: usize) -> (&Part<'a>, GridRow<'_>) {
+        let part = &self.parts[self.parts.partition_point(|part| part.start <= row) - 1];
+        (part, part.headings.row(&part.grid, row - part.start))
     }
 
     fn cell_error(
@@ -93,22 +131,34 @@ impl<'a> Table<'a> {
         report: &mut Report,
         describe: impl FnOnce() -> Mismatch,
     ) {
-        let row = self.grid.row(self.headings.first_row + row);
-        report.row_error(&self.grid, &row, self.headings.sources.get(column), describe);
+        let (part, row) = self.locate(row);
+        report.row_error(&part.grid, &row, part.headings.sources.get(column), describe);
     }
 
     fn check_keys(&self, report: &mut Report) {
         for same in self.by_key.chunk_by(|a, b| self.key(*a) == self.key(*b)) {
             for row in &same[1..] {
                 self.cell_error((*row, self.def.key), report, || {
-                    let key = text_of(&self.def.columns[self.def.key].ty.kind, self.key(*row));
-                    let first =
-                        self.grid.row_name(&self.grid.row(self.headings.first_row + same[0]));
-                    Mismatch::new(&key, format!("is already the key of {first}"))
-                        .help("give each row its own key")
+                    self.duplicate_error(same[0], *row)
                 });
             }
         }
+    }
+
+    fn duplicate_error(&self, first: usize, row: usize) -> Mismatch {
+        let describe = |index: usize| {
+            let column = &self.def.columns[index];
+            let value = quoted(&text_of(&column.ty.kind, &self.rows[row][index]));
+            if index == self.def.key { value } else { format!("{} {value}", column.name) }
+        };
+        let key: Vec<String> = self.def.key_columns().into_iter().map(describe).collect();
+        let (part, first) = self.locate(first);
+        let mut message =
+            format!("{} is already the key of {}", key.join(", "), part.grid.row_name(&first));
+        if part.start != self.locate(row).0.start {
+            message += &format!(" of {}", part.from);
+        }
+        Mismatch { message, help: Some("give each row its own key".to_owned()) }
     }
 
     fn check_references(
@@ -168,6 +218,7 @@ fn dangling_error(value: &str, target: Option<&Table<'_>>, loot: &BTreeSet<Strin
 
 fn text_of(kind: &Kind, value: &Datum) -> String {
     match value {
+        Datum::Raw(raw) if *kind == Kind::Bool => (*raw != 0).to_string(),
         Datum::Raw(raw) => format_raw(kind, *raw),
         Datum::Text(text) => text.clone(),
         _ => String::new(),

@@ -213,7 +213,10 @@ fn cells_that_a_spreadsheet_changed_are_refused() {
 #[test]
 fn headings_and_rows_are_checked() {
     for (text, expected) in [
-        ("Weapons\n\nMax HP,ID\n1,a\n,\n", &[][..]),
+        (
+            "Weapons\n\nMax HP,ID\n1,a\n,\n",
+            &["t.csv:1: row 1: the text above the headings is left out"][..],
+        ),
         ("", &["t.csv: there are no rows, not even headings"]),
         ("id,max_hp", &["t.csv: the table has no rows"]),
         ("id,hp\na,1", &["t.csv:1: no column has the heading `max_hp`"]),

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use super::document::{self, Node, Value};
 use super::report::Position;
-use crate::data::grid::{MAP_KEY, quoted};
-use crate::data::{CellKind, Grid, Layout, Problem};
+use crate::data::cell::json_string;
+use crate::data::grid::{FIRST_FIELD, FLAT_VALUE, MAP_KEY, WARNINGS_MAX, quoted};
+use crate::data::{CellKind, Grid, Layout, Problem, TableSource};
 
 /// Maximum length of a field name, including the names of its enclosing maps.
 const FIELD_BYTES_MAX: usize = 1_024;
@@ -16,44 +17,66 @@ const FIELD_BYTES_MAX: usize = 1_024;
 /// # Errors
 /// If the text is malformed, has another shape, or exceeds a limit.
 pub fn records(file: &str, text: &str) -> Result<Grid, Problem> {
+    records_with(&TableSource::new(file, None), text)
+}
+
+/// As [`records()`], with a table's options: records under a key, flat values, and fields as JSON text.
+///
+/// # Errors
+/// As [`records()`], and if the key does not exist.
+pub fn records_with(source: &TableSource, text: &str) -> Result<Grid, Problem> {
+    let (file, under) = (source.from.as_str(), &source.records[..]);
     let mut grid = Grid::new(file, Layout::Records);
-    grid.fields.push(String::new());
-    let mut reader = Reader { grid, columns: BTreeMap::new(), record_number: 0 };
+    grid.fields.resize(FIRST_FIELD, String::new());
+    let mut reader = Reader { source, grid, columns: BTreeMap::new(), record_number: 0 };
     let mut problem = None;
     let mut each = |key: Option<String>, record: Node| {
         problem = reader.record(key.as_deref(), &record).err();
         problem.as_ref().map_or(Ok(()), |_| Err((record.position, String::new())))
     };
+    let mut warnings = Vec::new();
+    let mut warn = |position: Position, message: String| {
+        if warnings.len() < WARNINGS_MAX {
+            warnings.push(Problem::error(file, message).at(position.line, position.column));
+        }
+    };
     let extension = file.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let root = match extension.as_str() {
-        "json" | "jsonc" => document::json::stream(text, &mut each),
-        _ => document::yaml::stream(text, &mut each),
+        "json" | "jsonc" => document::json::stream(text, under, &mut each, &mut warn),
+        _ => document::yaml::stream(text, under, &mut each, &mut warn),
     };
+    warnings.into_iter().for_each(|warning| reader.grid.warn(warning));
     match root {
         Ok(root) if root.is_list() || root.is_map() => Ok(reader.grid),
+        // YAML's `Body:` without items.
+        Ok(root) if root.value == Value::Null && !under.is_empty() => Ok(reader.grid),
         Ok(root) => {
-            Err(reader.wrong_shape(root.position, "the document is neither a list nor a map"))
+            let subject = under.last().map_or_else(|| "the document".to_owned(), |key| quoted(key));
+            Err(reader
+                .wrong_shape(root.position, &format!("{subject} is neither a list nor a map")))
         }
         Err((position, reason)) => Err(problem.unwrap_or_else(|| reader.error(position, &reason))),
     }
 }
 
-struct Reader {
+struct Reader<'a> {
+    source: &'a TableSource,
     grid: Grid,
     /// Each field's column, and the last record that had the field.
     columns: BTreeMap<String, (usize, u32)>,
     record_number: u32,
 }
 
-impl Reader {
+impl Reader<'_> {
     fn error(&self, position: Position, message: &str) -> Problem {
         self.grid.error(message).at(position.line, position.column)
     }
 
     fn wrong_shape(&self, position: Position, message: &str) -> Problem {
         self.error(position, message)
-            .help("a table source is a list of records, or a map from key to record")
+            .help("a table source is a list of records, or a map from key to record; `records = \"…\"` selects \
+             one under a key, and a column with `position = 2` reads plain values")
     }
 
     fn record(&mut self, key: Option<&str>, record: &Node) -> Result<(), Problem> {
@@ -64,7 +87,7 @@ impl Reader {
             Some("<<") => {
                 return Err(self.wrong_shape(position, "records cannot be merged in with `<<`"));
             }
-            _ if record.is_map() => {}
+            _ if record.is_map() || self.source.has_values => {}
             Some(key) => {
                 let message = format!("the value of {} is not a record", quoted(key));
                 return Err(self.wrong_shape(position, &message));
@@ -81,16 +104,40 @@ impl Reader {
         if let Some(key) = key {
             self.grid.push_exact(MAP_KEY, position.line, CellKind::Text, key, false)?;
         }
-        record.entries().iter().try_for_each(|(name, value)| self.field(name, value))
+        let is_json = self.source.has_json_values;
+        if is_json || !record.is_map() {
+            self.cell(FLAT_VALUE, record, is_json)?;
+        }
+        record.entries().iter().try_for_each(|(name, value)| self.field(name, value, is_json))
     }
 
-    fn field(&mut self, name: &str, node: &Node) -> Result<(), Problem> {
-        let column = self.column(name, node.position)?;
+    /// Adds a field and its nested fields. Inside JSON text, only declared fields become columns.
+    fn field(&mut self, name: &str, node: &Node, is_in_json: bool) -> Result<(), Problem> {
+        let declared =
+            (is_in_json || node.is_container()).then(|| self.source.is_json(name)).flatten();
+        let is_json = declared == Some(true);
+        if !is_in_json || declared.is_some() {
+            let column = self.column(name, node.position)?;
+            self.cell(column, node, is_json)?;
+        } else if name.len() > FIELD_BYTES_MAX {
+            return Ok(());
+        }
+        let mut inner = node.entries().iter();
+        inner.try_for_each(|(inner, value)| {
+            self.field(&format!("{name}.{inner}"), value, is_in_json || is_json)
+        })
+    }
+
+    fn cell(&mut self, column: usize, node: &Node, is_json: bool) -> Result<(), Problem> {
+        let mut json = String::new();
+        if is_json && node.is_container() {
+            self.write_json(node, &mut json);
+        }
         let (kind, text) = match &node.value {
             Value::Null => return Ok(()),
             Value::Text(text) if text.is_empty() => return Ok(()),
-            Value::List(_) => (CellKind::List, ""),
-            Value::Map(_) => (CellKind::Map, ""),
+            Value::List(_) => (CellKind::List, json.as_str()),
+            Value::Map(_) => (CellKind::Map, json.as_str()),
             value => item(value),
         };
         self.grid.push_exact(column, node.position.line, kind, text, false)?;
@@ -98,8 +145,39 @@ impl Reader {
             let (kind, text) = item(&one.value);
             self.grid.push_exact(column, one.position.line, kind, text, true)?;
         }
-        let mut inner = node.entries().iter();
-        inner.try_for_each(|(inner, value)| self.field(&format!("{name}.{inner}"), value))
+        Ok(())
+    }
+
+    /// Writes compact JSON with the source's digits and order of keys.
+    fn write_json(&mut self, node: &Node, out: &mut String) {
+        match &node.value {
+            Value::Null => out.push_str("null"),
+            Value::Bool(_) => out.push_str(item(&node.value).1),
+            Value::Text(text) => out.push_str(&json_string(text)),
+            Value::Number(text) => out.push_str(&json_number(text).unwrap_or_else(|| {
+                let message =
+                    format!("{} is octal in YAML 1.1, so it becomes a string", quoted(text));
+                let problem = self.error(node.position, &message);
+                self.grid.warn(problem.help("remove the leading zeros, or put it in quotes"));
+                json_string(text)
+            })),
+            Value::List(items) => {
+                out.push('[');
+                for (index, one) in items.iter().enumerate() {
+                    out.push_str(if index > 0 { "," } else { "" });
+                    self.write_json(one, out);
+                }
+                out.push(']');
+            }
+            Value::Map(entries) => {
+                out.push('{');
+                for (index, (key, value)) in entries.iter().enumerate() {
+                    out.extend([if index > 0 { "," } else { "" }, json_string(key).as_str(), ":"]);
+                    self.write_json(value, out);
+                }
+                out.push('}');
+            }
+        }
     }
 
     /// The column of a field of the current record.
@@ -137,4 +215,15 @@ fn item(value: &Value) -> (CellKind, &str) {
         Value::Text(text) => (CellKind::Text, text),
         Value::Null | Value::List(_) | Value::Map(_) => (CellKind::Nested, ""),
     }
+}
+
+/// Respells YAML's `+1`, `.5` and `1.` for JSON. Returns `None` for leading zeros.
+fn json_number(text: &str) -> Option<String> {
+    let sign = if text.starts_with('-') { "-" } else { "" };
+    let text = text.trim_start_matches(['-', '+']);
+    let (digits, exponent) = text.split_at(text.find(['e', 'E']).unwrap_or(text.len()));
+    let zero = |is_needed| if is_needed { "0" } else { "" };
+    let parts =
+        [sign, zero(digits.starts_with('.')), digits, zero(digits.ends_with('.')), exponent];
+    (!matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..])).then(|| parts.concat())
 }

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use cairn_ruleset::data::{CellKind, Grid, Layout, Problem};
+use cairn_ruleset::data::{CellKind, Grid, Layout, Problem, TableSource};
 
 use super::Decoded;
 
@@ -29,6 +29,16 @@ pub fn delimited(
     score: &dyn Fn(&Grid) -> usize,
     is_lenient: bool,
 ) -> Result<Grid, Problem> {
+    parse(&TableSource::new(file, None), decoded, score, is_lenient)
+}
+
+/// As [`delimited`]. A row that the source's comments disable keeps only its first cell.
+pub(super) fn parse(
+    source: &TableSource,
+    decoded: &Decoded<'_>,
+    score: &dyn Fn(&Grid) -> usize,
+    is_lenient: bool,
+) -> Result<Grid, Problem> {
     let text: Cow<'_, str> = match decoded.text.contains('\r') {
         true => decoded.text.replace("\r\n", "\n").replace('\r', "\n").into(),
         false => Cow::Borrowed(&decoded.text),
@@ -36,10 +46,10 @@ pub fn delimited(
     let declared = SEPARATORS
         .into_iter()
         .find_map(|one| Some((one, text.strip_prefix(&format!("sep={one}\n"))?)));
-    let is_tsv = file.to_ascii_lowercase().ends_with(".tsv");
+    let is_tsv = source.from.to_ascii_lowercase().ends_with(".tsv");
     let rank = |(index, separator): &(usize, char)| {
         // An error is reported below, if this separator is chosen.
-        let (sample, _) = split(file, &text, (*separator, is_lenient), 1, SAMPLE_ROWS);
+        let (sample, _) = split(source, &text, (*separator, is_lenient), 1, SAMPLE_ROWS);
         let shape = shape(&sample);
         (score(&sample), is_tsv && *separator == '\t' && shape.0 > 0, shape, Reverse(*index))
     };
@@ -51,7 +61,7 @@ pub fn delimited(
             1,
         ),
     };
-    let (mut grid, outcome) = split(file, body, (separator, is_lenient), line, usize::MAX);
+    let (mut grid, outcome) = split(source, body, (separator, is_lenient), line, usize::MAX);
     if let Some(encoding) = decoded.guessed {
         grid.set_guessed_encoding(encoding);
     }
@@ -68,22 +78,23 @@ fn shape(grid: &Grid) -> (usize, Option<(usize, usize)>) {
     (counts.values().sum(), counts.into_iter().map(|(width, count)| (count, width)).max())
 }
 
-/// The first `rows_max` rows, up to the first error. `line` is the number of the first line.
+/// The first `rows_max` enabled rows, up to the first error. `line` is the number of the first line.
 fn split(
-    file: &str,
+    source: &TableSource,
     mut rest: &str,
     (separator, is_lenient): (char, bool),
     mut line: u32,
     rows_max: usize,
 ) -> (Grid, Result<(), Problem>) {
+    let file = source.from.as_str();
     let mut grid = Grid::new(file, Layout::Delimited(separator));
-    let mut number = 0;
-    while !rest.is_empty() && grid.row_count() < rows_max {
+    let (mut number, mut comment_count) = (0, 0);
+    while !rest.is_empty() && grid.row_count() < rows_max.saturating_add(comment_count) {
         number += 1;
         grid.start_row(number, line);
         for column in 0.. {
             let lenient = || lenient_field(rest, separator).filter(|_| is_lenient);
-            let Some((text, after)) = field(rest, separator).or_else(lenient) else {
+            let Some((text, mut after)) = field(rest, separator).or_else(lenient) else {
                 let problem = Problem::error(
                     file,
                     format!("row {number}: a quotation mark is unclosed or misplaced"),
@@ -96,6 +107,11 @@ fn split(
                 return (grid, Err(problem));
             }
             line += text.bytes().filter(|byte| *byte == b'\n').count() as u32;
+            if column == 0 && source.is_comment(number, text.trim()) {
+                let end = row_end(after, separator);
+                line += after[..after.len() - end.len()].matches('\n').count() as u32;
+                (after, comment_count) = (end, comment_count + 1);
+            }
             rest = after.get(1..).unwrap_or("");
             if !after.starts_with(separator) {
                 break;
@@ -104,6 +120,16 @@ fn split(
         line += 1;
     }
     (grid, Ok(()))
+}
+
+/// Skips the remaining fields of a disabled row. It may be prose, so a stray quotation mark ends at its line.
+fn row_end(mut rest: &str, separator: char) -> &str {
+    while let Some((_, after)) =
+        rest.strip_prefix(separator).and_then(|next| field(next, separator))
+    {
+        rest = after;
+    }
+    &rest[rest.find('\n').unwrap_or(rest.len())..]
 }
 
 /// The first field, and the text from the separator or line break after it. `None` if its quotes are malformed.

@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use cairn_ruleset::data::Problem;
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 /// The text of a file.
 #[derive(Clone, Debug)]
@@ -42,5 +43,32 @@ pub fn decode<'a>(bytes: &'a [u8], label: Option<&str>) -> Option<Decoded<'a>> {
     Some(match std::str::from_utf8(bytes) {
         Ok(text) => Decoded { text: text.into(), guessed: None },
         Err(_) => Decoded { text: WINDOWS_1252.decode(bytes).0, guessed: Some("windows-1252") },
+    })
+}
+
+/// Decodes a file with a declared encoding. A file that was since saved as UTF-8 is read as such, with a warning.
+pub(super) fn decode_declared<'a>(
+    file: &str,
+    bytes: &'a [u8],
+    label: &str,
+) -> Result<(Decoded<'a>, Option<Problem>), Problem> {
+    let encoding = Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(|| {
+        Problem::error(file, format!("the encoding {label:?} is not known"))
+            .help("use a name such as windows-1252, windows-1251, gbk, big5, shift_jis or euc-kr")
+    })?;
+    let marked = Encoding::for_bom(bytes).map(|(marked, _)| marked);
+    let is_legacy = marked.is_none() && encoding != UTF_8 && encoding.is_ascii_compatible();
+    if is_legacy
+        && !bytes.is_ascii()
+        && let Ok(text) = std::str::from_utf8(bytes)
+    {
+        let warning =
+            Problem::error(file, format!("the file is valid UTF-8, so it is not read as {label}"))
+                .help("remove `encoding`, or save the file as UTF-8 with a byte order mark");
+        return Ok((Decoded { text: text.into(), guessed: None }, Some(warning)));
+    }
+    decode(bytes, Some(label)).map(|text| (text, None)).ok_or_else(|| {
+        Problem::error(file, format!("the file is not valid {}", marked.unwrap_or(encoding).name()))
+            .help("correct `encoding`, or save the file as UTF-8")
     })
 }

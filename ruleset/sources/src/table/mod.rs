@@ -8,7 +8,7 @@ mod encoding;
 mod ods;
 mod workbook;
 
-use cairn_ruleset::data::{Grid, Layout, Problem, SOURCE_BYTES_MAX};
+use cairn_ruleset::data::{Grid, Layout, Problem, SOURCE_BYTES_MAX, TableSource};
 use cairn_ruleset::import;
 
 pub use delimited::delimited;
@@ -21,6 +21,15 @@ pub use workbook::{is_workbook, workbook, workbook_and_skipped};
 /// # Errors
 /// If the source is malformed or over a limit, or the sheet does not exist.
 pub fn parse(file: &str, bytes: &[u8], sheet: Option<&str>) -> Result<Grid, Problem> {
+    parse_with(&TableSource::new(file, sheet), bytes)
+}
+
+/// As [`parse`], with a table's options.
+///
+/// # Errors
+/// As [`parse`], and if the source does not have the declared encoding or records.
+pub fn parse_with(source: &TableSource, bytes: &[u8]) -> Result<Grid, Problem> {
+    let (file, sheet) = (source.from.as_str(), source.sheet.as_deref());
     if bytes.len() > SOURCE_BYTES_MAX {
         let message = format!("the file exceeds the limit of {SOURCE_BYTES_MAX} bytes (64 MiB)");
         return Err(Problem::error(file, message).help("split it into several tables"));
@@ -49,9 +58,15 @@ pub fn parse(file: &str, bytes: &[u8], sheet: Option<&str>) -> Result<Grid, Prob
         return Err(Problem::error(file, "the file is not a workbook, so it has no sheets")
             .help("remove `sheet`"));
     }
+    if let Some(label) = source.encoding.as_deref().filter(|_| !is_records) {
+        let (text, warning) = encoding::decode_declared(file, bytes, label)?;
+        let mut grid = delimited::parse(source, &text, &|_| 0, false)?;
+        warning.into_iter().for_each(|warning| grid.warn(warning));
+        return Ok(grid);
+    }
     match decode(bytes, None) {
-        Some(text) if !is_records => delimited(file, &text, &|_| 0, false),
-        Some(text) if text.guessed.is_none() => import::records(file, &text.text),
+        Some(text) if !is_records => delimited::parse(source, &text, &|_| 0, false),
+        Some(text) if text.guessed.is_none() => import::records_with(source, &text.text),
         _ => {
             Err(Problem::error(file, "the file is not valid UTF-8 or UTF-16")
                 .help("save it as UTF-8"))
@@ -77,5 +92,7 @@ fn only_sheet(file: &str, mut sheets: Vec<Grid>) -> Result<Grid, Problem> {
     sheets.pop().ok_or_else(|| Problem::error(file, "the workbook has no visible sheet"))
 }
 
+#[cfg(test)]
+mod shape_tests;
 #[cfg(test)]
 mod tests;
