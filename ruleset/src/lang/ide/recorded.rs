@@ -4,21 +4,24 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::data::{FileSet, Files, Grid, Inputs, Problem};
+use crate::data::{FileSet, Files, Grid, Inputs, Problem, TableSource};
 
 /// The inputs that can contain names. It supplies no plain files.
 #[derive(Default)]
 pub(super) struct Recorded {
-    /// Table sources by path and sheet.
-    tables: BTreeMap<(String, Option<String>), Result<Arc<Grid>, Problem>>,
+    tables: BTreeMap<TableSource, Result<Arc<Grid>, Problem>>,
     /// [`Files::params`] by block.
     params: BTreeMap<String, BTreeMap<String, Problem>>,
 }
 
 impl Inputs for Recorded {
     fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
-        let known = self.tables.get(&(from.to_owned(), sheet.map(str::to_owned)));
-        known.cloned().unwrap_or_else(|| Err(Problem::error(from, "the file has not been read")))
+        self.table_source(&TableSource::new(from, sheet))
+    }
+
+    fn table_source(&self, source: &TableSource) -> Result<Arc<Grid>, Problem> {
+        let known = self.tables.get(source).cloned();
+        known.unwrap_or_else(|| Err(Problem::error(&source.from, "the file has not been read")))
     }
 
     fn files(&self, set: &FileSet) -> Files {
@@ -37,9 +40,12 @@ pub(super) struct Recorder<'a> {
 
 impl Inputs for Recorder<'_> {
     fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
-        let grid = self.inputs.table(from, sheet);
-        let key = (from.to_owned(), sheet.map(str::to_owned));
-        self.recorded.borrow_mut().tables.insert(key, grid.clone());
+        self.table_source(&TableSource::new(from, sheet))
+    }
+
+    fn table_source(&self, source: &TableSource) -> Result<Arc<Grid>, Problem> {
+        let grid = self.inputs.table_source(source);
+        self.recorded.borrow_mut().tables.insert(source.clone(), grid.clone());
         grid
     }
 
