@@ -42,10 +42,8 @@ pub fn records_with(source: &TableSource, text: &str) -> Result<Grid, Problem> {
     };
     let extension = file.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let root = match extension.as_str() {
-        "json" | "jsonc" => document::json::stream(text, under, &mut each, &mut warn),
-        _ => document::yaml::stream(text, under, &mut each, &mut warn),
-    };
+    let is_json = matches!(extension.as_str(), "json" | "jsonc");
+    let root = document::stream(is_json, text, under, &mut each, &mut warn);
     warnings.into_iter().for_each(|warning| reader.grid.warn(warning));
     match root {
         Ok(root) if root.is_list() || root.is_map() => Ok(reader.grid),

@@ -2,20 +2,10 @@
 
 use std::cmp::Reverse;
 
+pub(super) use cairn_template::document::Position;
 use serde::Serialize;
 
 use super::document::{Document, Node, Value};
-
-/// A 1-based line and character column.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Position {
-    pub(super) line: u32,
-    pub(super) column: u32,
-}
-
-impl Position {
-    pub(super) const START: Position = Position { line: 1, column: 1 };
-}
 
 /// The import status of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

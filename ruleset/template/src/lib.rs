@@ -1,8 +1,9 @@
 //! The handling of plain files that the compiler and the agent share: [templates](Template),
-//! [syntax checks](syntax) and [path patterns](Patterns). It does no I/O.
+//! [readers](document), [syntax checks](syntax) and [path patterns](Patterns). It does no I/O.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
+pub mod document;
 mod escape;
 mod patterns;
 mod placeholder;

@@ -128,7 +128,8 @@ impl<'a> Template<'a> {
 }
 
 fn tokenize(file: &str, format: Format, text: &str) -> Result<Vec<Token>, Problem> {
-    Text::decode(file, format, text.as_bytes())?.tokens()
+    // An agent does not know `json_comments`; the build has rejected comments in other files.
+    Text::decode(file, format, text.as_bytes())?.with_comments(true).tokens()
 }
 
 fn find_slots(
@@ -161,6 +162,9 @@ fn find_slots(
             None if matches!(format, Format::Yaml | Format::Toml) && line().contains('#') => {
                 Ok((Style::Comment, marker))
             }
+            None if format == Format::Json => Err(placeholder
+                .error(file, "is not in a value")
+                .help("in a JSON comment, write `$${` for a literal `${`")),
             _ => Err(placeholder
                 .error(file, "is not in a value or a comment")
                 .help("keys and names are the same on every host; write `$${` for a literal `${`")),

@@ -81,11 +81,15 @@ fn block(folder: &Path, content_dir: &Path) -> Result<String, Failure> {
                     .hint("rename the folder: use UTF-8, and none of \" \\ : ${ %{")
             },
         )?;
-    let name = import::word(&real.file_name().unwrap_or_default().to_string_lossy());
+    let name = import::distinct_word(&real.file_name().unwrap_or_default().to_string_lossy());
+    let comments = match &cairn_sources::json_comments(&real)[..] {
+        [] => String::new(),
+        patterns => format!("\n  json_comments = {patterns:?}\n"),
+    };
     Ok(format!(
         "# Every version carries this folder byte for byte, as {name}/PATH. Versions are signed, not secret:\n\
          # leave out keys and passwords, for example with `exclude = [\"*.pem\", \".env\"]`.\n\
-         files \"{name}\" {{\n  from = \"{from}\"\n}}\n"
+         files \"{name}\" {{\n  from = \"{from}\"\n{comments}}}\n"
     ))
 }
 

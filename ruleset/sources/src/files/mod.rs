@@ -1,5 +1,6 @@
 //! Reads and checks the files of a `files` block.
 
+mod formats;
 mod globs;
 mod listing;
 mod private_key;
@@ -8,6 +9,9 @@ mod schemas;
 mod templates;
 #[cfg(test)]
 mod tests;
+
+use std::collections::BTreeSet;
+use std::path::Path;
 
 use cairn_ruleset::content::FILES_MAX;
 use cairn_ruleset::data::{FileSet, Files, Problem};
@@ -47,6 +51,31 @@ pub(crate) fn over_limit<'a>(
     };
     let help = "narrow the selection with `include` or `exclude`, or split the rule set";
     Some(Problem::error(&set.from, message).help(help))
+}
+
+/// Proposes `json_comments` patterns for the files in `folder` that are valid only with them: their paths if
+/// they are few and plain, and otherwise their extensions.
+#[must_use]
+pub fn json_comments(folder: &Path) -> Vec<String> {
+    const PATHS_MAX: usize = 3;
+    let listing = Listing::of(folder, &FileSet::new("", "."));
+    let needs_pattern = |path: &&String| {
+        let check = |allows_comments| {
+            let bytes = input::read(&listing.folder.join(path), path, BUNDLE_BYTES_MAX as u64)?;
+            Text::decode(path, Format::Json, &bytes)?
+                .with_comments(allows_comments)
+                .check(&mut Vec::new())
+        };
+        let is_rejected = Format::of(path) == Some(Format::Json) && check(false).is_err();
+        (is_rejected || path.ends_with(".jsonc")) && check(true).is_ok()
+    };
+    let paths: Vec<&String> = listing.files.keys().filter(needs_pattern).collect();
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-".contains(c);
+    let pattern = |path: &&String| match paths.len() <= PATHS_MAX && path.chars().all(is_plain) {
+        true => format!("/{path}"),
+        false => format!("*.{}", path.rsplit('.').next().unwrap_or_default()),
+    };
+    paths.iter().map(pattern).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Reads the listed files into `found`, and checks them.
@@ -91,11 +120,15 @@ fn check<'a>(
     templates: &Templates<'_>,
     problems: &mut Vec<Problem>,
 ) {
+    let formats = match formats::Formats::new(set) {
+        Ok(formats) => formats,
+        Err(problem) => return problems.push(problem),
+    };
     let mut valid = Vec::new();
     for (path, bytes) in files {
         let name = listing.name(path);
         problems.extend(private_key::warning(&name, bytes));
-        let Some(format) = Format::of(path) else { continue };
+        let Some((format, allows_comments)) = formats.of(path, bytes) else { continue };
         let skeleton = match templates.get(path.as_str()) {
             Some(Some(template)) => Some(template.skeleton()),
             Some(None) => continue,
@@ -103,7 +136,9 @@ fn check<'a>(
         };
         let bytes = skeleton.map_or(bytes.as_slice(), |skeleton| skeleton.text.as_bytes());
         let mut found = Vec::new();
-        match Text::decode(&name, format, bytes).and_then(|text| text.check(&mut found)) {
+        match Text::decode(&name, format, bytes)
+            .and_then(|text| text.with_comments(allows_comments).check(&mut found))
+        {
             Ok(()) => valid.push((path.as_str(), format, bytes, skeleton)),
             Err(problem) => found.push(problem),
         }

@@ -5,12 +5,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cairn_ruleset::data::{FileSet, Problem};
 use cairn_template::Skeleton;
-use cairn_template::syntax::{At, Format, Text};
+use cairn_template::document::Position;
+use cairn_template::syntax::{Format, Text};
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Retrieve, Uri, ValidationError, Validator};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
 
+use super::formats::names_extension;
 use super::{Listing, ReadFile, globs, templates};
 use crate::input;
 
@@ -44,14 +46,22 @@ pub(super) fn validate(
             }
         };
         let applies = |path: &str| globs.matches(path) && Format::of(path).is_some_and(is_data);
-        if !listing.files.keys().any(|path| applies(path)) {
+        let selects = |(path, format, ..): &&Parsed| match format {
+            Format::Yaml if Format::of(path).is_none() => {
+                globs.matches(path) && names_extension(pattern, path)
+            }
+            _ => globs.matches(path) && is_data(*format),
+        };
+        if !listing.files.keys().any(|path| applies(path))
+            && !files.iter().any(|file| selects(&file))
+        {
             let message = format!("the pattern `{pattern}` matches no JSON, YAML or TOML file");
             let help = "correct the pattern in `schemas`; it is relative to `from`";
             problems.push(Problem::warning(schema, message).help(help));
         }
-        for (path, format, bytes, skeleton) in files.iter().filter(|(path, ..)| applies(path)) {
+        for (path, format, bytes, skeleton) in files.iter().filter(selects) {
             let name = listing.name(path);
-            let text = Text::decode(&name, *format, bytes);
+            let text = Text::decode(&name, *format, bytes).map(|text| text.with_comments(true));
             match text.and_then(|text| violations(&text, *skeleton, &validator, schema)) {
                 Ok(found) => problems.extend(templates::locate(*skeleton, found)),
                 Err(problem) => problems.push(problem),
@@ -81,7 +91,7 @@ fn violations(
     let documents = text.documents()?;
     if documents.is_empty() && !validator.is_valid(&Value::Null) {
         let problem =
-            text.error(At::Line(1, 1), format!("the file is empty, which {schema} forbids"));
+            text.error(Position::START, format!("the file is empty, which {schema} forbids"));
         found.push(problem.help("restore its content"));
     }
     for document in documents {
@@ -128,6 +138,7 @@ fn load(read_file: ReadFile<'_>, schema: &str) -> Result<Validator, Problem> {
     });
     let uri = format!("{BASE}{}", encoded.collect::<Vec<_>>().join("/"));
     let parts = SchemaStore::default();
+    let mut ids: Vec<_> = identify(&root, &name).into_iter().collect();
     // The library keeps its retriever, which therefore cannot borrow `read_file`: a missing part fails the
     // build, is read here, and is available to the next attempt.
     loop {
@@ -142,19 +153,47 @@ fn load(read_file: ReadFile<'_>, schema: &str) -> Result<Validator, Problem> {
             let message = format!("not a valid JSON Schema: {at}{}", describe(&error));
             return Err(Problem::error(schema, message).help("correct the schema"));
         };
-        let Some(name) = local_name(&uri) else {
+        let is_readable = |name: &String| read_file(name, SCHEMA_BYTES_MAX).is_ok();
+        let sibling =
+            || ids.iter().flat_map(|(id, file)| siblings(id, file, &uri)).find(is_readable);
+        let Some(name) = local_name(&uri).or_else(sibling) else {
             let message = format!("the schema refers to {uri:.200}, which is not a local file");
             return Err(Problem::error(schema, message).help(
                 "nothing is downloaded: copy that schema next to this one and refer to it by a \
-                 relative path; an `$id` with a URL turns relative references into remote ones",
+                 relative path",
             ));
         };
         if parts.known.len() >= PARTS_MAX {
             let message = format!("the schema refers to more than {PARTS_MAX} files");
             return Err(Problem::error(schema, message).help("merge small schemas"));
         }
-        parts.known.insert(uri, read(read_file, &name)?);
+        let part = read(read_file, &name)?;
+        ids.extend(identify(&part, &name));
+        parts.known.insert(uri, part);
     }
+}
+
+/// Pairs a schema's `$id` with its file.
+fn identify(schema: &Value, file: &str) -> Option<(String, String)> {
+    let id = schema.get("$id").or(schema.get("id"))?.as_str()?;
+    Some((id.to_owned(), file.to_owned()))
+}
+
+/// The paths that are to `file` what `uri` is to its `id`, if both are on one host. URLs often omit the
+/// extension.
+fn siblings(id: &str, file: &str, uri: &str) -> Vec<String> {
+    let (from, to): (Vec<_>, Vec<_>) = (id.split('/').collect(), uri.split('/').collect());
+    let folders = &from[..from.len() - 1];
+    let shared = folders.iter().zip(&to).take_while(|(a, b)| a == b).count();
+    // The scheme, the gap in `//`, and the host.
+    if shared < 3 {
+        return Vec::new();
+    }
+    let folder = file.trim_end_matches(|c| c != '/');
+    let (up, down) = ("../".repeat(folders.len() - shared), to[shared..].join("/"));
+    let path = format!("{folder}{up}{}", percent_decode_str(&down).decode_utf8_lossy());
+    let endings = ["", ".json", ".schema.json", ".yaml"].iter();
+    endings.filter_map(|ending| input::normalize(&format!("{path}{ending}")).ok()).collect()
 }
 
 /// Converts a URI under [`BASE`]'s root to a path relative to the rule set's folder.
@@ -170,7 +209,8 @@ fn local_name(uri: &str) -> Option<String> {
 fn read(read_file: ReadFile<'_>, name: &str) -> Result<Value, Problem> {
     let bytes = read_file(name, SCHEMA_BYTES_MAX)?;
     let format = Format::of(name).filter(|format| is_data(*format)).unwrap_or(Format::Json);
-    let documents = Text::decode(name, format, &bytes).and_then(|text| text.documents());
+    let documents =
+        Text::decode(name, format, &bytes).and_then(|text| text.with_comments(true).documents());
     match &documents.map_err(|problem| problem.help("correct the schema"))?[..] {
         [document] => Ok(document.to_json()),
         _ => Err(Problem::error(name, "a schema is one document").help("correct the schema")),

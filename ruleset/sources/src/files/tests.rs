@@ -243,3 +243,33 @@ fn schemas_skip_only_the_values_with_placeholders() {
     set.templates.push("a.json".to_owned());
     disk.assert_problems(&set, &["c/a.json:1:1: \"c\" is a required", "c/a.json:1:22: /b: "]);
 }
+
+#[test]
+#[cfg(feature = "schemas")]
+fn schemas_with_a_url_apply_to_json_with_comments_and_unity_assets() {
+    let unity = "%YAML 1.1\n%TAG !u! tag:unity3d.com,2011:\n--- !u!114 &1\nhp: 1\n\
+                 --- !u!4 &-2 stripped\nhp: 11\n";
+    let schema = r#"{"$id": "https://a.invalid/v1/a", "properties": {"hp": {"$ref": "../hp"}}}"#;
+    let disk = Disk::with(&[
+        ("s/v1/a.json", schema),
+        ("s/hp.json", r#"{"maximum": 10}"#),
+        ("c/a.asset", unity),
+        ("c/b.json", "// c\n{\"hp\": 12, \"n\": ${var.n},}"),
+        ("c/c.jsonc", "/* c */ {"),
+        ("c/d.json", "{} // c"),
+    ]);
+    assert_eq!(json_comments(&disk.at("c")), ["/d.json"]);
+    let mut set = with_schema("*.{asset,json}", "s/v1/a.json");
+    set.json_comments = vec!["b.json".into(), "*.jsonc".into()];
+    set.templates.push("b.json".into());
+    let mut expected = vec![
+        "c/c.jsonc:1:10: invalid JSON",
+        "c/d.json:1:4: invalid JSON: JSON has no comments",
+        "c/a.asset:6:5: /hp: 11 is greater",
+        "c/b.json:2:8: /hp: 12 is greater",
+    ];
+    disk.assert_problems(&set, &expected);
+    set.schemas[0].0 = "*".into();
+    expected.remove(2);
+    disk.assert_problems(&set, &expected);
+}

@@ -1,7 +1,9 @@
 //! Recognizes the format of a game's file by its content.
 
+use cairn_template::document::{Tree, json, toml, xml, yaml};
+
 use super::lines::{self, Kind};
-use super::{DOCUMENT_BYTES_MAX, Node, Value, json, toml, xml, yaml};
+use super::{DOCUMENT_BYTES_MAX, NODE_COUNT_MAX, Node, Value};
 use crate::import::report::Position;
 
 /// Maximum size of a JSON, YAML or XML input to [`crate::import::values()`]. A monster database has 2 MiB.
@@ -18,9 +20,9 @@ pub(super) fn read(extension: &str, text: &str) -> Parsed {
         false => Err((Position::START, format!("the file is too large: limit {limit} bytes"))),
     };
     within(VALUES_BYTES_MAX)?;
-    let json = || json::parse(text, None, VALUES_NODE_COUNT_MAX);
-    let yaml = || yaml::parse_bounded(text, None, VALUES_NODE_COUNT_MAX);
-    let toml = || toml::read(within(DOCUMENT_BYTES_MAX)?);
+    let json = || Tree::import(json::read, text, VALUES_NODE_COUNT_MAX);
+    let yaml = || Tree::import(yaml::read, text, VALUES_NODE_COUNT_MAX);
+    let toml = || Tree::import(toml::read, within(DOCUMENT_BYTES_MAX)?, NODE_COUNT_MAX);
     let lines = |kind| lines::read(within(DOCUMENT_BYTES_MAX)?, kind);
 
     let all = || text.split(['\n', '\r']).map(str::trim);
@@ -29,7 +31,7 @@ pub(super) fn read(extension: &str, text: &str) -> Parsed {
     };
     let first = all().find(is_code).unwrap_or("");
     if first.starts_with('<') && !first.starts_with("<<") {
-        return xml::read(text, VALUES_NODE_COUNT_MAX);
+        return Tree::import(xml::read, text, VALUES_NODE_COUNT_MAX);
     }
     match extension {
         "json" | "jsonc" | "json5" => return json(),

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Value, yaml};
+use cairn_template::document::plain_scalar;
+
+use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Value};
 use crate::import::report::Position;
 
 type ParseError = (Position, String);
@@ -130,12 +132,12 @@ fn scalar(text: &str, kind: Kind) -> Value {
             // `#` and `//` may be part of a string, but not of a number or a bool.
             let end = ["#", "//", ";"].iter().filter_map(|sign| text.find(sign)).min();
             let value = end.map(|end| &text[..end]).filter(|value| value.ends_with([' ', '\t']));
-            match value.map(|value| yaml::plain_scalar(value.trim_end())) {
+            match value.map(|value| plain_scalar(value.trim_end())) {
                 Some(value @ (Value::Number(_) | Value::Bool(_))) => value,
-                _ => yaml::plain_scalar(text),
+                _ => plain_scalar(text),
             }
         }
-        (Kind::Properties, _) => yaml::plain_scalar(text),
+        (Kind::Properties, _) => plain_scalar(text),
     }
 }
 

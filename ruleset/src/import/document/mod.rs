@@ -1,27 +1,20 @@
 //! A document as a tree in which every value has its source position.
 
 mod detect;
-pub(super) mod json;
 mod lines;
-mod toml;
-mod xml;
-pub(super) mod yaml;
 
-use std::collections::BTreeMap;
-
+pub(super) use cairn_template::document::{Branch, Node, Value};
+use cairn_template::document::{Finding, Position, Purpose, Sink, Tree, json, toml, yaml};
 pub use detect::VALUES_BYTES_MAX;
 
-use super::report::Position;
+use crate::scope::is_hidden;
 
 /// Maximum size of a document.
 pub const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 /// Maximum nesting depth of lists and maps.
-pub const NESTING_MAX: usize = 32;
+pub const NESTING_MAX: usize = cairn_template::document::NESTING_MAX;
 /// Maximum number of values in a document, after expanding aliases.
 pub const NODE_COUNT_MAX: usize = 100_000;
-
-/// Receives each top-level value with its key, so that no tree is built. An error stops parsing.
-type Sink<'a> = &'a mut dyn FnMut(Option<String>, Node) -> Result<(), (Position, String)>;
 
 /// A document that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,26 +31,6 @@ pub struct DocumentError {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Node {
-    /// The node's 0-based index in the document.
-    pub(super) id: usize,
-    pub(super) position: Position,
-    pub(super) value: Value,
-}
-
-/// The content of a node. Numbers keep their source text.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Value {
-    Null,
-    Bool(bool),
-    Number(String),
-    Text(String),
-    List(Vec<Node>),
-    /// Entries in source order, including duplicate keys.
-    Map(Vec<(String, Node)>),
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Document {
     pub(super) path: String,
     pub(super) root: Node,
@@ -67,12 +40,12 @@ pub(super) struct Document {
 impl Document {
     /// Parses JSON (RFC 8259) in linear time. Comments and a byte order mark are allowed.
     pub(super) fn json(path: &str, text: &str) -> Result<Document, DocumentError> {
-        Document::read(path, text, json::read)
+        Document::read(path, text, |text| Tree::import(json::read, text, NODE_COUNT_MAX))
     }
 
     /// Parses YAML 1.2, expanding aliases and merge keys.
     pub(super) fn yaml(path: &str, text: &str) -> Result<Document, DocumentError> {
-        Document::read(path, text, yaml::read)
+        Document::read(path, text, |text| Tree::import(yaml::read, text, NODE_COUNT_MAX))
     }
 
     /// Parses JSON, TOML, `.properties` or INI according to the file extension, and otherwise YAML.
@@ -81,7 +54,9 @@ impl Document {
         let extension = path.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
         match extension.as_str() {
             "json" | "jsonc" | "json5" => Document::json(path, text),
-            "toml" => Document::read(path, text, toml::read),
+            "toml" => {
+                Document::read(path, text, |text| Tree::import(toml::read, text, NODE_COUNT_MAX))
+            }
             "properties" => {
                 Document::read(path, text, |text| lines::read(text, lines::Kind::Properties))
             }
@@ -102,7 +77,7 @@ impl Document {
     fn read(
         path: &str,
         text: &str,
-        reader: impl Fn(&str) -> Result<(Node, usize), (Position, String)>,
+        reader: impl Fn(&str) -> Result<(Node, usize), Finding>,
     ) -> Result<Document, DocumentError> {
         let result = match text.len() {
             ..=DOCUMENT_BYTES_MAX => reader(text),
@@ -111,10 +86,7 @@ impl Document {
         Document::new(path, result)
     }
 
-    fn new(
-        path: &str,
-        result: Result<(Node, usize), (Position, String)>,
-    ) -> Result<Document, DocumentError> {
+    fn new(path: &str, result: Result<(Node, usize), Finding>) -> Result<Document, DocumentError> {
         let (root, node_count) = result.map_err(|(position, reason)| DocumentError {
             path: path.to_owned(),
             line: position.line,
@@ -125,137 +97,70 @@ impl Document {
     }
 }
 
-impl Node {
-    /// Returns the value of `key`. The last duplicate wins, as in most JSON parsers.
-    pub(super) fn get(&self, key: &str) -> Option<&Node> {
-        self.entries().iter().rev().find(|(name, _)| name == key).map(|(_, node)| node)
-    }
-
-    /// Returns the entries of a map, or an empty slice for other values.
-    pub(super) fn entries(&self) -> &[(String, Node)] {
-        match &self.value {
-            Value::Map(entries) => entries,
-            _ => &[],
-        }
-    }
-
-    /// Returns the items of a list, or an empty slice for other values.
-    pub(super) fn list(&self) -> &[Node] {
-        match &self.value {
-            Value::List(nodes) => nodes,
-            _ => &[],
-        }
-    }
-
-    pub(super) fn text(&self) -> Option<&str> {
-        match &self.value {
-            Value::Text(text) => Some(text),
-            _ => None,
-        }
-    }
-
-    pub(super) fn number(&self) -> Option<&str> {
-        match &self.value {
-            Value::Number(text) => Some(text),
-            _ => None,
-        }
-    }
-
-    /// Returns the text of a number or string.
-    pub(super) fn scalar(&self) -> Option<&str> {
-        self.number().or(self.text())
-    }
-
-    /// The position at which each key of a map occurs last.
-    pub(super) fn last_positions(&self) -> BTreeMap<&str, usize> {
-        self.entries().iter().enumerate().map(|(at, (key, _))| (key.as_str(), at)).collect()
-    }
-
-    /// The items of a list by index, or the values of a map by key, without those that a later key overrides.
-    pub(super) fn children(&self) -> Vec<(String, &Node)> {
-        let last = self.last_positions();
-        let items = self.list().iter().enumerate().map(|(at, item)| (at.to_string(), item));
-        let entries =
-            self.entries().iter().enumerate().filter(|(at, (key, _))| last[key.as_str()] == *at);
-        items.chain(entries.map(|(_, (key, value))| (key.clone(), value))).collect()
-    }
-
-    /// Returns whether the value is null, `[]` or `{}`.
-    pub(super) fn is_empty(&self) -> bool {
-        self.value == Value::Null
-            || (self.is_container() && self.list().is_empty() && self.entries().is_empty())
-    }
-
-    pub(super) fn is_container(&self) -> bool {
-        self.is_map() || self.is_list()
-    }
-
-    pub(super) fn is_map(&self) -> bool {
-        matches!(self.value, Value::Map(_))
-    }
-
-    pub(super) fn is_list(&self) -> bool {
-        matches!(self.value, Value::List(_))
-    }
-
-    /// Visits this node and its descendants. Recursion is bounded by [`NESTING_MAX`].
-    pub(super) fn walk<'n>(&'n self, visit: &mut impl FnMut(&'n Node)) {
-        visit(self);
-        self.list().iter().for_each(|node| node.walk(visit));
-        self.entries().iter().for_each(|(_, node)| node.walk(visit));
-    }
-
-    /// Serializes the value on one line with sorted keys, so that equal values give equal strings.
-    pub(super) fn canonical(&self) -> String {
-        let mut text = String::new();
-        self.write(&mut text);
-        text
-    }
-
-    fn write(&self, out: &mut String) {
-        match &self.value {
-            Value::Null => out.push_str("null"),
-            Value::Bool(yes) => out.push_str(if *yes { "true" } else { "false" }),
-            Value::Number(text) => out.push_str(text),
-            Value::Text(text) => quoted(text, out),
-            Value::List(nodes) => {
-                out.push('[');
-                for (index, node) in nodes.iter().enumerate() {
-                    out.push_str(if index > 0 { "," } else { "" });
-                    node.write(out);
-                }
-                out.push(']');
-            }
-            Value::Map(entries) => {
-                let mut sorted: Vec<&(String, Node)> = entries.iter().collect();
-                sorted.sort_by(|a, b| a.0.cmp(&b.0));
-                out.push('{');
-                for (index, (key, node)) in sorted.into_iter().enumerate() {
-                    out.push_str(if index > 0 { "," } else { "" });
-                    quoted(key, out);
-                    out.push(':');
-                    node.write(out);
-                }
-                out.push('}');
-            }
-        }
-    }
+/// Passes the children of the value at `under` to `sink`, and returns that value without them. The node limit
+/// applies to each child.
+pub(super) fn stream(
+    is_json: bool,
+    text: &str,
+    under: &[String],
+    sink: Sink<'_>,
+    warn: &mut dyn FnMut(Position, String),
+) -> Result<Node, Finding> {
+    let mut tree = Tree::new(Purpose::Stream(under, sink), NODE_COUNT_MAX);
+    if is_json { json::read(text, &mut tree) } else { yaml::read(text, &mut tree) }?;
+    tree.warnings.drain(..).for_each(|(position, message)| warn(position, message));
+    tree.root()
 }
 
-/// Writes an ASCII-only JSON string, which is safe to put in a comment.
-fn quoted(text: &str, out: &mut String) {
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            ' '..='~' => out.push(c),
-            c => {
-                for unit in c.encode_utf16(&mut [0; 2]) {
-                    out.push_str(&format!("\\u{unit:04x}"));
-                }
-            }
+/// Lists the lists and maps near the root, parents first, without building a tree.
+pub(super) fn outline(is_json: bool, text: &str) -> Result<Vec<Branch>, Finding> {
+    let mut tree = Tree::new(Purpose::Outline, NODE_COUNT_MAX);
+    if is_json { json::read(text, &mut tree) } else { yaml::read(text, &mut tree) }?;
+    Ok(tree.branches)
+}
+
+/// A double-quoted YAML string.
+pub(super) fn quoted(text: &str) -> String {
+    let escaped = text.chars().map(|c| match c {
+        '"' | '\\' => format!("\\{c}"),
+        c if c.is_control() || is_hidden(c) => format!("\\U{:08x}", u32::from(c)),
+        c => c.to_string(),
+    });
+    format!("\"{}\"", escaped.collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_under_a_key_are_streamed_once() {
+        for (is_json, text, expected) in [
+            (true, r#"{"a": {"b": [0]}, "b": [1, {"b": [2]}], "c": [3]}"#, r#"1 {"b":[2]} []"#),
+            (true, r#"{"a": [1]}"#, "the document has no key `b`; correct `records`"),
+            (false, "a: &a {x: 1}\nb:\n  k: {<<: *a}", r#"{"x":1} {}"#),
+            (false, "a: &a [1, 2]\nb: *a", "1 2 []"),
+            (false, "b:\n- 1\n- 2\n- x:\ty\n", r#"1 2 {"x":"y"} []"#),
+            (false, "b:\n- &cRed Sword\n", r#""Sword" [] warning:2"#),
+            (false, "b: [1]\nb: []", "1 the key `b` is repeated; merge the two"),
+        ] {
+            let (mut found, mut warnings) = (Vec::new(), Vec::new());
+            let mut sink = |_, node: Node| {
+                found.push(node.canonical());
+                Ok(())
+            };
+            let mut warn = |at: Position, _| warnings.push(format!("warning:{}", at.line));
+            let rest = stream(is_json, text, &["b".to_owned()], &mut sink, &mut warn);
+            found.push(rest.map_or_else(|(_, reason)| reason, |node| node.canonical()));
+            assert_eq!([found, warnings].concat().join(" "), expected);
         }
     }
-    out.push('"');
+
+    #[test]
+    fn an_outline_counts_more_values_than_a_document_may_hold() {
+        let text = format!(r#"{{"a": 1, "b": [{}1]}}"#, "{},".repeat(NODE_COUNT_MAX));
+        let branches = outline(true, &text).unwrap();
+        let found: Vec<_> = branches.iter().map(|one| (one.children, one.records)).collect();
+        assert_eq!(found, [(2, 0), (NODE_COUNT_MAX + 1, NODE_COUNT_MAX)]);
+    }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Converter, DATA};
-use crate::import::document::{Node, Value, yaml};
+use crate::import::document::{Node, Value, quoted};
 use crate::import::{declaration, records};
 use crate::lang::{Source, scan_blocks};
 
@@ -87,9 +87,9 @@ fn table_source(rows: &[(String, Row<'_>)], is_keyed: bool) -> String {
         .collect();
     let line = |(key, row): &(String, Row<'_>)| {
         let cells = row.iter().map(|(heading, cell)| {
-            format!("{}: {}", yaml::quoted(heading), value(cell, text_columns.contains(heading)))
+            format!("{}: {}", quoted(heading), value(cell, text_columns.contains(heading)))
         });
-        let lead = if is_keyed { yaml::quoted(key) + ":" } else { "-".to_owned() };
+        let lead = if is_keyed { quoted(key) + ":" } else { "-".to_owned() };
         format!("{lead} {{{}}}\n", cells.collect::<Vec<_>>().join(", "))
     };
     rows.iter().map(line).collect()
@@ -105,8 +105,8 @@ fn is_text(node: &Node) -> bool {
 
 fn value(node: &Node, as_text: bool) -> String {
     match &node.value {
-        Value::Number(_) | Value::Bool(_) if as_text => yaml::quoted(&node.canonical()),
-        Value::Text(text) => yaml::quoted(text),
+        Value::Number(_) | Value::Bool(_) if as_text => quoted(&node.canonical()),
+        Value::Text(text) => quoted(text),
         Value::List(items) => {
             format!(
                 "[{}]",

@@ -12,8 +12,12 @@ use crate::lang::session::{At, Session};
 use crate::lang::syntax::tree::NodeKind;
 use crate::lang::{Code, Diagnostic};
 
-pub(crate) const FILES: Schema =
-    schema("files", &["from"], &["include", "exclude", "unchecked", "schemas", "templates"], &[]);
+pub(crate) const FILES: Schema = schema(
+    "files",
+    &["from"],
+    &["include", "exclude", "unchecked", "schemas", "templates", "json_comments"],
+    &[],
+);
 
 /// Reads all `files` blocks. Returns those without errors, each with its `from`.
 pub(crate) fn declare(
@@ -28,8 +32,8 @@ pub(crate) fn declare(
         let name = label(session, &block, "files", &mut names, index, FILE_SET_COUNT_MAX);
         let from = block.value("from").and_then(|at| Some((path(session, at, "`from`")?, at)));
         let globs = |name| block.value(name).map(|at| globs(session, at, name));
-        let [include, exclude, unchecked, templates] =
-            ["include", "exclude", "unchecked", "templates"].map(globs);
+        let [include, exclude, unchecked, templates, json_comments] =
+            ["include", "exclude", "unchecked", "templates", "json_comments"].map(globs);
         let schemas = block.value("schemas").map(|at| schemas(session, at));
         let (Some(name), Some((from, from_at))) = (name, from) else { continue };
         let mut set = FileSet::new(name, from);
@@ -37,6 +41,7 @@ pub(crate) fn declare(
         set.exclude = exclude.unwrap_or_default();
         set.unchecked = unchecked.unwrap_or_default();
         set.templates = templates.unwrap_or_default();
+        set.json_comments = json_comments.unwrap_or_default();
         set.schemas = schemas.unwrap_or_default();
         scope.content.first_block.get_or_insert(at);
         if session.error_count() == errors && !block.incomplete {

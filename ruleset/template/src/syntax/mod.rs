@@ -1,29 +1,17 @@
 //! Checks the syntax of JSON, YAML, TOML and XML files. The parsed form is only used for validation: a
 //! version carries the original bytes.
 
-mod json;
-mod node;
 #[cfg(test)]
 mod tests;
-mod token;
-mod toml;
-mod xml;
-mod yaml;
-mod yaml_indentation;
 
 use std::borrow::Cow;
-use std::rc::Rc;
 
-use cairn_bundle::problem::{Problem, line_col};
+use cairn_bundle::problem::Problem;
 use encoding_rs::{DecoderResult, Encoding, UTF_8};
 
-pub use node::{At, Node};
-pub(crate) use token::{Style, Token};
+use crate::document::{Finding, Node, Position, Purpose, Tree, VALUES_MAX, json, toml, xml, yaml};
+pub(crate) use crate::document::{Style, Token};
 
-/// Maximum nesting depth of values, equal to serde_json's limit.
-const DEPTH_MAX: usize = 128;
-/// Maximum number of values in a schema-validated file, and of values that YAML aliases may add to any file.
-const VALUES_MAX: usize = 1_000_000;
 /// Maximum size of a YAML or TOML file that is checked. Their parsers need many times as much memory.
 const PARSED_BYTES_MAX: usize = 16 << 20;
 
@@ -65,12 +53,14 @@ pub struct Text<'a> {
     format: Format,
     encoding: &'static Encoding,
     text: Cow<'a, str>,
+    allows_comments: bool,
 }
 
 impl<'a> Text<'a> {
     /// Decodes by the byte order mark or the XML declaration, and otherwise as UTF-8.
     pub fn decode(name: &'a str, format: Format, bytes: &'a [u8]) -> Result<Self, Problem> {
-        let mut file = Text { name, format, encoding: UTF_8, text: Cow::Borrowed("") };
+        let mut file =
+            Text { name, format, encoding: UTF_8, text: Cow::Borrowed(""), allows_comments: false };
         if matches!(format, Format::Yaml | Format::Toml) && bytes.len() > PARSED_BYTES_MAX {
             let (length, format) = (bytes.len(), format.name());
             let message = format!(
@@ -87,7 +77,9 @@ impl<'a> Text<'a> {
         }
         let (encoding, skipped) = match Encoding::for_bom(bytes) {
             Some(marked) => marked,
-            None if format == Format::Xml => (xml::encoding(&file, bytes)?, 0),
+            None if format == Format::Xml => {
+                (xml::encoding(bytes).map_err(|finding| file.invalid(finding))?, 0)
+            }
             None => (UTF_8, 0),
         };
         let bytes = &bytes[skipped..];
@@ -99,8 +91,7 @@ impl<'a> Text<'a> {
         let mut valid = String::with_capacity(bytes.len().saturating_mul(3));
         let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut valid, true);
         debug_assert!(matches!(result, DecoderResult::Malformed(..)));
-        let at = At::Byte(valid.len());
-        file.text = Cow::Owned(valid);
+        let at = Position::START.past(&valid);
         let problem = file.error(at, format!("the text is not valid {}", encoding.name()));
         Err(problem.help(format!("save the file as UTF-8, {UNCHECKED}")))
     }
@@ -113,70 +104,76 @@ impl<'a> Text<'a> {
             let help = format!("save the file as UTF-8, {UNCHECKED}");
             warnings.push(Problem::warning(self.name, message).help(help));
         }
-        match self.format {
-            Format::Json => json::check(self, warnings).map(drop),
-            Format::Yaml => yaml::parse(self, false, None, warnings).map(drop),
-            Format::Toml => toml::check(self),
-            Format::Xml => xml::check(self, warnings),
+        let mut tree = Tree::new(Purpose::Check, usize::MAX);
+        let result = self.read(&mut tree);
+        for (at, text) in &tree.warnings {
+            let (message, help) = split_advice(text);
+            warnings.push(Problem::warning(self.name, message).at(at.line, at.column).help(help));
         }
+        result
+    }
+
+    /// Sets whether JSON may have comments and trailing commas.
+    #[must_use]
+    pub fn with_comments(self, allows_comments: bool) -> Self {
+        Text { allows_comments, ..self }
     }
 
     /// The file's documents; only YAML can have several, and XML has none.
-    pub fn documents(&self) -> Result<Vec<Rc<Node>>, Problem> {
-        match self.format {
-            Format::Json => json::parse(self).map(|root| vec![root]),
-            Format::Yaml => yaml::parse(self, true, None, &mut Vec::new()),
-            Format::Toml => toml::parse(self).map(|root| vec![root]),
-            Format::Xml => Ok(Vec::new()),
+    pub fn documents(&self) -> Result<Vec<Node>, Problem> {
+        let mut tree = Tree::new(Purpose::Validate, VALUES_MAX);
+        let result = self.read(&mut tree);
+        if result.is_err() && tree.node_count > VALUES_MAX {
+            let message = format!("more than {VALUES_MAX} values are too many to validate");
+            let help = "split the file, or remove it from `schemas`";
+            return Err(Problem::error(self.name, message).help(help));
         }
+        result.map(|()| tree.documents)
     }
 
     /// Checks the syntax, and returns the file's tokens.
     pub(crate) fn tokens(&self) -> Result<Vec<Token>, Problem> {
-        let mut tokens = Vec::new();
-        match self.format {
-            Format::Json => token::flatten(&self.text, &*json::parse(self)?, &mut tokens),
-            Format::Yaml => drop(yaml::parse(self, false, Some(&mut tokens), &mut Vec::new())?),
-            Format::Toml => token::flatten(&self.text, &*toml::parse(self)?, &mut tokens),
-            Format::Xml => xml::tokenize(self, &mut tokens)?,
-        }
-        Ok(tokens)
+        let mut tree = Tree::new(Purpose::Tokens, usize::MAX);
+        self.read(&mut tree).map(|()| tree.tokens)
     }
 
-    pub fn error(&self, at: At, message: impl Into<String>) -> Problem {
-        let (line, column) = match at {
-            At::Line(line, column) => (line, column),
-            At::Byte(offset) => line_col(&self.text, offset as u32),
+    fn read(&self, tree: &mut Tree) -> Result<(), Problem> {
+        let result = match self.format {
+            Format::Json => json::parse(&self.text, self.allows_comments, tree),
+            Format::Yaml => self.check_characters().and_then(|()| yaml::read(&self.text, tree)),
+            Format::Toml => toml::read(&self.text, tree),
+            Format::Xml => self.check_characters().and_then(|()| xml::read(&self.text, tree)),
         };
-        Problem::error(self.name, message).at(line, column)
+        result.map_err(|finding| self.invalid(finding))
     }
 
-    fn invalid(&self, at: At, reason: impl std::fmt::Display) -> Problem {
-        self.invalid_with(at, reason, "correct the file")
+    pub fn error(&self, at: Position, message: impl Into<String>) -> Problem {
+        Problem::error(self.name, message).at(at.line, at.column)
     }
 
-    fn invalid_with(&self, at: At, reason: impl std::fmt::Display, help: &str) -> Problem {
-        let reason = reason.to_string().replace(char::is_control, " ");
+    fn invalid(&self, (at, text): Finding) -> Problem {
+        let text = text.replace(char::is_control, " ");
+        let (reason, help) = split_advice(&text);
         self.error(at, format!("invalid {}: {reason:.300}", self.format.name()))
-            .help(format!("{help}, {UNCHECKED}"))
+            .help(format!("{help:.300}, {UNCHECKED}"))
     }
 
     /// Rejects the control characters that YAML and XML forbid but their parsers accept.
-    fn check_characters(&self) -> Result<(), Problem> {
+    fn check_characters(&self) -> Result<(), Finding> {
         let is_forbidden = |c: char| match c {
             '\t' | '\n' | '\r' | '\u{85}' => false,
             c => c < ' ' || (c.is_control() && self.format == Format::Yaml),
         };
         match self.text.char_indices().find(|(_, c)| is_forbidden(*c)) {
             Some((at, c)) => {
-                Err(self.invalid(At::Byte(at), format!("control character U+{:04X}", u32::from(c))))
+                let at = Position::START.past(&self.text[..at]);
+                Err((at, format!("control character U+{:04X}", u32::from(c))))
             }
             None => Ok(()),
         }
     }
+}
 
-    fn too_many_values(&self) -> Problem {
-        let message = format!("more than {VALUES_MAX} values are too many to validate");
-        Problem::error(self.name, message).help("split the file, or remove it from `schemas`")
-    }
+fn split_advice(text: &str) -> (&str, &str) {
+    text.rsplit_once("; ").unwrap_or((text, "correct the file"))
 }

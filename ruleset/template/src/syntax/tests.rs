@@ -52,8 +52,8 @@ fn errors_are_reported_with_their_position() {
     for (name, bytes, expected) in [
         ("a.json", "{\n \"é\": 1,\n}".as_bytes(), "3:1: invalid JSON: trailing comma"),
         ("a.json", b"{\n // c\n}", "2:2: invalid JSON: JSON has no comments"),
-        ("a.json", b"", "1:1: invalid JSON: unexpected end of file"),
-        ("a.json", b"{} {}", "1:4: invalid JSON: trailing characters"),
+        ("a.json", b"", "1:1: invalid JSON: expected a value, found the end of the file"),
+        ("a.json", b"{} {}", "1:4: invalid JSON: `{` after the end of the document"),
         ("a.json", b"{\"a\": 1,\n\"a\": 2}", "warning 2:3: the key \"a\" is repeated"),
         ("a.json", b"{\"a\": 1,\"a\": 2\n]", "repeated\n2:1: invalid JSON"),
         ("a.json", &utf16("\u{feff}{}"), "warning 0:0: the file is UTF-16LE"),
@@ -128,7 +128,7 @@ fn depth_and_alias_expansion_are_bounded() {
     assert_eq!(chain(5, 10, "x"), "");
     assert!(chain(30, 10, "x").ends_with("the aliases expand to more than 1000000 values"));
     assert!(chain(5, 10, &"x".repeat(1_000)).ends_with("more than 1000000 values"));
-    assert!(chain(200, 1, "x").ends_with("nested more than 128 levels deep"));
+    assert!(chain(200, 1, "x").ends_with("nested deeper than 128"));
 }
 
 #[test]

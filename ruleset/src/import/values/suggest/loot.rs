@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::import::declaration::snake_case;
-use crate::import::document::Node;
-use crate::import::document::yaml::quoted;
+use crate::import::document::{Node, quoted};
 use crate::import::ratio::Ratio;
 use crate::import::values::fields::{Role, compact, contains_odds, field, parse_with_unit, role};
 

@@ -1,41 +1,23 @@
-//! A JSON parser that keeps source positions, exact numbers and repeated keys, unlike a data-binding parser.
-//! It accepts comments and trailing commas, which are common in game files.
+//! JSON (RFC 8259). Unlike a data-binding parser, it keeps positions, exact numbers and repeated keys.
 
-use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Sink, Value};
-use crate::import::report::Position;
+use super::node::Value;
+use super::position::{Finding, Position};
+use super::token::Style;
+use super::tree::Tree;
 
-type ParseError = (Position, String);
+const COMMENTS_HELP: &str = "remove it, or list the file in `json_comments`";
 
-/// Returns the root and the node count.
-pub(super) fn read(text: &str) -> Result<(Node, usize), ParseError> {
-    parse(text, None, NODE_COUNT_MAX)
+/// Accepts comments and trailing commas, which are common in game files.
+pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
+    parse(text.strip_prefix('\u{feff}').unwrap_or(text), true, tree)
 }
 
-/// Streams the top-level items to `sink` and returns the empty root. The node limit applies per item.
-pub(in crate::import) fn stream<'a>(text: &'a str, sink: Sink<'a>) -> Result<Node, ParseError> {
-    parse(text, Some(sink), NODE_COUNT_MAX).map(|(root, _)| root)
-}
-
-pub(super) fn parse<'a>(
-    text: &'a str,
-    sink: Option<Sink<'a>>,
-    nodes_max: usize,
-) -> Result<(Node, usize), ParseError> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let mut reader = Reader {
-        rest: text.chars().peekable(),
-        position: Position::START,
-        nodes: 0,
-        nodes_max,
-        sink,
-    };
-    let root = reader.value(0)?;
-    match reader.peek() {
-        None => Ok((root, reader.nodes)),
-        Some(c) => {
-            Err(reader.syntax_error(format!("{} after the end of the document", describe(c))))
-        }
-    }
+pub(crate) fn parse(text: &str, allows_comments: bool, tree: &mut Tree) -> Result<(), Finding> {
+    let rest = text.chars().peekable();
+    let mut reader = Reader { rest, position: Position::START, allows_comments, tree };
+    reader.value()?;
+    let Some(c) = reader.peek() else { return Ok(()) };
+    Err(reader.syntax_error(format!("{} after the end of the document", describe(c))))
 }
 
 fn describe(c: char) -> String {
@@ -45,21 +27,17 @@ fn describe(c: char) -> String {
     }
 }
 
-struct Reader<'a> {
+struct Reader<'a, 't> {
     rest: std::iter::Peekable<std::str::Chars<'a>>,
     position: Position,
-    nodes: usize,
-    nodes_max: usize,
-    sink: Option<Sink<'a>>,
+    allows_comments: bool,
+    tree: &'a mut Tree<'t>,
 }
 
-impl Reader<'_> {
+impl Reader<'_, '_> {
     fn next(&mut self) -> Option<char> {
         let c = self.rest.next()?;
-        match c {
-            '\n' => self.position = Position { line: self.position.line + 1, column: 1 },
-            _ => self.position.column += 1,
-        }
+        self.position = self.position.after(c);
         Some(c)
     }
 
@@ -70,7 +48,7 @@ impl Reader<'_> {
                 ' ' | '\t' | '\r' | '\n' => {
                     self.next();
                 }
-                '/' if self.comment() => {}
+                '/' if self.allows_comments && self.comment() => {}
                 c => return Some(c),
             }
         }
@@ -95,101 +73,90 @@ impl Reader<'_> {
         true
     }
 
-    fn syntax_error(&self, reason: impl Into<String>) -> ParseError {
-        (self.position, reason.into())
+    fn syntax_error(&self, reason: impl Into<String>) -> Finding {
+        match !self.allows_comments && self.rest.clone().next() == Some('/') {
+            true => (self.position, format!("JSON has no comments; {COMMENTS_HELP}")),
+            false => (self.position, reason.into()),
+        }
     }
 
-    fn expected(&mut self, token: &str) -> ParseError {
+    fn expected(&mut self, token: &str) -> Finding {
         match self.rest.peek().copied() {
             Some(c) => self.syntax_error(format!("expected {token}, found {}", describe(c))),
             None => self.syntax_error(format!("expected {token}, found the end of the file")),
         }
     }
 
-    fn value(&mut self, depth: usize) -> Result<Node, ParseError> {
-        let first = self.peek();
-        let (position, id) = (self.position, self.nodes);
-        self.nodes += 1;
-        if self.nodes > self.nodes_max {
-            return Err(self.syntax_error(format!("more than {} values", self.nodes_max)));
-        }
-        if depth > NESTING_MAX {
-            return Err(self.syntax_error(format!("nested deeper than {NESTING_MAX}")));
-        }
+    fn value(&mut self) -> Result<(), Finding> {
+        let (first, at) = (self.peek(), self.position);
         let value = match first {
-            Some('{') => self.map(depth)?,
-            Some('[') => self.list(depth)?,
+            Some('{') => return self.collection(Value::Map(Vec::new()), '}'),
+            Some('[') => return self.collection(Value::List(Vec::new()), ']'),
             Some('"') => Value::Text(self.string()?),
             Some('-' | '0'..='9') => Value::Number(self.number()?),
             Some('a'..='z' | 'A'..='Z') => self.word()?,
             _ => return Err(self.expected("a value")),
         };
-        Ok(Node { id, position, value })
+        match &value {
+            Value::Text(text) => self.tree.token(Style::Escaped, text),
+            Value::Number(text) => self.tree.token(Style::Bare, text),
+            Value::Bool(yes) => self.tree.token(Style::Bare, yes),
+            _ => self.tree.token(Style::Bare, "null"),
+        }
+        self.tree.scalar(at, value)
     }
 
-    fn map(&mut self, depth: usize) -> Result<Value, ParseError> {
-        self.next();
-        let mut entries = Vec::new();
-        if self.peek() == Some('}') {
-            self.next();
-            return Ok(Value::Map(entries));
-        }
-        loop {
-            if self.peek() != Some('"') {
-                return Err(self.expected("a key in quotes"));
+    fn collection(&mut self, empty: Value, close: char) -> Result<(), Finding> {
+        self.tree.begin(self.position, empty, false)?;
+        self.bracket();
+        while self.peek() != Some(close) {
+            if close == '}' {
+                self.key()?;
             }
-            let key = self.string()?;
-            if self.peek() != Some(':') {
-                return Err(self.expected("`:`"));
-            }
-            self.next();
-            let node = self.value(depth + 1)?;
-            match &mut self.sink {
-                Some(sink) if depth == 0 => sink(Some(key), node).map(|()| self.nodes = 0)?,
-                _ => entries.push((key, node)),
-            }
+            self.value()?;
             match self.peek() {
-                Some(',') => {
-                    self.next();
-                }
-                Some('}') => {}
-                _ => return Err(self.expected("`,` or `}`")),
-            }
-            if self.peek() == Some('}') {
-                self.next();
-                return Ok(Value::Map(entries));
+                Some(',') => self.next(),
+                Some(c) if c == close => break,
+                _ => return Err(self.expected(&format!("`,` or `{close}`"))),
+            };
+            if !self.allows_comments && self.peek() == Some(close) {
+                return Err(self.syntax_error(format!("trailing comma; {COMMENTS_HELP}")));
             }
         }
+        self.bracket();
+        self.tree.end()
     }
 
-    fn list(&mut self, depth: usize) -> Result<Value, ParseError> {
+    fn bracket(&mut self) {
+        let bracket = self.next().unwrap_or_default();
+        self.tree.token(Style::Structure, bracket);
+    }
+
+    fn key(&mut self) -> Result<(), Finding> {
+        if self.peek() != Some('"') {
+            return Err(self.expected("a key in quotes"));
+        }
+        let key = self.string()?;
+        let at = Position { column: self.position.column - 1, ..self.position };
+        // A repeated key is legal, so a plain file only gets one warning.
+        if self.tree.is_file()
+            && self.tree.warnings.is_empty()
+            && self.tree.repeats(key.clone(), at).is_some()
+        {
+            let key = key.escape_debug().to_string();
+            let help = "remove one of them, because most parsers ignore the first";
+            self.tree.warnings.push((at, format!("the key \"{key:.80}\" is repeated; {help}")));
+        }
+        if self.peek() != Some(':') {
+            return Err(self.expected("`:`"));
+        }
         self.next();
-        let mut nodes = Vec::new();
-        if self.peek() == Some(']') {
-            self.next();
-            return Ok(Value::List(nodes));
-        }
-        loop {
-            let node = self.value(depth + 1)?;
-            match &mut self.sink {
-                Some(sink) if depth == 0 => sink(None, node).map(|()| self.nodes = 0)?,
-                _ => nodes.push(node),
-            }
-            match self.peek() {
-                Some(',') => {
-                    self.next();
-                }
-                Some(']') => {}
-                _ => return Err(self.expected("`,` or `]`")),
-            }
-            if self.peek() == Some(']') {
-                self.next();
-                return Ok(Value::List(nodes));
-            }
-        }
+        self.tree.token(Style::Structure, format_args!("\"{key}"));
+        self.tree.key(key);
+        Ok(())
     }
 
-    fn word(&mut self) -> Result<Value, ParseError> {
+    fn word(&mut self) -> Result<Value, Finding> {
         let position = self.position;
         let mut word = String::new();
         while let Some(c) = self.rest.peek().copied().filter(char::is_ascii_alphanumeric) {
@@ -207,7 +174,7 @@ impl Reader<'_> {
         }
     }
 
-    fn number(&mut self) -> Result<String, ParseError> {
+    fn number(&mut self) -> Result<String, Finding> {
         let position = self.position;
         let mut text = String::new();
         while let Some(c) = self
@@ -228,7 +195,7 @@ impl Reader<'_> {
         }
     }
 
-    fn string(&mut self) -> Result<String, ParseError> {
+    fn string(&mut self) -> Result<String, Finding> {
         self.next();
         let mut text = String::new();
         loop {
@@ -245,7 +212,7 @@ impl Reader<'_> {
         }
     }
 
-    fn escape(&mut self, position: Position) -> Result<char, ParseError> {
+    fn escape(&mut self, position: Position) -> Result<char, Finding> {
         Ok(match self.next() {
             Some(c @ ('"' | '\\' | '/')) => c,
             Some('b') => '\u{8}',
@@ -270,7 +237,7 @@ impl Reader<'_> {
         })
     }
 
-    fn code_unit(&mut self, position: Position) -> Result<u16, ParseError> {
+    fn code_unit(&mut self, position: Position) -> Result<u16, Finding> {
         let mut unit = 0;
         for _ in 0..4 {
             let digit = self.next().and_then(|c| c.to_digit(16));
@@ -283,7 +250,7 @@ impl Reader<'_> {
 }
 
 /// RFC 8259: no leading zeros, digits on both sides of a point.
-pub(super) fn is_number(text: &str) -> bool {
+fn is_number(text: &str) -> bool {
     let text = text.strip_prefix('-').unwrap_or(text);
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     let (number, exponent) = match text.split_once(['e', 'E']) {
@@ -300,6 +267,13 @@ pub(super) fn is_number(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::document::{NESTING_MAX, Node};
+
+    const NODE_COUNT_MAX: usize = 100_000;
+
+    fn read(text: &str) -> Result<(Node, usize), Finding> {
+        Tree::import(super::read, text, NODE_COUNT_MAX)
+    }
 
     fn error_of(text: &str) -> String {
         let (position, reason) = read(text).expect_err(text);

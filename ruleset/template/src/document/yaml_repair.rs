@@ -1,5 +1,6 @@
-//! Handles the YAML indentation on which our parser differs from libyaml, SnakeYAML and their ports.
+//! Handles the YAML on which our parser differs from libyaml, SnakeYAML and Unity.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use saphyr_parser::{Parser, ScanError};
@@ -10,6 +11,28 @@ const PADDING: usize = 256;
 /// error is reported.
 const ATTEMPTS_MAX: usize = 500;
 const PARSED_BYTES_MAX: usize = 32 << 20;
+
+/// Removes the word that Unity adds to some document headers: `--- !u!4 &12 stripped`.
+pub(super) fn without_stripped(text: &str) -> Cow<'_, str> {
+    if !text.contains("\n--- !u!") {
+        return text.into();
+    }
+    let lines = text
+        .split_inclusive('\n')
+        .map(|line| line.replacen(" stripped", "", usize::from(line.starts_with("--- !u!"))));
+    lines.collect()
+}
+
+/// Replaces a tab after `:`, which is valid but which the parser rejects. In data, only the first colon of a
+/// line counts, and not one after a quote, so that strings keep their tabs.
+pub(super) fn without_colon_tabs(text: &str, is_file: bool) -> String {
+    let lines = text.split_inclusive('\n').map(|line| match line.split_once(":\t") {
+        _ if is_file => line.replace(":\t", ": "),
+        Some((key, value)) if !key.contains([':', '"', '\'']) => format!("{key}: {value}"),
+        _ => line.to_owned(),
+    });
+    lines.collect()
+}
 
 /// The lines, from 1, that have a tab in their indentation. A file in flow style may use tabs, like JSON.
 pub(super) fn tabbed_lines(text: &str) -> BTreeSet<usize> {
@@ -47,7 +70,7 @@ impl Padded {
                 padded.text.extend(std::iter::repeat_n(' ', width));
                 padded.text.push_str(line);
             }
-            match Parser::new_from_str(&padded.text).find_map(Result::err) {
+            match Parser::new_from_str(&padded.text).keep_tags(true).find_map(Result::err) {
                 Some(next) => error = next,
                 None => return Some(padded),
             }

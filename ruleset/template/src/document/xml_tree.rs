@@ -8,8 +8,10 @@ use quick_xml::XmlVersion;
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::Event;
 
-use super::{NESTING_MAX, Node, Value, yaml};
-use crate::import::report::Position;
+use super::node::{Node, Value};
+use super::position::Position;
+use super::tree::NESTING_MAX;
+use super::yaml_scalar::plain_scalar;
 
 /// The key of an element's text, if it also has attributes or children.
 const TEXT_KEY: &str = "#text";
@@ -22,46 +24,26 @@ struct Element {
     children: Vec<Element>,
 }
 
-/// Returns the root and the node count.
-pub(super) fn read(text: &str, nodes_max: usize) -> Result<(Node, usize), (Position, String)> {
-    let mut xml = quick_xml::Reader::from_str(text);
-    xml.config_mut().expand_empty_elements = true;
-    let current = Element::new("", Position::START, "");
-    let mut parser = Parser { current, parents: Vec::new(), count: 0, nodes_max };
-    let (mut position, mut offset) = (Position::START, 0);
-    loop {
-        match xml.read_event().map_err(|error| (position, error.to_string()))? {
-            Event::Eof => break,
-            event => {
-                parser.event(event, position).map_err(|error| (position, error.to_string()))?
-            }
-        }
-        let end = xml.buffer_position() as usize;
-        for c in text.get(std::mem::replace(&mut offset, end)..end).unwrap_or("").chars() {
-            match c {
-                '\n' => position = Position { line: position.line + 1, column: 1 },
-                _ => position.column += 1,
-            }
-        }
-    }
-    let root = parser.current;
-    if !parser.parents.is_empty() {
-        return Err((root.position, "this element is never closed".to_owned()));
-    }
-    let (mut repeated, mut count) = (BTreeSet::new(), 0);
-    root.find_repeated(&mut repeated);
-    Ok((root.node(&repeated, &mut count), count))
-}
-
-struct Parser {
+pub(super) struct Elements {
     current: Element,
     parents: Vec<Element>,
     count: usize,
     nodes_max: usize,
 }
 
-impl Parser {
-    fn event(
+impl Elements {
+    pub(super) fn new(nodes_max: usize) -> Elements {
+        let current = Element::new("", Position::START, "");
+        Elements { current, parents: Vec::new(), count: 0, nodes_max }
+    }
+
+    pub(super) fn root(&self, count: &mut usize) -> Node {
+        let mut repeated = BTreeSet::new();
+        self.current.find_repeated(&mut repeated);
+        self.current.node(&repeated, count)
+    }
+
+    pub(super) fn event(
         &mut self,
         event: Event<'_>,
         position: Position,
@@ -129,7 +111,7 @@ impl Element {
     fn node(&self, repeated: &BTreeSet<(&str, &str)>, count: &mut usize) -> Node {
         let text = self.text.trim();
         if self.children.is_empty() {
-            return self.new_node(yaml::plain_scalar(text), count);
+            return self.new_node(plain_scalar(text), count);
         }
         let (mut entries, mut lists) = (Vec::new(), BTreeMap::new());
         for child in &self.children {
@@ -147,7 +129,7 @@ impl Element {
             }
         }
         if !text.is_empty() {
-            entries.push((TEXT_KEY.to_owned(), self.new_node(yaml::plain_scalar(text), count)));
+            entries.push((TEXT_KEY.to_owned(), self.new_node(plain_scalar(text), count)));
         }
         self.new_node(Value::Map(entries), count)
     }
@@ -155,37 +137,5 @@ impl Element {
     fn new_node(&self, value: Value, count: &mut usize) -> Node {
         *count += 1;
         Node { id: *count - 1, position: self.position, value }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn elements_become_maps_and_errors_have_positions() {
-        for (text, expected) in [
-            (
-                "<a x='1'><b>R&amp;&#68;</b><![CDATA[<]]></a>",
-                r##"{"a":{"#text":"<","b":"R&D","x":1}}"##,
-            ),
-            (
-                "<a><m><d/><d/></m><m><d>1</d></m></a>",
-                r#"{"a":{"m":[{"d":[null,null]},{"d":[1]}]}}"#,
-            ),
-            ("<a>\n <b>", "2:2: this element is never closed"),
-            (
-                "<!DOCTYPE a [<!ENTITY e 'x'>]>\n<a>&e;</a>",
-                "2:4: only predefined entities are supported",
-            ),
-            (&"<a>".repeat(33), "1:97: nested deeper than 32"),
-            (&"<a/>".repeat(41), "1:161: more than 40 values"),
-        ] {
-            let actual = read(text, 40).map_or_else(
-                |(at, reason)| format!("{}:{}: {reason}", at.line, at.column),
-                |(node, _)| node.canonical(),
-            );
-            assert_eq!(actual, expected);
-        }
     }
 }
