@@ -122,6 +122,23 @@ pub fn is_hidden(c: char) -> bool {
             | '\u{2060}'..='\u{2069}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}')
 }
 
+/// Quotes text as `{:?}` does, but keeps the combining marks of scripts such as Devanagari and Thai.
+#[must_use]
+pub fn quote(text: &str) -> String {
+    let mut out = String::from('"');
+    for c in text.chars() {
+        // Invisible marks stay escaped, as do accents that look like part of a precomposed letter.
+        let is_deceptive = matches!(c, '\u{300}'..='\u{36f}' | '\u{17b4}' | '\u{17b5}' | '\u{180b}'..='\u{180f}' | '\u{3099}' | '\u{309a}' | '\u{fe00}'..='\u{fe0f}' | '\u{e0000}'..);
+        // A string's `escape_debug` keeps printable marks after its first character.
+        let is_mark = || c.escape_debug().len() > 1 && format!("a{c}").escape_debug().count() == 2;
+        match c == '\'' || (!is_deceptive && is_mark()) {
+            true => out.push(c),
+            false => out.extend(c.escape_debug()),
+        }
+    }
+    out + "\""
+}
+
 /// The source of a parameter's value, ordered from least to most specific.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Origin {

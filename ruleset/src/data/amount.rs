@@ -75,6 +75,14 @@ pub(crate) fn parse(text: &str, mark: Mark) -> Option<Amount> {
     grouped.then_some(Amount { exact, is_percent })
 }
 
+/// Parses a formula's residue such as `5.55111512312578E-17`, which has too many decimals for [`Exact`], as a
+/// number that rounds the same way to six decimals or fewer.
+pub(super) fn parse_tiny(text: &str) -> Option<Amount> {
+    let value = text.parse::<f64>().ok().filter(|value| value.abs() < 1e-7)?;
+    let exact = Exact::of(if value.is_sign_negative() { -1 } else { 1 }, 7);
+    Some(Amount { exact, is_percent: false })
+}
+
 /// The decimal mark that a number's text implies.
 pub(crate) enum MarkHint {
     Unknown,

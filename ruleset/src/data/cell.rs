@@ -2,16 +2,22 @@
 
 use super::amount::{self, Mark, MarkHint};
 use super::grid::{CellKind, Grid, GridCell, Layout, quoted};
-use super::list;
+use super::spec::{ColumnOptions, Rounding, TextFormat};
 use super::suggestion::{did_you_mean, normalize, short_list};
+use super::{instant, json, list};
 use crate::content::{CellType, Datum, Kind};
 use crate::ir::EnumDef;
+use crate::schedule::Zone;
 use crate::scope::is_hidden;
 use crate::value::{self, Value};
 
 /// The values that spreadsheets show for a failed formula.
 pub(crate) const SPREADSHEET_ERRORS: [&str; 7] =
     ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!"];
+/// Errors of Google Sheets, and of newer or translated versions of Excel. As text they are only warnings.
+const OTHER_ERRORS: &str = "#ERROR! #SPILL! #CALC! #FIELD! #BLOCKED! #CONNECT! #BUSY! #UNKNOWN! #PYTHON! \
+    #EXTERNAL! #TIMEOUT! #GETTING_DATA #NV #WERT! #BEZUG! #ZAHL! #VALEUR! #NOM? #NOMBRE! #N/D #VALOR! \
+    #¡VALOR! #¡REF! #¡DIV/0! #¿NOMBRE? #Н/Д #ЗНАЧ! #ССЫЛКА! #ДЕЛ/0! #ИМЯ?";
 /// Significant digits that a spreadsheet keeps of a number.
 const SPREADSHEET_DIGITS_MAX: usize = 15;
 /// From this power of ten, Excel exports only the first six digits of a number.
@@ -44,6 +50,9 @@ pub(crate) struct CellParser<'a> {
     ty: &'a CellType,
     /// The column's decimal mark, if it is known.
     mark: Option<Mark>,
+    round: Option<Rounding>,
+    zone: Option<Zone>,
+    format: Option<TextFormat>,
 }
 
 impl<'a> CellParser<'a> {
@@ -54,7 +63,7 @@ impl<'a> CellParser<'a> {
         cells: impl Iterator<Item = GridCell<'a>>,
     ) -> CellParser<'a> {
         let (mut has_point, mut has_comma) = (false, false);
-        if ty.kind == Kind::Decimal && !ty.is_list {
+        if matches!(ty.kind, Kind::Int | Kind::Decimal) && !ty.is_list {
             for cell in cells.filter(|cell| cell.kind == CellKind::Text) {
                 match amount::detect_mark(cell.text) {
                     MarkHint::Mark(Mark::Point) => has_point = true,
@@ -69,7 +78,39 @@ impl<'a> CellParser<'a> {
             (true, true) => None,
             (_, false) => (has_point || prefers_point).then_some(Mark::Point),
         };
-        CellParser { grid, ty, mark }
+        CellParser { grid, ty, mark, round: None, zone: None, format: None }
+    }
+
+    /// Applies `round`, `time_zone` and `format`.
+    pub(crate) fn with_options(self, options: &ColumnOptions) -> CellParser<'a> {
+        let zone = options.time_zone.as_deref().and_then(Zone::named);
+        CellParser { round: options.round, zone, format: options.format, ..self }
+    }
+
+    /// Returns a warning for a cell that parses, but is probably damaged or misread.
+    pub(crate) fn warning(&self, cell: GridCell<'_>) -> Option<Mismatch> {
+        let (text, is_list) = (cell.text, self.ty.is_list);
+        if !self.grid.is_sheet() || self.format == Some(TextFormat::Raw) {
+            return None;
+        }
+        if is_list && self.grid.is_grouped(cell) {
+            let predicate = "is one number, but the workbook shows it with separators, like a list";
+            let help = "format the cell as text, and enter its items with `, ` between them";
+            return Some(Mismatch::new(text, predicate).help(help));
+        }
+        let (predicate, help) = if !matches!(self.ty.kind, Kind::Text | Kind::Symbol) {
+            return None;
+        } else if is_other_error(text) {
+            ("looks like a spreadsheet error", "fix its formula")
+        } else if is_shortened(text) {
+            ("may have lost digits in a spreadsheet's export", AS_TEXT_HELP)
+        } else if is_list && text.starts_with('(') && text.ends_with(')') {
+            ("is in parentheses, which become part of its items", "use square brackets")
+        } else {
+            return None;
+        };
+        let help = format!("{help}, or declare `format = \"raw\"` if the text is intended");
+        Some(Mismatch::new(text, predicate).help(help))
     }
 
     pub(crate) fn parse(&self, cell: GridCell<'_>) -> Result<Datum, Mismatch> {
@@ -85,7 +126,8 @@ impl<'a> CellParser<'a> {
                 return Err(Mismatch::new(cell.text, "is not a list").help("put it in brackets"));
             }
             CellKind::Text => {
-                let (items, has_commas) = list::split(cell.text, &self.ty.kind)?;
+                let kind = if self.round.is_some() { &Kind::Decimal } else { &self.ty.kind };
+                let (items, has_commas) = list::split(cell.text, kind)?;
                 let parser =
                     CellParser { mark: self.mark.or(has_commas.then_some(Mark::Point)), ..*self };
                 items.into_iter().map(|item| parser.parse_scalar(CellKind::Text, item)).collect()
@@ -101,15 +143,18 @@ impl<'a> CellParser<'a> {
             Err(Mismatch { message: message.to_owned(), help: Some(help.to_owned()) })
         };
         let digits = || text.trim_start_matches(['-', '0', '.']).matches(char::is_numeric).count();
+        let may_be_error = self.grid.is_sheet() && self.format != Some(TextFormat::Raw);
         let is_error =
-            kind == CellKind::Error || (self.grid.is_sheet() && SPREADSHEET_ERRORS.contains(&text));
+            kind == CellKind::Error || (may_be_error && SPREADSHEET_ERRORS.contains(&text));
         match (kind, self.grid.guessed_encoding()) {
             _ if is_error => {
                 Err(Mismatch::new(text, "is a spreadsheet error").help("fix its formula"))
             }
-            (CellKind::Date, _) => {
+            (CellKind::Date, _) if self.zone.is_none() && self.format.is_none() => {
                 let example = match self.ty.kind {
-                    Kind::Instant => ", with a time zone: 2026-12-24T18:00:00Z",
+                    Kind::Instant => {
+                        " as 2026-12-24T18:00:00Z, or declare the column's `time_zone`"
+                    }
                     Kind::Duration => ", with units: 1h30m",
                     _ => "; spreadsheets turn `1-2` or `MAR1` into a date",
                 };
@@ -136,7 +181,9 @@ impl<'a> CellParser<'a> {
     }
 
     fn parse_scalar(&self, kind: CellKind, text: &str) -> Result<Datum, Mismatch> {
+        let is_json = self.format == Some(TextFormat::Json) && !self.ty.is_list;
         let message = match kind {
+            CellKind::List | CellKind::Map if is_json => None,
             CellKind::List => Some("the value is a list, but the column is not"),
             CellKind::Map => Some("the value is a map; declare a column for each of its fields"),
             CellKind::Nested => Some("an item is null, a list or a map"),
@@ -152,7 +199,8 @@ impl<'a> CellParser<'a> {
                 Mismatch::new(text, "is not a duration")
                     .help("write whole numbers with units, such as 90s, 1h30m or 250ms")
             })?,
-            Kind::Instant => instant(text)?,
+            Kind::Instant => instant::parse(text, self.zone)
+                .map_err(|(predicate, help)| Mismatch::new(text, predicate).help(help))?,
             Kind::Enum(of) => variant(of, text)?,
             _ => return self.text(kind, text),
         };
@@ -167,11 +215,20 @@ impl<'a> CellParser<'a> {
 
     fn text(&self, kind: CellKind, text: &str) -> Result<Datum, Mismatch> {
         let is_whole = kind == CellKind::Number && !text.contains('.');
-        if kind != CellKind::Text && !(is_whole && self.grid.is_sheet()) {
+        if self.format.is_none() && kind != CellKind::Text && !(is_whole && self.grid.is_sheet()) {
             let ty = if kind == CellKind::Bool { "boolean" } else { "number" };
             let help = if self.grid.is_sheet() { AS_TEXT_HELP } else { "put it in quotes" };
+            let help = format!("{help}, or declare the column with `format = \"raw\"`");
             return Err(Mismatch::new(text, format!("is a {ty}, not text")).help(help));
         }
+        let converted = match (self.format, kind) {
+            (Some(TextFormat::Json), CellKind::Text | CellKind::Date) => json::string(text),
+            (Some(TextFormat::Json), CellKind::Number) => {
+                json::number(text).ok_or_else(|| octal_error(text))?
+            }
+            _ => text.to_owned(),
+        };
+        let text = converted.as_str();
         if text.contains('\0') {
             return Err(Mismatch::new(text, "contains a NUL character").help("remove it"));
         }
@@ -182,22 +239,22 @@ impl<'a> CellParser<'a> {
         if self.ty.kind == Kind::Symbol {
             check_identifier(text)?;
         }
-        Ok(Datum::Text(text.to_owned()))
+        Ok(Datum::Text(converted))
     }
 
     fn number(&self, kind: CellKind, text: &str) -> Result<i64, Mismatch> {
         let is_int = self.ty.kind == Kind::Int;
         let unsigned = text.trim_start_matches(['-', '+']).as_bytes();
         if kind == CellKind::Number && matches!(unsigned, [b'0', b'0'..=b'9', ..]) {
-            return Err(Mismatch::new(text, "is octal in YAML 1.1 and decimal in YAML 1.2")
-                .help("remove the leading zeros"));
+            return Err(octal_error(text));
         }
         if is_int && let Ok(number) = text.parse() {
             return Ok(number);
         }
         let mark = if kind == CellKind::Number { Mark::Point } else { self.mark_of(text)? };
         let predicate = if is_int { "is not a whole number" } else { "is not a number" };
-        let amount = amount::parse(text, mark).filter(|amount| !(is_int && amount.is_percent));
+        let amount = amount::parse(text, mark).or_else(|| self.round.and(amount::parse_tiny(text)));
+        let amount = amount.filter(|amount| !(is_int && amount.is_percent));
         let amount = amount.ok_or_else(|| Mismatch::new(text, predicate))?;
         let exponent = text.split_once(['e', 'E']).and_then(|(_, power)| power.parse::<u32>().ok());
         if kind == CellKind::Text && exponent.is_some_and(|power| power >= SHORTENED_EXPONENT_MIN) {
@@ -207,11 +264,13 @@ impl<'a> CellParser<'a> {
         let exact =
             if amount.is_percent { amount.exact.percent_to_fraction() } else { amount.exact };
         let scale = if is_int { 0 } else { 6 };
+        let exact = self.round.map_or(exact, |mode| exact.round(scale, mode));
         if exact.scale() > scale {
             return Err(match is_int {
-                true => Mismatch::new(text, predicate).help("round it, or use `type = decimal`"),
+                true => Mismatch::new(text, predicate)
+                    .help("use `type = decimal`, or declare `round = \"nearest\"`"),
                 false => Mismatch::new(text, format!("has {} decimals, limit 6", exact.scale()))
-                    .help("round it in the source, for example with ROUND(…, 6)"),
+                    .help("round it in the source, or declare `round = \"nearest\"`"),
             });
         }
         let raw = exact.units(scale).and_then(|units| i64::try_from(units).ok());
@@ -221,12 +280,11 @@ impl<'a> CellParser<'a> {
     /// The decimal mark of a number that is written as text.
     fn mark_of(&self, text: &str) -> Result<Mark, Mismatch> {
         let own = if text.contains(',') { Mark::Comma } else { Mark::Point };
+        let has_decimals = self.ty.kind == Kind::Decimal || self.round.is_some();
         match amount::detect_mark(text) {
             MarkHint::Unknown => Ok(Mark::Point),
             MarkHint::Mark(mark) => Ok(mark),
-            MarkHint::Ambiguous if self.ty.kind == Kind::Decimal && self.mark == Some(own) => {
-                Ok(own)
-            }
+            MarkHint::Ambiguous if has_decimals && self.mark == Some(own) => Ok(own),
             MarkHint::Ambiguous if amount::parse(text, own).is_none() => Ok(own),
             MarkHint::Ambiguous => {
                 let whole = text.replace([',', '.'], "");
@@ -271,13 +329,26 @@ fn boolean(text: &str) -> Result<i64, Mismatch> {
     }
 }
 
-fn instant(text: &str) -> Result<i64, Mismatch> {
-    match chrono::DateTime::parse_from_rfc3339(text) {
-        Ok(at) if at.timestamp_subsec_nanos() % 1_000_000 == 0 => Ok(at.timestamp_millis()),
-        Ok(_) => Err(Mismatch::new(text, "is more precise than a millisecond")),
-        Err(_) => Err(Mismatch::new(text, "is not an instant")
-            .help("write the date, the time and its offset, such as 2026-12-24T18:00:00Z")),
-    }
+/// Whether the text is one of [`OTHER_ERRORS`], or an error code of LibreOffice such as `Err:502`.
+fn is_other_error(text: &str) -> bool {
+    (text.starts_with('#') && OTHER_ERRORS.split(' ').any(|error| error == text))
+        || text.strip_prefix("Err:").is_some_and(|code| matches!(code.parse::<u16>(), Ok(500..600)))
+}
+
+/// Whether the text is a long number as spreadsheets export it: `7.65612E+16`.
+fn is_shortened(text: &str) -> bool {
+    let unsigned = text.trim_start_matches('-');
+    matches!(unsigned.as_bytes(), [b'1'..=b'9', b'.' | b',' | b'E' | b'e', ..])
+        && unsigned.split_once(['E', 'e']).is_some_and(|(digits, power)| {
+            digits.bytes().skip(2).all(|byte| byte.is_ascii_digit())
+                && power.starts_with('+')
+                && power.parse::<u32>().is_ok_and(|power| power >= SHORTENED_EXPONENT_MIN)
+        })
+}
+
+fn octal_error(text: &str) -> Mismatch {
+    Mismatch::new(text, "is octal in YAML 1.1 and decimal in YAML 1.2")
+        .help("remove the leading zeros")
 }
 
 fn variant(of: &EnumDef, text: &str) -> Result<i64, Mismatch> {

@@ -88,6 +88,8 @@ pub struct Grid {
     pub(crate) fields: Vec<String>,
     pub(super) warnings: Vec<Problem>,
     text: String,
+    /// The row numbers and columns of cells with thousands separators, in order.
+    pub(super) grouped: Vec<(u32, u32)>,
     entries: Vec<Entry>,
     rows: Vec<RowEntry>,
 }
@@ -144,6 +146,7 @@ impl Grid {
             fields: Vec::new(),
             warnings: Vec::new(),
             text: String::new(),
+            grouped: Vec::new(),
             entries: Vec::new(),
             rows: Vec::new(),
         }

@@ -6,9 +6,14 @@
 
 pub(crate) mod amount;
 pub(crate) mod cell;
+#[cfg(test)]
+mod cell_tests;
 pub(crate) mod grid;
+mod grouped;
 mod headings;
 mod inputs;
+mod instant;
+pub(crate) mod json;
 mod list;
 pub(crate) mod number;
 mod omitted;

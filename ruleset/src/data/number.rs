@@ -1,5 +1,7 @@
 //! Exact decimal numbers, stored as an integer and a scale.
 
+use super::spec::Rounding;
+
 /// Maximum number of significant digits. More cause [`NumberError::TooLong`].
 const DIGIT_COUNT_MAX: usize = 30;
 const EXPONENT_MAX: i64 = 10_000;
@@ -108,6 +110,18 @@ impl Exact {
             Some(more) => self.digits.checked_mul(10_i128.checked_pow(more)?),
             None => Some(self.digits / 10_i128.pow(self.scale - scale)),
         }
+    }
+
+    /// Rounds to at most `scale` decimals.
+    pub(super) fn round(self, scale: u32, mode: Rounding) -> Exact {
+        let Some(fewer) = self.scale.checked_sub(scale) else { return self };
+        let one = 10_i128.pow(fewer);
+        let bias = match mode {
+            Rounding::Nearest => one / 2,
+            Rounding::Down => 0,
+            Rounding::Up => one - 1,
+        };
+        Exact::of((self.digits + self.digits.signum() * bias) / one, scale)
     }
 
     /// Converts to units of `10^-scale`, rounding to nearest.

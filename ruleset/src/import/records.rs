@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::document::{self, Node, Value};
 use super::report::Position;
-use crate::data::cell::json_string;
 use crate::data::grid::{FIRST_FIELD, FLAT_VALUE, MAP_KEY, WARNINGS_MAX, quoted};
+use crate::data::json::string as json_string;
 use crate::data::{CellKind, Grid, Layout, Problem, TableSource};
 
 /// Maximum length of a field name, including the names of its enclosing maps.

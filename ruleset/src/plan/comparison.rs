@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::compiled::Budget;
 use super::content::{ContentChange, Extent, Totals};
 use super::data_table::Tables;
-use super::file::{self, Unified};
-use super::line_diff::Edit;
+use super::file::{self, Diff, Unified};
 use super::lookups::Lookups;
 use super::{Action, AnyKind, Machine, Plan, Version, params};
 use crate::breaking;
@@ -33,7 +32,7 @@ struct Entry {
     totals: Totals,
     breaks: Vec<String>,
     detail_count: usize,
-    edits: Vec<Edit>,
+    diff: Diff,
 }
 
 impl<'a> Comparison<'a> {
@@ -107,12 +106,12 @@ impl<'a> Comparison<'a> {
     pub fn content(&self, extent: Extent) -> impl ExactSizeIterator<Item = ContentChange<'_>> {
         let (prev, curr) = (self.old.content(), self.new.content());
         self.entries.iter().map(move |entry| {
-            let (name, edits) = (entry.name.as_str(), entry.edits.as_slice());
+            let name = entry.name.as_str();
             let (mut tables, mut unified) = (Tables::default(), Unified::default());
             if entry.kind == AnyKind::DataTable {
                 tables = Tables { old: prev.table(name), new: curr.table(name) };
-            } else if let Some((old, new)) = file::texts(bytes(prev, name), bytes(curr, name)) {
-                unified = Unified { old, new, edits };
+            } else {
+                unified = entry.diff.unified([bytes(prev, name), bytes(curr, name)]);
             }
             let Entry { kind, action, totals, detail_count, ref breaks, .. } = *entry;
             let is_template = [prev, curr].map(|side| {
@@ -129,6 +128,7 @@ impl<'a> Comparison<'a> {
                 detail_count,
                 unified,
                 is_template,
+                encodings: entry.diff.encodings,
             }
         })
     }
@@ -166,7 +166,15 @@ impl Entry {
             _ => Action::Changed,
         };
         let name = name.to_owned();
-        Entry { kind, name, action, totals, breaks: Vec::new(), detail_count: 0, edits: Vec::new() }
+        Entry {
+            kind,
+            name,
+            action,
+            totals,
+            breaks: Vec::new(),
+            detail_count: 0,
+            diff: Diff::default(),
+        }
     }
 }
 
@@ -186,9 +194,9 @@ fn files(prev: Content<'_>, curr: Content<'_>) -> Vec<Entry> {
     let paths: BTreeSet<&str> = prev.files().chain(curr.files()).map(|file| file.path).collect();
     let entries = paths.into_iter().filter_map(|path| {
         let (old, new) = (bytes(prev, path), bytes(curr, path));
-        let (totals, edits) =
+        let (totals, diff) =
             (prev.file(path) != curr.file(path)).then(|| file::compare(old, new))?;
-        Some(Entry { edits, ..Entry::new(AnyKind::File, path, (old, new), totals) })
+        Some(Entry { diff, ..Entry::new(AnyKind::File, path, (old, new), totals) })
     });
     entries.collect()
 }

@@ -81,7 +81,7 @@ pub enum Totals {
         /// Cells that existing rows have in new columns.
         cells_added: usize,
     },
-    /// A file that is UTF-8 without NUL characters in both versions.
+    /// A file that is UTF-8, UTF-16 or 8-bit text in both versions.
     #[non_exhaustive]
     TextFile {
         /// The old size; `None` for an added file.
@@ -165,11 +165,12 @@ pub struct ContentChange<'a> {
     pub(super) unified: Unified<'a>,
     /// For the old and the new version; `None` where there is no such file.
     pub(super) is_template: [Option<bool>; 2],
+    pub(super) encodings: Option<[&'static str; 2]>,
 }
 
 impl<'a> ContentChange<'a> {
     /// A table's changed key, columns, rows and cells, produced on demand. A removed table has none.
-    /// A file has one detail if it becomes a template or stops being one.
+    /// A file has one detail if it becomes a template or stops being one, and one if its encoding changes.
     pub fn details(self) -> impl Iterator<Item = Detail> + use<'a> {
         let shown = self.detail_count.min(self.extent.limit(DETAILS_MAX));
         let marking = match self.is_template {
@@ -181,6 +182,7 @@ impl<'a> ContentChange<'a> {
             .details()
             .take(shown)
             .chain(marking)
+            .chain(self.encodings.map(|[old, new]| Detail::changed("encoding", old, new)))
             .map(move |detail| self.extent.detail(&detail))
     }
 

@@ -132,7 +132,7 @@ impl<'a> Tables<'a> {
         let key = |table: Table<'_>| table.key_column().name.clone();
         compare("key".to_owned(), self.old.map(key), self.new.map(key));
         let (before, after) = (columns(self.old), columns(self.new));
-        let doc = |doc: &str| Some(format!("{doc:?}"));
+        let doc = |doc: &str| Some(crate::scope::quote(doc));
         for (name, prev, curr) in join_by_name(before, after, |column| &column.name) {
             compare(format!("column {name}"), prev.map(column_text), curr.map(column_text));
             if let (Some(prev), Some(curr)) = (prev, curr) {

@@ -1,36 +1,51 @@
 //! The comparison of one plain file, and its unified diff.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use super::content::{Extent, Totals};
+use super::encoding::decode;
 use super::line_diff::{self, Edit, line_count, lines};
 
 /// Unchanged lines before and after each edit.
 const CONTEXT: usize = 3;
 const NO_NEWLINE: &str = "\\ No newline at end of file";
 
-/// The totals and the edits of a file. Removed and binary files have no edits.
-pub(super) fn compare(old: Option<&[u8]>, new: Option<&[u8]>) -> (Totals, Vec<Edit>) {
+/// The edits of a text file. Removed and binary files have none.
+#[derive(Default)]
+pub(super) struct Diff {
+    edits: Vec<Edit>,
+    /// The old and the new text, where it is not the file's own bytes.
+    decoded: [Option<String>; 2],
+    /// The old and the new encoding, if they differ.
+    pub(super) encodings: Option<[&'static str; 2]>,
+}
+
+impl Diff {
+    /// The diff of the versions that were passed to [`compare`].
+    pub(super) fn unified<'a>(&'a self, versions: [Option<&'a [u8]>; 2]) -> Unified<'a> {
+        let [old, new] = [0, 1].map(|side: usize| {
+            let own = || std::str::from_utf8(versions[side]?).ok();
+            self.decoded[side].as_deref().or_else(own).unwrap_or_default()
+        });
+        Unified { old, new, edits: &self.edits }
+    }
+}
+
+/// Compares two versions of a file. A missing one counts as empty.
+pub(super) fn compare(old: Option<&[u8]>, new: Option<&[u8]>) -> (Totals, Diff) {
     let (old_bytes, new_bytes) = (old.map(<[u8]>::len), new.map(<[u8]>::len));
-    let Some((prev, curr)) = texts(old, new) else {
-        return (Totals::BinaryFile { old_bytes, new_bytes }, Vec::new());
+    let texts = [old, new].map(|bytes| decode(bytes.unwrap_or_default()));
+    let [Some((prev, from)), Some((curr, to))] = texts else {
+        return (Totals::BinaryFile { old_bytes, new_bytes }, Diff::default());
     };
-    let edits = line_diff::edits(prev, curr);
+    let edits = line_diff::edits(&prev, &curr);
     let lines_added = edits.iter().map(|edit| line_count(&curr[edit.new.clone()])).sum();
     let lines_removed = edits.iter().map(|edit| line_count(&prev[edit.old.clone()])).sum();
     let totals = Totals::TextFile { old_bytes, new_bytes, lines_added, lines_removed };
-    (totals, if new.is_some() { edits } else { Vec::new() })
-}
-
-/// Both versions as text, with a missing one empty; `None` if either is not UTF-8 or contains a NUL.
-pub(super) fn texts<'a>(
-    old: Option<&'a [u8]>,
-    new: Option<&'a [u8]>,
-) -> Option<(&'a str, &'a str)> {
-    let text = |bytes: Option<&'a [u8]>| {
-        std::str::from_utf8(bytes.unwrap_or_default()).ok().filter(|text| !text.contains('\0'))
-    };
-    Some((text(old)?, text(new)?))
+    let decoded = [prev, curr].map(|text| matches!(text, Cow::Owned(_)).then(|| text.into_owned()));
+    let encodings = (old.is_some() && from != to).then_some([from, to]);
+    (totals, if new.is_some() { Diff { edits, decoded, encodings } } else { Diff::default() })
 }
 
 /// A unified diff without its two header lines, produced on demand.

@@ -15,6 +15,7 @@ mod comparison;
 mod compiled;
 mod content;
 mod data_table;
+mod encoding;
 mod estimate;
 mod file;
 mod guided;

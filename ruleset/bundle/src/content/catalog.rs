@@ -337,5 +337,5 @@ pub fn check_path(path: &str) -> Result<(), ContentError> {
         return Ok(());
     };
     let excerpt: String = path.chars().take(200).collect();
-    invalid(format!("the path {excerpt:?} {reason}"))
+    invalid(format!("the path {} {reason}", crate::scope::quote(&excerpt)))
 }

@@ -100,7 +100,7 @@ impl<'a> Cell<'a> {
 impl fmt::Display for Cell<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self, self.to_value()) {
-            (Cell::Text(text), _) => write!(f, "{text:?}"),
+            (Cell::Text(text), _) => f.write_str(&crate::scope::quote(text)),
             (_, Some(value)) => value.fmt(f),
             (Cell::List(list), _) => {
                 let items: Vec<String> = list.map(|item| item.to_string()).collect();

@@ -22,6 +22,8 @@ struct Run {
     count: usize,
     kind: CellKind,
     text: String,
+    /// Whether a number is shown with commas between its thousands.
+    is_grouped: bool,
 }
 
 struct Parser<'a, R> {
@@ -102,8 +104,12 @@ impl<R: Read> Parser<'_, R> {
                     let runs = self.row()?;
                     for number in (first..end).take_while(|_| !runs.is_empty()) {
                         grid.start_row(number, number);
-                        for Run { column, count, kind, text } in &runs {
+                        for Run { column, count, kind, text, is_grouped } in &runs {
                             (0..*count).try_for_each(|at| grid.push(column + at, *kind, text))?;
+                            if *is_grouped {
+                                (0..*count)
+                                    .for_each(|at| grid.mark_grouped(number, (column + at) as u32));
+                            }
                         }
                     }
                     first = end;
@@ -174,6 +180,8 @@ impl<R: Read> Parser<'_, R> {
             }
         }
         let displayed = self.paragraphs(bytes_left)?;
+        let is_grouped = displayed.contains(',')
+            && matches!(&value, Some((CellKind::Number, text)) if displayed.trim().replace(',', "") == *text);
         let (kind, text) = match value {
             _ if is_error && displayed.trim().is_empty() => (CellKind::Error, "#VALUE!".to_owned()),
             _ if is_error => (CellKind::Error, displayed),
@@ -184,7 +192,7 @@ impl<R: Read> Parser<'_, R> {
             }
             None => (CellKind::Text, displayed),
         };
-        Ok(Run { column, count: count as usize, kind, text: text.trim().to_owned() })
+        Ok(Run { column, count: count as usize, kind, text: text.trim().to_owned(), is_grouped })
     }
 
     /// The text up to the end of the cell, with a line break after each paragraph, without comments and shapes.

@@ -4,7 +4,8 @@ use std::fmt::Display;
 use std::io::{Cursor, Read as _};
 
 use cairn_ruleset::data::{CellKind, Grid, Layout, Problem};
-use calamine::{Data, Reader, SheetType, SheetVisible, Xls, XlsOptions, Xlsb, Xlsx};
+use cairn_ruleset::scope::quote;
+use calamine::{Data, ExcelDateTime, Reader, SheetType, SheetVisible, Xls, XlsOptions, Xlsb, Xlsx};
 use zip::ZipArchive;
 
 use super::ods;
@@ -61,7 +62,8 @@ pub fn workbook_and_skipped(
     }
     match title {
         Some(title) if sheets.grids.is_empty() => {
-            Err(Problem::error(file, format!("the workbook has no sheet {title:?}")).help(format!(
+            let message = format!("the workbook has no sheet {}", quote(title));
+            Err(Problem::error(file, message).help(format!(
                 "its sheets are {}",
                 format_titles(sheets.skipped.iter().map(String::as_str))
             )))
@@ -139,8 +141,7 @@ impl Filler {
             Data::Float(value) => (CellKind::Number, format_number(value)),
             Data::Bool(value) => (CellKind::Bool, value.to_string()),
             Data::DateTime(date) if date.is_datetime() && (1.0..3e6).contains(&date.as_f64()) => {
-                let (year, month, day, ..) = date.to_ymd_hms_milli();
-                (CellKind::Date, format!("{year}-{month:02}-{day:02}"))
+                (CellKind::Date, format_date(date))
             }
             Data::DateTime(time) => (CellKind::Date, format!("{time} days")),
             Data::DateTimeIso(text) | Data::DurationIso(text) => (CellKind::Date, text),
@@ -161,6 +162,20 @@ fn xlsx(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
         let mut cells = book.worksheet_cells_reader(title).map_err(damaged)?;
         while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(damaged)? {
             filler.push(cell.pos, cell.value.into(), cell.formula.is_some())?;
+        }
+        // calamine returns either formulas or styles, so the styles take a second pass.
+        let formats = cells.styles().iter().map(|style| style.number_format.as_ref());
+        let is_grouped: Vec<bool> = formats
+            .map(|format| format.is_some_and(|one| one.format_code.contains("#,#")))
+            .collect();
+        drop(cells);
+        if is_grouped.contains(&true) {
+            let mut cells = book.worksheet_cells_reader(title).map_err(damaged)?;
+            while let Ok(Some((row, column, style))) = cells.next_style_id() {
+                if is_grouped.get(style) == Some(&true) {
+                    filler.grid.mark_grouped(row.saturating_add(1), column);
+                }
+            }
         }
         Ok(())
     })
@@ -192,6 +207,13 @@ fn xls(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
             filler.push((top + row as u32, left + column as u32), value.clone(), false)
         })
     })
+}
+
+/// A date in ISO 8601, with its time unless that is midnight.
+fn format_date(date: ExcelDateTime) -> String {
+    let (year, month, day, hour, minute, second, ms) = date.to_ymd_hms_milli();
+    let text = format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}");
+    text.trim_end_matches(".000").trim_end_matches("T00:00:00").to_owned()
 }
 
 /// A number as a spreadsheet shows it. Calculations leave noise after the 15th digit: 0.1 + 0.2 shows as 0.3.
@@ -233,5 +255,22 @@ pub(super) fn unreadable(file: &str, reason: impl Display) -> Problem {
 
 /// The first few titles, separated by commas.
 pub(super) fn format_titles<'a>(titles: impl Iterator<Item = &'a str>) -> String {
-    titles.take(20).map(|title| format!("{title:?}")).collect::<Vec<_>>().join(", ")
+    titles.take(20).map(quote).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dates_keep_their_time_in_both_date_systems() {
+        for (serial, is_1904, expected) in [
+            (46_082.75, false, "2026-03-01T18:00:00"),
+            (44_620.333_333_333_3, true, "2026-03-01T08:00:00"),
+            (46_081.999_999_999_9, false, "2026-03-01"),
+        ] {
+            let date = ExcelDateTime::new(serial, calamine::ExcelDateTimeType::DateTime, is_1904);
+            assert_eq!(format_date(date), expected);
+        }
+    }
 }

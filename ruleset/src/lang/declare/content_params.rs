@@ -99,7 +99,7 @@ pub(super) fn value(
 pub(crate) fn display_value(scope: &Scope, ty: Option<ValueType>, value: &Datum) -> String {
     shorten(&match (value, ty.map(|ty| ty.item)) {
         (Datum::Raw(raw), Some(Item::Raw(ty, _))) => scope.value_text(ty, (*raw).into()),
-        (Datum::Text(text), _) => format!("{text:?}"),
+        (Datum::Text(text), _) => crate::scope::quote(text),
         (Datum::List(items), _) => {
             let items: Vec<String> =
                 items.iter().map(|item| display_value(scope, ty, item)).collect();

@@ -195,6 +195,22 @@ fn text_files_have_a_unified_diff_and_others_a_size() {
 }
 
 #[test]
+fn files_in_other_encodings_have_a_diff() {
+    let folder = |bytes: &[u8]| Folder::new().with("config/n", bytes);
+    for (old, new, encoding) in [
+        (&b"\xe91\n"[..], &b"\xe92\n"[..], "Latin-1 (assumed)"),
+        (b"\xff\xfe\xe9\x001\0\n\0", b"\xff\xfe\xe9\x002\0\n\0", "UTF-16LE"),
+        (b"\0\xe9\x001\0\n", b"\0\xe9\x002\0\n", "UTF-16BE without BOM"),
+    ] {
+        let title = "Changed config/n: 1 line added, 1 line removed";
+        check(&folder(old), &folder(new), &[title, "@@ -1,1 +1,1 @@", "-é1", "+é2"]);
+        let detail = format!("encoding: {encoding} → UTF-8");
+        let expected = ["Changed config/n: no lines changed", &detail];
+        check(&folder(old), &folder("é1\n".as_bytes()), &expected);
+    }
+}
+
+#[test]
 fn brief_view_keeps_exact_totals_and_the_differing_part_of_long_lines() {
     let folder = |damage: u32| {
         let rows: String = (0..1_000).map(|n| format!("w{n},W,{damage},rare\n")).collect();
