@@ -49,6 +49,7 @@ struct List<'a> {
 #[derive(Serialize)]
 struct Declaration<'a> {
     key: &'a str,
+    key_columns: Vec<&'a str>,
     row_count: usize,
     columns: Vec<Column<'a>>,
     #[serde(skip_serializing_if = "str::is_empty")]
@@ -102,11 +103,17 @@ impl<'a> Declaration<'a> {
     fn of(table: Table<'a>) -> Declaration<'a> {
         Declaration {
             key: &table.key_column().name,
+            key_columns: key_names(table),
             row_count: table.rows().len(),
             columns: table.def().columns.iter().map(Column::of).collect(),
             doc: &table.def().doc,
         }
     }
+}
+
+fn key_names(table: Table<'_>) -> Vec<&str> {
+    let def = table.def();
+    def.key_columns().into_iter().map(|key| def.columns[key].name.as_str()).collect()
 }
 
 impl<'a> Column<'a> {
@@ -249,9 +256,13 @@ fn unknown_key(live: &Live, table: Table<'_>, key: &str) -> Problem {
         Some(Key::Text(text)) => text,
         _ => "",
     };
+    let parts = key_names(table);
     let hint = match (key_at(0), key_at(count.saturating_sub(1))) {
         (Some(Key::Int(first)), Some(Key::Int(last))) => {
             format!("the keys of `{name}` are integers between {first} and {last}")
+        }
+        _ if key.split(',').count() < parts.len() => {
+            format!("join the parts of the key with commas: `{}`", parts.join(","))
         }
         _ => match content::nearest(key, count, text_at) {
             Some(nearest) => format!("did you mean `{nearest}`?"),

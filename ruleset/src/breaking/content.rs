@@ -78,7 +78,7 @@ fn same_type(a: &CellType, b: &CellType) -> bool {
 }
 
 fn table(old: Table<'_>, new: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
-    for before in &old.def().columns {
+    for before in old.def().declared_columns() {
         let name = &before.name;
         let Some(after) = new.column(name).map(|at| &new.def().columns[at]) else {
             subject.report(
@@ -114,7 +114,8 @@ fn table(old: Table<'_>, new: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
             "games look up rows by the old key",
             "add a table with the new key",
         );
-    } else if same_type(&before.ty, &after.ty) {
+    } else if same_type(&before.ty, &after.ty) && !old.def().key_columns().is_empty() {
+        // A row number is a position and not an identity, so only keyed rows must stay.
         rows(old, new, subject);
     }
 }

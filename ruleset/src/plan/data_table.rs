@@ -1,13 +1,16 @@
-//! The comparison of one data table: rows are matched by key, and columns by name.
+//! The comparison of one data table: rows are matched by key, and columns by name. Rows without a key are
+//! matched by a diff.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
+use std::iter::repeat_n;
 
 use super::content::Totals;
 use super::lookups::Lookups;
 use super::params::{cell_type, same_value};
-use super::{Detail, join_by_name};
+use super::{Detail, join_by_name, line_diff};
 use crate::content::{Cell, Column, Key, Reference, Row, Table};
+use crate::rng::name_hash;
 
 /// Maximum number of changed keys per table that are passed to the witness search.
 const KEYS_MAX: usize = 8;
@@ -32,6 +35,9 @@ impl<'a> Tables<'a> {
         let (mut rows_added, mut rows_removed, mut rows_changed) = (0, 0, 0);
         let (mut cells_changed, mut cells_added) = (0, 0);
         let (mut changed_columns, mut keys) = (BTreeSet::new(), Vec::new());
+        let [old_parts, new_parts] = [self.old, self.new].map(|table| {
+            table.map(|table| table.def().key_columns()).filter(|parts| parts.len() > 1)
+        });
         for (prev, curr) in self.rows() {
             match (prev, curr) {
                 (Some(prev), Some(curr)) => {
@@ -50,9 +56,13 @@ impl<'a> Tables<'a> {
                 _ => rows_added += 1,
             }
             if keys.len() < KEYS_MAX
-                && let Some(Key::Int(key)) = curr.or(prev).map(Row::key)
+                && let Some(row) = curr.or(prev)
             {
-                keys.push(key);
+                if let Key::Int(key) = row.key() {
+                    keys.push(key);
+                }
+                let parts = if curr.is_some() { &new_parts } else { &old_parts };
+                keys.extend(parts.iter().flatten().filter_map(|part| row.cell(*part)?.raw()));
             }
         }
         if rows_added + rows_removed > 0 {
@@ -77,8 +87,8 @@ impl<'a> Tables<'a> {
             (Some(prev), Some(curr)) => changed_cells(&shared, prev, curr)
                 .map(|(column, a, b)| Detail::changed(format!("{}.{column}", row_name(curr)), a, b))
                 .collect(),
-            (Some(prev), None) => vec![Detail::removed(row_name(prev), row_text(prev))],
-            (None, Some(curr)) => vec![Detail::added(row_name(curr), row_text(curr))],
+            (Some(prev), None) => vec![Detail::removed(row_name(prev), row_text(self.old, prev))],
+            (None, Some(curr)) => vec![Detail::added(row_name(curr), row_text(self.new, curr))],
             (None, None) => Vec::new(),
         });
         let kept = self.rows().filter_map(|(prev, curr)| prev.and(curr));
@@ -110,15 +120,46 @@ impl<'a> Tables<'a> {
     fn rows(self) -> impl Iterator<Item = (Option<Row<'a>>, Option<Row<'a>>)> {
         let mut old = self.old.into_iter().flat_map(Table::rows).peekable();
         let mut new = self.new.into_iter().flat_map(Table::rows).peekable();
+        let mut steps = self.align_keyless().map(Vec::into_iter);
         std::iter::from_fn(move || {
             let order = match (old.peek(), new.peek()) {
-                (Some(prev), Some(curr)) => prev.key().cmp(&curr.key()),
+                (Some(prev), Some(curr)) => match &mut steps {
+                    Some(steps) => steps.next().unwrap_or(Ordering::Equal),
+                    None => prev.key().cmp(&curr.key()),
+                },
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
                 (None, None) => return None,
             };
             Some((old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge())))
         })
+    }
+
+    /// Aligns the rows up to the last difference, if neither version has a key. `Less` is a removed row,
+    /// `Greater` an added one, and `Equal` a pair.
+    fn align_keyless(self) -> Option<Vec<Ordering>> {
+        // Each row is a line with its hash. A collision hides nothing, since pairs are compared by cell.
+        const LINE_BYTES: usize = 17;
+        let [old, new] = [self.old, self.new]
+            .map(|table| table.filter(|table| table.def().key_columns().is_empty()));
+        let (tables, (shared, _)) = ([old?, new?], self.columns());
+        let [old, new] = [0_usize, 1].map(|side| {
+            let line = |row: Row<'_>| {
+                let cells = shared.iter().filter_map(|&(_, old, new)| row.cell([old, new][side]));
+                let text: String = cells.map(|cell| cell.to_string() + ",").collect();
+                format!("{:016x}\n", name_hash(&text))
+            };
+            tables[side].rows().map(line).collect::<String>()
+        });
+        let (mut steps, mut end) = (Vec::new(), 0);
+        for edit in line_diff::edits(&old, &new) {
+            let (removed, added) = (edit.old.len(), edit.new.len());
+            let paired = edit.old.start - end + removed.min(added);
+            steps.extend(repeat_n(Ordering::Equal, paired / LINE_BYTES));
+            steps.extend(repeat_n(added.cmp(&removed), added.abs_diff(removed) / LINE_BYTES));
+            end = edit.old.end;
+        }
+        Some(steps)
     }
 
     /// The changes to the key, the columns and the descriptions.
@@ -160,7 +201,7 @@ impl<'a> Tables<'a> {
 type SharedColumn<'a> = (&'a str, usize, usize);
 
 fn columns(table: Option<Table<'_>>) -> &[Column] {
-    table.map_or(&[], |table| &table.def().columns)
+    table.map_or(&[], |table| table.def().declared_columns())
 }
 
 fn changed_cells<'a>(
@@ -182,8 +223,8 @@ fn filled_cells<'a>(
     cells.filter(|(_, cell)| *cell != Cell::Empty)
 }
 
-fn row_text(row: Row<'_>) -> String {
-    let filled = row.cells().filter(|(_, cell)| *cell != Cell::Empty);
+fn row_text(table: Option<Table<'_>>, row: Row<'_>) -> String {
+    let filled = row.cells().take(columns(table).len()).filter(|(_, cell)| *cell != Cell::Empty);
     filled.map(|(column, cell)| format!("{} = {cell}", column.name)).collect::<Vec<_>>().join(", ")
 }
 

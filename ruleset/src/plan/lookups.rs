@@ -12,7 +12,7 @@ const KEYS_MAX: usize = 256;
 pub(super) struct Lookups {
     /// Columns with changed cells, as rules name them: `data.levels.coins`.
     pub(super) columns: BTreeSet<String>,
-    /// Some of the int keys whose rows changed.
+    /// Some of the int keys, and parts of composite keys, whose rows changed.
     pub(super) keys: Vec<i64>,
 }
 

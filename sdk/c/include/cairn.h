@@ -876,6 +876,8 @@ enum cairn_status cairn_table_column_at(const struct cairn_table *table,
 
 /**
  * Looks up a row, in constant time, in a table whose key is text, a symbol or an enum value's name.
+ * A composite key is its parts joined by commas, such as `mage,2`, with a backslash before each comma
+ * or backslash within a part.
  * `key` need not be NUL-terminated. A missing key is not a failure: `row->found` is false.
  */
 enum cairn_status cairn_table_row(const struct cairn_table *table,

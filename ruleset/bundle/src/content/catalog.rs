@@ -157,7 +157,7 @@ pub struct TableDef {
     /// The table name.
     #[serde(deserialize_with = "bounded::name")]
     pub name: String,
-    /// The columns, in declaration order.
+    /// The columns, in declaration order, and last that of a [synthetic key](TableDef::synthetic_key).
     #[serde(deserialize_with = "bounded::list::<COLUMNS_MAX, _, _>")]
     pub columns: Vec<Column>,
     /// Index of the key column: a required int, enum, symbol or text.

@@ -201,3 +201,61 @@ impl fmt::Display for Key<'_> {
         }
     }
 }
+
+/// A part of a composite key. Converts from `i64`, `bool` and `&str`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KeyPart<'a> {
+    /// An int.
+    Int(i64),
+    /// Text, a symbol, the name of an enum's value, `true` or `false`.
+    Text(&'a str),
+}
+
+impl KeyPart<'_> {
+    /// Passes each byte of the joined key to `write`.
+    pub(super) fn join(parts: &[KeyPart<'_>], mut write: impl FnMut(u8)) {
+        for (index, part) in parts.iter().enumerate() {
+            if index > 0 {
+                write(b',');
+            }
+            match *part {
+                KeyPart::Int(value) => {
+                    if value < 0 {
+                        write(b'-');
+                    }
+                    let magnitude = value.unsigned_abs();
+                    for place in (0..=magnitude.max(1).ilog10()).rev() {
+                        write(b'0' + (magnitude / 10_u64.pow(place) % 10) as u8);
+                    }
+                }
+                KeyPart::Text(text) => {
+                    for byte in text.bytes() {
+                        if matches!(byte, b',' | b'\\') {
+                            write(b'\\');
+                        }
+                        write(byte);
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl From<i64> for KeyPart<'_> {
+    fn from(part: i64) -> Self {
+        KeyPart::Int(part)
+    }
+}
+
+impl From<bool> for KeyPart<'_> {
+    fn from(part: bool) -> Self {
+        KeyPart::Text(if part { "true" } else { "false" })
+    }
+}
+
+impl<'a> From<&'a str> for KeyPart<'a> {
+    fn from(part: &'a str) -> Self {
+        KeyPart::Text(part)
+    }
+}

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::catalog::{Catalog, ParamEntry, TableEntry};
-use super::cell::Key;
+use super::cell::{Key, KeyPart};
 use super::row::Layout;
 use super::{ContentError, TEMPLATE_LIST, invalid};
 use crate::limits::BUNDLE_BYTES_MAX;
@@ -58,7 +58,7 @@ impl Slots {
             if previous.replace(key) >= Some(key) || *start > START_MASK {
                 return None;
             }
-            let (mut at, tag) = slots.home(key);
+            let (mut at, tag) = slots.home(hash(key));
             while slots.0[at] != 0 {
                 at = slots.next_slot(at);
             }
@@ -69,8 +69,7 @@ impl Slots {
 
     /// Returns the first slot to probe for a key, and the key's hash tag.
     #[inline]
-    fn home(&self, key: Key<'_>) -> (usize, u32) {
-        let hash = hash(key);
+    fn home(&self, hash: u64) -> (usize, u32) {
         ((((hash >> 32) * self.0.len() as u64) >> 32) as usize, hash as u32 & !START_MASK)
     }
 
@@ -79,10 +78,10 @@ impl Slots {
         if at + 1 < self.0.len() { at + 1 } else { 0 }
     }
 
-    /// Returns the first row that `row_at` accepts, among those whose hash tag matches `key`.
+    /// Returns the first row that `row_at` accepts, among those whose tag matches `hash`.
     #[inline]
-    pub(super) fn find<T>(&self, key: Key<'_>, row_at: impl Fn(usize) -> Option<T>) -> Option<T> {
-        let (mut at, tag) = self.home(key);
+    pub(super) fn find<T>(&self, hash: u64, row_at: impl Fn(usize) -> Option<T>) -> Option<T> {
+        let (mut at, tag) = self.home(hash);
         loop {
             let slot = *self.0.get(at).filter(|slot| **slot != 0)?;
             if slot & !START_MASK == tag
@@ -97,20 +96,40 @@ impl Slots {
 
 /// A fast, unkeyed hash. Keys come from a signed bundle, and the hash is never stored.
 #[inline]
-fn hash(key: Key<'_>) -> u64 {
-    let mix = |state: u64, word: u64| {
-        let product = u128::from(state ^ word ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
-        (product >> 64) as u64 ^ product as u64
-    };
+pub(super) fn hash(key: Key<'_>) -> u64 {
     let state = match key {
         Key::Int(key) => mix(0, key as u64),
         Key::Text(text) => {
             let (words, tail) = text.as_bytes().as_chunks::<8>();
             let state = words.iter().map(|word| u64::from_le_bytes(*word)).fold(0, mix);
-            mix(state, tail.iter().fold(1, |word, byte| word << 8 | u64::from(*byte)))
+            mix_tail(state, tail)
         }
     };
     mix(state, 0)
+}
+
+/// Returns the [`hash`] of the joined key, without building it.
+pub(super) fn hash_parts(parts: &[KeyPart<'_>]) -> u64 {
+    let (mut state, mut word, mut filled) = (0, [0_u8; 8], 0_usize);
+    KeyPart::join(parts, |byte| {
+        word[filled] = byte;
+        filled = (filled + 1) % word.len();
+        if filled == 0 {
+            state = mix(state, u64::from_le_bytes(word));
+        }
+    });
+    mix(mix_tail(state, &word[..filled]), 0)
+}
+
+#[inline]
+fn mix(state: u64, word: u64) -> u64 {
+    let product = u128::from(state ^ word ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
+    (product >> 64) as u64 ^ product as u64
+}
+
+#[inline]
+fn mix_tail(state: u64, tail: &[u8]) -> u64 {
+    mix(state, tail.iter().fold(1, |word, byte| word << 8 | u64::from(*byte)))
 }
 
 impl Index {

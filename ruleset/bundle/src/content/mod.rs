@@ -25,10 +25,11 @@ mod draft;
 mod expect;
 mod index;
 mod row;
+mod synthetic_key;
 mod view;
 
 pub use catalog::{CellType, Column, Kind, ParamDef, Reference, TableDef, check_path};
-pub use cell::{Cell, Key, List};
+pub use cell::{Cell, Key, KeyPart, List};
 pub use draft::{Datum, Draft};
 pub(crate) use index::Index;
 pub use view::{Content, File, Param, Row, Table};
@@ -49,6 +50,8 @@ pub const TABLES_MAX: usize = 1_024;
 pub const ROWS_MAX: usize = 500_000;
 /// Maximum number of columns in a data table.
 pub const COLUMNS_MAX: usize = 256;
+/// Maximum number of columns in a composite key.
+pub const KEY_COLUMNS_MAX: usize = 8;
 
 /// Content that is invalid or over a limit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

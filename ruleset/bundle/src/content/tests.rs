@@ -187,3 +187,54 @@ fn templates_are_listed_in_a_hidden_file() {
     let files: Vec<_> = files.map(|file| (file.path, file.bytes[0], file.is_template)).collect();
     assert_eq!(files, [("c/a", b'A', false), ("c/b", b'B', true)]);
 }
+
+#[test]
+fn synthetic_keys_keep_their_stored_form() {
+    let [int, flag, name] = [Kind::Int, Kind::Bool, Kind::Text].map(CellType::new);
+    let long = "n".repeat(128);
+    let columns = [("a", int), ("b", flag), ("c", name), ("d", rarity()), (&long, rarity())];
+    let columns = columns.map(|(name, ty)| Column::new(name, ty));
+    let row = [Datum::Raw(-20), Datum::Raw(1), text(r"é,\"), Datum::Raw(1), Datum::Empty];
+    let hashed = format!("({:016x})", crate::rng::name_hash(&format!("(a,{long})")));
+    for (keys, name, doc, cell) in [
+        (&[3, 0, 2, 1][..], "(d,a,c,b)", "d, a, c, b", Some(text(r"common,-20,é\,\\,true"))),
+        (&[], "(row)", "", Some(Datum::Raw(7))),
+        (&[2], "c", "", None),
+        (&[0, 4], &hashed, &format!("a, {long}"), Some(Datum::Empty)),
+    ] {
+        let def = TableDef::with_key_columns("t", columns.to_vec(), keys);
+        assert_eq!((&*def.columns[def.key].name, &*def.columns[def.key].doc), (name, doc));
+        assert_eq!((&def.key_columns()[..], def.declared_columns()), (keys, &columns[..]));
+        assert_eq!(def.synthetic_key(&row, 7), cell);
+    }
+}
+
+proptest! {
+    #[test]
+    fn composite_keys_are_distinct_and_found_by_their_parts(
+        keys in prop::collection::btree_set(
+            (r"[é,\\]{0,3}", r"[é,\\]{0,3}", prop_oneof![Just(0), Just(i64::MIN), any::<i64>()]),
+            1..40,
+        ),
+    ) {
+        let columns = [("a", Kind::Text), ("b", Kind::Text), ("n", Kind::Int)];
+        let columns = columns.map(|(name, kind)| Column::new(name, CellType::new(kind)));
+        let def = TableDef::with_key_columns("t", columns.to_vec(), &[0, 1, 2]);
+        let (mut draft, mut rows) = (Draft::default(), Vec::new());
+        for (a, b, n) in keys.iter().skip(1) {
+            let mut row = vec![text(a), text(b), Datum::Raw(*n)];
+            row.extend(def.synthetic_key(&row, 0));
+            rows.push(row);
+        }
+        draft.add_table(def, &rows).unwrap();
+        let stream = draft.encode().unwrap();
+        let index = Index::of(&stream).unwrap();
+        let table = Content::new(&index, &stream).table("t").unwrap();
+        let escape = |part: &str| part.replace('\\', r"\\").replace(',', r"\,");
+        for (at, (a, b, n)) in keys.iter().enumerate() {
+            let row = table.row_by_parts(&[a.as_str().into(), b.as_str().into(), (*n).into()]);
+            let joined = format!("{},{},{n}", escape(a), escape(b));
+            prop_assert_eq!(row.map(Row::key), (at > 0).then_some(Key::Text(&joined)));
+        }
+    }
+}

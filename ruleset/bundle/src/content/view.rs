@@ -1,8 +1,8 @@
 //! Reads validated content in place. No method allocates or makes a system call.
 
 use super::catalog::{Column, ParamDef, TableDef};
-use super::cell::{Cell, Key};
-use super::index::{Index, Rows, Slots};
+use super::cell::{Cell, Key, KeyPart};
+use super::index::{Index, Rows, Slots, hash, hash_parts};
 use crate::scope::{Origin, Scope};
 
 /// The files, data tables, and text and list parameters of one version.
@@ -162,10 +162,25 @@ impl<'a> Table<'a> {
     #[inline]
     pub fn row<'k>(self, key: impl Into<Key<'k>>) -> Option<Row<'a>> {
         let key = key.into();
-        self.slots.find(key, |start| {
+        self.slots.find(hash(key), |start| {
             let row = self.row_from(start);
             self.rows.layout.has_key(row.bytes, self.def.key, key).then_some(row)
         })
+    }
+
+    /// The row with this composite key, such as `&["mage".into(), 2.into()]`. A single part is the whole key. O(1).
+    #[must_use]
+    pub fn row_by_parts(self, parts: &[KeyPart<'_>]) -> Option<Row<'a>> {
+        match *parts {
+            [KeyPart::Int(key)] => self.row(key),
+            [KeyPart::Text(key)] => self.row(key),
+            _ => self.slots.find(hash_parts(parts), |start| {
+                let row = self.row_from(start);
+                let (mut stored, mut is_equal) = (row.cell(self.def.key)?.text()?.bytes(), true);
+                KeyPart::join(parts, |byte| is_equal &= stored.next() == Some(byte));
+                (is_equal && stored.next().is_none()).then_some(row)
+            }),
+        }
     }
 
     /// Looks up a row by the text form of its key, as used in a URL or on a command line.

@@ -6,10 +6,12 @@
 
 use super::infer::{Checker, Ty, Val};
 use super::interval::Interval;
+use super::lookup_tree::{Key, Part, Tree, reachable};
 use crate::content::Datum;
-use crate::ir::{BinaryOp, Expr, Slot, Type};
+use crate::ir::{Expr, Slot, Type};
 use crate::lang::declare::constant::{self, shorten};
 use crate::lang::declare::data_tables::{self, Column, DataTable};
+use crate::lang::declare::table_options::items;
 use crate::lang::declare::value_type::{Item, ValueType};
 use crate::lang::limits::{LOOKUP_ROW_COUNT_MAX, RULE_NODE_COUNT_MAX};
 use crate::lang::session::At;
@@ -20,24 +22,11 @@ use crate::lang::{Code, Diagnostic};
 #[derive(Clone, Copy)]
 struct Source<'s> {
     table: &'s DataTable,
-    /// Index of the key column.
-    key: usize,
+    /// Indices of the key columns; none if rows are numbered.
+    keys: &'s [usize],
     /// Index of the column that is read.
     column: usize,
     slot: Slot,
-}
-
-enum Key {
-    Text(String),
-    /// An int or enum expression.
-    Raw(Type, Val),
-}
-
-/// The keys from `start` up to the next run's. They share one cell, or use the default.
-#[derive(Clone, Copy)]
-struct Run {
-    start: i64,
-    cell: Option<i64>,
 }
 
 impl<'c> Checker<'c, '_> {
@@ -49,7 +38,7 @@ impl<'c> Checker<'c, '_> {
     fn try_lookup(&mut self, at: At, column: At, key_at: At, default: Option<At>) -> Option<Val> {
         let Some(source) = self.source(column) else {
             // The other arguments may have errors and uses of their own.
-            for argument in [key_at].into_iter().chain(default) {
+            for argument in items(self.session, key_at).into_iter().chain(default) {
                 self.infer(argument, None);
             }
             return None;
@@ -72,20 +61,17 @@ impl<'c> Checker<'c, '_> {
             // The source was skipped or has a reported error. The rest of the rule can still be checked.
             return Some(self.typed_val(at, source.slot.ty, range, Expr::Const(range.min), 1));
         };
-        let (mut runs, key_value) = match &key {
-            Key::Text(text) => (vec![source.text_run(rows, text)], None),
-            Key::Raw(_, value) => (self.runs(source, rows, value)?, Some(value)),
+        let rows = self.reachable_rows(source, rows, key_at, &key)?;
+        let constant = match default {
+            Some(Val { ir: Expr::Const(value), .. }) => Some(value),
+            _ => None,
         };
-        self.shared.charge(runs.len() as u32);
-        if let (Some(missing), None) = (runs.iter().find(|run| run.cell.is_none()), &default) {
-            self.report_missing_row(source, key_at, &key, missing.start);
+        let tree = Tree::of(&rows, &key, source.column, constant);
+        if let (Some(absent), None) = (tree.first_gap(), &default) {
+            self.report_missing_row(source, key_at, &key, &absent);
             return None;
         }
-        if let Some(Val { ir: Expr::Const(value), .. }) = default {
-            runs.iter_mut().for_each(|run| run.cell = run.cell.or(Some(value)));
-        }
-        runs.dedup_by_key(|run| run.cell);
-        let size = size(&runs, key_value, default.as_ref());
+        let size = tree.size(&key, default.as_ref().map_or(1, |default| default.size));
         if size > RULE_NODE_COUNT_MAX {
             self.error(
                 Code::TooCostly,
@@ -97,10 +83,8 @@ impl<'c> Checker<'c, '_> {
             return None;
         }
         self.shared.charge(size);
-        let placeholder = Expr::Const(0);
-        let key = key_value.map_or(&placeholder, |key| &key.ir);
-        let default = default.as_ref().map_or(&placeholder, |default| &default.ir);
-        Some(self.typed_val(at, source.slot.ty, range, tree(&runs, key, default), size))
+        let default = default.map_or(Expr::Const(0), |default| default.ir);
+        Some(self.typed_val(at, source.slot.ty, range, tree.lower(&key, &default), size))
     }
 
     /// Resolves `data.table.column`, and checks that rules can read the column.
@@ -121,7 +105,7 @@ impl<'c> Checker<'c, '_> {
         let table = scope.content.tables.get(index)?;
         let column = table.column(self.session, index, at, column)?;
         let slot = self.readable_slot(at, table, &table.columns[column])?;
-        Some(Source { table, key: table.key?, column, slot })
+        Some(Source { table, keys: table.keys.as_deref()?, column, slot })
     }
 
     fn readable_slot(&mut self, at: At, table: &DataTable, column: &Column) -> Option<Slot> {
@@ -147,19 +131,51 @@ impl<'c> Checker<'c, '_> {
         None
     }
 
-    fn key(&mut self, source: Source<'_>, at: At) -> Option<Key> {
-        let (scope, table) = (self.scope, &source.table.name);
-        let Item::Raw(ty, _) = source.table.columns[source.key].ty?.item else {
+    fn key(&mut self, source: Source<'_>, at: At) -> Option<Vec<(usize, Part)>> {
+        let (table, args) = (source.table, items(self.session, at));
+        let row_number = [table.columns.len()];
+        let columns = if source.keys.is_empty() { &row_number[..] } else { source.keys };
+        if args.len() != columns.len() {
+            let (name, expected, found) = (&table.name, columns.len(), args.len());
+            let names: Vec<_> = source.keys.iter().map(|key| &*table.columns[*key].name).collect();
+            let (noun, help) = match expected {
+                1 => ("part", "pass a single value".to_owned()),
+                _ => ("parts", format!("pass a list in this order: `[{}]`", names.join(", "))),
+            };
+            let message =
+                format!("the key of `{name}` has {expected} {noun}, but this has {found}");
+            self.error(Code::WrongArguments, at, message, "a lookup selects one row", help);
+            return None;
+        }
+        let parts = columns.iter().zip(args);
+        let key: Vec<_> = parts
+            .filter_map(|(column, at)| Some((*column, self.key_part(source, *column, at)?)))
+            .collect();
+        (key.len() == columns.len()).then_some(key)
+    }
+
+    fn key_part(&mut self, source: Source<'_>, column: usize, at: At) -> Option<Part> {
+        let (scope, name) = (self.scope, &source.table.name);
+        let (table, item) = match source.table.columns.get(column) {
+            Some(column) if source.keys.len() > 1 => {
+                (format!("`{name}` in the column `{}`", column.name), column.ty?.item)
+            }
+            Some(column) => (format!("`{name}`"), column.ty?.item),
+            None => (format!("`{name}`, a row number,"), Item::Raw(Type::Int, None)),
+        };
+        let Item::Raw(ty, _) = item else {
             if self.session.kind(at) == NodeKind::Text {
                 // Recorded as a part, so that explanations do not take the lookup for a literal.
                 self.record_literal(at);
-                return constant::text(self.session, at, "the key").map(Key::Text);
+                return constant::text(self.session, at, "the key")
+                    .map(Datum::Text)
+                    .map(Part::Text);
             }
             if self.infer(at, None).ty != Ty::Error {
                 self.error(
                     Code::TypeMismatch,
                     at,
-                    format!("the keys of `{table}` are text, so this must be a string literal"),
+                    format!("the keys of {table} are text, so this must be a string literal"),
                     "rules do not compute with text",
                     "write one key in quotes, or make the key column an enum",
                 );
@@ -172,12 +188,12 @@ impl<'c> Checker<'c, '_> {
             self.error(
                 Code::TypeMismatch,
                 at,
-                format!("this key is {found}, but the key of `{table}` is {expected}"),
+                format!("this key is {found}, but the key of {table} is {expected}"),
                 "a row is found by a value of its key column",
                 format!("pass {expected}"),
             );
         }
-        (key.ty == Ty::Known(ty)).then_some(Key::Raw(ty, key))
+        (key.ty == Ty::Known(ty)).then_some(Part::Raw(ty, key))
     }
 
     fn default(&mut self, source: Source<'_>, at: At) -> Option<Val> {
@@ -199,44 +215,45 @@ impl<'c> Checker<'c, '_> {
         (value.ty == Ty::Known(ty)).then_some(value)
     }
 
-    /// One run for each row and each gap in the key's range.
-    fn runs(&mut self, source: Source<'_>, rows: &[Vec<Datum>], key: &Val) -> Option<Vec<Run>> {
-        let Interval { min, max } = key.range;
-        let key_of = |row: &Vec<Datum>| raw(row, source.key).unwrap_or_default();
-        let rows = &rows[rows.partition_point(|row| key_of(row) < min)..];
-        let rows = &rows[..rows.partition_point(|row| key_of(row) <= max)];
-        if rows.len() > LOOKUP_ROW_COUNT_MAX {
-            let (count, table) = (rows.len(), &source.table.name);
+    fn reachable_rows<'r>(
+        &mut self,
+        source: Source<'_>,
+        rows: &'r [Vec<Datum>],
+        at: At,
+        key: &Key,
+    ) -> Option<Vec<&'r Vec<Datum>>> {
+        let (mut found, table) = (Vec::new(), &source.table.name);
+        self.shared.charge(reachable(rows, key, &mut found));
+        let count: usize = found.iter().map(|rows| rows.len()).sum();
+        if count > LOOKUP_ROW_COUNT_MAX {
             self.error(
                 Code::TooCostly,
-                key.at,
+                at,
                 format!("this key reaches {count} rows of `{table}`, limit {LOOKUP_ROW_COUNT_MAX}"),
                 "the cells that a rule can read are compiled into it",
                 "narrow the key's range, or look the row up in the game and pass the cell as a field",
             );
             return None;
         }
-        let (mut runs, mut next) = (Vec::new(), Some(min));
-        for row in rows {
-            let start = key_of(row);
-            runs.extend(next.filter(|next| *next < start).map(|start| Run { start, cell: None }));
-            runs.push(Run { start, cell: raw(row, source.column) });
-            next = start.checked_add(1);
-        }
-        runs.extend(next.filter(|next| *next <= max).map(|start| Run { start, cell: None }));
-        Some(runs)
+        self.shared.charge(count as u32);
+        Some(found.into_iter().flatten().collect())
     }
 
     /// Reports that the key can be `absent`, which has no row.
-    fn report_missing_row(&mut self, source: Source<'_>, at: At, key: &Key, absent: i64) {
-        let (scope, snippet) = (self.scope, shorten(self.session.text(at)));
-        let missing = match key {
-            Key::Raw(ty, value) if value.range.single().is_none() => {
-                format!("{}, which `{snippet}` can be", scope.value_text(*ty, absent.into()))
-            }
-            Key::Raw(ty, _) => scope.value_text(*ty, absent.into()),
-            Key::Text(_) => snippet,
-        };
+    fn report_missing_row(&mut self, source: Source<'_>, at: At, key: &Key, absent: &[i64]) {
+        let (mut parts, mut varies) = (Vec::new(), false);
+        for (((_, part), absent), at) in key.iter().zip(absent).zip(items(self.session, at)) {
+            varies |= matches!(part, Part::Raw(_, value) if value.range.single().is_none());
+            parts.push(match part {
+                Part::Raw(ty, _) => self.scope.value_text(*ty, (*absent).into()),
+                Part::Text(_) => shorten(self.session.text(at)),
+            });
+        }
+        let mut missing =
+            if parts.len() == 1 { parts.concat() } else { format!("[{}]", parts.join(", ")) };
+        if varies {
+            missing = format!("{missing}, which `{}` can be", shorten(self.session.text(at)));
+        }
         self.error(
             Code::OutOfRange,
             at,
@@ -244,44 +261,5 @@ impl<'c> Checker<'c, '_> {
             "a lookup must have a value for every input that hosts may supply",
             "add the row, correct or narrow the key, or add a default as the third argument",
         );
-    }
-}
-
-impl Source<'_> {
-    fn text_run(self, rows: &[Vec<Datum>], text: &str) -> Run {
-        let needle = Datum::Text(text.to_owned());
-        let found = rows.binary_search_by(|row| row.get(self.key).cmp(&Some(&needle)));
-        Run { start: 0, cell: found.ok().and_then(|row| raw(&rows[row], self.column)) }
-    }
-}
-
-fn raw(row: &[Datum], column: usize) -> Option<i64> {
-    match row.get(column)? {
-        Datum::Raw(raw) => Some(*raw),
-        _ => None,
-    }
-}
-
-/// The number of nodes of [`tree`].
-fn size(runs: &[Run], key: Option<&Val>, default: Option<&Val>) -> u32 {
-    let size = |value: Option<&Val>| value.map_or(1, |value| value.size);
-    let leaves: u32 = runs.iter().map(|run| run.cell.map_or(size(default), |_| 1)).sum();
-    leaves + (runs.len() as u32).saturating_sub(1) * (size(key) + 3)
-}
-
-/// A binary search over the runs. Recursion is logarithmic in their number.
-fn tree(runs: &[Run], key: &Expr, default: &Expr) -> Expr {
-    let (low, high) = runs.split_at(runs.len() / 2);
-    match high.first() {
-        Some(Run { start, .. }) if !low.is_empty() => {
-            let (key_copy, start) = (Box::new(key.clone()), Box::new(Expr::Const(*start)));
-            Expr::Select(
-                Box::new(Expr::Binary(BinaryOp::Lt, key_copy, start)),
-                Box::new(tree(low, key, default)),
-                Box::new(tree(high, key, default)),
-            )
-        }
-        Some(Run { cell: Some(cell), .. }) => Expr::Const(*cell),
-        _ => default.clone(),
     }
 }

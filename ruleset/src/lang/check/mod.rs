@@ -6,6 +6,7 @@ pub(super) mod index;
 pub(super) mod infer;
 pub(super) mod interval;
 pub(super) mod lookup;
+mod lookup_tree;
 pub(super) mod operators;
 pub(super) mod references;
 pub(super) mod truth;

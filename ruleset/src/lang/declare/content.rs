@@ -96,7 +96,10 @@ fn load_tables(session: &mut Session<'_>, scope: &mut Scope, inputs: &dyn Inputs
         if has_errors {
             continue;
         }
-        read.rows.sort_unstable_by(|a, b| a.get(spec.def.key).cmp(&b.get(spec.def.key)));
+        let keys = [spec.def.key_columns(), vec![spec.def.key]].concat();
+        read.rows.sort_unstable_by(|a, b| {
+            keys.iter().map(|key| a.get(*key)).cmp(keys.iter().map(|key| b.get(*key)))
+        });
         for (index, column) in table.columns.iter().enumerate() {
             if column.target == Some(Target::Loot) {
                 let cells = read.rows.iter().filter_map(|row| row.get(index));

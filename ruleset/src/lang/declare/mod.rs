@@ -15,7 +15,7 @@ pub(super) mod pity;
 pub(super) mod ruleset_block;
 pub(super) mod scope;
 pub(super) mod shape;
-mod table_options;
+pub(crate) mod table_options;
 pub(super) mod timers;
 pub(super) mod triggers;
 pub(super) mod until;

@@ -22,7 +22,7 @@ const ROUNDINGS: [(&str, Rounding); 3] =
 const FORMATS: [(&str, TextFormat); 2] = [("json", TextFormat::Json), ("raw", TextFormat::Raw)];
 
 /// Returns the items of a list, or else the value itself.
-pub(super) fn items(session: &Session<'_>, at: At) -> Vec<At> {
+pub(crate) fn items(session: &Session<'_>, at: At) -> Vec<At> {
     match session.kind(at) {
         NodeKind::List => session.children(at).into_iter().collect(),
         _ => vec![at],

@@ -181,3 +181,54 @@ fn explanations_show_the_key_and_the_cell() {
     let (left, right) = when.split_once(" > ").unwrap();
     assert_eq!(values, [(left, "42"), ("trigger.level", "42"), (right, "10")]);
 }
+
+#[test]
+fn composite_keys_and_row_numbers_select_a_cell() {
+    let table = |name: &str, key: &str| {
+        format!(
+            "data_table \"{name}\" {{\nfrom = \"s.csv\"\nkey = [{key}]\n\
+             column \"n\" {{ type = int }}\ncolumn \"zone\" {{ type = zone }}\n\
+             column \"id\" {{ type = text }}\ncolumn \"hard\" {{ type = bool }}\n\
+             column \"hp\" {{ type = int(0, 9) }}\n}}\n"
+        )
+    };
+    let tables = table("s", r#""zone", "id", "n", "hard""#) + &table("list", "");
+    let wide: String = (1..=600).map(|n| format!("\n{n},meadow,wide,true,7")).collect();
+    let csv = "n,zone,id,hard,hp\n10,crypt,a,true,1\n9,crypt,a,true,2\n9,crypt,a,false,3\n9,meadow,a,true,4";
+    let folder = Folder::of(&[("s.csv", &format!("{csv}{wide}"))]);
+    #[rustfmt::skip]
+    let cases = [
+        (r#"s.hp, [trigger.zone, "a", trigger.level, trigger.flag], 0"#, Ok("2")),
+        (r#"s.hp, [trigger.zone, "a", trigger.level + 1, trigger.flag], 0"#, Ok("1")),
+        (r#"s.hp, [trigger.zone, "a", trigger.level + 1, !trigger.flag], param.factor"#, Ok("5")),
+        (r#"s.hp, ["crypt", "a", 9, !trigger.flag]"#, Ok("3")),
+        (r#"s.hp, ["meadow", "wide", trigger.level, true]"#, Ok("7")),
+        ("list.hp, min(trigger.level, 4)", Ok("4")),
+        (r#"s.hp, [trigger.zone, "a", 9, trigger.flag]"#, Err(r#"key ["meadow", "a", 9, false], which"#)),
+        (r#"s.hp, ["meadow", "wide", trigger.level * 9, true], 0"#, Err("reaches 592 rows")),
+        (r#"s.hp, [1, "a", 9, true]"#, Err("`s` in the column `zone` is the enum zone")),
+        (r#"s.hp, ["crypt", 1, 9, true]"#, Err("must be a string literal")),
+        ("s.hp, 1", Err("has 4 parts, but this has 1")),
+        ("list.hp, 0", Err("no row with the key 0")),
+    ];
+    for (args, expected) in cases {
+        let rules = rule("trigger.flag", &format!("lookup(data.{args})")).replace(TABLES, &tables);
+        let found = diagnostics(&rules, &folder);
+        match expected {
+            Err(error) => {
+                assert!(found.len() == 1 && found[0].contains(error), "{args}: {found:?}")
+            }
+            Ok(cell) => {
+                assert_eq!(found, [""; 0], "{args}");
+                let rules = rules + &test("zone = \"crypt\", level = 9", cell);
+                let tested = compile_with_base(&rules, &folder).tested;
+                let (program, case) = (tested.checked.program.unwrap(), &tested.cases[0]);
+                assert_eq!(
+                    judge(&program, case, &interpret(&program, case).unwrap()),
+                    [],
+                    "{args}"
+                );
+            }
+        }
+    }
+}

@@ -316,3 +316,47 @@ fn each_content_rule_of_breaking_has_a_case() {
     let harmless = rules("int(0, 500)", "int(0, 900)").edit("weapons.csv", "12", "14");
     assert_eq!(found(&old, &harmless.with("config/a.txt", "b\n")), [""; 0]);
 }
+
+#[test]
+fn composite_and_keyless_rows_are_matched() {
+    let keyed = |key| Folder::new().edit("rules", "key  = \"id\"", key);
+    let (pair, keyless) = (keyed(r#"key = ["rarity", "id"]"#), keyed("key = []"));
+    let edit = |old: &Folder| {
+        old.clone().edit("weapons.csv", "axe,", "bow,Bow,5,rare\naxe,").edit(
+            "weapons.csv",
+            "3",
+            "4",
+        )
+    };
+    let bow = r#"id = "bow", name = "Bow", damage = 5, rarity = rare"#;
+    for (old, added, changed) in [(&pair, "rare,bow", "rare,club"), (&keyless, "1", "3")] {
+        let totals = "Changed weapons: 1 row added, 1 row changed, 1 cell changed";
+        let added = format!("weapons[{added}]: - → {bow}");
+        check(old, &edit(old), &[totals, &added, &format!("weapons[{changed}].damage: 3 → 4")]);
+    }
+    assert_eq!(
+        render(&edit(&keyless), &keyless, Extent::Brief)[1],
+        format!("weapons[1]: {bow} → -")
+    );
+    for (old, new, expected) in [
+        (&pair, &keyed(r#"key = ["id", "rarity"]"#), &["key-changed"][..]),
+        (&pair, &keyless, &["key-changed"]),
+        (&edit(&pair), &pair, &["row-removed"]),
+        (&edit(&keyless), &keyless, &[]),
+    ] {
+        let found = compare_all(&old.contents(false), &new.contents(false)).unwrap();
+        assert_eq!(found.iter().map(|finding| finding.rule).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
+fn a_changed_cell_of_a_composite_key_has_a_witness() {
+    let rules = LEVELS.replace("KEY", "[trigger.party, trigger.level], 0");
+    let key = "key = [\"party\", \"level\"]\ncolumn \"party\" { type = int }";
+    let old =
+        Folder::new().with("rules", RULES.to_owned() + &rules.replace("key  = \"level\"", key));
+    let rows: String = (0..400).map(|n| format!("{},{},{n}\n", 1 + n % 5, 1 + n / 5)).collect();
+    let old = old.with("levels.csv", format!("party,level,coins\n{rows}"));
+    let new = old.clone().edit("levels.csv", "3,58,287", "3,58,5");
+    assert_eq!(compared(&old, &new, true, |comparison| comparison.plan().differing()), 1);
+}

@@ -218,6 +218,8 @@ fn no_column(index: usize, count: usize) -> Failure {
 }
 
 /// Looks up a row, in constant time, in a table whose key is text, a symbol or an enum value's name.
+/// A composite key is its parts joined by commas, such as `mage,2`, with a backslash before each comma
+/// or backslash within a part.
 /// `key` need not be NUL-terminated. A missing key is not a failure: `row->found` is false.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_table_row(

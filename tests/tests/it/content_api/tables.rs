@@ -12,6 +12,7 @@ async fn rows_are_read_by_key_and_encoded_like_parameters() -> Result<()> {
     let agent = ContentAgent::start().await?;
     let weapons = &agent.read("/v1/tables", "Tables").await?["tables"]["weapons"];
     assert_eq!((&weapons["key"], &weapons["row_count"]), (&json!("id"), &json!(3)));
+    assert_eq!(weapons["key_columns"], json!(["id"]));
     let steps = json!({
         "name": "steps", "type": "list", "items": "int", "min": 0, "max": 70_000, "optional": false
     });
