@@ -395,6 +395,7 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
         "{ \"glob\" = \"path\", … }",
         "The JSON Schema that validates the matching files.",
     ),
+    ("files", "json_comments", "[\"glob\", …]", "The JSON files that may have comments."),
     ("files", "templates", "[\"glob\", …]", "The files whose placeholders each agent fills in."),
     ("rule", "on", "trigger or timer.name", "The trigger or timer that runs the rule."),
     (
