@@ -98,6 +98,8 @@ impl<'a> CellParser<'a> {
             let help = "format the cell as text, and enter its items with `, ` between them";
             return Some(Mismatch::new(text, predicate).help(help));
         }
+        let is_quoted =
+            self.format == Some(TextFormat::Json) && cell.kind == CellKind::Text && !is_list;
         let (predicate, help) = if !matches!(self.ty.kind, Kind::Text | Kind::Symbol) {
             return None;
         } else if is_other_error(text) {
@@ -106,6 +108,8 @@ impl<'a> CellParser<'a> {
             ("may have lost digits in a spreadsheet's export", AS_TEXT_HELP)
         } else if is_list && text.starts_with('(') && text.ends_with(')') {
             ("is in parentheses, which become part of its items", "use square brackets")
+        } else if is_quoted && text.starts_with(['[', '{']) {
+            ("looks like JSON, but a sheet's text becomes a JSON string", "remove `format`")
         } else {
             return None;
         };
@@ -174,7 +178,8 @@ impl<'a> CellParser<'a> {
             (_, Some(encoding)) if !text.is_ascii() => {
                 let predicate =
                     format!("is the text in {encoding}, but the file's encoding is unknown");
-                Err(Mismatch::new(text, predicate).help("save the file as UTF-8"))
+                Err(Mismatch::new(text, predicate)
+                    .help("save the file as UTF-8, or declare its `encoding`"))
             }
             _ => Ok(()),
         }
@@ -330,7 +335,7 @@ fn boolean(text: &str) -> Result<i64, Mismatch> {
 }
 
 /// Whether the text is one of [`OTHER_ERRORS`], or an error code of LibreOffice such as `Err:502`.
-fn is_other_error(text: &str) -> bool {
+pub(super) fn is_other_error(text: &str) -> bool {
     (text.starts_with('#') && OTHER_ERRORS.split(' ').any(|error| error == text))
         || text.strip_prefix("Err:").is_some_and(|code| matches!(code.parse::<u16>(), Ok(500..600)))
 }

@@ -49,7 +49,7 @@ fn local_times_must_be_unambiguous() {
         ("2026-03-29 02:30", "does not exist in Europe/Paris"),
         ("2026-07-01 18:00:00.0001", "more precise"),
         ("01-02-03", "not an instant"),
-        ("0.5 days", "not an instant"),
+        ("12:00:00", "not an instant"),
     ] {
         for kind in [CellKind::Text, CellKind::Date] {
             let found = read(&CellType::new(Kind::Instant), &options, kind, text);
@@ -67,6 +67,7 @@ fn formats_convert_values_to_text() {
         (TextFormat::Json, CellKind::Number, "+.5", "0.5"),
         (TextFormat::Json, CellKind::Text, "é\n\"\0", r#""é\n\"\u0000""#),
         (TextFormat::Json, CellKind::List, "[1]", "[1]"),
+        (TextFormat::Json, CellKind::Text, "[1]", "warning"),
     ] {
         let options = ColumnOptions { format: Some(format), ..Default::default() };
         assert_eq!(read(&CellType::new(Kind::Text), &options, kind, text), expected);

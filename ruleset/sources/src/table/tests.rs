@@ -1,6 +1,8 @@
+use std::collections::BTreeSet;
 use std::io::{Cursor, Write as _};
 
-use cairn_ruleset::data::CellKind;
+use cairn_ruleset::content::{CellType, Column, Kind, TableDef};
+use cairn_ruleset::data::{CellKind, TableSpec, read_tables};
 
 use super::*;
 
@@ -37,8 +39,7 @@ fn xlsx(rows: &str) -> Vec<u8> {
         )
     };
     let sheets = r#"<sheets><sheet name="a" sheetId="1" r:id="r"/></sheets>"#;
-    let styles =
-        r#"<styleSheet><cellXfs><xf numFmtId="0"/><xf numFmtId="14"/></cellXfs></styleSheet>"#;
+    let styles = r#"<styleSheet><cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="3"/><xf numFmtId="46"/></cellXfs></styleSheet>"#;
     zipped(&[
         ("_rels/.rels", link("officeDocument", "xl/workbook.xml")),
         ("xl/workbook.xml", format!(r#"<workbook xmlns:r="{kinds}">{sheets}</workbook>"#)),
@@ -104,6 +105,31 @@ fn xlsx_cells_keep_their_kinds() {
         render("t.xlsx", xlsx(rows), None),
         "1: 0=Number(0.3) 1=Date(2026-03-01) 2=Error(#N/A) 3=Formula(=) 5=Bool(true) / 1048576: 16383=Number(2)"
     );
+}
+
+#[test]
+fn xlsx_times_are_hours_minutes_and_seconds() {
+    let rows = r#"<row><c s="1"><v>0.333333333333333</v></c><c s="3"><v>-1.5001</v></c></row>"#;
+    assert_eq!(render("t.xlsx", xlsx(rows), None), "1: 0=Date(08:00:00) 1=Date(-36:00:08.640)");
+}
+
+#[test]
+fn a_number_with_separators_in_a_list_column_is_a_warning() {
+    let xlsx_rows = r#"<row><c><v>101102</v></c></row><row><c s="2"><v>101103</v></c></row>"#;
+    let ods_rows = r#"<row><cell office:value="101102"><text:p>101102</text:p></cell></row>
+        <row><cell office:value="101103"><text:p>101,103</text:p></cell></row>"#;
+    let folder = tempfile::tempdir().unwrap();
+    for (file, bytes) in [("t.xlsx", xlsx(xlsx_rows)), ("t.ods", ods(&[("", ods_rows)]))] {
+        std::fs::write(folder.path().join(file), bytes).unwrap();
+        let columns = vec![Column::new("ids", CellType::new(Kind::Int).list())];
+        let mut spec = TableSpec::new(TableDef::with_key_columns("t", columns, &[]), file);
+        spec.first_row = Some(1);
+        spec.columns.entry("ids".to_owned()).or_default().position = Some(1);
+        let inputs = crate::Folder::new(folder.path());
+        let problems = read_tables(&[spec], &inputs, &BTreeSet::new()).remove(0).problems;
+        let [one] = &problems[..] else { panic!("{file}: {problems:?}") };
+        assert!(one.is_warning && one.message.contains("`101103` is one number"), "{one}");
+    }
 }
 
 #[test]

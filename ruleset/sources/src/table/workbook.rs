@@ -143,7 +143,7 @@ impl Filler {
             Data::DateTime(date) if date.is_datetime() && (1.0..3e6).contains(&date.as_f64()) => {
                 (CellKind::Date, format_date(date))
             }
-            Data::DateTime(time) => (CellKind::Date, format!("{time} days")),
+            Data::DateTime(time) => (CellKind::Date, format_time(time.as_f64())),
             Data::DateTimeIso(text) | Data::DurationIso(text) => (CellKind::Date, text),
             Data::Error(error) => (CellKind::Error, error.to_string()),
         };
@@ -214,6 +214,15 @@ fn format_date(date: ExcelDateTime) -> String {
     let (year, month, day, hour, minute, second, ms) = date.to_ymd_hms_milli();
     let text = format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}");
     text.trim_end_matches(".000").trim_end_matches("T00:00:00").to_owned()
+}
+
+/// A time of day or a duration as a spreadsheet shows it: 0.75 days are `18:00:00`.
+fn format_time(days: f64) -> String {
+    let sign = if days < 0.0 { "-" } else { "" };
+    let total_ms = (days.abs() * 86_400_000.0).round() as u64;
+    let (seconds, ms) = (total_ms / 1_000, total_ms % 1_000);
+    let (hour, minute, second) = (seconds / 3_600, seconds / 60 % 60, seconds % 60);
+    format!("{sign}{hour:02}:{minute:02}:{second:02}.{ms:03}").trim_end_matches(".000").to_owned()
 }
 
 /// A number as a spreadsheet shows it. Calculations leave noise after the 15th digit: 0.1 + 0.2 shows as 0.3.

@@ -295,6 +295,15 @@ fn all_mapping_errors_are_reported() {
 }
 
 #[test]
+fn files_with_chinese_names_get_different_tables() {
+    let [items, monsters] = ["道具.yaml", "怪物.yaml"].map(|path| {
+        let text = "[{id: a, hp: 1}, {id: b, hp: 2}, {id: c, hp: 2}]";
+        suggest(&file(path, text)).unwrap().split_once("data: ").unwrap().1.to_owned()
+    });
+    assert_ne!(items, monsters);
+}
+
+#[test]
 fn suggested_mapping_keeps_table_ids() {
     let text = "loot:\n  \"crypt:Rare\": {gold: 9, crown: 1}\n";
     let suggested = suggest(&file("game.yaml", text)).unwrap();

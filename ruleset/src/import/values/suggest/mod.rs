@@ -9,7 +9,7 @@ use super::fields::{self, Role, compact, contains_odds, role};
 use super::{LINE_COUNT_MAX, number_of};
 use crate::data::number::{Exact, decimal};
 use crate::import::document::{Document, Node, Value, quoted};
-use crate::import::naming::{id_error, word};
+use crate::import::naming::{distinct_word, id_error, word};
 use crate::import::source::comment_text;
 use crate::import::{DocumentError, Input};
 use crate::value::parse_duration;
@@ -235,7 +235,7 @@ impl Draft<'_> {
         self.visit(&items, &[], &inner);
         if is_table && self.column_count > before {
             let is_root = scope.path.is_empty() || self.is_rathena;
-            let name = if is_root { word(self.stem) } else { scope.words().join("_") };
+            let name = if is_root { distinct_word(self.stem) } else { scope.words().join("_") };
             self.line(scope, "", &format!("data: \"{name}\""));
         }
     }
@@ -326,7 +326,7 @@ impl Draft<'_> {
         {
             words.drain(..at);
         }
-        let name = if words.is_empty() { word(self.stem) } else { words.join("_") };
+        let name = if words.is_empty() { distinct_word(self.stem) } else { words.join("_") };
         let ty = if is_list { format!("list({ty})") } else { ty.to_owned() };
         let range = range.map_or(String::new(), |(low, high)| format!(", range: [{low}, {high}]"));
         self.line(scope, "", &format!("param: \"{name}\", type: {ty}{range}"));
