@@ -39,6 +39,17 @@ impl<'a> Formats<'a> {
     }
 }
 
+/// Whether a file is checked only because a pattern in `schemas` spells out its extension.
+pub(super) fn is_inferred(path: &str, format: Format) -> bool {
+    format == Format::Yaml && Format::of(path).is_none()
+}
+
+/// Makes the problems of a file with an inferred format warnings, because earlier releases accept such a file.
+pub(super) fn with_severity(path: &str, format: Format, mut found: Vec<Problem>) -> Vec<Problem> {
+    found.iter_mut().for_each(|problem| problem.is_warning |= is_inferred(path, format));
+    found
+}
+
 /// Whether a pattern spells out the extension of `path`, as `*.{asset,prefab}` does and `items/*` does not.
 pub(super) fn names_extension(pattern: &str, path: &str) -> bool {
     let extension = path.rsplit('.').next();

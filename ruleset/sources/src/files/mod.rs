@@ -58,7 +58,7 @@ pub(crate) fn over_limit<'a>(
 #[must_use]
 pub fn json_comments(folder: &Path) -> Vec<String> {
     const PATHS_MAX: usize = 3;
-    let listing = Listing::of(folder, &FileSet::new("", "."));
+    let listing = Listing::of(folder, &FileSet::new("files", "."));
     let needs_pattern = |path: &&String| {
         let check = |allows_comments| {
             let bytes = input::read(&listing.folder.join(path), path, BUNDLE_BYTES_MAX as u64)?;
@@ -142,7 +142,7 @@ fn check<'a>(
             Ok(()) => valid.push((path.as_str(), format, bytes, skeleton)),
             Err(problem) => found.push(problem),
         }
-        problems.extend(templates::locate(skeleton, found));
+        problems.extend(templates::locate(skeleton, formats::with_severity(path, format, found)));
     }
     #[cfg(feature = "schemas")]
     schemas::validate(read_file, set, listing, &valid, problems);

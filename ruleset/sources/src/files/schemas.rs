@@ -12,7 +12,7 @@ use jsonschema::{Retrieve, Uri, ValidationError, Validator};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
 
-use super::formats::names_extension;
+use super::formats::{is_inferred, names_extension, with_severity};
 use super::{Listing, ReadFile, globs, templates};
 use crate::input;
 
@@ -46,11 +46,9 @@ pub(super) fn validate(
             }
         };
         let applies = |path: &str| globs.matches(path) && Format::of(path).is_some_and(is_data);
-        let selects = |(path, format, ..): &&Parsed| match format {
-            Format::Yaml if Format::of(path).is_none() => {
-                globs.matches(path) && names_extension(pattern, path)
-            }
-            _ => globs.matches(path) && is_data(*format),
+        let selects = |(path, format, ..): &&Parsed| match is_inferred(path, *format) {
+            true => globs.matches(path) && names_extension(pattern, path),
+            false => globs.matches(path) && is_data(*format),
         };
         if !listing.files.keys().any(|path| applies(path))
             && !files.iter().any(|file| selects(&file))
@@ -62,10 +60,12 @@ pub(super) fn validate(
         for (path, format, bytes, skeleton) in files.iter().filter(selects) {
             let name = listing.name(path);
             let text = Text::decode(&name, *format, bytes).map(|text| text.with_comments(true));
-            match text.and_then(|text| violations(&text, *skeleton, &validator, schema)) {
-                Ok(found) => problems.extend(templates::locate(*skeleton, found)),
-                Err(problem) => problems.push(problem),
-            }
+            let found = match text.and_then(|text| violations(&text, *skeleton, &validator, schema))
+            {
+                Ok(found) => templates::locate(*skeleton, found),
+                Err(problem) => vec![problem],
+            };
+            problems.extend(with_severity(path, *format, found));
         }
     }
 }

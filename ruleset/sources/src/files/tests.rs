@@ -257,6 +257,7 @@ fn schemas_with_a_url_apply_to_json_with_comments_and_unity_assets() {
         ("c/b.json", "// c\n{\"hp\": 12, \"n\": ${var.n},}"),
         ("c/c.jsonc", "/* c */ {"),
         ("c/d.json", "{} // c"),
+        ("c/e.asset", "%YAML 1.1\n---\na: 1\na: 2\n"),
     ]);
     assert_eq!(json_comments(&disk.at("c")), ["/d.json"]);
     let mut set = with_schema("*.{asset,json}", "s/v1/a.json");
@@ -265,11 +266,14 @@ fn schemas_with_a_url_apply_to_json_with_comments_and_unity_assets() {
     let mut expected = vec![
         "c/c.jsonc:1:10: invalid JSON",
         "c/d.json:1:4: invalid JSON: JSON has no comments",
-        "c/a.asset:6:5: /hp: 11 is greater",
         "c/b.json:2:8: /hp: 12 is greater",
+        "c/e.asset:4:1: invalid YAML",
+        "c/a.asset:6:5: /hp: 11 is greater",
     ];
+    let problems = disk.folder().files(&set).problems;
+    assert!(problems.iter().map(|one| one.is_warning).eq([false, false, false, true, true]));
     disk.assert_problems(&set, &expected);
     set.schemas[0].0 = "*".into();
-    expected.remove(2);
+    expected.truncate(3);
     disk.assert_problems(&set, &expected);
 }

@@ -43,9 +43,11 @@ impl Document {
         Document::read(path, text, |text| Tree::import(json::read, text, NODE_COUNT_MAX))
     }
 
-    /// Parses YAML 1.2, expanding aliases and merge keys.
+    /// Parses YAML 1.2, expanding aliases and merge keys. A NUL character ends the text.
     pub(super) fn yaml(path: &str, text: &str) -> Result<Document, DocumentError> {
-        Document::read(path, text, |text| Tree::import(yaml::read, text, NODE_COUNT_MAX))
+        Document::read(path, text, |text| {
+            Tree::import(yaml::read, text.split('\0').next().unwrap_or(text), NODE_COUNT_MAX)
+        })
     }
 
     /// Parses JSON, TOML, `.properties` or INI according to the file extension, and otherwise YAML.
@@ -154,6 +156,11 @@ mod tests {
             found.push(rest.map_or_else(|(_, reason)| reason, |node| node.canonical()));
             assert_eq!([found, warnings].concat().join(" "), expected);
         }
+    }
+
+    #[test]
+    fn yaml_may_be_padded_with_nul() {
+        assert_eq!(Document::yaml("a", "a: 1\n\0\0").unwrap().root.canonical(), r#"{"a":1}"#);
     }
 
     #[test]

@@ -54,13 +54,17 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Skips a comment, and returns whether there was one. An unterminated comment runs to the end of input.
+    /// Skips a comment, and returns whether there was one. Only in data may it be unterminated.
     fn comment(&mut self) -> bool {
         let mut ahead = self.rest.clone();
         ahead.next();
         match ahead.next() {
             Some('/') => while self.next().is_some_and(|c| c != '\n' && c != '\r') {},
             Some('*') => {
+                let mut pairs = ahead.clone().zip(ahead.skip(1));
+                if self.tree.is_file() && !pairs.any(|pair| pair == ('*', '/')) {
+                    return false;
+                }
                 self.next();
                 self.next();
                 let mut before = ' ';

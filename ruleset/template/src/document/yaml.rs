@@ -43,8 +43,10 @@ pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
             let column = marker.col().saturating_sub(added) as u32 + 1;
             Position { line: marker.line() as u32, column }
         };
-        let mut reader = Reader::default();
-        let mut events = events(padded.as_ref().map_or(&*text, |one| &one.text), is_file);
+        let source = padded.as_ref().map_or(&*text, |one| &one.text);
+        let aliased = is_file.then(|| aliased_anchors(source));
+        let mut reader = Reader { aliased, ..Reader::default() };
+        let mut events = events(source, is_file);
         let error = loop {
             let (event, span) = match events.next() {
                 Some(Ok(next)) => next,
@@ -69,7 +71,12 @@ pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
         drop(events);
         tree.restart();
         if error.info().starts_with("':' must be followed") {
-            let repaired = without_colon_tabs(&text, is_file);
+            // A tab after `:` is valid, but the parser rejects it.
+            let mut repaired = text.replace(":\t", ": ");
+            if !is_file {
+                let parsed = self::events(&repaired, false).map_while(Result::ok);
+                repaired = without_colon_tabs(&text, parsed);
+            }
             if repaired != text {
                 text = repaired.into();
                 continue;
@@ -116,6 +123,18 @@ fn events(text: &str, is_file: bool) -> Events<'_> {
     Box::new(events)
 }
 
+/// The anchors that a plain file refers to before its first syntax error.
+fn aliased_anchors(text: &str) -> BTreeSet<usize> {
+    if !text.contains('&') || !text.contains('*') {
+        return BTreeSet::new();
+    }
+    let aliases = events(text, true).map_while(Result::ok).filter_map(|(event, _)| match event {
+        Event::Alias(anchor) => Some(anchor),
+        _ => None,
+    });
+    aliases.collect()
+}
+
 /// Unquoted text that begins with `&`, such as a Minecraft colour code, loses its first word to an anchor.
 fn unused_anchor(at: Position) -> Finding {
     let help = "if it is part of the text, put the text in quotes";
@@ -145,6 +164,10 @@ struct Reader {
     /// The anchor of each open list or map, or 0.
     open: Vec<usize>,
     anchors: BTreeMap<usize, Rc<Node>>,
+    /// The source text of anchored scalars, for an alias that is a key.
+    spellings: BTreeMap<usize, String>,
+    /// In a plain file, only these anchors are copied, so that the limit on aliases also bounds the copies.
+    aliased: Option<BTreeSet<usize>>,
     /// The anchors of scalars that no alias has referred to.
     unused: BTreeMap<usize, Position>,
     has_document: bool,
@@ -181,6 +204,9 @@ impl Reader {
                     false => tree.node(at, value)?,
                 };
                 self.remember(anchor, &node)?;
+                if self.needs(anchor) && node.text().is_none() {
+                    self.spellings.insert(anchor, text.to_string());
+                }
                 add(node, Some(&*text), tree)
             }
             Event::SequenceStart(anchor, tag) => {
@@ -216,13 +242,17 @@ impl Reader {
         if let Some(tag) = tag.filter(|tag| !is_known(tag)) {
             return Err((at, format!("the tag `{tag}` is not known")));
         }
-        let is_kept = tree.begin(at, value, anchor > 0 || tree.is_at_key("<<"))?;
+        let is_kept = tree.begin(at, value, self.needs(anchor) || tree.is_at_key("<<"))?;
         self.open.push(if is_kept && !self.open.is_empty() { anchor } else { 0 });
         Ok(())
     }
 
+    fn needs(&self, anchor: usize) -> bool {
+        anchor > 0 && self.aliased.as_ref().is_none_or(|aliased| aliased.contains(&anchor))
+    }
+
     fn remember(&mut self, anchor: usize, node: &Node) -> Result<(), Finding> {
-        if anchor > 0 {
+        if self.needs(anchor) {
             self.measure(node, node.position)?;
             self.anchors.insert(anchor, Rc::new(node.clone()));
         }
@@ -266,7 +296,7 @@ impl Reader {
             tree.nodes_max = tree.nodes_max.saturating_add(count);
         }
         let node = copy(&known, at, tree)?;
-        add(Node { position: at, ..node }, None, tree)
+        add(Node { position: at, ..node }, self.spellings.get(&anchor).map(String::as_str), tree)
     }
 }
 
@@ -385,6 +415,8 @@ mod tests {
                 r#"{"a":{"b":1,"c":2},"d":{"b":1,"c":3}}"#,
             ),
             ("a: &x [1]\nb: *x", r#"{"a":[1],"b":[1]}"#),
+            ("a: &k 0x10\n*k : 2", r#"{"0x10":2,"a":16}"#),
+            ("a: |-\n  é:\tx\nb:\tc", r#"{"a":"\u00e9:\u0009x","b":"c"}"#),
             ("<<: 1", "1:5: `<<` needs a mapping or a list of mappings"),
         ] {
             assert_eq!(render(text), expected, "{text}");

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use saphyr_parser::{Parser, ScanError};
+use saphyr_parser::{Event, Parser, ScanError, Span};
 
 /// Spaces that are added to a line. Nothing is nested that far in practice.
 const PADDING: usize = 256;
@@ -23,15 +23,23 @@ pub(super) fn without_stripped(text: &str) -> Cow<'_, str> {
     lines.collect()
 }
 
-/// Replaces a tab after `:`, which is valid but which the parser rejects. In data, only the first colon of a
-/// line counts, and not one after a quote, so that strings keep their tabs.
-pub(super) fn without_colon_tabs(text: &str, is_file: bool) -> String {
-    let lines = text.split_inclusive('\n').map(|line| match line.split_once(":\t") {
-        _ if is_file => line.replace(":\t", ": "),
-        Some((key, value)) if !key.contains([':', '"', '\'']) => format!("{key}: {value}"),
-        _ => line.to_owned(),
-    });
-    lines.collect()
+/// Replaces each tab after `:` between scalars, so that strings keep theirs. `events` are those of the text
+/// with all such tabs replaced.
+pub(super) fn without_colon_tabs<'t>(
+    text: &str,
+    events: impl Iterator<Item = (Event<'t>, Span)>,
+) -> String {
+    let (mut repaired, mut rest, mut copied) = (String::new(), text.chars(), 0);
+    for (event, span) in events {
+        if matches!(&event, Event::Scalar(value, ..) if !value.is_empty()) {
+            let start = span.start.index().max(copied);
+            let between: String = rest.by_ref().take(start - copied).collect();
+            repaired.push_str(&between.replace(":\t", ": "));
+            copied = span.end.index().max(start);
+            repaired.extend(rest.by_ref().take(copied - start));
+        }
+    }
+    repaired + rest.as_str()
 }
 
 /// The lines, from 1, that have a tab in their indentation. A file in flow style may use tabs, like JSON.

@@ -5,11 +5,18 @@ use saphyr_parser::{ScalarStyle, Tag};
 use super::node::Value;
 
 /// Resolves a scalar of a plain file, where infinities are numbers and an application's tag marks a string.
+/// A hexadecimal or octal value of more than 64 bits, such as a hash, is also a string.
 pub(super) fn file_scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
     let is_typed = |tag: &Tag| tag.is_yaml_core_schema() && tag.suffix != "str";
+    let integer = |radix| match u64::from_str_radix(&text[2..], radix) {
+        Ok(number) => Value::Number(number.to_string()),
+        Err(_) => Value::Text(text.to_owned()),
+    };
     match text.strip_prefix(['-', '+']).unwrap_or(text) {
         _ if !tag.map_or(style == ScalarStyle::Plain, is_typed) => Value::Text(text.to_owned()),
         ".inf" | ".Inf" | ".INF" => Value::Number(text.replace('.', "")),
+        _ if text.starts_with("0x") => integer(16),
+        _ if text.starts_with("0o") => integer(8),
         _ => plain_scalar(text),
     }
 }

@@ -22,6 +22,7 @@ fn real_world_syntax_and_encodings_pass() {
         ("a.JSON", "\u{feff}{\r\n\t\"é\": [1, 2.5, null]\r\n}\r\n".as_bytes()),
         ("a.yml", "\u{feff}a: 1\r\nb:\r\n  - \"x\ty\"\r\n".as_bytes()),
         ("a.yaml", b""),
+        ("a.yaml", b"{0x10000000000000000: a, 0x10000000000000001: b}"),
         ("a.yaml", b"{\n\t\"a\": 1\n}"),
         ("a.yaml", b"# nothing\n"),
         ("a.yaml", b"---\na: &x 1\nb: *x\n---\na: &x 2\nb: *x\n...\n---\n"),
@@ -129,6 +130,20 @@ fn depth_and_alias_expansion_are_bounded() {
     assert!(chain(30, 10, "x").ends_with("the aliases expand to more than 1000000 values"));
     assert!(chain(5, 10, &"x".repeat(1_000)).ends_with("more than 1000000 values"));
     assert!(chain(200, 1, "x").ends_with("nested deeper than 128"));
+}
+
+#[test]
+fn anchors_without_aliases_count_toward_no_limit() {
+    let text = format!("{}{}{}", "&a [".repeat(120), "x".repeat(2_300_000), "]".repeat(120));
+    assert_eq!(problems("a.yaml", text.as_bytes()), "");
+}
+
+#[test]
+fn a_json_comment_must_be_closed() {
+    for (text, is_valid) in [("{} /**/", true), ("{} /*/", false), ("{} /* a", false)] {
+        let file = Text::decode("a.json", Format::Json, text.as_bytes()).unwrap();
+        assert_eq!(file.with_comments(true).check(&mut Vec::new()).is_ok(), is_valid, "{text}");
+    }
 }
 
 #[test]
