@@ -78,7 +78,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     // Canonicalize, so that `.` yields a name.
     let canonical = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
-    let name = import::distinct_word(&canonical.file_name().unwrap_or_default().to_string_lossy());
+    let name = import::word(&canonical.file_name().unwrap_or_default().to_string_lossy());
     let path_arg = quoted(folder);
     let (sources, next) = match &args.files {
         Some(content_dir) => {

@@ -115,7 +115,15 @@ fn digest(name: &str, bytes: &[u8]) -> String {
     fs::write(folder.path().join("armory.rules.hcl"), RULES.replace("SOURCE", name)).unwrap();
     let Output { stdout: out, stderr: err, .. } =
         cairn().dir(folder.path()).run("build . -o json").ok();
-    assert_eq!(err, "", "{name}: {out}");
+    let title = "the text above the headings is left out";
+    let expected = match name {
+        "weapons.tsv" => vec![title, "it has only 9 of 10 fields"],
+        "weapons.xlsx" => vec![title],
+        _ => Vec::new(),
+    };
+    let findings = err.lines().filter(|line| !line.starts_with("  hint:"));
+    let findings: Vec<_> = findings.filter_map(|line| line.rsplit(": ").next()).collect();
+    assert_eq!(findings, expected, "{name}: {err}");
     serde_json::from_str::<Value>(&out).unwrap()["digest"].as_str().unwrap().to_owned()
 }
 

@@ -15,10 +15,8 @@ const WIDTH_MAX: usize = 16_384;
 pub(crate) const HEADING_ROWS_MAX: usize = 100;
 /// The column that holds the map keys when the source is a map of records.
 pub(crate) const MAP_KEY: usize = 0;
-/// The column that holds the values of a flat map or list.
+/// The column that holds the values of a flat map or list, if they are requested.
 pub(crate) const FLAT_VALUE: usize = 1;
-/// The first column that holds a field of records.
-pub(crate) const FIRST_FIELD: usize = 2;
 /// Maximum number of warnings from parsing a source. Further ones are dropped.
 pub(crate) const WARNINGS_MAX: usize = 20;
 
@@ -84,8 +82,8 @@ pub struct Grid {
     file: String,
     layout: Layout,
     guessed_encoding: Option<&'static str>,
-    /// The field names of records, by column.
-    pub(crate) fields: Vec<String>,
+    /// The columns and names of the fields of records, in order.
+    pub(crate) fields: Vec<(usize, String)>,
     pub(super) warnings: Vec<Problem>,
     text: String,
     /// The row numbers and columns of cells with thousands separators, in order.
@@ -283,7 +281,12 @@ impl Grid {
         GridRow { number, line, width: width as usize, grid: self, entries: first as usize..end }
     }
 
-    fn cell(&self, index: usize) -> GridCell<'_> {
+    /// The number of cells and list items.
+    pub(crate) fn cell_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(crate) fn cell(&self, index: usize) -> GridCell<'_> {
         let Entry { end, line, column, kind, .. } = self.entries[index];
         let start = index.checked_sub(1).map_or(0, |before| self.entries[before].end);
         let text = &self.text[start as usize..end as usize];

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::grid::{
-    CellKind, FIRST_FIELD, Grid, GridRow, HEADING_ROWS_MAX, Layout, MAP_KEY, column_letters, quoted,
+    CellKind, Grid, GridRow, HEADING_ROWS_MAX, Layout, MAP_KEY, column_letters, quoted,
 };
 use super::report::{Report, Source};
 use super::suggestion::{did_you_mean, normalize, short_list};
@@ -112,9 +112,7 @@ impl Headings {
     pub(super) fn present<'a>(&self, grid: &'a Grid) -> (u32, Vec<(usize, &'a str)>) {
         match self.top.map(|top| grid.row(top)) {
             Some(row) => (row.line, row.cells().map(|cell| (cell.column, cell.text)).collect()),
-            None => {
-                (0, grid.fields.iter().map(String::as_str).enumerate().skip(FIRST_FIELD).collect())
-            }
+            None => (0, grid.fields.iter().map(|(at, name)| (*at, name.as_str())).collect()),
         }
     }
 }

@@ -24,6 +24,7 @@ pub trait Inputs {
             true if source.encoding.is_some() && grid.guessed_encoding().is_some() => "encoding",
             false if !source.records.is_empty() => "records",
             false if source.has_json_values || !source.fields.is_empty() => "format",
+            false if source.has_values => "position",
             _ => return Ok(grid),
         };
         Err(grid

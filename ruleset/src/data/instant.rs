@@ -30,7 +30,7 @@ pub(super) fn parse(text: &str, zone: Option<Zone>) -> Result<i64, (String, &'st
 }
 
 /// Parses an ISO 8601 date with an optional time, which defaults to midnight.
-fn local_time(text: &str) -> Option<NaiveDateTime> {
+pub(crate) fn local_time(text: &str) -> Option<NaiveDateTime> {
     // chrono would read `01-02-03` as a date in the year 1.
     if text.bytes().take_while(u8::is_ascii_digit).count() != 4 {
         return None;

@@ -12,7 +12,7 @@ pub(crate) mod grid;
 mod grouped;
 mod headings;
 mod inputs;
-mod instant;
+pub(crate) mod instant;
 pub(crate) mod json;
 mod list;
 pub(crate) mod number;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::grid::{CellKind, Grid, MAP_KEY, column_letters, quoted};
 use super::headings::Headings;
-use super::suggestion::short_list;
 use super::{Problem, TableSpec};
 
 /// Lists the columns that have a heading or a value, but no declaration.
@@ -41,6 +40,7 @@ pub(super) fn warning(spec: &TableSpec, grid: &Grid, headings: &Headings) -> Opt
         1 => "a column is not declared and is left out",
         _ => "columns are not declared and are left out",
     };
-    let problem = grid.error(format!("{subject}: {}", short_list(names))).at(line, 0);
+    let problem =
+        grid.error(format!("{subject}: {}", names.collect::<Vec<_>>().join(", "))).at(line, 0);
     Some(problem.help("add a `column` block for each column that games need"))
 }

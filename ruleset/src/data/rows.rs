@@ -98,7 +98,11 @@ impl<'a> RowReader<'a> {
         }
         // One pass finds an example of each decimal mark for all columns.
         let mut marked = vec![[None; 2]; columns.len()];
-        let is_decimal = |index: &usize| columns[*index].ty.kind == Kind::Decimal;
+        let is_decimal = |index: &usize| {
+            let Column { name, ty, .. } = &columns[*index];
+            ty.kind == Kind::Decimal
+                || spec.columns.get(name).is_some_and(|one| one.round.is_some())
+        };
         if readers.iter().flatten().any(is_decimal) {
             let cells = headings.rows(grid).flat_map(|row| row.cells());
             for cell in cells.filter(|cell| cell.kind == CellKind::Text) {
@@ -253,8 +257,9 @@ impl<'a> RowReader<'a> {
             warn(&row, "the text above the headings is left out", &help);
         }
         // Separators after the last heading do not count.
-        let last = top.filter(|_| headings.width.is_some()).and_then(|top| top.cells().last());
-        let width = last.map_or(0, |cell| cell.column + 1);
+        let last = top.and_then(|top| top.cells().last()).map_or(0, |cell| cell.column + 1);
+        let is_text = matches!(grid.layout(), Layout::Delimited(_));
+        let width = if is_text { last.max(self.readers.len()) } else { 0 };
         let mut short = headings.rows(grid).filter(|row| row.width < width);
         if let Some(row) = short.next() {
             let mut message = format!("it has only {} of {width} fields", row.width);

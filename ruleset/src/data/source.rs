@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::cell::SPREADSHEET_ERRORS;
+use super::cell::{SPREADSHEET_ERRORS, is_other_error};
 use super::grid::FLAT_VALUE;
 use super::suggestion::normalize;
 use super::{TableSpec, TextFormat};
@@ -47,6 +47,7 @@ impl TableSource {
         self.comments.iter().any(|prefix| text.starts_with(prefix))
             && self.heading_row != Some(row_number)
             && !SPREADSHEET_ERRORS.contains(&text)
+            && !is_other_error(text)
     }
 
     /// Whether a field is read as JSON text, or `None` if it is not among `fields`.

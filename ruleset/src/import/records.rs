@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::document::{self, Node, Value};
 use super::report::Position;
-use crate::data::grid::{FIRST_FIELD, FLAT_VALUE, MAP_KEY, WARNINGS_MAX, quoted};
-use crate::data::json::string as json_string;
+use crate::data::grid::{FLAT_VALUE, MAP_KEY, WARNINGS_MAX, quoted};
+use crate::data::json::{number as json_number, string as json_string};
 use crate::data::{CellKind, Grid, Layout, Problem, TableSource};
 
 /// Maximum length of a field name, including the names of its enclosing maps.
@@ -26,8 +26,7 @@ pub fn records(file: &str, text: &str) -> Result<Grid, Problem> {
 /// As [`records()`], and if the key does not exist.
 pub fn records_with(source: &TableSource, text: &str) -> Result<Grid, Problem> {
     let (file, under) = (source.from.as_str(), &source.records[..]);
-    let mut grid = Grid::new(file, Layout::Records);
-    grid.fields.resize(FIRST_FIELD, String::new());
+    let grid = Grid::new(file, Layout::Records);
     let mut reader = Reader { source, grid, columns: BTreeMap::new(), record_number: 0 };
     let mut problem = None;
     let mut each = |key: Option<String>, record: Node| {
@@ -61,8 +60,8 @@ pub fn records_with(source: &TableSource, text: &str) -> Result<Grid, Problem> {
 struct Reader<'a> {
     source: &'a TableSource,
     grid: Grid,
-    /// Each field's column, and the last record that had the field.
-    columns: BTreeMap<String, (usize, u32)>,
+    /// Each field's column, the last record that had the field, and the grid's cell count before that value.
+    columns: BTreeMap<String, (usize, u32, usize)>,
     record_number: u32,
 }
 
@@ -115,7 +114,7 @@ impl Reader<'_> {
             (is_in_json || node.is_container()).then(|| self.source.is_json(name)).flatten();
         let is_json = declared == Some(true);
         if !is_in_json || declared.is_some() {
-            let column = self.column(name, node.position)?;
+            let Some(column) = self.column(name, node)? else { return Ok(()) };
             self.cell(column, node, is_json)?;
         } else if name.len() > FIELD_BYTES_MAX {
             return Ok(());
@@ -178,17 +177,24 @@ impl Reader<'_> {
         }
     }
 
-    /// The column of a field of the current record.
-    fn column(&mut self, name: &str, position: Position) -> Result<usize, Problem> {
+    /// The column of a field of the current record. `None` if the record repeats the field with the same scalar.
+    fn column(&mut self, name: &str, node: &Node) -> Result<Option<usize>, Problem> {
+        let (position, cell_count) = (node.position, self.grid.cell_count());
         match self.columns.get_mut(name) {
-            Some((_, last)) if *last == self.record_number => {
+            Some((column, last, index)) if *last == self.record_number => {
+                let first = (*index < cell_count).then(|| self.grid.cell(*index));
+                if first.is_some_and(|cell| {
+                    cell.column == *column && (cell.kind, cell.text) == item(&node.value)
+                }) {
+                    return Ok(None);
+                }
                 let message =
                     format!("record {} has the field {} twice", self.record_number, quoted(name));
                 Err(self.error(position, &message).help("remove one of them"))
             }
-            Some((column, last)) => {
-                *last = self.record_number;
-                Ok(*column)
+            Some((column, last, index)) => {
+                (*last, *index) = (self.record_number, cell_count);
+                Ok(Some(*column))
             }
             None if name.len() > FIELD_BYTES_MAX => {
                 let message =
@@ -196,11 +202,12 @@ impl Reader<'_> {
                 Err(self.error(position, &message))
             }
             None => {
-                let column = self.grid.fields.len();
+                let reserved = if self.source.has_values { FLAT_VALUE } else { MAP_KEY };
+                let column = reserved + 1 + self.grid.fields.len();
                 self.grid.check_limits(column, 0)?;
-                self.grid.fields.push(name.to_owned());
-                self.columns.insert(name.to_owned(), (column, self.record_number));
-                Ok(column)
+                self.grid.fields.push((column, name.to_owned()));
+                self.columns.insert(name.to_owned(), (column, self.record_number, cell_count));
+                Ok(Some(column))
             }
         }
     }
@@ -213,15 +220,4 @@ fn item(value: &Value) -> (CellKind, &str) {
         Value::Text(text) => (CellKind::Text, text),
         Value::Null | Value::List(_) | Value::Map(_) => (CellKind::Nested, ""),
     }
-}
-
-/// Respells YAML's `+1`, `.5` and `1.` for JSON. Returns `None` for leading zeros.
-fn json_number(text: &str) -> Option<String> {
-    let sign = if text.starts_with('-') { "-" } else { "" };
-    let text = text.trim_start_matches(['-', '+']);
-    let (digits, exponent) = text.split_at(text.find(['e', 'E']).unwrap_or(text.len()));
-    let zero = |is_needed| if is_needed { "0" } else { "" };
-    let parts =
-        [sign, zero(digits.starts_with('.')), digits, zero(digits.ends_with('.')), exponent];
-    (!matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..])).then(|| parts.concat())
 }

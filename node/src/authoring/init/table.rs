@@ -100,8 +100,7 @@ fn add(
     spec.def.name.clone_from(&table);
     let declaration = import::propose(spec, &Folder::new(folder)).map_err(invalid)?;
 
-    let default_name =
-        || import::distinct_word(&base.file_name().unwrap_or_default().to_string_lossy());
+    let default_name = || import::word(&base.file_name().unwrap_or_default().to_string_lossy());
     let ruleset = existing.as_ref().map_or_else(default_name, |(name, _)| name.clone());
     let head =
         format!("ruleset \"{ruleset}\" {{\n  dialect = 1\n  context = \"{ruleset}@1\"\n}}\n\n");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cairn_ruleset::content::{CellType, Column, Datum, Kind, TableDef};
-use cairn_ruleset::data::{ColumnOptions, TableSpec, TextFormat, read_tables};
+use cairn_ruleset::data::{ColumnOptions, Rounding, TableSpec, TextFormat, read_tables};
 
 /// A table of text columns. All but the keys are optional.
 fn table(names: &[&str], keys: &[usize]) -> TableSpec {
@@ -67,9 +67,20 @@ fn declared_rows_are_skipped() {
     (spec.heading_row, spec.first_row) = (None, Some(1));
     check(&spec, "csv", &["x"], &["0.csv: there are no headings above row 1"]);
     options(&mut spec, "a").position = Some(1);
-    check(&spec, "csv", &["# a, b\n".repeat(300) + "x\ny;;2"], &["x Empty", "y 2"]);
+    let warning = "0.csv:301: row 301: it has only 1 of 3 fields";
+    check(&spec, "csv", &["# a, b\n".repeat(300) + "x\ny;;2"], &["x Empty", "y 2", warning]);
     let error = "0.csv:1:1: row 1, column `a`: `#N/A` is a spreadsheet error";
     check(&spec, "csv", &["#N/A,,1"], &[error]);
+    let warning = "0.csv:1:1: row 1, column `a`: `#SPILL!` looks like a spreadsheet error";
+    check(&spec, "csv", &["#SPILL!,,1"], &["#SPILL! 1", warning]);
+}
+
+#[test]
+fn a_rounded_int_column_has_a_decimal_mark() {
+    let mut spec = table(&["a", "b"], &[0]);
+    spec.def.columns[1].ty = CellType::new(Kind::Int);
+    options(&mut spec, "b").round = Some(Rounding::Down);
+    check(&spec, "csv", &["a;b\nx;2,5\ny;1,250"], &["x Raw(2)", "y Raw(1)"]);
 }
 
 #[test]

@@ -3,7 +3,11 @@
 use crate::content::{CellType, Datum, Kind};
 use crate::data::cell::{CellParser, Mismatch, SPREADSHEET_ERRORS, check_identifier};
 use crate::data::grid::quoted;
+use crate::data::instant::local_time;
 use crate::data::{CellKind, ColumnOptions, Grid, GridCell, Layout, TextFormat};
+
+const LOCAL_DATES: &str =
+    "is text because its dates have no offset; an `instant` column needs a `time_zone`";
 
 /// A proposed column.
 pub(super) struct Column<'a> {
@@ -112,7 +116,11 @@ impl<'a> Column<'a> {
                 }
                 last_error = error;
             } else if is_text {
-                return Ok(outlier.map(|reason| format!("is text because {reason}")));
+                let remark = outlier.map(|reason| format!("is text because {reason}"));
+                let is_local = |cell: GridCell<'_>| is_cautious && local_time(cell.text).is_some();
+                return Ok(
+                    remark.or_else(|| self.cells().any(is_local).then(|| LOCAL_DATES.to_owned()))
+                );
             } else if !is_cautious {
                 return Ok(None);
             } else if let Some(doubt) = self.doubt() {
@@ -189,23 +197,19 @@ impl<'a> Column<'a> {
         let (format, remark) = if has(CellKind::List) || has(CellKind::Map) {
             (TextFormat::Json, "is JSON text because its values are nested or mixed".to_owned())
         } else if let Some((grid, cell)) = self.scalars().find(is_error) {
-            let error = locate(grid, cell, &quoted(cell.text));
-            (
-                TextFormat::Raw,
-                format!("serves a failed formula {error}; fix it and remove `format`"),
-            )
+            // As raw text, it would pass `check`.
+            return Err(locate(
+                grid,
+                cell,
+                &format!("{} is a spreadsheet error", quoted(cell.text)),
+            ));
         } else if has(CellKind::Date) {
-            (
-                TextFormat::Raw,
-                "is text because its dates have no offset; see `time_zone`".to_owned(),
-            )
+            (TextFormat::Raw, LOCAL_DATES.to_owned())
         } else {
             (TextFormat::Raw, format!("is text because {reason}"))
         };
         (self.ty, self.options.format) = (CellType::new(Kind::Text), Some(format));
-        // Any value fits JSON text.
-        let error = (format == TextFormat::Raw).then(|| self.values().find_map(Result::err));
-        error.flatten().map_or(Ok(remark), Err)
+        self.values().find_map(Result::err).map_or(Ok(remark), Err)
     }
 }
 

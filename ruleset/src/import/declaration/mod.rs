@@ -14,7 +14,7 @@ pub use source::records_path;
 
 use super::naming::{NameAllocator, distinct_word, word};
 use crate::content::{COLUMNS_MAX, Kind, TableDef};
-use crate::data::grid::{FIRST_FIELD, MAP_KEY, column_letters, quoted};
+use crate::data::grid::{MAP_KEY, column_letters, quoted};
 use crate::data::{CellKind, Grid, GridCell, Inputs, Layout, Problem, TableSpec, TextFormat};
 use crate::scope::is_hidden;
 
@@ -83,6 +83,7 @@ fn columns<'a>(
     let grid = grids[0];
     if grid.is_sheet() {
         sheet::describe(spec, grids, notes)?;
+        notes.extend(sheet::headings_note(spec, grid).filter(|_| is_cautious));
         notes.extend(sheet::separator_note(spec, grid));
     }
     let row_count: usize = grids.iter().map(|grid| sheet::data_rows(spec, grid).count()).sum();
@@ -131,7 +132,7 @@ fn columns<'a>(
         for column in columns.iter_mut().filter(|one| one.heading.is_some() == has_heading) {
             column.name = naming.fresh(&column.name);
         }
-        grid.fields.iter().for_each(|field| naming.reserve(&word(field)));
+        grid.fields.iter().for_each(|(_, field)| naming.reserve(&word(field)));
     }
     Ok(columns)
 }
@@ -146,7 +147,7 @@ fn gather<'a>(spec: &TableSpec, grids: &[&'a Grid]) -> Vec<Column<'a>> {
     for &grid in grids {
         let headings: Vec<(usize, &str)> = match grid.is_sheet() {
             true => sheet::headings(spec, grid),
-            false => grid.fields.iter().map(String::as_str).enumerate().skip(FIRST_FIELD).collect(),
+            false => grid.fields.iter().map(|(at, name)| (*at, name.as_str())).collect(),
         };
         let mut own: BTreeMap<usize, (Option<&str>, Vec<GridCell<'a>>)> = BTreeMap::new();
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();

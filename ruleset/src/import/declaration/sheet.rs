@@ -8,7 +8,9 @@ use crate::data::{CellKind, Grid, GridCell, GridRow, Problem, TableSpec};
 /// Starts the rows of headings, types and comments in Luban's sheets.
 const MARKER: &str = "##";
 /// Maximum number of unmarked rows between the headings and the data.
-const ANNOTATION_ROWS_MAX: usize = 3;
+const ANNOTATION_ROWS_MAX: usize = 4;
+/// Maximum length of a heading above text. A longer cell suggests a row of data.
+const HEADING_CHARS_MAX: usize = 100;
 const TYPES: &str = "int uint integer long short byte float double decimal number bool boolean \
                      str string text list array map enum datetime";
 
@@ -56,6 +58,19 @@ pub(super) fn describe(
     }
     (spec.heading_row, spec.first_row) = (heading_row, Some(first_row));
     Ok(())
+}
+
+/// Names a row of headings that looks like the rows below it.
+pub(super) fn headings_note(spec: &TableSpec, grid: &Grid) -> Option<String> {
+    let row = grid.rows().find(|row| Some(row.number) == spec.heading_row)?;
+    let below: Vec<_> = data_rows(spec, grid).take(HEADING_ROWS_MAX).collect();
+    let is_clear =
+        has_id(&row) || label(&row).starts_with(MARKER) || !captions(&row, &below).is_empty();
+    let number = row.number;
+    (!is_clear).then(|| format!(
+        "Row {number} is taken for the headings. If it is data, declare `first_row = {number}` without \
+         `heading_row`, and give each column a `position` instead of a `heading`."
+    ))
 }
 
 /// The rows that `spec` does not skip.
@@ -109,9 +124,13 @@ fn comment_prefixes(grid: &Grid) -> Vec<&'static str> {
 /// The heading row and the first data row, if the headings are marked.
 fn marked_rows(grid: &Grid) -> Result<Option<(Option<u32>, u32)>, Problem> {
     let first = grid.row(0);
-    if label(&first).contains("#column") {
+    let is_transposed = |cell: &GridCell<'_>| {
+        (cell.column == 0 && cell.text.contains("#column"))
+            || cell.text.starts_with("orientation=c")
+    };
+    if let Some(mark) = first.cells().find(is_transposed) {
         return Err(grid
-            .error(format!("{} marks a sheet whose records are columns", quoted(label(&first))))
+            .error(format!("{} marks a sheet whose records are columns", quoted(mark.text)))
             .help("a table has one record per row; transpose the sheet"));
     }
     let is_headings = |row: &GridRow<'_>| {
@@ -141,16 +160,19 @@ fn unmarked_rows(grid: &Grid, prefixes: &[&str]) -> (Option<u32>, u32) {
     let is_title = |pair: &[GridRow<'_>]| {
         let count = pair[0].cells().count();
         let is_short = 2 * count <= usual && (usual > 2 || !label(&pair[0]).is_empty());
+        // Merged cells make a row of headings short.
+        let is_short = is_short && !pair[0].cells().any(|cell| cell.text == "id");
         (is_short && !pair[1].cells().any(is_value)) || (is_types(&pair[0]) && has_id(&pair[1]))
     };
     let start = rows.windows(2).take_while(|pair| is_title(pair)).count();
     let (headings, below) = (&rows[start], &rows[start + 1..]);
     let follows_comments = headings.number > top.number && label(&top).starts_with("//");
+    let has_prose = headings.cells().any(|cell| cell.text.chars().count() > HEADING_CHARS_MAX);
     let is_headings = match headings.cells().position(is_value) {
         Some(0) if !label(headings).is_empty() => false,
         _ if has_id(headings) || label(headings).is_empty() => true,
         Some(_) => !follows_comments && !captions(headings, below).is_empty(),
-        None => !follows_comments || !captions(headings, below).is_empty(),
+        None => !(follows_comments || has_prose) || !captions(headings, below).is_empty(),
     };
     if !is_headings {
         return (None, 1);
@@ -166,8 +188,8 @@ fn annotation_count(rows: &[GridRow<'_>]) -> usize {
     let types = wordy.iter().position(is_types).filter(|_| !rows.last().is_some_and(is_types));
     // Without a row of types, one word above numbers may be a value such as `none`.
     let (start, captions_min) = types.map_or((0, 2), |at| (at + 1, 1));
-    start
-        + wordy[start..].iter().take_while(|row| captions(row, data).len() >= captions_min).count()
+    let words = wordy[start..].iter().map(|row| captions(row, data));
+    start + words.take_while(|words| words.len() >= captions_min || words.contains("id")).count()
 }
 
 /// The distinct words of `row` that are above nothing but numbers.

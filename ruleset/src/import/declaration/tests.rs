@@ -74,6 +74,7 @@ fn serve(files: &[(&str, &str)]) -> (String, Vec<Value>, String) {
 
 #[test]
 fn every_shape_is_proposed_and_builds_without_warnings() {
+    let story = format!("INTRO|{}\nQUIT|Quit", "Long ago. ".repeat(11));
     for (file, text, row_count, expected) in [
         ("a.csv", "|en|fr\nPLAY|Play|Jouer\nQUIT|Quit|Quitter", 2, r#"key = "column_a""#),
         ("a.csv", "---|Title\nsword|Sword\nbow|Bow", 2, r#"heading = "---""#),
@@ -88,7 +89,11 @@ fn every_shape_is_proposed_and_builds_without_warnings() {
         ("a.csv", "kind|description|hp\na|Small|1\na|Large|2", 2, "key = []"),
         ("a.csv", "price|kind\n1|a\n2|a", 2, "key = []"),
         ("a.csv", "id|lang|on\n1|no|yes", 1, "as bool. # The column `on` reads `yes` as bool"),
-        ("a.csv", "id|x\n1|#N/A", 1, "serves a failed formula in line 2"),
+        ("a.csv", "PLAY|Play\nQUIT|Quit", 1, "If it is data, declare `first_row = 1`"),
+        ("a.csv", story.as_str(), 2, "No row looks like headings"),
+        ("a.yml", "- {id: 1, is: {boss: true, boss: true}}", 1, r#"heading = "is.boss""#),
+        ("a.csv", "id|at\n1|2026-12-24 18:00", 1, "needs a `time_zone`"),
+        ("a.csv", "id|at||\n|x|y|z\n1|2|3|4", 1, "heading_row = 1 first_row = 3"),
         ("a.csv", "id|range\n1|30m", 1, "`30m` may not be meant as duration"),
         ("a.csv", "id|x\n1|0.12345678\n2|1", 2, "`round = "),
         ("a.yml", "Body: [{Id: 1}]\nFooter: {Imports: [{a: 1}, {a: 2}]}", 1, r#"records = "Body""#),
@@ -103,6 +108,20 @@ fn every_shape_is_proposed_and_builds_without_warnings() {
 }
 
 #[test]
+fn every_column_with_a_failed_formula_is_named_in_a_warning() {
+    let text = format!("id|a|b|c|d|e|f|g|h|i|j|k\n1{}", "|#N/A".repeat(11));
+    let (block, _, warnings) = serve(&[("a.csv", &text)]);
+    assert!(block.contains("`k` is left out because in line 2, `#N/A` is"), "{block}");
+    assert!(warnings.ends_with("`j`, `k`"), "{warnings}");
+}
+
+#[test]
+fn fields_follow_the_column_of_map_keys() {
+    let grid = crate::import::records("a.yml", "rat: {hp: 1, xp: 2}").unwrap();
+    assert_eq!(grid.row(0).cells().map(|cell| cell.column).collect::<Vec<_>>(), [0, 1, 2]);
+}
+
+#[test]
 fn types_and_keys_hold_for_all_files() {
     let (block, rows, _) = serve(&[("a.csv", "id|hp\n1|5"), ("b.csv", "hp|id\n0.5|1")]);
     assert!(block.contains(r#"from = ["a.csv", "b.csv"] key = []"#), "{block}");
@@ -114,6 +133,7 @@ fn refusals_name_the_cause() {
     for (files, cause) in [
         (&[("a.yml", "Header: {Version: 1}\nFooter: {Imports: [{a: 1}]}")][..], "no records"),
         (&[("a.csv", "##column|##type\nx|int")], "records are columns"),
+        (&[("a.csv", "##|orientation=c\nx|int")], "records are columns"),
         (&[("a.csv", "id\n1"), ("b.csv", "id\nint\n2")], "another row"),
     ] {
         assert!(proposal(files).unwrap_err().message.contains(cause), "{cause}");
