@@ -39,6 +39,8 @@ pub(super) struct Headings {
     pub(super) top: Option<usize>,
     /// Indices of the rows above the headings that the declaration does not skip.
     pub(super) titles: Vec<usize>,
+    /// Indices of the rows below the headings that only `first_row` skips.
+    pub(super) annotations: Vec<usize>,
     /// Maximum number of fields in a row of delimited text with headings.
     pub(super) width: Option<usize>,
     /// Whether the source is a map whose keys are the table's keys.
@@ -91,6 +93,8 @@ impl Headings {
                 && is_enabled(&row)
             {
                 found.titles.push(index);
+            } else if Some(index) > top && is_enabled(&row) {
+                found.annotations.push(index);
             }
         }
         let positions = spec.columns.values().filter_map(|options| options.position);
@@ -141,7 +145,18 @@ pub(super) fn find(spec: &TableSpec, grid: &Grid, report: &mut Report) -> Option
         let heading = spec.heading(column);
         if let Some(at) = spec.source_column(column) {
             let own = present.binary_search_by_key(&at, |entry| entry.0);
-            let heading = own.map_or(heading, |own| present[own].1).to_owned();
+            let own = own.ok().map(|own| present[own].1);
+            if spec.headings.contains_key(&column.name)
+                && normalize(own.unwrap_or("")) != normalize(heading)
+            {
+                let own = own.map_or_else(|| "missing".to_owned(), quoted);
+                let message =
+                    format!("the heading at position {} is {own}, not {}", at + 1, quoted(heading));
+                report
+                    .error(grid.error(message).at(line, 0).help("correct `position` or `heading`"));
+                continue;
+            }
+            let heading = own.unwrap_or(heading).to_owned();
             found.sources.push(Source { heading, column: Some(at) });
             continue;
         }
@@ -155,7 +170,7 @@ pub(super) fn find(spec: &TableSpec, grid: &Grid, report: &mut Report) -> Option
             || spec.columns.get(&column.name).is_some_and(|options| options.default.is_some())
             || grid.row_count() == 0
             || (found.is_map && index == spec.def.key);
-        let missing = || missing_error(grid, heading, &present).at(line, 0);
+        let missing = || missing_error(spec, grid, heading, &present).at(line, 0);
         match matches[..] {
             [(at, text)] => {
                 found.sources.push(Source { heading: text.to_owned(), column: Some(at) })
@@ -221,10 +236,23 @@ fn heading_row<'a>(
     best.map(|(index, _)| index)
 }
 
-fn missing_error(grid: &Grid, heading: &str, present: &[(usize, &str)]) -> Problem {
+fn missing_error(
+    spec: &TableSpec,
+    grid: &Grid,
+    heading: &str,
+    present: &[(usize, &str)],
+) -> Problem {
     let names = || present.iter().map(|(_, text)| *text);
-    let help = match grid.guessed_encoding() {
-        Some(_) if !heading.is_ascii() => {
+    let has_it = |row: &GridRow<'_>| {
+        grid.is_sheet() && row.cells().any(|cell| normalize(cell.text) == normalize(heading))
+    };
+    let is_placed = spec.heading_row.is_some() || !spec.comments.is_empty();
+    let other = grid.rows().take(if is_placed { HEADING_ROWS_MAX } else { 0 }).find(has_it);
+    let help = match (other, grid.guessed_encoding()) {
+        (Some(GridRow { number, .. }), _) => {
+            format!("if row {number} has the headings, declare `heading_row = {number}`")
+        }
+        (_, Some(_)) if !heading.is_ascii() => {
             "save the file as UTF-8, or declare its `encoding`".to_owned()
         }
         _ => {

@@ -235,21 +235,28 @@ impl<'a> RowReader<'a> {
         Ok(key)
     }
 
-    /// Warns of rows above the headings, of short rows, and of a row of totals.
+    /// Warns of skipped rows, of short rows, and of a row of totals.
     fn warn_of_odd_rows(&mut self, report: &mut Report) {
         let (grid, headings) = (self.grid, self.headings);
         let mut warn = |row: &GridRow<'_>, message: &str, help: &str| {
             let problem = grid.error(format!("{}: {message}", grid.row_name(row)));
             report.warning(problem.at(row.line, 0).help(help));
         };
-        let is_data = |row: &GridRow<'a>| {
+        let mut as_data = |row: &GridRow<'a>| {
             let mut own = Report::default();
-            self.read(row, &mut own);
-            row.cells().count() > 1 && !own.has_errors()
+            let values = self.read(row, &mut own);
+            (row.cells().count() > 1 && !own.has_errors()).then_some(values)
         };
+        // Any row fits text columns.
+        let is_typed = |values: Vec<Datum>| values.iter().any(|one| matches!(one, Datum::Raw(_)));
+        let mut annotations = headings.annotations.iter().map(|index| grid.row(*index));
+        if let Some(row) = annotations.find(|row| as_data(row).is_some_and(is_typed)) {
+            let message = "it looks like data, but is above `first_row` and is left out";
+            warn(&row, message, "correct `first_row`, or disable the row with `comments`");
+        }
         let titles = || headings.titles.iter().map(|index| grid.row(*index));
         let top = headings.top.map(|top| grid.row(top));
-        if let Some(row) = titles().find(is_data) {
+        if let Some(row) = titles().find(|row| as_data(row).is_some()) {
             let message = "it looks like data, but is above the headings and is left out";
             warn(&row, message, "move the headings to the top, or remove the row");
         } else if let Some((row, top)) = titles().next().zip(top.as_ref()) {

@@ -109,7 +109,14 @@ fn split(
             line += text.bytes().filter(|byte| *byte == b'\n').count() as u32;
             if column == 0 && source.is_comment(number, text.trim()) {
                 let end = row_end(after, separator);
-                line += after[..after.len() - end.len()].matches('\n').count() as u32;
+                let skipped = &after[..after.len() - end.len()];
+                let inner = skipped.split_once('\n').and_then(|(_, next)| next.split('"').next());
+                if inner.is_some_and(|lines| lines.contains(separator)) {
+                    let message = format!("row {number}: its quotes also disable the next line");
+                    let help = "close the quotation mark on this line, or remove it";
+                    grid.warn(Problem::error(file, message).at(line, 0).help(help));
+                }
+                line += skipped.matches('\n').count() as u32;
                 (after, comment_count) = (end, comment_count + 1);
             }
             rest = after.get(1..).unwrap_or("");

@@ -64,10 +64,18 @@ pub(super) fn decode_declared<'a>(
     {
         let warning =
             Problem::error(file, format!("the file is valid UTF-8, so it is not read as {label}"))
-                .help("remove `encoding`, or save the file as UTF-8 with a byte order mark");
+                .help(format!("if it is {label}, convert it to UTF-8; then remove `encoding`"));
         return Ok((Decoded { text: text.into(), guessed: None }, Some(warning)));
     }
-    decode(bytes, Some(label)).map(|text| (text, None)).ok_or_else(|| {
+    // In other encodings, short text is often valid UTF-8 by chance.
+    let is_checked = is_legacy && encoding.is_single_byte();
+    let is_utf8 = |line: &[u8]| is_checked && !line.is_ascii() && std::str::from_utf8(line).is_ok();
+    let warning = bytes.split(|byte| *byte == b'\n').position(is_utf8).map(|index| {
+        Problem::error(file, format!("the line looks like UTF-8, but is read as {label}"))
+            .at(index as u32 + 1, 0)
+            .help("save all lines in one encoding")
+    });
+    decode(bytes, Some(label)).map(|text| (text, warning)).ok_or_else(|| {
         Problem::error(file, format!("the file is not valid {}", marked.unwrap_or(encoding).name()))
             .help("correct `encoding`, or save the file as UTF-8")
     })

@@ -130,3 +130,24 @@ fn lost_values_are_warnings() {
     let expected = ["Empty Empty Raw(1)", "Empty z Raw(2)", warning];
     check(&spec, "yaml", &["x: {b: 1}\ny: {b: {c: z}}"], &expected);
 }
+
+#[test]
+fn edits_that_outdate_the_options_are_reported() {
+    let mut spec = table(&["a", "b"], &[0]);
+    spec.def.columns[1].ty = CellType::new(Kind::Int);
+    (spec.first_row, spec.comments) = (Some(3), vec!["#".into()]);
+    spec.encoding = Some("latin1".into());
+    spec.headings.insert("b".into(), "b".into());
+    options(&mut spec, "b").position = Some(2);
+    for (bytes, warning) in [
+        (
+            &b"a,b\nx,1\ny,2"[..],
+            "row 2: it looks like data, but is above `first_row` and is left out",
+        ),
+        (b"a,b\n#,\"\nx,1\n#\"\ny,2", "row 2: its quotes also disable the next line"),
+        (b"a,b\n#\xc3\xa9\n#\xe9\ny,2", "the line looks like UTF-8, but is read as latin1"),
+    ] {
+        check(&spec, "csv", &[bytes], &["y Raw(2)", &format!("0.csv:2: {warning}")]);
+    }
+    check(&spec, "csv", &["a,c,b"], &["0.csv:1: the heading at position 2 is `c`, not `b`"]);
+}

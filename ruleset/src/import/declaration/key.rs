@@ -65,10 +65,12 @@ fn note_rejected(columns: &[Column<'_>], key: &[usize], notes: &mut Vec<String>)
         if let Some(heading) =
             column.heading.filter(|text| is_id(text) && !is_unique(columns, &[at]))
         {
-            let heading = quoted(heading);
-            notes.push(format!(
-                "The column {heading} is not the key: a value is missing or repeated."
-            ));
+            let (heading, mut seen) = (quoted(heading), BTreeSet::new());
+            let reason = match column.cells().find(|cell| !seen.insert(cell.text)) {
+                Some(cell) => format!("{} is repeated", quoted(cell.text)),
+                None => "a value is missing or is not a valid key".to_owned(),
+            };
+            notes.push(format!("The column {heading} is not the key: {reason}."));
         }
     }
 }

@@ -93,6 +93,18 @@ fn columns<'a>(
             .help("add a row, from which the types follow"));
     }
     let mut found = gather(spec, grids);
+    for grid in grids {
+        let own: BTreeMap<_, _> = sheet::headings(spec, grid).into_iter().collect();
+        let mut placed =
+            found.iter().filter_map(|one| Some((one.options.position? - 1, one.heading)));
+        if let Some((at, _)) = placed.find(|(at, heading)| own.get(at).copied() != *heading) {
+            let message =
+                format!("the heading of column {} differs between the files", column_letters(at));
+            return Err(grid
+                .error(message)
+                .help("empty and repeated headings need the same position in all files"));
+        }
+    }
     match is_cautious {
         true => resolve_maps(&mut found),
         false => found.retain(|one| one.cells().all(|cell| cell.kind != CellKind::Map)),
@@ -242,7 +254,7 @@ fn render(
             (
                 "heading",
                 heading
-                    .filter(|text| *text != name.as_str() && options.position.is_none())
+                    .filter(|text| *text != name.as_str() || options.position.is_some())
                     .map(string),
             ),
             ("position", options.position.map(|at| at.to_string())),

@@ -20,7 +20,7 @@ pub(super) fn describe(
     grids: &[&Grid],
     notes: &mut Vec<String>,
 ) -> Result<(), Problem> {
-    let (mut comments, mut agreed) = (BTreeSet::new(), None);
+    let (mut comments, mut agreed) = (BTreeSet::<&str>::new(), None);
     for grid in grids {
         let is_marked = grid.rows().next().is_some_and(|row| {
             let label = label(&row);
@@ -46,11 +46,19 @@ pub(super) fn describe(
     }
     let (heading_row, first_row) = agreed.unwrap_or((None, 1));
     match heading_row {
-        None => notes.push("No row looks like headings, so all are data. Rename the columns.".into()),
-        Some(row) if first_row > 2 => notes.push(format!(
-            "Row {row} is taken for the headings, and the other rows before row {first_row} are skipped."
-        )),
-        Some(_) => {}
+        None => {
+            notes.push("No row looks like headings, so all are data. Rename the columns.".into())
+        }
+        Some(top) => {
+            let above = grids[0].rows().take_while(|row| row.number < first_row);
+            let is_enabled =
+                |row: &GridRow<'_>| !comments.iter().any(|one| label(row).starts_with(*one));
+            for row in above.filter(|row| row.number != top).filter(is_enabled) {
+                let cells: Vec<_> = row.cells().map(|cell| cell.text).collect();
+                let (number, text) = (row.number, quoted(&cells.join(", ")));
+                notes.push(format!("Row {number} is not taken for data, and is skipped: {text}."));
+            }
+        }
     }
     for prefix in comments {
         notes.push(format!("Rows that start with {} are taken for disabled.", quoted(prefix)));

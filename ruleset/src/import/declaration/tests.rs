@@ -94,6 +94,9 @@ fn every_shape_is_proposed_and_builds_without_warnings() {
         ("a.yml", "- {id: 1, is: {boss: true, boss: true}}", 1, r#"heading = "is.boss""#),
         ("a.csv", "id|at\n1|2026-12-24 18:00", 1, "needs a `time_zone`"),
         ("a.csv", "id|at||\n|x|y|z\n1|2|3|4", 1, "heading_row = 1 first_row = 3"),
+        ("a.csv", "id|x|x\n1|2|3", 1, r#"heading = "x" position = 3"#),
+        ("a.csv", "id|xp\nany|none\n1|2", 1, "is skipped: `any, none`"),
+        ("a.csv", "id|xp\n7|1\n7|2", 2, "`7` is repeated"),
         ("a.csv", "id|range\n1|30m", 1, "`30m` may not be meant as duration"),
         ("a.csv", "id|x\n1|0.12345678\n2|1", 2, "`round = "),
         ("a.yml", "Body: [{Id: 1}]\nFooter: {Imports: [{a: 1}, {a: 2}]}", 1, r#"records = "Body""#),
@@ -135,6 +138,7 @@ fn refusals_name_the_cause() {
         (&[("a.csv", "##column|##type\nx|int")], "records are columns"),
         (&[("a.csv", "##|orientation=c\nx|int")], "records are columns"),
         (&[("a.csv", "id\n1"), ("b.csv", "id\nint\n2")], "another row"),
+        (&[("a.csv", "id|x|x\n1|2|3"), ("b.csv", "x|x|id\n1|2|3")], "differs between"),
     ] {
         assert!(proposal(files).unwrap_err().message.contains(cause), "{cause}");
     }

@@ -62,7 +62,6 @@ pub(super) fn column(
     let round = only_if("round", is(Type::Int) || is(Type::Decimal), "int and decimal columns");
     let zone = only_if("time_zone", is(Type::Instant), "instant columns");
     let format = only_if("format", matches!(ty.item, Item::Text | Item::Symbol), "text columns");
-    only_if("position", block.value("heading").is_none(), "columns without `heading`");
     let options = ColumnOptions {
         position: number(session, block, "position", 1, POSITION_MAX).map(|at| at as usize),
         default: block
