@@ -162,7 +162,7 @@ impl<'a> Tables<'a> {
         Some(steps)
     }
 
-    /// The changes to the key, the columns and the descriptions.
+    /// The changes to the key, the columns, the descriptions and the row numbers.
     fn schema_changes(self) -> Vec<Detail> {
         let mut details = Vec::new();
         let mut compare = |what: String, old: Option<String>, new: Option<String>| {
@@ -192,6 +192,14 @@ impl<'a> Tables<'a> {
             };
             compare("order of columns".to_owned(), order(before, new), order(after, old));
             compare("doc".to_owned(), doc(&old.def().doc), doc(&new.def().doc));
+            if new.def().key_columns().is_empty() {
+                let pairs = self.rows().filter_map(|(prev, curr)| Some((prev?.key(), curr?.key())));
+                let mut moved = pairs.filter(|(prev, curr)| prev != curr);
+                if let Some((prev, curr)) = moved.next() {
+                    let what = format!("renumbered rows ({}), the first", moved.count() + 1);
+                    compare(what, Some(prev.to_string()), Some(curr.to_string()));
+                }
+            }
         }
         details
     }

@@ -7,7 +7,7 @@ use super::{BASE, source};
 use crate::content::{
     CellType, Column, Datum, Draft, FILES_MAX, Kind, ParamDef, Reference, TableDef,
 };
-use crate::data::{FileSet, Files, Grid, Inputs, Problem};
+use crate::data::{FileSet, Files, Grid, Inputs, Problem, TableSource};
 use crate::lang::{Code, Compiled, Options, Severity, check, compile, format, line_col};
 use crate::scope::Scope;
 
@@ -25,6 +25,13 @@ impl Inputs for Folder {
     fn table(&self, from: &str, _: Option<&str>) -> Result<Arc<Grid>, Problem> {
         let text = self.0.get(from).ok_or_else(|| Problem::error(from, "no such file"))?;
         Ok(Arc::new(Grid::from_rows(from, text.lines().map(|line| line.split(',')))))
+    }
+
+    fn table_source(&self, source: &TableSource) -> Result<Arc<Grid>, Problem> {
+        match self.0.get(&source.from).filter(|_| !source.records.is_empty()) {
+            Some(text) => crate::import::records_with(source, text).map(Arc::new),
+            None => self.table(&source.from, None),
+        }
     }
 
     fn files(&self, set: &FileSet) -> Files {
@@ -313,6 +320,9 @@ fn the_examples_of_the_data_page_compile() {
     let levels: String = (1..=60).map(|level| format!("{level},{},\n", level * 10)).collect();
     let folder = Folder::of(&[
         ("weapons.csv", blocks("```csv\n")[0]),
+        ("base.csv", ",level,hp\ntext,int,int\nmage,1,9.5\n#mage,1,1"),
+        ("expansion.csv", ",level,hp\ntext,int,int\nmonk,1,"),
+        ("sales.yaml", "Body:\n- { start: 2026-12-24 18:00, offer: { gems: 5 } }"),
         ("levels.xlsx", &format!("level,coins,gems\n{levels}")),
     ]);
     assert!(!content(&rules, &folder).is_empty());

@@ -329,13 +329,17 @@ fn composite_and_keyless_rows_are_matched() {
         )
     };
     let bow = r#"id = "bow", name = "Bow", damage = 5, rarity = rare"#;
-    for (old, added, changed) in [(&pair, "rare,bow", "rare,club"), (&keyless, "1", "3")] {
+    let renumbered = ["renumbered rows (2), the first: 1 → 2"];
+    for (old, added, changed, numbers) in
+        [(&pair, "rare,bow", "rare,club", &[][..]), (&keyless, "1", "3", &renumbered)]
+    {
         let totals = "Changed weapons: 1 row added, 1 row changed, 1 cell changed";
         let added = format!("weapons[{added}]: - → {bow}");
-        check(old, &edit(old), &[totals, &added, &format!("weapons[{changed}].damage: 3 → 4")]);
+        let changed = format!("weapons[{changed}].damage: 3 → 4");
+        check(old, &edit(old), &[&[totals], numbers, &[&added, &changed]].concat());
     }
     assert_eq!(
-        render(&edit(&keyless), &keyless, Extent::Brief)[1],
+        render(&edit(&keyless), &keyless, Extent::Brief)[2],
         format!("weapons[1]: {bow} → -")
     );
     for (old, new, expected) in [
