@@ -88,7 +88,7 @@ fn split(
 ) -> (Grid, Result<(), Problem>) {
     let file = source.from.as_str();
     let mut grid = Grid::new(file, Layout::Delimited(separator));
-    let (mut number, mut comment_count) = (0, 0);
+    let (mut number, mut comment_count, mut has_padded_quote) = (0, 0, false);
     while !rest.is_empty() && grid.row_count() < rows_max.saturating_add(comment_count) {
         number += 1;
         grid.start_row(number, line);
@@ -105,6 +105,17 @@ fn split(
             };
             if let Err(problem) = grid.push(column, CellKind::Text, &text) {
                 return (grid, Err(problem));
+            }
+            // RFC 4180 treats quotation marks after a space as text.
+            if rest.starts_with(" \"")
+                && !text.starts_with(" \"")
+                && !text.contains([separator, '\n'])
+                && !std::mem::replace(&mut has_padded_quote, true)
+            {
+                let message =
+                    format!("row {number}: the quotation marks after a space are dropped");
+                let help = "remove the space; to keep the marks, quote the field and double them";
+                grid.warn(Problem::error(file, message).at(line, 0).help(help));
             }
             line += text.bytes().filter(|byte| *byte == b'\n').count() as u32;
             if column == 0 && source.is_comment(number, text.trim()) {

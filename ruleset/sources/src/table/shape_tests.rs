@@ -125,6 +125,12 @@ fn lost_values_are_warnings() {
     let spec = table(&["a", "b_c"], &[]);
     let warning = "0.csv:2: row 2: it has only 1 of 2 fields";
     check(&spec, "csv", &["a,b_c\nx"], &["x Empty Raw(1)", warning]);
+    let warning = "0.csv:2: row 2: the quotation marks after a space are dropped";
+    check(&spec, "csv", &["a,b_c\nx, \"y\""], &["x y Raw(1)", warning]);
+    let warning = "0.yaml:3: this text gets a final line break that the file lacks; end the file \
+                   with one, or write `|-`";
+    check(&spec, "yaml", &["- a: x\n  b_c: |\n    y"], &["x y\n Raw(1)", warning]);
+    check(&spec, "yaml", &["- a: x\n  b_c: |\n    y\n"], &["x y\n Raw(1)"]);
     let warning =
         "0.yaml: columns are not declared and are left out: the map's keys (position 1), `b`";
     let expected = ["Empty Empty Raw(1)", "Empty z Raw(2)", warning];

@@ -368,7 +368,7 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
         "\"text\"",
         "The heading in the source, if it differs from the column's name.",
     ),
-    ("column", "position", "number", "The source column, from 1, instead of a heading."),
+    ("column", "position", "number", "The source column, from 1. A `heading` must match it."),
     ("column", "default", "literal", "The value of empty cells."),
     ("column", "round", "\"nearest\", \"down\" or \"up\"", "Rounds excess decimals."),
     ("column", "time_zone", "\"name\"", "The IANA time zone of dates without an offset."),

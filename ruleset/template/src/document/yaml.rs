@@ -23,6 +23,8 @@ const COPIED_BYTES_MAX: usize = 256 << 20;
 const LOOKAHEAD_MAX: usize = 2 << 20;
 /// Number of scalar bytes that count as one extra value, so that aliases cannot multiply long strings.
 const BYTES_PER_VALUE: usize = 64;
+const UNTERMINATED_BLOCK: &str =
+    "this text gets a final line break that the file lacks; end the file with one, or write `|-`";
 
 pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
     // The parser would treat a NUL as the end of input.
@@ -47,12 +49,14 @@ pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
         let aliased = is_file.then(|| aliased_anchors(source));
         let mut reader = Reader { aliased, ..Reader::default() };
         let mut events = events(source, is_file);
+        let mut last_block = None;
         let error = loop {
             let (event, span) = match events.next() {
                 Some(Ok(next)) => next,
                 Some(Err(error)) => break error,
                 None => {
                     tree.warnings.extend(reader.unused.into_values().map(unused_anchor));
+                    tree.warnings.extend(last_block.map(|at| (at, UNTERMINATED_BLOCK.to_owned())));
                     return Ok(());
                 }
             };
@@ -62,6 +66,13 @@ pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
                 && tabbed.contains(&span.start.line())
             {
                 return Err(tab(span.start.line()));
+            }
+            if let Event::Scalar(text, style, ..) = &event {
+                let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
+                let last_line = text.strip_suffix('\n').and_then(|text| text.rsplit('\n').next());
+                let ends_file =
+                    last_line.is_some_and(|line| !line.is_empty() && source.ends_with(line));
+                last_block = (!is_file && is_block && ends_file).then(|| position(span.start));
             }
             if matches!(tree.purpose, Purpose::Tokens) {
                 tokenize(&event, tree);

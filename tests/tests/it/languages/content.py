@@ -55,8 +55,8 @@ def check_borrowing(state: str, channel: str) -> None:
         name, pinned = content.file("config/server.yaml")[6:11], weakref.ref(content)
         # This key would wrap around to 1 in 64 bits.
         assert 2**64 + 1 not in content.table("levels")
-        assert content.table("stats")["rare", "é,|\\,/%", -3, True]["hp"] == 50
-        assert content.table("stats")["rare", "mage", -3, False]["hp"] == 20
+        keys = [("rare", "é,|\\,/%", -3, True), ("rare", "mage", -3, False)]
+        assert [content.table("stats")[key]["hp"] for key in keys] == [50, 20]
         assert content.table("stats").get(("rare", "mage", -3)) is None
         assert ("rare,mage", -3, True) not in content.table("stats")
     del content
