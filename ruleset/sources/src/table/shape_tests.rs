@@ -127,7 +127,7 @@ fn lost_values_are_warnings() {
     check(&spec, "csv", &["a,b_c\nx"], &["x Empty Raw(1)", warning]);
     let warning = "0.csv:2: row 2: the quotation marks after a space are dropped";
     check(&spec, "csv", &["a,b_c\nx, \"y\""], &["x y Raw(1)", warning]);
-    let warning = "0.yaml:3: this text gets a final line break that the file lacks; end the file \
+    let warning = "0.yaml:3:5: this text gets a final line break that the file lacks; end the file \
                    with one, or write `|-`";
     check(&spec, "yaml", &["- a: x\n  b_c: |\n    y"], &["x y\n Raw(1)", warning]);
     check(&spec, "yaml", &["- a: x\n  b_c: |\n    y\n"], &["x y\n Raw(1)"]);
