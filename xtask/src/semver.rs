@@ -17,9 +17,10 @@ const TOOL_VERSION: &str = "0.51.0";
 pub(crate) fn check() -> Result<(), String> {
     let tool = tool()?;
     let mut public = workspace::crates()?;
-    public.retain(|member| member.is_public);
     let source = target_dir().join("semver").join(PREVIOUS.version);
     PREVIOUS.export(&source)?;
+    // A crate that is new in this release has no baseline.
+    public.retain(|member| member.is_public && source.join(&member.directory).exists());
     let baseline = rustdoc_json(&source, &public, "baseline")?;
     let current = rustdoc_json(&root(), &public, "current")?;
     for member in public {
