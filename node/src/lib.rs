@@ -18,19 +18,15 @@
     reason = "an I/O crate: it uses the real clock and the system's random source"
 )]
 
-pub mod authoring;
 pub mod cli;
-mod executor;
-pub mod flags;
 #[cfg(unix)]
 mod moved;
 pub mod operating;
-pub mod output;
 #[cfg(unix)]
 pub mod serving;
-#[cfg_attr(windows, path = "signal/windows.rs")]
-pub mod signal;
 
+pub use cairn_authoring as authoring;
+pub use cairn_cli::{flags, output, signal};
 #[cfg(unix)]
 #[doc(hidden)]
 pub use moved::*;

@@ -20,8 +20,8 @@ pub mod api {
     pub use cairn_runtime::live::input_value as value;
     pub use cairn_types::{host, number, problem, query};
 }
-pub use crate::authoring::{compile, diagnostics, github, sarif};
 pub use crate::serving::{node, service, settings as config};
+pub use cairn_authoring::{compile, diagnostics, github, sarif};
 pub use cairn_client as client;
 pub use cairn_console as console;
 pub use cairn_lsp as lsp;

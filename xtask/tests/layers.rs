@@ -65,8 +65,14 @@ fn the_agent_does_not_depend_on_the_compiler() {
 #[test]
 fn clients_do_not_depend_on_the_agent() {
     let members = members();
-    for name in ["cairn-client", "cairn-console", "cairn-kubernetes", "cairn-lsp", "cairn-runtime"]
-    {
+    for name in [
+        "cairn-authoring",
+        "cairn-client",
+        "cairn-console",
+        "cairn-kubernetes",
+        "cairn-lsp",
+        "cairn-runtime",
+    ] {
         let used = transitive_dependencies(&members, name);
         assert!(!used.is_empty() && !used.contains("cairn-agent"), "{name}: {used:?}");
     }

@@ -2,12 +2,11 @@
 
 use std::path::PathBuf;
 
+use cairn_cli::output;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::Command;
 use clap_complete::Shell;
-
-use crate::output;
 
 const EXAMPLES: &str = "Examples:
   cairn completions bash > /etc/bash_completion.d/cairn

@@ -1,9 +1,8 @@
 //! The layout of `--help`: examples first, commands in groups, and each command's own formats.
 
+use cairn_cli::output::Output;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser as _};
 use clap::{Arg, Command, ValueEnum};
-
-use crate::output::Output;
 
 /// Examples come first: most people copy one and change it.
 const HEAD: &str = "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n";

@@ -15,28 +15,28 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+use cairn_cli::executor::runtime;
+use cairn_cli::output::{Format, Output};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
-use crate::executor::runtime;
 use crate::operating::{channels, preview};
-use crate::output::{Format, Output};
 
 pub use platform::*;
 
 // The subcommands, also re-exported at their former paths.
 #[doc(hidden)]
 pub use {
-    crate::authoring::{
-        breaking, build, calendar, check, codegen, cost, drift, eval, explain, export, fmt, import,
-        init, local, lsp, plan, roll, scope_args, sim, state_args, test, testing, version,
-    },
     crate::operating::{
         chart, console, events, history, keys, kill, publish, rollback, rollout, status, token, top,
     },
     crate::{flags as node, output, signal},
+    cairn_authoring::{
+        breaking, build, calendar, check, codegen, cost, drift, eval, explain, export, fmt, import,
+        init, local, lsp, plan, roll, scope_args, sim, state_args, test, testing, version,
+    },
     cairn_client::{channel, directive, signer},
 };
 

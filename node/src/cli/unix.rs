@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cairn_agent::agent::Defects;
+use cairn_cli::executor::runtime;
+use cairn_cli::output::{self, Format};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::{ArgMatches, Subcommand};
 
 use super::{command, execute, needs_linux, report_parse_error};
-use crate::executor::runtime;
-use crate::output::{self, Format};
 use crate::serving::settings::Settings;
 use crate::serving::{host_directory, wait};
 

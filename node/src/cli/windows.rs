@@ -3,11 +3,11 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use cairn_cli::output::{self, Format};
 use cairn_types::failure::Failure;
 use clap::Subcommand;
 
 use super::{command, execute, needs_linux, report_parse_error};
-use crate::output::{self, Format};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Cmd {

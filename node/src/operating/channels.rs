@@ -1,13 +1,13 @@
 //! `cairn channels`: list the channels of the cluster, and delete unused ones.
 
+use cairn_cli::flags::{KeyArgs, NodeArgs, RecordArgs};
+use cairn_cli::output::{self, Format};
 use cairn_control::command;
 use cairn_types::channels::{Channel, Channels, Proposed};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::operation::{Operation, Retry, author};
-use crate::flags::{KeyArgs, NodeArgs, RecordArgs};
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   cairn channels                                     # list all channels of the cluster

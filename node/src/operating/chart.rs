@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use cairn_cli::flags::{ChannelArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_kubernetes::chart;
 use cairn_merkle::Digest;
@@ -12,8 +14,6 @@ use cairn_types::{duration, suggest};
 use serde::Serialize;
 
 use super::step_args::StepArgs;
-use crate::flags::{ChannelArgs, NodeArgs};
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Example:
   cairn chart package 1.4.2 --channel treasure_hunt/prod  write treasure_hunt-1.4.2.tgz";

@@ -11,6 +11,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
+use cairn_cli::signal::Stop;
 use cairn_client::escape;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -20,9 +23,6 @@ use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use crate::flags::{ChannelArgs, KeyArgs, NodeArgs};
-use crate::output::{self, Format};
-use crate::signal::Stop;
 use session::Session;
 
 const EXAMPLES: &str = "Examples:

@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use cairn_cli::output;
 use cairn_client::Client;
 use cairn_types::durability::StateKind;
 use cairn_types::status::Status;
-
-use crate::output;
 
 /// Timeout for the coordinator's confirmation.
 const TIMEOUT: Duration = Duration::from_secs(3);

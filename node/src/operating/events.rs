@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_cli::flags::NodeArgs;
+use cairn_cli::output::{self, Format};
 use cairn_client::escape;
 use cairn_types::dead_letter::{self, Decision, ResolveRequest};
 use cairn_types::duration;
@@ -13,9 +15,6 @@ use cairn_types::failure::Failure;
 use cairn_types::text::sanitize;
 use serde::Serialize;
 use serde_json::value::RawValue;
-
-use crate::flags::NodeArgs;
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   cairn events publish dragon.spawn '{\"zone\":\"crypt\"}'  # publish an event

@@ -1,5 +1,9 @@
 //! `cairn history`: lists the generations of a channel, or compares two of its versions.
 
+use cairn_authoring::plan;
+use cairn_authoring::version::Version;
+use cairn_cli::flags::{ChannelArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::value::instant_text;
@@ -8,11 +12,6 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 use cairn_types::text::sanitize;
-
-use crate::authoring::plan;
-use crate::authoring::version::Version;
-use crate::flags::{ChannelArgs, NodeArgs};
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   cairn history              # list generations, newest first

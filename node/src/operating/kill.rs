@@ -3,6 +3,8 @@
 
 use std::time::{Duration, Instant};
 
+use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_empty};
+use cairn_cli::output::{self, Format};
 use cairn_client::{ApiResponse, Client, channel, directive, escape, keys};
 use cairn_control::command::guard::Snapshot;
 use cairn_control::command::kill as command;
@@ -21,8 +23,6 @@ use serde::Serialize;
 
 use super::durable;
 use super::operation::author;
-use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_empty};
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   cairn kill crypt_drop --reason \"drops twice\"           # disable one rule on every node

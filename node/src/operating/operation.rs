@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use cairn_cli::flags::{KeyArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel, directive};
 use cairn_control::command::guard::Snapshot;
 use cairn_control::command::plan::{NO_CONTROLLER_KEY, NO_GAME_GATES};
@@ -14,8 +16,6 @@ use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 
 use super::wait::Wait;
-use crate::flags::{KeyArgs, NodeArgs};
-use crate::output::{self, Format};
 
 /// Maximum number of attempts to record a change. Exceeds the number of steps that a rollout can have.
 const ATTEMPTS_MAX: usize = 20;

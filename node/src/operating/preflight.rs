@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_authoring::version::Version;
+use cairn_cli::output::{self, Format};
 use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_client::{Client, channel};
 use cairn_control::command::breaking::{self, Break};
@@ -17,8 +19,6 @@ use cairn_types::text::sanitize;
 use tokio::time::Instant;
 
 use super::summary::{self, Summary};
-use crate::authoring::version::Version;
-use crate::output::{self, Format};
 
 /// Timeout for a version that was published on another controller to reach this controller.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(20);

@@ -4,6 +4,8 @@ mod gaps;
 
 use std::collections::BTreeSet;
 
+use cairn_cli::flags::{ChannelArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
 use cairn_client::{channel, compare};
 use cairn_control::command::preview::Thresholds;
 use cairn_gossip::rollout::Share;
@@ -14,8 +16,6 @@ use cairn_types::text::sanitize;
 use serde::Serialize;
 
 use self::gaps::Gaps;
-use crate::flags::{ChannelArgs, NodeArgs};
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   # show what 1.4.2 would decide differently from the live version

@@ -5,6 +5,9 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use cairn_authoring::{build, local};
+use cairn_cli::flags::{KeyArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
 use cairn_client::{directive, keys};
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
@@ -23,9 +26,6 @@ use cairn_types::text::sanitize;
 use cairn_types::versions::UPLOAD_BYTES_MAX;
 
 use super::upload_progress::Meter;
-use crate::authoring::{build, local};
-use crate::flags::{KeyArgs, NodeArgs};
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   cairn publish rules/ --version 1.4.2  # compile, sign and upload
@@ -192,7 +192,7 @@ mod tests {
     use cairn_ruleset::lang::Source;
 
     use super::*;
-    use crate::authoring::compile;
+    use cairn_authoring::compile;
 
     /// Returns the warning for `count` loot tables, with `extra` inserted into the first table.
     fn warning(extra: &str, count: usize) -> Option<String> {

@@ -1,5 +1,9 @@
 //! `cairn rollback`: records a new generation that names an earlier version. Nothing is downloaded.
 
+use cairn_authoring::plan;
+use cairn_authoring::version::Version;
+use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
+use cairn_cli::output::{self, Format};
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
 use cairn_control::command::guard::{self, Snapshot};
@@ -13,10 +17,6 @@ use cairn_types::text::sanitize;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
-use crate::authoring::plan;
-use crate::authoring::version::Version;
-use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   # roll back from 1.4.2 to the version before it; safe to repeat

@@ -1,5 +1,7 @@
 //! `cairn rollout`: deploys a version to a channel, at once or as a staged rollout.
 
+use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_empty};
+use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_control::command::guard::{self, Snapshot};
 use cairn_control::command::{self, Change, Goal, Planner};
@@ -10,8 +12,6 @@ use cairn_types::failure::Failure;
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
 use super::{kill, preflight, rollback, rollout_status};
-use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_empty};
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   # deploy to all nodes at once

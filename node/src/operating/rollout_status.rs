@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use cairn_cli::flags::{ChannelArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
 use cairn_control::command::Goal;
 use cairn_types::channels::{Channel, History, Node, Progress, Step as Generation};
@@ -11,8 +13,6 @@ use cairn_types::failure::Failure;
 use cairn_types::text::sanitize;
 
 use super::wait::Wait;
-use crate::flags::{ChannelArgs, NodeArgs};
-use crate::output::{self, Format};
 
 /// Polling interval of `--watch`.
 const POLL_PERIOD: Duration = Duration::from_millis(200);

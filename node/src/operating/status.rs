@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_cli::flags::NodeArgs;
+use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_types::channels::{Channel, Channels};
 use cairn_types::duration;
@@ -12,9 +14,6 @@ use cairn_types::status::{ChannelStatus, MemberState, MemberStatus, Status};
 use cairn_types::text::{plural, sanitize};
 use serde::Deserialize as _;
 use serde_json::Value;
-
-use crate::flags::NodeArgs;
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   cairn status          # show this agent's view of the fleet

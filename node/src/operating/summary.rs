@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use cairn_authoring::plan;
+use cairn_authoring::version::Version;
+use cairn_cli::output;
 use cairn_types::text::sanitize;
 use tokio::sync::oneshot;
-
-use crate::authoring::plan;
-use crate::authoring::version::Version;
-use crate::output;
 
 /// Time after which the summary is skipped.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
+use cairn_cli::flags::KeyArgs;
+use cairn_cli::output::{self, Format};
 use cairn_client::{directive, keys};
 use cairn_ruleset::trust::Role;
 use cairn_trust::directory;
@@ -10,9 +12,6 @@ use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
-
-use crate::flags::KeyArgs;
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
   export CAIRN_TOKEN=$(cairn token --keys keys/)      # read access for one hour

@@ -2,15 +2,14 @@
 
 use std::io::IsTerminal as _;
 
+use cairn_authoring::diagnostics::colour_on_stdout;
+use cairn_cli::flags::{ChannelArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
+use cairn_cli::signal::Stop;
 use cairn_console::poller::Poller;
 use cairn_console::terminal::screen;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-
-use crate::authoring::diagnostics::colour_on_stdout;
-use crate::flags::{ChannelArgs, NodeArgs};
-use crate::output::{self, Format};
-use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
   cairn top          # refresh continuously, until Ctrl-C

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
 use cairn_control::command::{Goal, State, lockout};
 use cairn_gossip::Rollout;
@@ -16,7 +17,6 @@ use cairn_types::text::sanitize;
 use serde::Serialize;
 
 use super::durable;
-use crate::output::{self, Format};
 
 /// Returns the polling interval while nodes converge: 1 ms per node, because each response lists all nodes
 /// and is built on the event loop that also propagates the release.

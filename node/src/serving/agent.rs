@@ -9,6 +9,9 @@ use cairn_agent::agent::{self, AgentConfig, AgentHandle, Defects, Limits};
 use cairn_agent::descriptors;
 use cairn_agent::telemetry::{self, LogFormat, TelemetryError};
 use cairn_api::{ApiConfig, ApiError};
+use cairn_authoring::scope_args;
+use cairn_cli::output::{self, Format};
+use cairn_cli::signal::Stop;
 use cairn_client::address::{API_PORT, GOSSIP_PORT};
 use cairn_client::keys;
 use cairn_control::archive::identity::Pin;
@@ -30,12 +33,9 @@ use cairn_types::{duration, size};
 use tokio::signal::unix::Signal;
 
 use super::{config, coordinator};
-use crate::authoring::scope_args;
-use crate::output::{self, Format};
 use crate::serving::node::{self, Node, NodeError};
 use crate::serving::service::Supervisor;
 use crate::serving::settings::Settings;
-use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
   # run a dedicated controller that uses etcd

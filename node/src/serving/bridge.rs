@@ -3,16 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use cairn_agent::telemetry::{self, LogFormat};
+use cairn_cli::flags::{KeyArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
+use cairn_cli::signal::Stop;
 use cairn_client::address::Address;
 use cairn_client::directive;
 use cairn_client::signer::Signer;
 use cairn_kubernetes::bridge::{Account, Bridge, Server};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-
-use crate::flags::{KeyArgs, NodeArgs};
-use crate::output::{self, Format};
-use crate::signal::Stop;
 
 const EXAMPLES: &str = "Examples:
   # run in a pod with its service account, as the `cairn` chart does

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use cairn_cli::output::{self, Format, Output};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
@@ -10,7 +11,6 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::agent;
-use crate::output::{self, Format, Output};
 use crate::serving::settings::{ConfigError, Layer, Settings};
 
 pub const EXAMPLES: &str = "Examples:

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cairn_cli::output::{self, Format};
 use cairn_ruleset::scope::Scope;
 use cairn_sdk::{Error, Reader};
 use cairn_types::duration;
@@ -10,8 +11,6 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::with_sources;
 use serde::Serialize;
-
-use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Example:
   # in an init container, or in ExecStartPre of a game server's unit

@@ -50,10 +50,10 @@ pub struct FileSet {
     pub exclude: Vec<String>,
     /// Globs of the files to carry without any check.
     pub unchecked: Vec<String>,
-    /// Globs of the JSON files that may have comments and trailing commas.
-    pub json_comments: Vec<String>,
     /// Pairs of a glob relative to `from` and the path of a JSON Schema.
     pub schemas: Vec<(String, String)>,
+    /// Globs of the JSON files that may have comments and trailing commas.
+    pub json_comments: Vec<String>,
     /// Globs of the files that agents render as templates.
     pub templates: Vec<String>,
 }

@@ -2,13 +2,13 @@
 
 use std::ffi::OsString;
 
+use cairn_cli::output::Format;
 use cairn_control::command::guard::Snapshot;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::Parser;
 
 use crate::operating::{kill, rollback, rollout};
-use crate::output::Format;
 
 /// The subcommands that a form can run.
 #[derive(Parser)]

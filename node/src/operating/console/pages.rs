@@ -10,6 +10,8 @@ use axum::http::header::{COOKIE, LOCATION, SET_COOKIE};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
+use cairn_authoring::plan;
+use cairn_authoring::version::Version;
 use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_client::{Client, channel, escape};
 use cairn_console::actions::Action;
@@ -32,8 +34,6 @@ use serde::Deserialize;
 use super::super::{history, kill};
 use super::issued::{IssuedForm, scope};
 use super::session::Session;
-use crate::authoring::plan;
-use crate::authoring::version::Version;
 
 /// Resource limits for a comparison.
 #[derive(Clone, Copy)]

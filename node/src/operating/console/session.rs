@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use cairn_cli::flags::{KeyArgs, NodeArgs};
 use cairn_client::directive;
 use cairn_client::signer::Signer;
 use cairn_console::actions::Action;
@@ -18,7 +19,6 @@ use tokio::sync::mpsc::Sender;
 
 use super::super::console::change::Change;
 use super::issued::{Forms, IssuedForm};
-use crate::flags::{KeyArgs, NodeArgs};
 
 /// Maximum number of recent submissions shown. The oldest is evicted first.
 const SUBMISSIONS_MAX: usize = 2;
@@ -148,7 +148,7 @@ impl Session {
     }
 
     fn track(&self, command: String) -> u64 {
-        crate::output::note(&command);
+        cairn_cli::output::note(&command);
         let mut submissions = self.submissions.lock().unwrap_or_else(PoisonError::into_inner);
         let id = submissions.front().map_or(0, |(newest, _)| newest + 1);
         submissions.push_front((id, Submission { command, outcome: Outcome::Running }));

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
+use cairn_cli::output;
 use cairn_client::keys::to_failure;
 use cairn_gossip::Policy;
 use cairn_gossip::policy::POLICY_FORMAT;
@@ -13,7 +14,6 @@ use serde::Serialize;
 use super::list::resolve;
 use super::{Exit, Failure, Format};
 use crate::operating::step_args::StepArgs;
-use crate::output;
 
 const EXAMPLES: &str = "Examples:
   # allow one channel

@@ -2,6 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use cairn_cli::executor::runtime;
+use cairn_cli::flags::NodeArgs;
+use cairn_cli::output;
 use cairn_client::keys::to_failure;
 use cairn_client::{Client, channel};
 use cairn_merkle::Digest;
@@ -15,9 +18,6 @@ use cairn_types::suggest;
 use serde::Serialize;
 
 use super::{Exit, Failure, Format, Key, ROLES, RootFiles, allow, new, role_name};
-use crate::executor::runtime;
-use crate::flags::NodeArgs;
-use crate::output;
 
 const ADD: &str = "Examples:
   # authorize an existing public key

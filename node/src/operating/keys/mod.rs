@@ -2,12 +2,11 @@
 
 use std::path::PathBuf;
 
+use cairn_cli::output::Format;
 use cairn_ruleset::trust::{KeyEntry, Keyring, Role};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
-
-use crate::output::Format;
 
 mod allow;
 mod list;

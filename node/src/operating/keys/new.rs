@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use cairn_cli::output;
 use cairn_client::keys::to_failure;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
@@ -9,7 +10,6 @@ use cairn_trust::directory::{self, TrustDirError};
 use serde::Serialize;
 
 use super::{Exit, Failure, Format, Key};
-use crate::output;
 
 const NEW: &str = "Example:
   cairn keys new keys/  create root, publisher, operator and controller keys";

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use cairn_cli::output;
 use cairn_client::keys::to_failure;
 use cairn_ruleset::trust::{RootError, digest_of};
 use cairn_trust::directory::{self, Change};
 use serde::Serialize;
 
 use super::{Exit, Failure, Format, RootFiles};
-use crate::output;
 
 const EXAMPLES: &str = "Examples:
   # promote the announced successor to root

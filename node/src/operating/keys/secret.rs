@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use cairn_cli::output;
 use cairn_client::keys::to_failure;
 use cairn_trust::directory::ClusterSecrets;
 use cairn_types::suggest;
 use serde::Serialize;
 
 use super::{Exit, Failure, Format};
-use crate::output;
 
 const EXAMPLES: &str = "Examples:
   cairn keys secret keys/                         # list the secrets

@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 
 use crate::operating::durable;
 use bytes::Bytes;
+use cairn_cli::executor::runtime;
+use cairn_cli::flags::NodeArgs;
+use cairn_cli::output;
 use cairn_client::Client;
 use cairn_client::keys::to_failure;
 use cairn_trust::directory;
@@ -17,9 +20,6 @@ use hyper::Method;
 use serde::Serialize;
 
 use super::{Exit, Failure, Format};
-use crate::executor::runtime;
-use crate::flags::NodeArgs;
-use crate::output;
 
 const EXAMPLES: &str = "Example:
   cairn keys send keys/  send the list to one agent, which gossips it to the others";

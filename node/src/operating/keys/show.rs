@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use cairn_cli::output;
 use cairn_client::keys::to_failure;
 use cairn_merkle::Digest;
 use cairn_ruleset::key::PublicKey;
@@ -11,7 +12,6 @@ use cairn_trust::directory::{self, ClusterSecrets, TrustDirError};
 use serde::{Serialize, Serializer};
 
 use super::{Exit, Failure, Format, Key};
-use crate::output;
 
 const EXAMPLES: &str = "Examples:
   cairn keys show keys/          # list keys, roles and possible operations

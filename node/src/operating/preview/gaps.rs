@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use cairn_authoring::plan::{self, odds};
+use cairn_authoring::version::Version;
 use cairn_client::Client;
 use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_gossip::BundleRef;
@@ -10,9 +12,6 @@ use cairn_ruleset::ir::Loot;
 use cairn_ruleset::plan::{Kind, Plan};
 use cairn_types::failure::Failure;
 use cairn_types::preview::{Factor, Totals};
-
-use crate::authoring::plan::{self, odds};
-use crate::authoring::version::Version;
 
 #[derive(Default)]
 pub(super) struct Gaps {

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use cairn_agent::agent::Defects;
+use cairn_authoring::scope_args;
+use cairn_cli::output::Format;
 
 use super::Options;
-use crate::authoring::scope_args;
-use crate::output::Format;
 
 const EXAMPLES: &str = "Examples:
   # run five nodes; every saved edit goes live

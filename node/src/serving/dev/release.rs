@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cairn_agent::agent::{AddBundleError, AgentHandle, ProposeError};
+use cairn_authoring::{compile, local};
 use cairn_client::keys;
 use cairn_control::command::{Author, Change};
 use cairn_coordinator::CoordinatorError;
@@ -22,7 +23,6 @@ use tokio::sync::watch;
 
 use super::fleet::Fleet;
 use super::report::{Activation, Report, Step};
-use crate::authoring::{compile, local};
 use crate::serving::node::Node;
 
 /// Time after which a node is reported as not activated.

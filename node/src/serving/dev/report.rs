@@ -4,6 +4,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use cairn_authoring::compile::Compilation;
+use cairn_authoring::diagnostics::{self, Tally};
+use cairn_cli::output::{self, Format};
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::Program;
 use cairn_sources::Overlooked;
@@ -12,9 +15,6 @@ use cairn_types::failure::Failure;
 use cairn_types::text::{plural, sanitize};
 use serde_json::{Value, json};
 
-use crate::authoring::compile::Compilation;
-use crate::authoring::diagnostics::{self, Tally};
-use crate::output::{self, Format};
 use crate::serving::node::NodeInfo;
 
 /// A node's activation latency, measured from the edit.

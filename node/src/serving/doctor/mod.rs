@@ -9,6 +9,8 @@ mod host;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use cairn_cli::flags::NodeArgs;
+use cairn_cli::output::{self, Format};
 use cairn_client::address::Address;
 use cairn_types::channels::Channels;
 use cairn_types::duration;
@@ -17,8 +19,6 @@ use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::agent;
-use crate::flags::NodeArgs;
-use crate::output::{self, Format};
 use crate::serving::settings::Settings;
 
 const EXAMPLES: &str = "Examples:

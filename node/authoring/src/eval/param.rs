@@ -1,0 +1,61 @@
+//! `cairn eval param.NAME`: a parameter's value in a zone and shard.
+
+use cairn_cli::flags::suggest_rules;
+use cairn_cli::output::{self, Format};
+use cairn_client::escape;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::suggest;
+use serde::{Deserialize, Serialize};
+use serde_json::Map;
+use serde_json::value::{RawValue, to_raw_value};
+
+use super::Args;
+use crate::local;
+
+/// The fields of `GET /v1/params/NAME` that are printed.
+#[derive(Serialize, Deserialize)]
+struct Resolved {
+    ruleset: String,
+    version: String,
+    name: String,
+    value: Box<RawValue>,
+    origin: String,
+}
+
+/// Prints the value as JSON, which quotes and escapes text.
+pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit, Failure> {
+    let resolved = match &args.rules {
+        Some(path) => {
+            let live = local::load(path, false)?;
+            let param = live.param(name, &args.scope.scope()).ok_or_else(|| {
+                Failure::usage(format!("there is no parameter `{name}`"))
+                    .hint(suggest::hint(name, live.param_names()))
+            })?;
+            let value = to_raw_value(&param.value);
+            Resolved {
+                ruleset: live.ruleset().to_owned(),
+                version: live.version().to_owned(),
+                name: param.name,
+                value: value.map_err(|error| Failure::internal(error.to_string()))?,
+                origin: param.origin.word().to_owned(),
+            }
+        }
+        None => {
+            let mut query = Map::new();
+            args.scope.add_to(&mut query);
+            query.extend(args.channel.channel.clone().map(|name| ("channel".into(), name.into())));
+            let query =
+                query.iter().filter_map(|(key, value)| Some((key, escape(value.as_str()?))));
+            let query: Vec<String> = query.map(|(key, value)| format!("{key}={value}")).collect();
+            let path = format!("/v1/params/{}?{}", escape(name), query.join("&"));
+            args.node.client()?.read(&path).await.map_err(suggest_rules)?
+        }
+    };
+    let Resolved { version, value, origin, .. } = &resolved;
+    match format {
+        Format::Json => output::json(&resolved)?,
+        Format::Table => output::line(&format!("{value} ({origin}, version {version})")),
+    }
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,210 @@
+//! `cairn plan`: shows the semantic difference between two versions.
+
+pub mod odds;
+mod text;
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use cairn_cli::flags::{ChannelArgs, NodeArgs};
+use cairn_cli::output::{self, Format};
+use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, Odds};
+use cairn_ruleset::sim::ROLLS_PER_PLAYER;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::preview::Factor;
+use cairn_types::text::sanitize;
+use maud::Markup;
+use serde::ser::SerializeSeq as _;
+use serde::{Serialize, Serializer};
+
+use super::version::Version;
+use crate::diagnostics;
+
+const EXAMPLES: &str = "Examples:
+  cairn plan rules/                               # compare with the live version
+  cairn plan hunt-1.4.1.bundle rules/             # compare a bundle with a directory
+  cairn plan old/ new/ --at 2026-12-01T00:00:00Z  # compare timers from this time on
+  cairn plan rules/ -o json                       # for CI; exits with 3 on any difference
+  cairn plan rules/ --max-odds-change 3x          # for CI; exits with 3 only if odds triple or fall to a third";
+
+/// Show the effect of a change on values, odds, dates, rule decisions, tables and files
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no semantic difference, 3 the versions differ; with --max-odds-change, 3 only if that limit is exceeded")]
+pub struct Args {
+    /// Old version (a directory, rule file or bundle); if it is the only argument, the new version
+    first: PathBuf,
+    /// New version; if omitted, FIRST is compared with the agent's live version
+    second: Option<PathBuf>,
+    /// Compare timers from this time on: RFC 3339, a date or Unix milliseconds [default: now]
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+    /// Show all changes, rows, lines and values without truncation
+    #[arg(long)]
+    full: bool,
+    /// Largest factor by which an item may drop more or less, such as 3x; other differences then exit with 0
+    #[arg(long, value_name = "FACTOR")]
+    max_odds_change: Option<Factor>,
+    #[command(flatten)]
+    channel: ChannelArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    old: &'a str,
+    new: &'a str,
+    at_ms: i64,
+    changed: usize,
+    added: usize,
+    removed: usize,
+    decide_differently: usize,
+    breaking: usize,
+    changes: Changes<'a>,
+    summary: String,
+    /// Only with `--max-odds-change`.
+    #[serde(flatten)]
+    odds: Option<&'a odds::Check>,
+}
+
+/// The changes to rules and to content, as one list.
+struct Changes<'a>(&'a Comparison<'a>, Extent);
+
+impl Serialize for Changes<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(None)?;
+        self.0.plan().changes.iter().try_for_each(|change| list.serialize_element(change))?;
+        self.0.content(self.1).try_for_each(|change| list.serialize_element(&change))?;
+        list.end()
+    }
+}
+
+/// Exit code 3 for invalid rules, 6 if the agent is unreachable.
+pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
+    let at_ms = instant(args.at.as_deref())?;
+    // Compile first, so that compile errors are reported without waiting for an agent.
+    let (old, new) = match &args.second {
+        Some(second) => (Version::open(&args.first)?, Version::open(second)?),
+        None => {
+            let new = Version::open(&args.first)?;
+            (Version::live(&args.node, &args.channel).await?, new)
+        }
+    };
+    print(&old, &new, at_ms, (args.full, args.max_odds_change), format)
+}
+
+/// Prints the changes from `old` to `new`. Timers are compared from `at_ms` on.
+pub fn between(
+    old: &Version,
+    new: &Version,
+    at_ms: i64,
+    full: bool,
+    format: Format,
+) -> Result<Exit, Failure> {
+    print(old, new, at_ms, (full, None), format)
+}
+
+fn print(
+    old: &Version,
+    new: &Version,
+    at_ms: i64,
+    (full, odds_max): (bool, Option<Factor>),
+    format: Format,
+) -> Result<Exit, Failure> {
+    let comparison = compare(old, new, at_ms)?;
+    let check = odds_max.map(|max| odds::Check::new([old, new], &comparison, at_ms, max));
+    let extent = if full { Extent::Full } else { Extent::Brief };
+    let mut out = output::Stream::default();
+    let written = match format {
+        Format::Json => {
+            let report = Report {
+                old: &old.label,
+                new: &new.label,
+                at_ms,
+                changed: comparison.count(Action::Changed),
+                added: comparison.count(Action::Added),
+                removed: comparison.count(Action::Removed),
+                decide_differently: comparison.plan().differing(),
+                breaking: comparison.breaking(),
+                changes: Changes(&comparison, extent),
+                summary: comparison.summary(),
+                odds: check.as_ref(),
+            };
+            let written = serde_json::to_writer(&mut out, &report).map_err(io::Error::from);
+            written.and_then(|()| writeln!(out))
+        }
+        Format::Table => {
+            output::note(&format!("{} → {}", old.label, new.label));
+            let colour = diagnostics::colour_on_stdout();
+            text::Text { out: &mut out, extent, colour }.comparison(&comparison)
+        }
+    };
+    out.finish(written)?;
+    let has_odds = comparison.plan().changes.iter().any(|change| change.kind == Kind::LootTable);
+    if has_odds && format == Format::Table {
+        output::note(&odds_note());
+    }
+    check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&sanitize(&line)));
+    let passed = check.map_or(comparison.is_empty(), |check| check.odds_over_limit.is_empty());
+    Ok(if passed { Exit::Ok } else { Exit::Findings })
+}
+
+/// Returns a plan's summary line and up to `odds_max` of its largest odds changes. Samples fewer inputs than
+/// `cairn plan`, and estimates odds that are expensive to compute.
+///
+/// # Errors
+/// Exit code 1 if a version's image is invalid.
+pub fn summary(old: &Version, new: &Version, odds_max: usize) -> Result<Vec<String>, Failure> {
+    let comparison = quick_compare(old, new)?;
+    let odds = Odds::quick(&old.contents, &new.contents, comparison.plan()).changes;
+    let odds = odds.iter().take(odds_max).map(|change| format!("  {}", odds::line(change)));
+    let first = format!("{} → {}. {}", old.label, new.label, comparison.summary());
+    Ok(std::iter::once(first).chain(odds).collect())
+}
+
+pub fn quick_compare<'a>(old: &'a Version, new: &'a Version) -> Result<Comparison<'a>, Failure> {
+    let (mut before, mut after) = (old.machine(), new.machine());
+    Comparison::quick((&old.contents, &mut *before), (&new.contents, &mut *after), instant(None)?)
+        .map_err(comparison_error)
+}
+
+/// Renders the comparison of [`between`] as HTML.
+///
+/// # Errors
+/// Exit code 1 if a version's image is invalid.
+pub fn markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
+    Ok(cairn_console::changes::changes(&compare(old, new, instant(None)?)?))
+}
+
+fn compare<'a>(old: &'a Version, new: &'a Version, at_ms: i64) -> Result<Comparison<'a>, Failure> {
+    let (mut before, mut after) = (old.machine(), new.machine());
+    Comparison::new((&old.contents, &mut *before), (&new.contents, &mut *after), at_ms)
+        .map_err(comparison_error)
+}
+
+pub fn comparison_error(cause: impl std::fmt::Display) -> Failure {
+    Failure::internal(format!("cannot compare the versions: {cause}"))
+}
+
+/// Returns the footnote that explains how loot odds are computed.
+fn odds_note() -> String {
+    format!(
+        "odds assume that all conditions are true. Per-draw odds use weights only, without pity. \
+         Per-roll odds include all draws, guaranteed entries, nested tables and pity, averaged \
+         over a player's first {ROLLS_PER_PLAYER} rolls, like the declared odds in `cairn sim`"
+    )
+}
+
+/// Parses a time argument, which defaults to now. An invalid time gives exit code 2.
+pub fn instant(text: Option<&str>) -> Result<i64, Failure> {
+    let Some(text) = text else {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        return Ok(i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
+    };
+    let invalid = |reason: String| {
+        Failure::usage(reason).hint("use a time such as 2026-12-01T00:00:00Z, from 1970 to 9999")
+    };
+    super::eval::instant(text).map_err(invalid)
+}
