@@ -17,8 +17,9 @@ use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Channels, History, Proposed, Step};
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
+use cairn_types::signers::KeyNames;
 
-use crate::{Api, body, versions};
+use crate::{Api, body, stored, versions};
 
 const IF_MATCH_HINT: &str =
     "send If-Match: \"N\" with the generation that a GET of this path returns";
@@ -60,8 +61,17 @@ pub async fn history(
     let immediate: BTreeSet<Digest> =
         generations.iter().filter(immediate).map(|step| step.directive).collect();
     generations.retain(|step| step.plan.is_none_or(|plan| !immediate.contains(&plan)));
-    name_signers(&api, &mut generations);
-    Ok(Json(History { channel, generations }).into_response())
+    let (store, names) = (api.agent.store().clone(), KeyNames::of(&api.agent.verifier().keyring()));
+    name_signers(&names, &mut generations);
+    let read = tokio::task::spawn_blocking(move || {
+        let mut known = BTreeMap::new();
+        for step in &mut generations {
+            let read = || stored::authorship(&store, &names, &ruleset, &step.version, step.digest);
+            step.authorship = known.entry(step.digest).or_insert_with(read).clone();
+        }
+        History { channel, generations }
+    });
+    Ok(Json(read.await.map_err(Problem::stopped)?).into_response())
 }
 
 /// `GET …/rollout`: returns the progress of the running staged rollout.
@@ -90,21 +100,14 @@ fn render_channel(api: &Api, known: &ChannelView) -> Result<Channel, Problem> {
     let keyring = api.agent.verifier().keyring();
     let has_bridge = keyring.list().entries.iter().any(|key| key.roles.contains(&Role::Bridge));
     let mut channel = Channel { has_bridge, ..known.view()? };
-    name_signers(api, &mut channel.chain);
+    name_signers(&KeyNames::of(&keyring), &mut channel.chain);
     Ok(channel)
 }
 
 /// Fills in the names that the key list has for the signers, revoked ones included.
-fn name_signers(api: &Api, steps: &mut [Step]) {
-    let keyring = api.agent.verifier().keyring();
-    let entries =
-        keyring.list().entries.iter().chain(keyring.revoked().iter().map(|one| &one.entry));
-    let names: BTreeMap<String, &String> =
-        entries.map(|entry| (entry.key.id().to_string(), &entry.name)).collect();
-    for signer in
-        steps.iter_mut().flat_map(|step| step.signer.iter_mut().chain(&mut step.plan_signer))
-    {
-        signer.name = names.get(&signer.id).map(|name| (*name).clone());
+fn name_signers(names: &KeyNames, steps: &mut [Step]) {
+    for step in steps {
+        step.signer.iter_mut().chain(&mut step.plan_signer).for_each(|one| names.identify(one));
     }
 }
 

@@ -9,6 +9,7 @@ use cairn_bundle::manifest::{FragmentKind, Manifest, Provenance};
 use cairn_bundle::whitelist;
 use cairn_merkle::Digest;
 use cairn_store::Store;
+use cairn_types::signers::{Authorship, KeyNames, Signer};
 
 /// Maximum number of versions whose rule names are cached. The oldest entry is evicted first.
 const CACHED_MAX: usize = 16;
@@ -44,6 +45,21 @@ impl RuleNames {
 pub(crate) fn content_digest(store: &Store, digest: Digest) -> Option<Digest> {
     let (version, provenance) = (String::new(), Provenance::default());
     Some(Digest::of(&Manifest { version, provenance, ..manifest(store, digest)? }.encode()))
+}
+
+/// The publisher and revision of a version. Its head was verified before it was stored, and outlives the bundle.
+pub(crate) fn authorship(
+    store: &Store,
+    names: &KeyNames,
+    ruleset: &str,
+    version: &str,
+    digest: Digest,
+) -> Authorship {
+    let head = store.version(ruleset, version).ok().flatten();
+    let head = head.filter(|head| head.bundle.digest == digest);
+    let mut publisher = head.and_then(|head| Signer::of(&head.key));
+    publisher.iter_mut().for_each(|signer| names.identify(signer));
+    Authorship { publisher, revision: manifest(store, digest).map(|one| one.provenance.revision) }
 }
 
 fn manifest(store: &Store, digest: Digest) -> Option<Manifest> {

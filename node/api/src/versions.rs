@@ -8,6 +8,7 @@ use cairn_agent::agent::NoCoordinator;
 use cairn_coordinator::CoordinatorError;
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
+use cairn_types::signers::{Authorship, KeyNames};
 use cairn_types::versions::{Version, Versions};
 use serde::Deserialize;
 
@@ -49,20 +50,21 @@ pub async fn list(
             envelope_bytes: record.envelope_bytes,
             published_ms: record.published_ms,
             content: None,
+            authorship: Authorship::default(),
         })
         .collect();
     versions.sort_by(|a, b| (a.published_ms, &a.version).cmp(&(b.published_ms, &b.version)));
-    if query.content {
-        let store = api.agent.store().clone();
-        let read = tokio::task::spawn_blocking(move || {
-            versions
-                .iter_mut()
-                .for_each(|one| one.content = stored::content_digest(&store, one.digest));
-            versions
-        });
-        versions = read.await.map_err(Problem::stopped)?;
-    }
-    Ok(Json(Versions { ruleset, versions }).into_response())
+    let (store, names) = (api.agent.store().clone(), KeyNames::of(&api.agent.verifier().keyring()));
+    let read = tokio::task::spawn_blocking(move || {
+        for one in &mut versions {
+            one.authorship = stored::authorship(&store, &names, &ruleset, &one.version, one.digest);
+            if query.content {
+                one.content = stored::content_digest(&store, one.digest);
+            }
+        }
+        Versions { ruleset, versions }
+    });
+    Ok(Json(read.await.map_err(Problem::stopped)?).into_response())
 }
 
 pub fn no_coordinator(error: &NoCoordinator) -> Problem {

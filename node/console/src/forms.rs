@@ -4,12 +4,13 @@ use cairn_client::escape;
 use cairn_control::command::guard::Snapshot;
 use cairn_types::channels::{Channel, Quarantined};
 use cairn_types::failure::Failure;
+use cairn_types::signers::Authorship;
 use cairn_types::versions::Version;
 use maud::{Markup, html};
 
 use crate::actions::Action;
 use crate::arguments::{BAKE, Fields, STEPS, form_args, shell_command};
-use crate::parts::sentence;
+use crate::parts::{authorship, sentence};
 use crate::tracker::timestamp;
 use crate::view::{View, ago, grouped};
 
@@ -28,6 +29,8 @@ pub struct Form<'a> {
     pub token: String,
     /// The target version's quarantine entry, if any.
     pub quarantined: Option<&'a Quarantined>,
+    /// The target version's publisher and revision.
+    pub authorship: Option<Authorship>,
     /// The diff against the live version.
     pub changes: Option<Markup>,
     /// The target version's effect on recent game inputs.
@@ -136,6 +139,7 @@ impl Form<'_> {
             (cancel(self.view, self.action))
             h1 { (self.view.channel) ": " (title) }
             p { (description) }
+            @if let Some(known) = &self.authorship { p id="authorship" { (authorship(known)) } }
             @if self.error.is_some() || !self.warnings.is_empty() {
                 div id="deeds" role="alert" { ul {
                     @if let Some(error) = &self.error { (alert(error)) }
@@ -278,6 +282,7 @@ pub fn versions(view: &View, versions: &[Version], quarantined: &[Quarantined]) 
                             (ago(view.now_ms.saturating_sub(version.published_ms)))
                         }
                         @if let Some(quarantine) = quarantine(version) { ", rolled back: “" (quarantine.reason) "”" }
+                        br; (authorship(&version.authorship))
                     }
                 }
             }

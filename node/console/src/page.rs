@@ -6,7 +6,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::actions::{Action, buttons};
 use crate::heat::heat_map;
-use crate::parts::{bar, sentence};
+use crate::parts::{authorship, bar, sentence};
 use crate::traffic;
 use crate::view::{
     Change, Fleet, Health, NodeState, Problem, Propagation, Release, Timestamp, View, Zone, ago,
@@ -489,7 +489,11 @@ fn change_item(change: &Change, view: &View, ctx: &PageContext) -> Markup {
             }
             p { "“" (change.reason) "”" }
             p class="soft" {
-                (change.actor) " via " (change.writer) ", generation " (change.generation)
+                @if let Some(key) = &change.signed_by { "Signed by " strong { (key) } " · " }
+                (authorship(&change.authorship))
+            }
+            p class="soft" {
+                "Actor: " (change.actor) " via " (change.writer) ", generation " (change.generation)
                 @if let Some(before) = change.before.as_ref().filter(|_| ctx.controls.is_some()) {
                     " · "
                     a href=(format!("{}/changes?channel={}&old={}&new={}", ctx.base,

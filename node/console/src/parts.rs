@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use cairn_types::failure::Failure;
+use cairn_types::signers::Authorship;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 pub const STYLE: &str = include_str!("style.css");
@@ -54,6 +55,17 @@ pub fn bar(parts: &[(String, f64)]) -> Markup {
                 ({ from += width; "" })
             }
         }
+    }
+}
+
+/// Renders the publisher and revision of a version.
+pub(crate) fn authorship(Authorship { publisher, revision }: &Authorship) -> Markup {
+    html! {
+        @if let Some(publisher) = publisher { "Published by " strong { (publisher.to_string()) } }
+        @else { "Publisher unknown" }
+        @if let Some(revision) = revision {
+            @if !revision.is_empty() { ", revision " code { (revision) } }
+        } @else { ", revision unknown" }
     }
 }
 

@@ -81,8 +81,8 @@ struct Cache {
 
 struct Entry {
     tracker: Tracker,
-    /// The cached history, with the generation at which it was fetched.
-    history: (u64, Vec<Step>),
+    /// The cached history, with the state in which it was fetched.
+    history: (Stamp, Vec<Step>),
     cached: Arc<CachedView>,
     /// Expiry times of the cached view, for normal and for fast polling.
     expires_at: [Instant; 2],
@@ -137,7 +137,7 @@ impl<A: AgentApi> Poller<A> {
                 let before = cache.channels.remove(&name);
                 let recent = before.as_ref().filter(|before| {
                     before.traffic_at.elapsed() < TRAFFIC_PERIOD
-                        && before.history.0 == responses.channel.generation
+                        && before.history.0.generation == responses.channel.generation
                 });
                 let (traffic, traffic_at) = match recent {
                     Some(before) => (before.cached.view.traffic.clone(), before.traffic_at),
@@ -146,7 +146,7 @@ impl<A: AgentApi> Poller<A> {
                 let mut tracker = before.map(|before| before.tracker).unwrap_or_default();
                 let view = View { traffic, ..build_view(&responses, &mut tracker, wall_ms()) };
                 let cached = Arc::new(CachedView { view, outage: None });
-                let history = (responses.channel.generation, responses.history);
+                let history = (Stamp::of(&responses.status, &responses.channel), responses.history);
                 cache.default_channel = first;
                 let entry = Entry {
                     tracker,
@@ -180,7 +180,7 @@ impl<A: AgentApi> Poller<A> {
     async fn responses(
         &self,
         channel: Option<&str>,
-        (known, history): (u64, Vec<Step>),
+        (known, history): (Stamp, Vec<Step>),
     ) -> Result<Responses, Failure> {
         let status: Status = self.read("/v1/status").await?;
         let channels = match status.channels.is_empty() {
@@ -198,7 +198,7 @@ impl<A: AgentApi> Poller<A> {
             Some(_) => Some(self.read(&format!("/v1/channels/{name}/rollout")).await?),
             None => None,
         };
-        let history = match known == channel.generation {
+        let history = match known == Stamp::of(&status, &channel) {
             true => history,
             false => {
                 let all: History = self.read(&format!("/v1/channels/{name}/history")).await?;
@@ -243,6 +243,27 @@ pub struct ChannelQuery {
 #[doc(hidden)]
 pub use self::{AgentApi as Ask, CachedView as Seen, ChannelQuery as Which, Poller as Lookout};
 
+/// The state on which a channel's history depends.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Stamp {
+    generation: u64,
+    /// An agent learns a version's revision only when it has fetched the version.
+    active_generation: Option<u64>,
+    /// A new key list may revoke a signer.
+    key_serial: u64,
+}
+
+impl Stamp {
+    fn of(status: &Status, channel: &Channel) -> Stamp {
+        let own = status.channels.iter().find(|own| own.channel == channel.channel);
+        Stamp {
+            generation: channel.generation,
+            active_generation: own.map(|own| own.active_generation),
+            key_serial: status.keys.serial,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -260,7 +281,7 @@ mod tests {
         let poller = Poller::new(Unresponsive);
         let entry = Entry {
             tracker: Tracker::default(),
-            history: (0, Vec::new()),
+            history: (Stamp::default(), Vec::new()),
             cached: Arc::new(CachedView { view: View::default(), outage: None }),
             expires_at: [Instant::now(); 2],
             traffic_at: Instant::now(),

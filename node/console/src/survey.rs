@@ -80,6 +80,8 @@ fn staged_rollout(rollout: &Rollout, progress: Option<&Progress>, members: &[Nod
     });
     let traffic = rollout.evaluations_min.map(|min| format!("Each step needs {min} evaluations."));
     let games = rollout.ignores_games.then(|| "The game gates are off.".to_owned());
+    let metrics = rollout.metric_gates.iter().map(|name| format!("Metric gate: {name}."));
+    let optional = p99.into_iter().chain(traffic).chain(games).chain(metrics);
     Release {
         from: rollout.from.version.clone(),
         steps: rollout.steps.clone(),
@@ -89,7 +91,7 @@ fn staged_rollout(rollout: &Rollout, progress: Option<&Progress>, members: &[Nod
         paused: rollout.paused,
         fails: progress.is_some_and(|progress| progress.state == "fails"),
         detail: progress.map(|progress| progress.detail.clone()).unwrap_or_default(),
-        gates: [may_fail, error_rate].into_iter().chain(p99).chain(traffic).chain(games).collect(),
+        gates: [may_fail, error_rate].into_iter().chain(optional).collect(),
         ..Release::default()
     }
 }
@@ -118,6 +120,8 @@ fn changes(history: &[Step]) -> Vec<Change> {
                 version: step.version.clone(),
                 before: before.filter(|before| *before != step.version),
                 step: step.step.clone(),
+                authorship: step.authorship.clone(),
+                signed_by: step.signed_by(),
                 actor: step.actor.clone(),
                 writer: step.writer.clone(),
                 reason: step.reason.clone(),

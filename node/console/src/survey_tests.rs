@@ -104,6 +104,7 @@ fn start_rollout(responses: &mut Responses, state: &str, detail: &str) {
         failing_share: None,
         evaluations_min: None,
         ignores_games: false,
+        metric_gates: Vec::new(),
         progress_deadline_ms: None,
         widened: 0,
         from,
@@ -231,6 +232,27 @@ fn page_stays_small_with_5000_nodes() {
 }
 
 #[test]
+fn history_shows_verified_keys_apart_from_the_actor() {
+    let key = |name: &str, revoked: bool| -> Option<cairn_types::signers::Signer> {
+        serde_json::from_value(json!({"id": "1", "name": name, "revoked": revoked})).unwrap()
+    };
+    let mut responses = responses(3);
+    let step = &mut responses.history[0];
+    (step.signer, step.plan_signer) = (key("controller", false), key("bob", true));
+    step.authorship.publisher = key("ci", false);
+    step.authorship.revision = Some("c0ffee7".to_owned());
+    let page = page(&view_of(&responses), &PageContext::default());
+    for expected in [
+        "Signed by <strong>controller for bob (revoked)</strong>",
+        "Published by <strong>ci</strong>, revision <code>c0ffee7</code>",
+        "Actor: alice",
+        "Publisher unknown, revision unknown",
+    ] {
+        assert!(page.contains(expected), "{expected}: {page}");
+    }
+}
+
+#[test]
 fn user_input_is_escaped() {
     let hostile = "</li><script>alert(1)</script>\" onload=\"x\r\u{202e}";
     let mut responses = responses(3);
@@ -241,6 +263,9 @@ fn user_input_is_escaped() {
     responses.status.members[1].detail = Some(hostile.to_owned());
     responses.channel.version = Some(hostile.to_owned());
     for step in &mut responses.history {
+        step.signer = serde_json::from_value(json!({"id": "1", "name": hostile})).unwrap();
+        step.authorship.publisher = step.signer.clone();
+        step.authorship.revision = Some(hostile.to_owned());
         [&mut step.actor, &mut step.writer, &mut step.reason, &mut step.version]
             .into_iter()
             .for_each(|text| *text = hostile.to_owned());

@@ -74,7 +74,8 @@ pub fn screen(view: &View, outage: Option<&Outage>, columns: usize, colour: bool
         let ago = ago(view.now_ms.saturating_sub(change.at.ms));
         let step = change.step.as_ref().map(|step| format!(", {step}")).unwrap_or_default();
         let (version, actor, reason) = (&change.version, &change.actor, &change.reason);
-        text.line(&format!("  {version}{step}  {ago}, {actor}: {reason}"));
+        let key = change.signed_by.as_ref().map(|key| format!(", key {key}")).unwrap_or_default();
+        text.line(&format!("  {version}{step}  {ago}{key}, {actor}: {reason}"));
     }
     if !view.activity.is_empty() {
         text.heading("ACTIVITY");

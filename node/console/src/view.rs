@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_types::signers::Authorship;
 use cairn_types::traffic::Traffic;
 use serde::Serialize;
 
@@ -258,7 +259,11 @@ pub struct Change {
     pub before: Option<String>,
     /// The step, in a staged rollout.
     pub step: Option<String>,
-    /// The user who requested the change.
+    #[serde(flatten)]
+    pub authorship: Authorship,
+    /// The verified key, as [`cairn_types::channels::Step::signed_by`] names it.
+    pub signed_by: Option<String>,
+    /// The user who requested the change: free text that the signer chose.
     pub actor: String,
     /// The program that wrote the directive.
     pub writer: String,

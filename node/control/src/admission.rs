@@ -11,9 +11,11 @@ use cairn_gossip::{ChannelRecord, Directive, SignedDirective, Verify};
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Rollback};
 use cairn_types::problem::Problem;
+use cairn_types::suggest;
 
 use crate::command::{BRIDGE, line};
 use crate::report::name_list;
+use crate::rollout::identity;
 
 /// A node's view of a channel, against which proposals are checked.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -45,6 +47,8 @@ pub struct ChannelView {
     pub fetching: BTreeSet<Digest>,
     /// The record's rollbacks, with their receipts.
     pub rollbacks: Vec<Rollback>,
+    /// The metric gates that this node's settings define.
+    pub metric_gates: Vec<String>,
 }
 
 /// A signed directive, and the generation that its author saw.
@@ -59,12 +63,16 @@ pub struct Proposal {
     pub needs: Option<Needs>,
 }
 
+const SCOPED_PUBLISHER: &str = "a publisher that is limited to rule sets";
+
 /// A feature of a version that older agents reject.
 #[derive(Clone, Copy, Debug)]
 pub enum Needs {
     /// Content that needs 0.5, with its description.
     Content(&'static str),
     Templates,
+    /// The signature of a key that is limited to some rule sets.
+    ScopedPublisher,
 }
 
 /// The reason for rejecting a proposal. The channel is unchanged.
@@ -90,6 +98,9 @@ pub enum Refusal {
     /// No node is known to have the version.
     #[error("the content of {version} is missing: it is no longer retained, or was lost")]
     NoContent { version: String, is_fetching: bool },
+    /// The rollout names a metric gate that this controller's settings lack.
+    #[error("this controller defines no gate `{name}`; {suggestion}")]
+    UnknownGate { name: String, suggestion: String },
     /// The signature, the chain or the content is invalid.
     #[error("{0}")]
     Invalid(String),
@@ -155,6 +166,7 @@ impl ChannelView {
         });
         let base = stored.or(self.record.as_ref());
         self.check_generation(&directive, proposal.expected, order(base).0)?;
+        self.check_metric_gates(&directive, base)?;
         self.check_fleet(&directive, proposal.is_scoped)?;
         self.check_content(&directive, base)?;
         if let Some(needs) = proposal.needs {
@@ -271,12 +283,46 @@ impl ChannelView {
         };
         let (feature, release, nodes) = match needs {
             Needs::Content(feature) => (feature, "0.5", &self.without_content_support),
+            Needs::ScopedPublisher => (SCOPED_PUBLISHER, "0.6", &self.before_0_6),
             Needs::Templates => ("a version with templates", "0.6", &self.before_0_6),
         };
         if !is_release || nodes.is_empty() {
             return Ok(());
         }
         Err(Refusal::Outdated { feature, release, nodes: nodes.clone() })
+    }
+
+    /// Checks that a new rollout's metric gates can be measured, and that a running rollout keeps its own.
+    fn check_metric_gates(
+        &self,
+        directive: &Directive,
+        base: Option<&ChannelRecord>,
+    ) -> Result<(), Refusal> {
+        let Some(rollout) = &directive.rollout else { return Ok(()) };
+        let names = &rollout.limits.metric_gates;
+        let newest = base.and_then(ChannelRecord::newest);
+        let current = newest.and_then(|newest| Directive::decode(&newest.body).ok());
+        let current = current.filter(|current| identity(current) == identity(directive));
+        if let Some(running) = current.and_then(|current| current.rollout) {
+            // To pause or promote, an older command line signs the plan again without the fields it lacks.
+            let reason = "it would drop the rollout's metric gates; use Cairn 0.6 or later";
+            return match running.limits.metric_gates == *names {
+                true => Ok(()),
+                false => Err(Refusal::Invalid(reason.to_owned())),
+            };
+        }
+        if !names.is_empty() && !self.before_0_6.is_empty() {
+            let (feature, nodes) = ("a metric gate", self.before_0_6.clone());
+            return Err(Refusal::Outdated { feature, release: "0.6", nodes });
+        }
+        let Some(name) = names.iter().find(|name| !self.metric_gates.contains(name)) else {
+            return Ok(());
+        };
+        let suggestion = match self.metric_gates.is_empty() {
+            true => "its settings have no gates".to_owned(),
+            false => suggest::hint(name, self.metric_gates.iter().map(String::as_str)),
+        };
+        Err(Refusal::UnknownGate { name: name.clone(), suggestion })
     }
 
     fn check_fleet(&self, directive: &Directive, is_scoped: bool) -> Result<(), Refusal> {
@@ -286,7 +332,7 @@ impl ChannelView {
         // Every node must be able to read the record, whichever channels it serves. The leader's steps are
         // exempt, so that an old node that joins later cannot stall a rollout.
         let planned = directive.rollout.as_ref().filter(|_| directive.plan.is_none());
-        let limits = planned.map(|rollout| rollout.limits).unwrap_or_default();
+        let limits = planned.map(|rollout| rollout.limits.clone()).unwrap_or_default();
         if limits.ignores_games && !self.before_0_6.is_empty() {
             let (feature, nodes) = ("turning the game gates off", self.before_0_6.clone());
             return Err(Refusal::Outdated { feature, release: "0.6", nodes });
@@ -306,6 +352,15 @@ impl ChannelView {
             _ => "this change with a bridge's key",
         };
         self.require_0_2(feature)
+    }
+
+    /// Checks that all live nodes accept the versions of a publisher that is limited to some rule sets.
+    pub fn admit_scoped_publisher(&self) -> Result<(), Refusal> {
+        let nodes = self.before_0_6.clone();
+        match nodes.is_empty() {
+            true => Ok(()),
+            false => Err(Refusal::Outdated { feature: SCOPED_PUBLISHER, release: "0.6", nodes }),
+        }
     }
 
     /// Checks that all live nodes support a feature of release 0.2.
@@ -374,10 +429,10 @@ mod tests {
         (directive, ChannelRecord::following(record, signed))
     }
 
-    #[test]
-    fn older_nodes_block_start_of_rollout_without_game_gates() {
+    fn staged(limits: Limits) -> Directive {
         let (first, record) = change(None, 1, ROLLOUT);
-        let staged = |ignores_games| Directive {
+        Directive {
+            format: EXTENDED_FORMAT,
             rollout: Some(Rollout {
                 baseline: first.target.clone(),
                 steps: vec!["100%".parse().unwrap()],
@@ -386,11 +441,37 @@ mod tests {
                 bake_ms: 1,
                 gates: Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None },
                 paused: false,
-                limits: Limits { ignores_games, ..Limits::default() },
+                limits,
                 widened: 0,
             }),
             ..change(Some(&record), 2, ROLLOUT).0
+        }
+    }
+
+    #[test]
+    fn metric_gates_are_checked_at_the_start_and_cannot_be_dropped() {
+        let gated =
+            |name: &str| staged(Limits { metric_gates: [name.into()].into(), ..Limits::default() });
+        let view = ChannelView { metric_gates: vec!["crashes".into()], ..ChannelView::default() };
+        let mixed = ChannelView { before_0_6: vec!["old-1".into()], ..view.clone() };
+        let refusal = |view: &ChannelView, name| {
+            view.check_metric_gates(&gated(name), None).unwrap_err().to_string()
         };
+        assert_eq!(view.check_metric_gates(&gated("crashes"), None), Ok(()));
+        assert!(refusal(&view, "crashs").ends_with("did you mean `crashes`?"));
+        assert!(refusal(&mixed, "crashes").ends_with("not upgraded yet: old-1"));
+
+        let body = gated("removed").encode().unwrap();
+        let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };
+        let running = ChannelRecord::following(None, signed);
+        assert_eq!(mixed.check_metric_gates(&gated("removed"), Some(&running)), Ok(()));
+        assert!(view.check_metric_gates(&staged(Limits::default()), Some(&running)).is_err());
+    }
+
+    #[test]
+    fn older_nodes_block_start_of_rollout_without_game_gates() {
+        let (_, record) = change(None, 1, ROLLOUT);
+        let staged = |ignores_games| staged(Limits { ignores_games, ..Limits::default() });
         let known = ChannelView { before_0_6: vec!["old-1".to_owned()], ..ChannelView::default() };
         let refusal = known.check_fleet(&staged(true), false).unwrap_err().to_string();
         assert!(refusal.ends_with("0.6 on every agent; not upgraded yet: old-1"), "{refusal}");
@@ -447,6 +528,9 @@ mod tests {
         let refusal = check(ROLLOUT, Needs::Templates).unwrap_err().to_string();
         assert!(refusal.ends_with("0.6 on every agent; not upgraded yet: old-1"), "{refusal}");
         assert_eq!(check(ROLLBACK, Needs::Templates), Ok(()));
+        let refusal = known.admit_scoped_publisher().unwrap_err();
+        assert_eq!(check(ROLLOUT, Needs::ScopedPublisher), Err(refusal));
+        assert_eq!(check(ROLLBACK, Needs::ScopedPublisher), Ok(()));
         assert_eq!(check(ROLLOUT, Needs::Content("content")), Ok(()));
     }
 

@@ -66,6 +66,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Format::Json => output::json(&history)?,
         Format::Table => {
             output::line(&show(&history));
+            if history.generations.iter().any(|step| step.authorship.revision.is_none()) {
+                output::note("?: this node does not store that version, or is older than 0.6");
+            }
             if more > 0 {
                 output::note(&format!("… and {more} more (--limit shows them)"));
             }
@@ -95,13 +98,30 @@ fn show(history: &History) -> String {
         let parts = [step.version.as_str()].into_iter().chain(step.step.as_deref()).chain(marks);
         let version = parts.collect::<Vec<_>>().join(", ");
         let (actor, writer) = (step.actor.clone(), step.writer.clone());
-        let key = step
-            .signer
-            .as_ref()
-            .map_or("-", |signer| signer.name.as_ref().unwrap_or(&signer.id))
-            .to_owned();
-        vec![step.generation.to_string(), time, version, actor, key, writer, step.reason.clone()]
+        let key = step.signed_by().unwrap_or_else(|| "-".to_owned());
+        let publisher =
+            step.authorship.publisher.as_ref().map_or_else(|| "?".to_owned(), ToString::to_string);
+        let revision = match step.authorship.revision.as_deref() {
+            None => "?",
+            Some("") => "-",
+            Some(revision) => revision,
+        };
+        let (generation, reason) = (step.generation.to_string(), step.reason.clone());
+        vec![generation, time, version, actor, key, writer, publisher, revision.to_owned(), reason]
     };
     let rows: Vec<_> = history.generations.iter().map(row).collect();
-    output::table(&["GENERATION", "TIME", "VERSION", "ACTOR", "KEY", "WRITER", "REASON"], &rows)
+    output::table(
+        &[
+            "GENERATION",
+            "TIME",
+            "VERSION",
+            "ACTOR",
+            "KEY",
+            "WRITER",
+            "PUBLISHER",
+            "REVISION",
+            "REASON",
+        ],
+        &rows,
+    )
 }

@@ -58,6 +58,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(args.keys.path())?;
     let key = directory::secret(&dir, Role::Publisher).map_err(|error| keys::to_failure(&error))?;
     let (manifest, blobs) = content(args)?;
+    if !args.revision.is_empty() && args.revision != manifest.provenance.revision {
+        output::note("warning: a bundle keeps its own revision; pass --revision to `cairn build`");
+    }
     if let Some(warning) = compatibility_warning(&manifest, &blobs) {
         output::note(&format!("warning: {warning}"));
     }

@@ -3,12 +3,13 @@
 //! Each change is a *directive*: a signed desired-state record, whose revision number is its *generation*.
 
 use axum::http::StatusCode;
-use cairn_bundle::key::PublicKey;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::problem::Problem;
+use crate::signers::Authorship;
+pub use crate::signers::Signer;
 
 /// `GET /v1/channels`: every channel of the cluster that is not deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -235,6 +236,9 @@ pub struct Rollout {
     /// Whether the health checks on the canaries' game processes are disabled.
     #[serde(default)]
     pub ignores_games: bool,
+    /// The names of the gates on external metrics.
+    #[serde(default)]
+    pub metric_gates: Vec<String>,
     /// The share of nodes, in basis points, that are canaries in every step. The leader raises it to replace
     /// canaries that were lost.
     #[serde(default)]
@@ -258,6 +262,7 @@ impl From<&cairn_gossip::Rollout> for Rollout {
             progress_deadline_ms: rollout.limits.progress_deadline_ms,
             evaluations_min: rollout.limits.evaluations_min,
             ignores_games: rollout.limits.ignores_games,
+            metric_gates: rollout.limits.metric_gates.iter().cloned().collect(),
             widened: rollout.widened,
         }
     }
@@ -280,6 +285,7 @@ impl Rollout {
                 progress_deadline_ms: self.progress_deadline_ms,
                 evaluations_min: self.evaluations_min,
                 ignores_games: self.ignores_games,
+                metric_gates: self.metric_gates.iter().cloned().collect(),
             },
             widened: self.widened,
         })
@@ -328,23 +334,21 @@ pub struct Step {
     pub signer: Option<Signer>,
     /// The key that signed `plan`.
     pub plan_signer: Option<Signer>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Signer {
-    pub id: String,
-    /// The key's name in the key list, also after a revocation; absent if the list does not have it.
-    pub name: Option<String>,
-}
-
-impl Signer {
-    fn of(signed: &SignedDirective) -> Option<Signer> {
-        let id = PublicKey::from_bytes(&signed.key).ok()?.id().to_string();
-        Some(Signer { id, name: None })
-    }
+    /// The origin of `version`. Only a [`History`] has it.
+    #[serde(flatten)]
+    pub authorship: Authorship,
 }
 
 impl Step {
+    /// Names the signing key. The leader's steps also name the key that started the rollout.
+    pub fn signed_by(&self) -> Option<String> {
+        let signer = self.signer.as_ref()?;
+        Some(match &self.plan_signer {
+            Some(planner) => format!("{signer} for {planner}"),
+            None => signer.to_string(),
+        })
+    }
+
     /// Reads a directive that this node has verified.
     ///
     /// # Errors
@@ -358,8 +362,9 @@ impl Step {
         let delegation = plan.and_then(|plan| plan.delegation).or(directive.delegation);
         Ok(Step {
             policy: delegation.map(|delegation| Digest::of(&delegation.policy.body)),
-            signer: Signer::of(signed),
-            plan_signer: directive.plan.as_deref().and_then(Signer::of),
+            signer: Signer::of(&signed.key),
+            plan_signer: directive.plan.as_deref().and_then(|plan| Signer::of(&plan.key)),
+            authorship: Authorship::default(),
             generation: directive.generation,
             directive: signed.digest(),
             version: directive.target.version,

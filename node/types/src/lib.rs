@@ -42,6 +42,7 @@ pub mod problem;
 pub mod query;
 pub mod roll;
 pub mod served;
+pub mod signers;
 pub mod size;
 pub mod status;
 pub mod suggest;

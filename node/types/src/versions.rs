@@ -4,6 +4,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::durability::Storage;
+use crate::signers::Authorship;
 
 /// Largest upload: a bundle of 64 MiB, its manifest and signatures.
 pub const UPLOAD_BYTES_MAX: usize = (64 << 20) + (2 << 20);
@@ -28,6 +29,8 @@ pub struct Version {
     /// only in number and provenance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<Digest>,
+    #[serde(flatten)]
+    pub authorship: Authorship,
 }
 
 /// A bundle that is verified, durable and announced.

@@ -112,15 +112,20 @@ impl Envelope {
     }
 
     /// Like [`Envelope::open`], but verifies against a cluster's keyring. A bundle signed by a revoked key is
-    /// accepted if the key list explicitly allows its digest.
+    /// accepted if the key list explicitly allows its digest. Outside its rule sets, a key has the wrong role.
     ///
     /// # Errors
     /// As [`Envelope::open`].
     pub fn open_in(&self, keyring: &Keyring) -> Result<Manifest, BundleError> {
-        self.open_if(|| {
+        let manifest = self.open_if(|| {
             let (signed, digest) = (&self.manifest, self.digest());
             keyring.verify(Role::Publisher, MANIFEST_DOMAIN, signed, &self.signatures, &digest)
-        })
+        })?;
+        let mut keys = self.signatures.iter().map(|signature| signature.key);
+        match keys.find(|key| !keyring.may_publish(key, &manifest.ruleset)) {
+            Some(key) => Err(TrustError::WrongRole { key, role: Role::Publisher }.into()),
+            None => Ok(manifest),
+        }
     }
 
     fn open_if(

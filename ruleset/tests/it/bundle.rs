@@ -13,7 +13,9 @@ use cairn_ruleset::limits::{
 use cairn_ruleset::manifest::{
     FragmentEntry, FragmentKind, MANIFEST_FORMAT, Manifest, Provenance, version_is_valid,
 };
-use cairn_ruleset::trust::{KeyEntry, KeyList, Role, SignedKeyList, Trust, TrustError};
+use cairn_ruleset::trust::{
+    Draft, KeyEntry, KeyList, Keyring, Role, SignedKeyList, Trust, TrustError,
+};
 use cairn_ruleset::upload::{UPLOAD_BYTES_MAX, Upload};
 use proptest::prelude::*;
 
@@ -284,6 +286,27 @@ fn versions_must_be_semver() {
     let bad = "|1|1.2|1.2.3.4|01.2.3|1.2.3-|1.2.3-01|1.2.3+|v1.2.3|1.2.x|1.2.3-a..b";
     for bad in bad.split('|') {
         assert!(!version_is_valid(bad), "{bad}");
+    }
+}
+
+#[test]
+fn scoped_publisher_signs_only_its_rule_sets() {
+    let (root, publisher) = (key(1), key(2));
+    let id = publisher.public().id();
+    let [own, other] = ["hunt", "hunter"].map(|name| {
+        Envelope::seal(&Manifest { ruleset: name.to_owned(), ..small().0 }, &[&publisher]).unwrap()
+    });
+    let mut draft = Draft::of(root.public(), trust(1).list);
+    draft.limit_publisher(id, vec!["hunt".to_owned()]).unwrap();
+    let listed = draft.sign(&root).unwrap();
+    draft.revoke(id, &[own.digest(), other.digest()]).unwrap();
+
+    let refused = BundleError::Untrusted(TrustError::WrongRole { key: id, role: Role::Publisher });
+    assert_eq!(other.open(&Trust::open(root.public(), &listed).unwrap()).unwrap_err(), refused);
+    for list in [listed, draft.sign(&root).unwrap()] {
+        let keyring = Keyring::open(&root.public(), &list).unwrap();
+        own.open_in(&keyring).unwrap();
+        assert_eq!(other.open_in(&keyring).unwrap_err(), refused);
     }
 }
 

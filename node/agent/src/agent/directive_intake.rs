@@ -120,7 +120,11 @@ impl AgentHandle {
         let (store, verifier) = (self.store().clone(), self.shared.verifier.clone());
         let read = tokio::task::spawn_blocking(move || {
             let envelope = store.envelope(&digest).map_err(|error| with_sources(&error))?;
-            let manifest = verifier.open_envelope(&digest, &envelope.ok_or("it is not stored")?)?;
+            let envelope = envelope.ok_or("it is not stored")?;
+            let manifest = verifier.open_envelope(&digest, &envelope)?;
+            if verifier.has_scoped_publisher(&envelope) {
+                return Ok(Some(Needs::ScopedPublisher));
+            }
             if chunk::has_templates(&manifest) {
                 return Ok(Some(Needs::Templates));
             }

@@ -50,6 +50,7 @@ mod tests {
             digest: digest(name),
             envelope_bytes: 1,
             published_ms: 0,
+            authorship: Default::default(),
             content: content.map(digest),
         });
         let entries = ["1", "4"].map(|name| Quarantined {

@@ -24,7 +24,7 @@ const FILES: [(&str, &str); 5] = [
 const HELM_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The default values of a packaged chart.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Values<'a> {
     /// `<ruleset>/<name>`.
     pub channel: &'a str,
@@ -53,7 +53,7 @@ pub fn package(ruleset: &str, version: &Version, values: &Values<'_>) -> io::Res
 }
 
 fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, String)> {
-    let Values { channel, steps, bake, gates, allow_breaking } = *values;
+    let Values { channel, steps, bake, ref gates, allow_breaking } = *values;
     let deadline = gates.progress_deadline_ms.map(|ms| Duration::from_millis(ms.into()));
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let steps: Vec<String> = steps.iter().map(ToString::to_string).collect();
@@ -78,6 +78,9 @@ fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, 
             format!("minEvaluations: {min}")
         }
         Some("noGameGates") if let Some(off) = gates.no_game_gates => format!("noGameGates: {off}"),
+        Some("gates") if let Some(names) = &gates.metric_gates => {
+            format!("gates: {}", serde_json::json!(names))
+        }
         Some("allowBreaking") => format!("allowBreaking: {allow_breaking}"),
         Some("progressDeadline") if let Some(deadline) = deadline => {
             format!("progressDeadline: {}", duration::format_exact(deadline))
@@ -108,13 +111,13 @@ mod tests {
         let with = |gates: GateOptions| {
             timeout(Some(&gates.apply(strategy.clone()))).map(duration::format_exact)
         };
-        let defaults = GateOptions::default();
-        assert_eq!(with(defaults).unwrap(), "65m");
+        let defaults = GateOptions::default;
+        assert_eq!(with(defaults()).unwrap(), "65m");
         assert_eq!(
-            with(GateOptions { progress_deadline_ms: Some(60_000), ..defaults }).unwrap(),
+            with(GateOptions { progress_deadline_ms: Some(60_000), ..defaults() }).unwrap(),
             "38m"
         );
-        assert_eq!(with(GateOptions { manual: Some(true), ..defaults }), None);
+        assert_eq!(with(GateOptions { manual: Some(true), ..defaults() }), None);
     }
 
     #[test]
@@ -125,6 +128,7 @@ mod tests {
             digest: Digest([7; 32]),
             envelope_bytes: 1,
             published_ms: 0,
+            authorship: Default::default(),
         };
         let steps = ["1%", "zone=eu", "100%"].map(|step| step.parse().unwrap());
         let (bake, gates) = (Duration::from_secs(300), GateOptions::default());

@@ -20,12 +20,14 @@ use cairn_console::forms::{self, Form};
 use cairn_console::page::subpage;
 use cairn_console::poller::{CachedView, Poller};
 use cairn_console::site::{self, Site, error_page, security_headers};
+use cairn_console::view::View;
 use cairn_control::command::guard::Snapshot;
 use cairn_types::channels::{Channel, History};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::host;
 use cairn_types::query::{Path, Query};
+use cairn_types::signers::Authorship;
 use cairn_types::versions::Versions;
 use futures::future::OptionFuture;
 use maud::{Markup, html};
@@ -160,6 +162,10 @@ async fn submit_form(
     }
 }
 
+async fn published(client: &Client, channel: &str) -> Result<Versions, Failure> {
+    client.read(&format!("/v1/versions?channel={}", escape(channel))).await
+}
+
 fn unknown(slug: &str) -> Failure {
     Failure::usage(format!("there is no action `{slug}`"))
 }
@@ -203,8 +209,7 @@ impl Console {
                 return Err(Failure::usage(format!("{} has no earlier version", current.channel)));
             }
             (Action::Release, None) => {
-                let path = format!("/v1/versions?channel={}", escape(&view.channel));
-                let known: Versions = self.client.read(&path).await?;
+                let known = published(&self.client, &view.channel).await?;
                 forms::versions(view, &known.versions, &current.quarantined)
             }
             _ => {
@@ -216,7 +221,9 @@ impl Console {
                 let warnings = target
                     .filter(|_| action == Action::Release)
                     .map(|new| self.warnings(&current, new));
-                let (changes, preview, warnings) = tokio::join!(
+                let authorship = target.map(|version| self.authorship(view, action, version));
+                let (authorship, changes, preview, warnings) = tokio::join!(
+                    OptionFuture::from(authorship),
                     OptionFuture::from(changes),
                     OptionFuture::from(preview),
                     OptionFuture::from(warnings)
@@ -236,6 +243,7 @@ impl Console {
                     fields: &fields,
                     token: self.session.issue(action, &view.channel, snapshot.clone()),
                     quarantined: entry,
+                    authorship,
                     changes,
                     preview,
                     error: failure.clone(),
@@ -246,6 +254,19 @@ impl Console {
         let status = if failure.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
         let title = format!("{}: {slug} – Cairn", view.channel);
         Ok((status, Html(subpage(&title, "", false, &body))).into_response())
+    }
+
+    /// Looks up a version's publisher and revision. A rollback must not wait for the coordinator.
+    async fn authorship(&self, view: &View, action: Action, version: &str) -> Authorship {
+        if action == Action::Release
+            && let Ok(known) =
+                published(&self.client.with_timeout(PREVIEW.timeout), &view.channel).await
+            && let Some(found) = known.versions.into_iter().find(|one| one.version == version)
+        {
+            return found.authorship;
+        }
+        let change = view.history.iter().find(|change| change.version == version);
+        change.map(|change| change.authorship.clone()).unwrap_or_default()
     }
 
     /// Returns warnings about earlier rollbacks of a version's content. The diff reports unknown versions.

@@ -1,5 +1,6 @@
 //! `cairn keys add` and `cairn keys revoke`: change which keys are authorized to sign.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use cairn_cli::executor::runtime;
@@ -26,6 +27,8 @@ const ADD: &str = "Examples:
   cairn keys add keys/ ci --role publisher --role operator --out ci/publisher.key
   # limit an operator to some channels
   cairn keys add keys/ hunt-team --role operator --channel 'hunt/*' --public team.pub
+  # limit a publisher to one rule set
+  cairn keys add keys/ hunt-ci --role publisher --ruleset hunt --public ci.pub
   # sign the key list with an offline root key
   cairn keys add keys/ bob --role operator --public bob.pub --root /media/stick/root.key";
 
@@ -45,6 +48,9 @@ pub(super) struct AddArgs {
     /// Limit the operator and bridge roles to a channel, as RULESET/NAME or RULESET/* (repeatable)
     #[arg(long, value_name = "CHANNEL", value_parser = allow::channel)]
     channel: Vec<String>,
+    /// Limit the publisher role to a rule set (repeatable)
+    #[arg(long, value_name = "RULESET", value_parser = ruleset)]
+    ruleset: Vec<String>,
     /// Public key file, as created by `cairn keys make`
     #[arg(long, value_name = "FILE")]
     public: Option<PathBuf>,
@@ -94,8 +100,13 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     if !args.channel.is_empty()
         && !args.role.iter().any(|role| matches!(role, Role::Operator | Role::Bridge))
     {
-        return Err(Failure::usage("--channel limits only the operator and bridge roles")
-            .hint("add --role operator or --role bridge, or omit --channel"));
+        return Err(Failure::usage("--channel limits only the operator and bridge roles").hint(
+            "add --role operator or --role bridge, or omit --channel; --ruleset limits a publisher",
+        ));
+    }
+    if !args.ruleset.is_empty() && !args.role.contains(&Role::Publisher) {
+        return Err(Failure::usage("--ruleset limits only the publisher role")
+            .hint("add --role publisher, or limit an operator or a bridge with --channel"));
     }
     let change = Change::begin(&args.dir).map_err(|error| to_failure(&error))?;
     // Load the root key first, so that a failure leaves no unused key behind.
@@ -130,6 +141,10 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     draft.list.entries.push(entry.clone());
     if !args.channel.is_empty() {
         draft.limit(id, args.channel.clone()).map_err(|error| Failure::usage(error.to_string()))?;
+    }
+    if !args.ruleset.is_empty() {
+        let names = BTreeSet::from_iter(&args.ruleset).into_iter().cloned().collect();
+        draft.limit_publisher(id, names).map_err(|error| Failure::usage(error.to_string()))?;
     }
     let keyring = change.commit(&draft, &root).map_err(|error| to_failure(&error))?;
     print_report(&args.dir, &keyring, &entry, None, format)?;
@@ -248,7 +263,7 @@ fn print_report(
                     "key list {serial}: {} ({}) is {}",
                     key.name,
                     key.id,
-                    key.roles.join(" and ")
+                    if key.rulesets.is_empty() { key.roles.join(" and ") } else { key.grants() }
                 ),
                 Some(valid) => format!(
                     "key list {serial}: {} ({}) is revoked; signatures kept valid: {}",
@@ -277,6 +292,15 @@ fn name(text: &str) -> Result<String, String> {
         text if text.chars().any(char::is_control) => Err("it has control characters".to_owned()),
         text => Ok(text.to_owned()),
     }
+}
+
+fn ruleset(text: &str) -> Result<String, String> {
+    let text = name(text)?;
+    let is_valid = text.starts_with(|c: char| c.is_ascii_lowercase())
+        && text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
+    let hint =
+        "write the exact name of one rule set, such as treasure_hunt; repeat the flag for more";
+    is_valid.then_some(text).ok_or_else(|| hint.to_owned())
 }
 
 fn role(text: &str) -> Result<Role, String> {

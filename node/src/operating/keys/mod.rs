@@ -88,6 +88,9 @@ struct Key {
     /// The channels to which the key is limited.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     channels: Vec<String>,
+    /// The rule sets to which the publisher role is limited.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    rulesets: Vec<String>,
 }
 
 impl Key {
@@ -97,23 +100,34 @@ impl Key {
             id: entry.key.id().to_string(),
             roles: entry.roles.iter().map(|role| role_name(*role).to_owned()).collect(),
             channels: Vec::new(),
+            rulesets: Vec::new(),
         }
     }
 
-    /// Like [`Key::of`], but includes the key's channel scope from `keyring`.
+    /// Like [`Key::of`], but includes the key's scopes from `keyring`.
     fn with_scope(entry: &KeyEntry, keyring: &Keyring) -> Key {
         Key {
             channels: keyring.scope(entry.key.id()).unwrap_or_default().to_vec(),
+            rulesets: keyring.rulesets(entry.key.id()).unwrap_or_default().to_vec(),
             ..Key::of(entry)
         }
     }
 
-    fn row(&self) -> Vec<String> {
-        let mut grants = self.roles.join(", ");
+    /// Describes the roles with their scopes.
+    fn grants(&self) -> String {
+        let describe = |role: &String| match self.rulesets.join(" and ") {
+            names if role == "publisher" && !names.is_empty() => format!("{role} of {names}"),
+            _ => role.clone(),
+        };
+        let mut grants = self.roles.iter().map(describe).collect::<Vec<_>>().join(", ");
         if !self.channels.is_empty() {
             grants = format!("{grants} on {}", self.channels.join(", "));
         }
-        vec![self.name.clone(), self.id.clone(), grants]
+        grants
+    }
+
+    fn row(&self) -> Vec<String> {
+        vec![self.name.clone(), self.id.clone(), self.grants()]
     }
 }
 

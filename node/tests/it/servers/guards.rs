@@ -151,6 +151,9 @@ fn a_stale_or_repeated_form_changes_nothing() {
     console.submit(&unkill, "&rule=cheer", "was disabled again");
     console.submit(&console.form("unkill?rule=cheer"), "&rule=cheer", "✓ done");
 
+    for form in ["/do/release", "/do/release?version=3.0.0"] {
+        console.page(form, "by <strong>publisher</strong>, revision <code>r3.0.0</code>");
+    }
     let release = console.page("/do/release?version=3.0.0", "3.0.0 has the same content as 2.0.0");
     console.submit(&release, "&version=3.0.0&how=steps&steps=&bake=", "✓ done");
     assert_eq!(cli.json("rollout status")["rollout"]["steps"][0], "10%");

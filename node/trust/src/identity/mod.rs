@@ -269,6 +269,21 @@ mod tests {
     }
 
     #[test]
+    fn bundle_head_must_be_within_the_publishers_scope() {
+        let [root, publisher, operator] = [1, 2, 3].map(|seed| SecretKey::from_seed([seed; 32]));
+        let verifier = verifier(&publisher, &operator);
+        for (ruleset, is_allowed) in [("hunt", true), ("hun", false), ("hunter", false)] {
+            let mut draft = verifier.keyring().draft();
+            draft.limit_publisher(publisher.public().id(), vec![ruleset.to_owned()]).unwrap();
+            verifier.install_list(&draft.sign(&root).unwrap().encode()).unwrap();
+            // The second call finds the signature in the cache.
+            for _ in 0..2 {
+                assert_eq!(verifier.head(&head(&publisher)).is_ok(), is_allowed, "{ruleset}");
+            }
+        }
+    }
+
+    #[test]
     fn controller_may_sign_only_steps_of_an_operator_plan() {
         let (publisher, operator) = (SecretKey::from_seed([2; 32]), SecretKey::from_seed([3; 32]));
         let verifier = verifier(&publisher, &operator);

@@ -19,6 +19,7 @@ use cairn_gossip::{
 };
 use cairn_merkle::Digest;
 use cairn_types::keys::KeyListOutcome;
+use cairn_types::signers::{KeyNames, Signer};
 
 use super::signature_cache::{self, SignatureCache};
 use super::{
@@ -174,6 +175,24 @@ impl Verifier {
         self.keyring.load().cluster()
     }
 
+    /// Describes the key of a record that has been verified. Returns `None` for a malformed key.
+    pub fn signer(&self, key: &[u8; 32]) -> Option<Signer> {
+        let mut signer = Signer::of(key)?;
+        KeyNames::of(&self.keyring.load()).identify(&mut signer);
+        Some(signer)
+    }
+
+    /// Returns whether a signer of the envelope is limited to some rule sets, so that agents before 0.6 reject it.
+    pub fn has_scoped_publisher(&self, envelope: &[u8]) -> bool {
+        let keyring = self.keyring.load();
+        let mut listed = keyring.list().entries.iter().map(|entry| entry.key.id());
+        Envelope::decode(envelope).is_ok_and(|Envelope { signatures, .. }| {
+            listed.any(|key| {
+                keyring.rulesets(key).is_some() && signatures.iter().any(|one| one.key == key)
+            })
+        })
+    }
+
     /// Returns the operator key with this id.
     pub fn operator(&self, id: &str) -> Option<PublicKey> {
         let keyring = self.keyring.load();
@@ -260,7 +279,19 @@ impl Verify for Verifier {
             signer: &head.key,
             signature: &head.signature,
         };
-        self.verify_role(Role::Publisher, &signed, &head.bundle.digest)
+        self.verify_role(Role::Publisher, &signed, &head.bundle.digest)?;
+        let denied = |reason: String| Fault::KeyNotAllowed { subject: signed.label, reason };
+        let key = PublicKey::from_bytes(&head.key).map_err(|error| denied(error.to_string()))?.id();
+        let keyring = self.keyring.load();
+        if keyring.may_publish(&key, &head.ruleset) {
+            return Ok(());
+        }
+        Err(denied(format!(
+            "the key of {} may publish only {}, not {}",
+            keyring.entry(key).map_or("", |entry| entry.name.as_str()),
+            keyring.rulesets(key).unwrap_or_default().join(", "),
+            head.ruleset
+        )))
     }
 
     fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {

@@ -49,6 +49,8 @@ pub struct Draft {
     pub(super) lineage: Lineage,
     /// The channel patterns of the keys that are limited to some channels.
     pub(super) scopes: BTreeMap<KeyId, Vec<String>>,
+    /// The rule sets of the publishers, listed or revoked, that are limited to some.
+    pub(super) rulesets: BTreeMap<KeyId, Vec<String>>,
     pub(super) has_unknown_fields: bool,
 }
 
@@ -61,6 +63,7 @@ impl Draft {
             revoked: Vec::new(),
             lineage: Lineage::of(root),
             scopes: BTreeMap::new(),
+            rulesets: BTreeMap::new(),
             has_unknown_fields: false,
         }
     }
@@ -78,6 +81,21 @@ impl Draft {
             return Err(TrustError::malformed("only an operator's or a bridge's key has a scope"));
         }
         self.scopes.insert(key, channels);
+        Ok(())
+    }
+
+    /// Limits a listed key's publisher role to the named rule sets. Any version of another rule set that the
+    /// key has signed becomes invalid. Releases before 0.6 read the key as not having the role, and refuse to
+    /// change the list.
+    ///
+    /// # Errors
+    /// `UnknownKey`, or `WrongRole` if the key is not a publisher's.
+    pub fn limit_publisher(&mut self, key: KeyId, rulesets: Vec<String>) -> Result<(), TrustError> {
+        let entry = self.list.entries.iter().find(|entry| entry.key.id() == key);
+        if !entry.ok_or(TrustError::UnknownKey { key })?.roles.contains(&Role::Publisher) {
+            return Err(TrustError::WrongRole { key, role: Role::Publisher });
+        }
+        self.rulesets.insert(key, rulesets);
         Ok(())
     }
 
@@ -175,16 +193,22 @@ impl Draft {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let entries =
-            self.list.entries.iter().map(|entry| match self.scopes.get(&entry.key.id()) {
-                None => Part::of(&Entry::of(entry)),
+        let rulesets = |entry: &KeyEntry| {
+            self.rulesets.get(&entry.key.id()).filter(|_| entry.roles.contains(&Role::Publisher))
+        };
+        let entries = self.list.entries.iter().map(|listed| {
+            let (mut entry, rulesets) = (Entry::of(listed), rulesets(listed));
+            entry.roles.retain(|role| rulesets.is_none() || *role != Role::Publisher as u8);
+            let part = match self.scopes.get(&listed.key.id()) {
+                None => Part::of(&entry),
                 Some(channels) => Part::of(&Scope::split(entry, channels)),
-            });
-        let revoked = self.revoked.iter().map(|revoked| {
-            Part::of(&RevokedEntry {
-                entry: Entry::of(&revoked.entry),
-                valid: revoked.valid.clone(),
-            })
+            };
+            part.with_rulesets(rulesets)
+        });
+        // A revoked key keeps its role in the entry, so that older releases accept its kept versions.
+        let revoked = self.revoked.iter().map(|Revoked { entry, valid }| {
+            Part::of(&RevokedEntry { entry: Entry::of(entry), valid: valid.clone() })
+                .with_rulesets(rulesets(entry))
         });
         let list = List {
             origin: self.lineage.origin,
@@ -210,26 +234,29 @@ impl Draft {
             .collect();
         let lineage = Lineage { origin: list.origin, changes: changes? };
         let (mut entries, mut scopes) = (Vec::new(), BTreeMap::new());
+        let mut rulesets = BTreeMap::new();
         for part in &list.entries {
-            // An unscoped key has no `Scope`, so it fails to decode as a pair.
-            let entry = match part.read::<(Entry, Scope)>("a key", has_unknown) {
-                Ok((mut entry, Scope { roles, channels })) => {
-                    entry.roles.extend(roles);
-                    entry.roles.sort_unstable();
-                    scopes.insert(entry.key.id(), channels);
-                    entry
-                }
-                Err(_) => part.read("a key", has_unknown)?,
-            };
+            let (mut entry, mut rest) = part.take::<Entry>("a key")?;
+            if let Ok((Scope { roles, channels }, after)) = postcard::take_from_bytes(rest) {
+                entry.roles.extend(roles);
+                entry.roles.sort_unstable();
+                scopes.insert(entry.key.id(), channels);
+                rest = after;
+            }
+            if let Some(names) = Rulesets::read(rest, has_unknown) {
+                entry.roles.insert(0, Role::Publisher as u8);
+                rulesets.insert(entry.key.id(), names);
+            }
             entries.push(entry.into_key_entry(has_unknown));
         }
         let mut revoked = Vec::new();
         for part in &list.revoked {
-            let RevokedEntry { entry, valid } = part.read("a revoked key", has_unknown)?;
+            let (RevokedEntry { entry, valid }, rest) = part.take("a revoked key")?;
+            rulesets.extend(Rulesets::read(rest, has_unknown).map(|names| (entry.key.id(), names)));
             revoked.push(Revoked { entry: entry.into_key_entry(has_unknown), valid });
         }
         let list = KeyList { serial: list.serial, entries, threshold: list.threshold };
-        Ok(Draft { list, revoked, lineage, scopes, has_unknown_fields })
+        Ok(Draft { list, revoked, lineage, scopes, rulesets, has_unknown_fields })
     }
 }
 
@@ -260,21 +287,33 @@ impl Part {
         Part { format: PART_FORMAT, fields }
     }
 
+    fn with_rulesets(mut self, names: Option<&Vec<String>>) -> Part {
+        if let Some(names) = names.cloned() {
+            self.fields.extend(Part::of(&Rulesets { tag: Rulesets::TAG, names }).fields);
+        }
+        self
+    }
+
     fn read<T: DeserializeOwned>(
         &self,
         what: &str,
         has_unknown: &mut bool,
     ) -> Result<T, TrustError> {
+        let (value, rest) = self.take(what)?;
+        *has_unknown |= !rest.is_empty();
+        Ok(value)
+    }
+
+    /// Decodes the leading fields, and returns them with the remaining bytes.
+    fn take<T: DeserializeOwned>(&self, what: &str) -> Result<(T, &[u8]), TrustError> {
         if self.format != PART_FORMAT {
             let found = self.format;
             return Err(TrustError::malformed(format!(
                 "{what} has format {found}, this build reads format {PART_FORMAT}"
             )));
         }
-        let (value, rest) = postcard::take_from_bytes(&self.fields)
-            .map_err(|error| TrustError::malformed(format!("{what}: {error}")))?;
-        *has_unknown |= !rest.is_empty();
-        Ok(value)
+        postcard::take_from_bytes(&self.fields)
+            .map_err(|error| TrustError::malformed(format!("{what}: {error}")))
     }
 }
 
@@ -317,11 +356,34 @@ struct Scope {
 }
 
 impl Scope {
-    fn split(entry: &KeyEntry, channels: &[String]) -> (Entry, Scope) {
-        let mut entry = Entry::of(entry);
+    fn split(mut entry: Entry, channels: &[String]) -> (Entry, Scope) {
         let is_scoped = |number: &mut u8| SCOPED_ROLES.iter().any(|role| *role as u8 == *number);
         let roles = entry.roles.extract_if(.., is_scoped).collect();
         (entry, Scope { roles, channels: channels.to_vec() })
+    }
+}
+
+/// Ends the part of a publisher that is limited to some rule sets. For a listed key it replaces the publisher
+/// role in the [`Entry`], so that a release that skips it does not grant the role for all rule sets.
+#[derive(Serialize, Deserialize)]
+struct Rulesets {
+    tag: u8,
+    #[serde(deserialize_with = "bounded::list::<KEY_LIST_BYTES_MAX, _, _>")]
+    names: Vec<String>,
+}
+
+impl Rulesets {
+    /// Exceeds the number of roles with which a [`Scope`] can begin, so that no release confuses the two.
+    const TAG: u8 = 0x7f;
+
+    /// Reads the names from the last bytes of a part, if it has any.
+    fn read(bytes: &[u8], has_unknown: &mut bool) -> Option<Vec<String>> {
+        let (names, rest) = match postcard::take_from_bytes(bytes) {
+            Ok((Rulesets { tag: Rulesets::TAG, names }, rest)) => (Some(names), rest),
+            _ => (None, bytes),
+        };
+        *has_unknown |= !rest.is_empty();
+        names
     }
 }
 
@@ -390,6 +452,34 @@ mod tests {
         let keyring = Keyring::open(&root.public(), &signed).unwrap();
         assert_eq!(keyring.list().entries[0].roles, roles);
         assert_eq!(keyring.scope(key.id()).unwrap(), ["hunt/*"]);
+    }
+
+    #[test]
+    fn scoped_publisher_is_hidden_from_older_releases() {
+        let root = SecretKey::from_seed([1; 32]);
+        let key = SecretKey::from_seed([2; 32]).public();
+        let roles = vec![Role::Publisher, Role::Operator];
+        let entry = KeyEntry { key, name: "team".to_owned(), roles };
+        let mut draft = Draft::of(root.public(), KeyList::new(1, vec![entry]));
+        draft.limit_publisher(key.id(), vec!["hunt".to_owned()]).unwrap();
+
+        let list: List = postcard::from_bytes(&draft.encode()).unwrap();
+        let (legacy, unknown) = list.entries[0].take::<Entry>("a key").unwrap();
+        assert_eq!(legacy.roles, [Role::Operator as u8]);
+        assert!(!unknown.is_empty() && postcard::from_bytes::<Scope>(unknown).is_err());
+
+        let (mut with_channels, mut revoked) = (draft.clone(), draft.clone());
+        with_channels.limit(key.id(), vec!["hunt/*".to_owned()]).unwrap();
+        revoked.revoke(key.id(), &[]).unwrap();
+        let mut golden = include_str!("scoped-publisher.hex").lines();
+        for draft in [draft, with_channels, revoked] {
+            let hex: String = draft.encode().iter().map(|byte| format!("{byte:02x}")).collect();
+            assert_eq!(Some(hex.as_str()), golden.next());
+            let read = Draft::decode(&draft.encode()).unwrap();
+            assert!(!read.has_unknown_fields);
+            assert_eq!((read.list, read.revoked), (draft.list, draft.revoked));
+            assert_eq!((read.scopes, read.rulesets), (draft.scopes, draft.rulesets));
+        }
     }
 
     #[test]

@@ -75,6 +75,26 @@ impl Keyring {
         self.content.scopes.get(&key).map(Vec::as_slice)
     }
 
+    /// The rule sets to which a listed or revoked key's publisher role is limited; `None` if it is not.
+    #[must_use]
+    pub fn rulesets(&self, key: KeyId) -> Option<&[String]> {
+        self.content.rulesets.get(&key).map(Vec::as_slice)
+    }
+
+    /// Whether a key's scope admits versions of `ruleset`. This does not check the key's role, and
+    /// [`Keyring::verify`] does not check its scope.
+    #[must_use]
+    pub fn may_publish(&self, key: &KeyId, ruleset: &str) -> bool {
+        self.rulesets(*key).is_none_or(|names| names.iter().any(|name| name == ruleset))
+    }
+
+    /// Looks up a listed or revoked key, for display.
+    #[must_use]
+    pub fn entry(&self, key: KeyId) -> Option<&KeyEntry> {
+        let revoked = self.revoked().iter().map(|revoked| &revoked.entry);
+        self.list().entries.iter().chain(revoked).find(|entry| entry.key.id() == key)
+    }
+
     /// Returns the revoked keys, oldest first.
     #[must_use]
     pub fn revoked(&self) -> &[Revoked] {

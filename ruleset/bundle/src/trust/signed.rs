@@ -88,10 +88,19 @@ impl SignedKeyList {
     /// Verifies the root's signature and returns the list. `root` may also be an earlier root in the list's
     /// rotation history.
     ///
+    /// A [`KeyList`] has no scopes, so a publisher that is limited to some rule sets lacks that role in it. Use
+    /// a [`Keyring`] to verify such a publisher's bundles.
+    ///
     /// # Errors
     /// `UnknownKey` when another key signed, `BadSignature`, `MalformedList`.
     pub fn open(&self, root: &PublicKey) -> Result<KeyList, TrustError> {
-        Keyring::open(root, self).map(|keyring| keyring.list().clone())
+        let keyring = Keyring::open(root, self)?;
+        let mut list = keyring.list().clone();
+        for entry in list.entries.iter_mut().filter(|one| keyring.rulesets(one.key.id()).is_some())
+        {
+            entry.roles.retain(|role| *role != Role::Publisher);
+        }
+        Ok(list)
     }
 
     pub(super) fn check_signature(&self, root: &PublicKey) -> Result<(), TrustError> {

@@ -1,4 +1,4 @@
-//! `keys add --channel` limits an operator or bridge key to some channels.
+//! `keys add --channel` limits an operator or bridge key to some channels, and `--ruleset` a publisher.
 
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
@@ -81,5 +81,40 @@ async fn scope_requires_the_operator_or_bridge_role() -> Result<()> {
         cluster.offline_cli().exits(exit::USAGE, &add).await?;
     }
     ensure!(std::fs::read(cluster.path("keys/keys.list"))? == list, "the key list was changed");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn publisher_key_works_only_within_its_scope() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::embedded().await?;
+    cluster.add_key("team", "publisher", "--ruleset hunt").await?;
+    for flags in ["operator --ruleset hunt", "publisher --ruleset hunt/*"] {
+        let add = format!("keys add keys other --out other/new.key --role {flags}");
+        cluster.offline_cli().exits(exit::USAGE, &add).await?;
+    }
+    // A later change of the list keeps the scope.
+    cluster.add_key("other", "publisher", "").await?;
+    let keys = cluster.offline_cli().ok("keys show keys").await?;
+    ensure!(keys.contains("publisher of hunt"), "{keys}");
+
+    cluster.add_agent(&[PROD], &[]).await?;
+    let team = cluster.cli(0)?.keys("team");
+    let folder = cluster.write_rules("hunter", "1.0.0", &[("rewards", "pay")])?;
+    let publish = format!("publish {folder} --version 1.0.0");
+    let error = team.stderr(exit::FINDINGS, &publish).await?;
+    ensure!(error.contains("team may publish only hunt, not hunter"), "{error}");
+    let folder = cluster.write_rules("hunt", "1.0.0", &[("rewards", "pay")])?;
+    team.ok(&format!("publish {folder} --version 1.0.0 --revision c0ffee7")).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    cluster.publish_files("hunt", "2.0.0", &[("rewards", "pay")]).await?;
+    cluster.release(PROD, "2.0.0").await?;
+
+    cluster.revoke(0, "team", "--keep-live").await?;
+    cluster.cli(0)?.ok("rollback --reason test").await?;
+    let table = cluster.cli(0)?.ok("history --limit 1").await?;
+    ensure!(table.contains("team (revoked)  c0ffee7"), "{table}");
+    let first = cluster.get(0, "/v1/versions").await?["versions"][0].take();
+    ensure!(first["publisher"]["name"] == "team" && first["revision"] == "c0ffee7", "{first}");
     Ok(())
 }

@@ -51,6 +51,7 @@ async fn builds_of_one_rule_set_evict_only_its_own_versions() -> Result<()> {
         cluster.publish_files("busy", &format!("0.0.{build}"), &[("rewards", "pay")]).await?;
     }
     let evicted = cluster.get(0, "/v1/versions?ruleset=busy").await?["versions"][0].take();
+    ensure!(evicted["publisher"]["name"] == "publisher", "{evicted}");
     let evicted = evicted["digest"].as_str().context("no digest")?;
 
     eventually(async || {

@@ -9,6 +9,7 @@ mod events;
 mod load;
 mod loot;
 mod release;
+mod scopes;
 mod transfer;
 
 use anyhow::{Context, Result, ensure};

@@ -1,0 +1,32 @@
+//! Publishers that are limited to rule sets, which releases before 0.6 do not know.
+
+use anyhow::{Result, ensure};
+use cairn_harness::{deadline, exit};
+
+use super::cluster::{Cluster, Release, Via};
+use super::release::PREVIOUS;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and the previous release"]
+async fn older_releases_neither_drop_nor_ignore_a_publishers_scope() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::start(PREVIOUS).await?;
+    cluster.restart(1, Release::Current).await?;
+    let via = Via { cli: Release::Current, host: 1 };
+    let (old, new) = (cluster.cli(Via { cli: Release::Old, host: 0 })?, cluster.cli(via)?);
+    let roles = "--role publisher --ruleset treasure_hunt";
+    new.ok(&format!("keys add keys team {roles} --out team/publisher.key")).await?;
+    let error = old.stderr(exit::FINDINGS, "keys revoke keys operator").await?;
+    ensure!(error.contains("fields from a newer Cairn"), "{error}");
+    old.ok("keys send keys").await?;
+    new.ok("keys send keys").await?;
+
+    // Other keys keep working.
+    let version = cluster.release(via).await?;
+    let publish = format!("publish {} --version 2.0.0", cluster.fleet.path(&version).display());
+    let error = old.keys("team").stderr(exit::FINDINGS, &publish).await?;
+    ensure!(error.contains("does not have the role"), "{error}");
+    let error = new.keys("team").stderr(exit::FINDINGS, &publish).await?;
+    ensure!(error.contains("needs Cairn 0.6") && error.contains(cluster.name(0)), "{error}");
+    Ok(())
+}
