@@ -5,6 +5,7 @@
 //! | reader | a token | read, evaluate, consume events |
 //! | publisher | a token | the same, plus publish events, send health signals, and upload versions signed by a publisher key |
 //! | operator | any token | change live state with requests signed by an operator key: see [`crate::channels`] |
+//! | publisher, operator, bridge | the signing key, on a controller | the calls of its role and scope in [`crate::routes`]; never events or signals |
 //! | agent | its certificate, on the gossip port | none in this API |
 //!
 //! An agent that receives a token therefore cannot use it to change which version is live, except that a
@@ -12,8 +13,10 @@
 
 use std::time::{Duration, SystemTime};
 
+use axum::body::Body;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
@@ -22,18 +25,40 @@ use cairn_types::problem::Problem;
 use http_body_util::BodyExt as _;
 
 use crate::Api;
-use crate::routes::ROUTES;
+use crate::key_access::ClientKeys;
+use crate::routes::{ROUTES, Route};
 
 /// Timeout for draining the body of a rejected request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Middleware that rejects a request unless its token authorizes it.
+/// Middleware that rejects a request unless its token or key authorizes it.
 pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Response {
-    let Err(problem) = authorize(&api, &request) else { return next.run(request).await };
+    let (mut head, body) = request.into_parts();
+    let keys = head.extensions.get::<ClientKeys>().cloned();
+    let authorized = match &keys {
+        Some(keys) => {
+            let (_, _, route) = find_route(&head);
+            keys.authorize(&api, route, &mut head).await
+        }
+        None => authorize_token(&api, &head),
+    };
+    if let Err(problem) = authorized {
+        return refuse(&api, problem, body).await;
+    }
+    let reader = keys.filter(|_| head.method.is_safe());
+    let response = next.run(Request::from_parts(head, body)).await;
+    // A key may be revoked during a long poll.
+    let revoked = reader.and_then(|keys| keys.listed(&api.agent.verifier().keyring()).err());
+    match revoked {
+        Some(problem) => refuse(&api, problem, Body::empty()).await,
+        None => response,
+    }
+}
+
+async fn refuse(api: &Api, problem: Problem, mut body: Body) -> Response {
     api.agent.metrics().api_refused(&problem.code);
     tracing::debug!(code = problem.code, detail = problem.detail, "API request refused");
     // A client that is still sending would otherwise see a connection reset instead of the error.
-    let mut body = request.into_body();
     let drain = async { while let Some(Ok(_)) = body.frame().await {} };
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, drain).await;
     let is_unauthorized = problem.status == StatusCode::UNAUTHORIZED.as_u16();
@@ -44,15 +69,21 @@ pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Resp
     response
 }
 
-fn authorize(api: &Api, request: &Request) -> Result<(), Problem> {
-    let method = match request.method().as_str() {
+/// Returns a request's method, the pattern of its path, and its route.
+fn find_route(request: &Parts) -> (&str, &str, Option<&'static Route>) {
+    let method = match request.method.as_str() {
         "HEAD" => "GET",
         method => method,
     };
-    let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
+    let path = request.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
     let route = ROUTES.iter().find(|route| route.method.as_str() == method && route.path == path);
+    (method, path, route)
+}
+
+fn authorize_token(api: &Api, request: &Parts) -> Result<(), Problem> {
+    let (method, path, route) = find_route(request);
     // Plain health probes need no token. Their details require the reader role.
-    if route.is_some_and(|route| route.role.is_none()) && request.uri().query().is_none() {
+    if route.is_some_and(|route| route.role.is_none()) && request.uri.query().is_none() {
         return Ok(());
     }
     let unauthorized = |code, detail: &str| {
@@ -60,7 +91,7 @@ fn authorize(api: &Api, request: &Request) -> Result<(), Problem> {
             .detail(detail)
             .hint("create a token with `cairn token` and pass it with --token or CAIRN_TOKEN")
     };
-    let header = request.headers().get(AUTHORIZATION);
+    let header = request.headers.get(AUTHORIZATION);
     let header =
         header.ok_or_else(|| unauthorized("token-missing", "the request has no bearer token"))?;
     let parts = header.to_str().ok().and_then(|text| text.split_once(' '));

@@ -20,7 +20,7 @@ use cairn_types::query::Query;
 use futures::stream;
 use serde::Deserialize;
 
-use crate::{Api, etag};
+use crate::{Api, etag, stored};
 
 /// Media type of the response, whose format is [`cairn_bundle::upload`].
 pub const MEDIA_TYPE: &str = "application/vnd.cairn.bundle";
@@ -71,12 +71,7 @@ pub async fn read(
     });
     let opened = opened.await.map_err(Problem::stopped)?;
     let (head, fragments) = opened.map_err(|reason| match query.digest {
-        Some(_) => {
-            Problem::not_found("unknown-version", "version not stored on this agent", reason).hint(
-                "agents retain the versions that their channels name; controllers also retain the \
-                 newest published versions",
-            )
-        }
+        Some(_) => stored::unknown_version(reason),
         None => bundle_lost(digest, &reason),
     })?;
     let length: u64 =

@@ -8,7 +8,7 @@ use cairn_merkle::Digest;
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
-use crate::Api;
+use crate::{Api, stored};
 
 /// Returns the postcard-encoded [`cairn_gossip::BundleHead`] of a stored version. A directive that is signed
 /// under a policy embeds it in its delegation proof.
@@ -23,17 +23,10 @@ pub async fn read(State(api): State<Api>, Path(digest): Path<Digest>) -> Result<
             .detail(reason)
     };
     let heads = heads.map_err(Problem::stopped)?.map_err(|error| corrupt(error.to_string()))?;
-    let head = heads.into_iter().find(|head| head.bundle.digest == digest).ok_or_else(|| {
-        Problem::not_found(
-            "unknown-version",
-            "version not stored on this agent",
-            digest.to_string(),
-        )
-        .hint(
-            "agents retain the versions that their channels name; controllers also retain the \
-                 newest published versions",
-        )
-    })?;
+    let head = heads
+        .into_iter()
+        .find(|head| head.bundle.digest == digest)
+        .ok_or_else(|| stored::unknown_version(digest.to_string()))?;
     let bytes = postcard::to_stdvec(&head).map_err(|error| corrupt(error.to_string()))?;
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
 }

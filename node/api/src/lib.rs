@@ -2,7 +2,7 @@
 //! [`routes`] lists every route; each resource has one module.
 //!
 //! Local clients are not authenticated, but a local request over TCP must name a loopback host, which
-//! prevents DNS rebinding attacks from web pages. Remote clients need TLS and a token; see [`access`].
+//! prevents DNS rebinding attacks from web pages. Remote clients need TLS and a token or key; see [`access`].
 //! Errors are problem documents; see [`Problem`]. Every response about a channel carries its version,
 //! generation, digest and staleness.
 //!
@@ -30,6 +30,7 @@ pub mod files;
 pub mod heads;
 pub mod health;
 mod idle;
+mod key_access;
 pub mod keys;
 pub mod kills;
 pub mod metrics;

@@ -5,12 +5,14 @@ use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
 use axum::routing::{MethodFilter, MethodRouter, get, on};
+use cairn_bundle::trust::Role;
 use cairn_trust::token::TokenRole;
 use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
 
 use self::Method::{Delete, Get, Post, Put};
+use self::Subject::{Channel, ChannelOrFleet, DigestOrChannel, Fleet, Path, RulesetOrChannel};
 use crate::{
     Api, bundle, bundles, channels, consumers, dead_letters, evaluate, events, files, heads,
     health, keys, kills, metrics, ofrep, openapi, params, publish, receipts, roll, ruleset,
@@ -25,7 +27,32 @@ pub struct Route {
     pub path: &'static str,
     /// The lowest role that a remote client's token must have; `None` if it needs no token.
     pub role: Option<TokenRole>,
+    pub(crate) keys: KeyAccess,
     handler: fn(MethodFilter) -> MethodRouter<Api>,
+}
+
+/// The signing keys that may call a route.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyAccess {
+    pub(crate) roles: &'static [Role],
+    pub(crate) subject: Subject,
+}
+
+/// The part of a request that selects the rule set, which must be in the key's scope.
+#[derive(Clone, Copy)]
+pub(crate) enum Subject {
+    /// None: the route returns an overview of the fleet, or takes a body whose signature has the scope.
+    Fleet,
+    /// `{ruleset}` in the path.
+    Path,
+    /// `?channel=`, or else the only channel.
+    Channel,
+    /// `?channel=`, if present.
+    ChannelOrFleet,
+    /// `?ruleset=`, or else the channel.
+    RulesetOrChannel,
+    /// `?digest=`, or else the channel.
+    DigestOrChannel,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,61 +67,73 @@ const ANYONE: Option<TokenRole> = None;
 const READER: Option<TokenRole> = Some(TokenRole::Reader);
 const PUBLISHER: Option<TokenRole> = Some(TokenRole::Publisher);
 
+const SIGNERS: &[Role] = &[Role::Publisher, Role::Operator, Role::Bridge];
+const RELEASERS: &[Role] = &[Role::Operator, Role::Bridge];
+const OPERATORS: &[Role] = &[Role::Operator];
+const PUBLISHERS: &[Role] = &[Role::Publisher];
+const NO_KEY: KeyAccess = allow(&[], Fleet);
+
 /// Every route of the API. The routes that change channels, kill switches and keys need only a reader's
-/// token, because their bodies must be signed.
+/// token, because their bodies must be signed. Among keys, only operators may evaluate, because
+/// evaluations count towards health gates.
 #[rustfmt::skip]
 pub static ROUTES: &[Route] = &[
-    route(Get, "/v1/ruleset", READER, |method| on(method, ruleset::read)),
-    route(Get, "/v1/params", READER, |method| on(method, params::list)),
-    route(Get, "/v1/params/{name}", READER, |method| on(method, params::read)),
-    route(Get, "/v1/tables", READER, |method| on(method, tables::list)),
-    route(Get, "/v1/tables/{name}", READER, |method| on(method, tables::page)),
-    route(Get, "/v1/tables/{name}/{*key}", READER, |method| on(method, tables::row)),
-    route(Get, "/v1/files", READER, |method| on(method, files::list)),
-    route(Get, "/v1/files/{*path}", READER, |method| on(method, files::read)),
-    route(Post, "/v1/evaluate", READER, |method| on(method, evaluate::evaluate)),
-    route(Get, "/v1/socket", READER, |method| on(method, socket::open)),
-    route(Post, "/v1/roll", READER, |method| on(method, roll::roll)),
-    route(Get, "/v1/events", READER, |method| on(method, events::consume)),
-    route(Post, "/v1/events", PUBLISHER, |method| on(method, publish::single)),
-    route(Post, "/v1/events/batch", PUBLISHER, |method| on(method, publish::batch)),
-    route(Get, "/v1/events/aside", READER, |method| on(method, dead_letters::list)),
-    route(Post, "/v1/events/aside", PUBLISHER, |method| on(method, dead_letters::resolve)),
-    route(Get, "/v1/consumers", READER, |method| on(method, consumers::list)),
-    route(Delete, "/v1/consumers/{name}", READER, |method| on(method, consumers::delete)),
-    route(Post, "/v1/consumers/{name}/ack", READER, |method| on(method, consumers::ack)),
-    route(Get, "/v1/bundle", READER, |method| on(method, bundle::read)),
-    route(Put, "/v1/bundles", PUBLISHER, |method| on(method, bundles::upload)),
-    route(Get, "/v1/channels", READER, |method| on(method, channels::list)),
-    route(Get, "/v1/channels/{ruleset}/{name}", READER, |method| on(method, channels::read)),
-    route(Post, "/v1/channels/{ruleset}/{name}", READER, |method| on(method, channels::propose)),
-    route(Get, "/v1/channels/{ruleset}/{name}/history", READER, |method| on(method, channels::history)),
-    route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, |method| on(method, channels::rollout)),
-    route(Get, "/v1/channels/{ruleset}/{name}/traffic", READER, |method| on(method, surveys::traffic)),
-    route(Post, "/v1/channels/{ruleset}/{name}/preview", READER, |method| on(method, surveys::preview)),
-    route(Post, "/v1/signals", PUBLISHER, |method| on(method, signals::report)),
-    route(Get, "/v1/versions", READER, |method| on(method, versions::list)),
-    route(Get, "/v1/heads/{digest}", READER, |method| on(method, heads::read)),
-    route(Get, "/v1/kills", READER, |method| on(method, kills::list)),
-    route(Post, "/v1/kills", READER, |method| on(method, kills::submit)),
-    route(Post, "/v1/receipts", READER, |method| on(method, receipts::store)),
-    route(Post, "/v1/keys", READER, |method| on(method, keys::install)),
-    route(Get, "/v1/status", READER, |method| on(method, status::read)),
-    route(Post, "/ofrep/v1/evaluate/flags", READER, |method| on(method, ofrep::bulk)),
-    route(Post, "/ofrep/v1/evaluate/flags/{*key}", READER, |method| on(method, ofrep::single)),
-    route(Get, "/openapi.json", READER, |method| on(method, openapi::read)),
-    route(Get, "/livez", ANYONE, |method| on(method, health::live)),
-    route(Get, "/readyz", ANYONE, |method| on(method, health::ready)),
-    route(Get, "/metrics", READER, |method| on(method, metrics::read)),
+    route(Get, "/v1/ruleset", READER, allow(SIGNERS, Channel), |method| on(method, ruleset::read)),
+    route(Get, "/v1/params", READER, allow(SIGNERS, Channel), |method| on(method, params::list)),
+    route(Get, "/v1/params/{name}", READER, allow(SIGNERS, Channel), |method| on(method, params::read)),
+    route(Get, "/v1/tables", READER, allow(SIGNERS, Channel), |method| on(method, tables::list)),
+    route(Get, "/v1/tables/{name}", READER, allow(SIGNERS, Channel), |method| on(method, tables::page)),
+    route(Get, "/v1/tables/{name}/{*key}", READER, allow(SIGNERS, Channel), |method| on(method, tables::row)),
+    route(Get, "/v1/files", READER, allow(SIGNERS, Channel), |method| on(method, files::list)),
+    route(Get, "/v1/files/{*path}", READER, allow(SIGNERS, Channel), |method| on(method, files::read)),
+    route(Post, "/v1/evaluate", READER, allow(OPERATORS, Channel), |method| on(method, evaluate::evaluate)),
+    route(Get, "/v1/socket", READER, NO_KEY, |method| on(method, socket::open)),
+    route(Post, "/v1/roll", READER, allow(SIGNERS, Channel), |method| on(method, roll::roll)),
+    route(Get, "/v1/events", READER, NO_KEY, |method| on(method, events::consume)),
+    route(Post, "/v1/events", PUBLISHER, NO_KEY, |method| on(method, publish::single)),
+    route(Post, "/v1/events/batch", PUBLISHER, NO_KEY, |method| on(method, publish::batch)),
+    route(Get, "/v1/events/aside", READER, NO_KEY, |method| on(method, dead_letters::list)),
+    route(Post, "/v1/events/aside", PUBLISHER, NO_KEY, |method| on(method, dead_letters::resolve)),
+    route(Get, "/v1/consumers", READER, NO_KEY, |method| on(method, consumers::list)),
+    route(Delete, "/v1/consumers/{name}", READER, NO_KEY, |method| on(method, consumers::delete)),
+    route(Post, "/v1/consumers/{name}/ack", READER, NO_KEY, |method| on(method, consumers::ack)),
+    route(Get, "/v1/bundle", READER, allow(SIGNERS, DigestOrChannel), |method| on(method, bundle::read)),
+    route(Put, "/v1/bundles", PUBLISHER, allow(PUBLISHERS, Fleet), |method| on(method, bundles::upload)),
+    route(Get, "/v1/channels", READER, allow(SIGNERS, Fleet), |method| on(method, channels::list)),
+    route(Get, "/v1/channels/{ruleset}/{name}", READER, allow(SIGNERS, Path), |method| on(method, channels::read)),
+    route(Post, "/v1/channels/{ruleset}/{name}", READER, allow(RELEASERS, Path), |method| on(method, channels::propose)),
+    route(Get, "/v1/channels/{ruleset}/{name}/history", READER, allow(SIGNERS, Path), |method| on(method, channels::history)),
+    route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, allow(SIGNERS, Path), |method| on(method, channels::rollout)),
+    route(Get, "/v1/channels/{ruleset}/{name}/traffic", READER, allow(SIGNERS, Path), |method| on(method, surveys::traffic)),
+    route(Post, "/v1/channels/{ruleset}/{name}/preview", READER, allow(SIGNERS, Path), |method| on(method, surveys::preview)),
+    route(Post, "/v1/signals", PUBLISHER, NO_KEY, |method| on(method, signals::report)),
+    route(Get, "/v1/versions", READER, allow(SIGNERS, RulesetOrChannel), |method| on(method, versions::list)),
+    route(Get, "/v1/heads/{digest}", READER, allow(SIGNERS, Fleet), |method| on(method, heads::read)),
+    route(Get, "/v1/kills", READER, allow(SIGNERS, ChannelOrFleet), |method| on(method, kills::list)),
+    route(Post, "/v1/kills", READER, allow(OPERATORS, Fleet), |method| on(method, kills::submit)),
+    route(Post, "/v1/receipts", READER, allow(RELEASERS, Fleet), |method| on(method, receipts::store)),
+    route(Post, "/v1/keys", READER, allow(SIGNERS, Fleet), |method| on(method, keys::install)),
+    route(Get, "/v1/status", READER, allow(SIGNERS, Fleet), |method| on(method, status::read)),
+    route(Post, "/ofrep/v1/evaluate/flags", READER, NO_KEY, |method| on(method, ofrep::bulk)),
+    route(Post, "/ofrep/v1/evaluate/flags/{*key}", READER, NO_KEY, |method| on(method, ofrep::single)),
+    route(Get, "/openapi.json", READER, NO_KEY, |method| on(method, openapi::read)),
+    route(Get, "/livez", ANYONE, allow(SIGNERS, Fleet), |method| on(method, health::live)),
+    route(Get, "/readyz", ANYONE, allow(SIGNERS, Fleet), |method| on(method, health::ready)),
+    route(Get, "/metrics", READER, NO_KEY, |method| on(method, metrics::read)),
 ];
 
 const fn route(
     method: Method,
     path: &'static str,
     role: Option<TokenRole>,
+    keys: KeyAccess,
     handler: fn(MethodFilter) -> MethodRouter<Api>,
 ) -> Route {
-    Route { method, path, role, handler }
+    Route { method, path, role, keys, handler }
+}
+
+const fn allow(roles: &'static [Role], subject: Subject) -> KeyAccess {
+    KeyAccess { roles, subject }
 }
 
 impl Route {

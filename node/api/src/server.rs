@@ -135,7 +135,6 @@ impl ApiServer {
     /// Serves the API on the bound sockets, and additionally serves `pages` to local browsers.
     pub fn start(agent: AgentHandle, bound: Listeners, pages: fn(Api) -> Router) -> ApiServer {
         let (stop, stopping) = watch::channel(false);
-        let metrics = agent.metrics().clone();
         let api = Api { agent, stopping: stopping.clone(), rule_names: Default::default() };
         let local = router(api.clone())
             .merge(pages(api.clone()))
@@ -147,16 +146,21 @@ impl ApiServer {
         let url = url(bound.addr, bound.https.is_some());
         let remote = bound.https.map(|tls| {
             let guard = axum::middleware::from_fn_with_state(api.clone(), access::guard);
-            Arc::new(Remote::new(tls, bound.addr, router(api).layer(guard), metrics))
+            Arc::new(Remote::new(
+                tls,
+                bound.addr,
+                router(api.clone()).layer(guard),
+                api.agent.clone(),
+            ))
         });
         let mut tasks = Vec::new();
         let (routes, shutdown) = (local, stopping.clone());
         let handler = move |io, peer| {
             let (routes, shutdown) = (routes.clone(), shutdown.clone());
-            let remote = remote.clone().filter(|remote| remote.requires_auth(peer));
+            let remote = remote.clone();
             async move {
                 match remote {
-                    Some(remote) => remote.serve(io, shutdown, limits).await,
+                    Some(remote) => remote.serve(io, peer, routes, shutdown, limits).await,
                     None => connections::serve_connection(io, routes, shutdown, limits).await,
                 }
             }
@@ -252,20 +256,23 @@ async fn bind_tcp(addr: SocketAddr, setting: &'static str) -> Result<TcpListener
     })
 }
 
+/// Returns whether `path` is a socket on which nothing listens. Fails if it is anything else that exists.
+pub async fn has_stale_socket(path: &Path) -> Result<bool, ApiError> {
+    let Ok(metadata) = fs::symlink_metadata(path) else { return Ok(false) };
+    // Any other error, such as a full backlog, means that a process is listening.
+    let is_refused = |error: std::io::Error| error.kind() == ErrorKind::ConnectionRefused;
+    let is_stale =
+        metadata.file_type().is_socket() && UnixStream::connect(path).await.is_err_and(is_refused);
+    is_stale.then_some(true).ok_or_else(|| ApiError::SocketTaken { path: path.to_owned() })
+}
+
 async fn bind_unix(path: &Path) -> Result<UnixListener, ApiError> {
     let failed = |error: std::io::Error| ApiError::Bind {
         setting: "--socket (CAIRN_SOCKET)",
         address: path.display().to_string(),
         reason: error.to_string(),
     };
-    if let Ok(metadata) = fs::symlink_metadata(path) {
-        // Any other error, such as a full backlog, means that a process is listening.
-        let is_refused = |error: std::io::Error| error.kind() == ErrorKind::ConnectionRefused;
-        let is_stale = metadata.file_type().is_socket()
-            && UnixStream::connect(path).await.is_err_and(is_refused);
-        if !is_stale {
-            return Err(ApiError::SocketTaken { path: path.to_owned() });
-        }
+    if has_stale_socket(path).await? {
         fs::remove_file(path).map_err(failed)?;
     }
     let listener = UnixListener::bind(path).map_err(failed)?;

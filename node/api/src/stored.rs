@@ -9,6 +9,7 @@ use cairn_bundle::manifest::{FragmentKind, Manifest, Provenance};
 use cairn_bundle::whitelist;
 use cairn_merkle::Digest;
 use cairn_store::Store;
+use cairn_types::problem::Problem;
 use cairn_types::signers::{Authorship, KeyNames, Signer};
 
 /// Maximum number of versions whose rule names are cached. The oldest entry is evicted first.
@@ -62,7 +63,14 @@ pub(crate) fn authorship(
     Authorship { publisher, revision: manifest(store, digest).map(|one| one.provenance.revision) }
 }
 
-fn manifest(store: &Store, digest: Digest) -> Option<Manifest> {
+pub(crate) fn unknown_version(detail: String) -> Problem {
+    Problem::not_found("unknown-version", "version not stored on this agent", detail).hint(
+        "agents retain the versions that their channels name; controllers also retain the newest \
+         published versions",
+    )
+}
+
+pub(crate) fn manifest(store: &Store, digest: Digest) -> Option<Manifest> {
     let envelope = Envelope::decode(&store.envelope(&digest).ok()??).ok()?;
     Manifest::decode(&envelope.manifest).ok()
 }

@@ -1,8 +1,10 @@
-//! The address of an agent's API: `http://127.0.0.1:PORT`, `https://HOST:PORT` or `unix:PATH`.
+//! The address of an agent's API: `http://127.0.0.1:PORT`, `https://HOST:PORT[#FINGERPRINT]` or `unix:PATH`.
 
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
+
+use cairn_merkle::Digest;
 
 /// The default API port. It is below 32768, outside the ephemeral port range.
 pub const API_PORT: u16 = 7600;
@@ -15,7 +17,24 @@ pub enum Address {
     Http(String),
     /// Host and port of an agent on another machine.
     Https(String),
+    /// Host and port of a controller, which must prove that it belongs to the cluster with this id.
+    Controller {
+        host: String,
+        fingerprint: Digest,
+    },
     Unix(PathBuf),
+}
+
+impl Address {
+    /// Returns `HOST:PORT`, or `None` for a Unix socket.
+    pub fn host(&self) -> Option<&str> {
+        match self {
+            Address::Http(host) | Address::Https(host) | Address::Controller { host, .. } => {
+                Some(host)
+            }
+            Address::Unix(_) => None,
+        }
+    }
 }
 
 impl Default for Address {
@@ -34,6 +53,19 @@ impl FromStr for Address {
                 return Err(format!("no socket path in `{text}`; {HINT}"));
             }
             return Ok(Address::Unix(PathBuf::from(path)));
+        }
+        if let Some((url, fingerprint)) = text.split_once('#') {
+            let Address::Https(host) = url.parse::<Address>()? else {
+                return Err(format!(
+                    "`{url}` cannot have a fingerprint; use https://HOST:PORT#FINGERPRINT"
+                ));
+            };
+            return match fingerprint.to_ascii_lowercase().parse() {
+                Ok(fingerprint) => Ok(Address::Controller { host, fingerprint }),
+                Err(_) => Err(format!(
+                    "the fingerprint `{fingerprint}` is not 64 hex digits; `cairn keys show DIR` prints it"
+                )),
+            };
         }
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let address = match scheme {
@@ -57,6 +89,7 @@ impl fmt::Display for Address {
         match self {
             Address::Http(host) => write!(f, "http://{host}"),
             Address::Https(host) => write!(f, "https://{host}"),
+            Address::Controller { host, fingerprint } => write!(f, "https://{host}#{fingerprint}"),
             Address::Unix(path) => write!(f, "unix:{}", path.display()),
         }
     }
@@ -65,6 +98,25 @@ impl fmt::Display for Address {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fingerprint_must_be_complete_and_follow_https() {
+        let hex = "ab".repeat(32);
+        let parse = |text: String| text.parse::<Address>().map(|address| address.to_string());
+        let canonical = format!("https://[::1]:1#{hex}");
+        assert_eq!(parse(canonical.clone()), Ok(canonical.clone()));
+        assert_eq!(parse(format!("https://[::1]:1/#{}", hex.to_uppercase())), Ok(canonical));
+        assert_eq!("unix:a#b".parse::<Address>(), Ok(Address::Unix("a#b".into())));
+        for (text, expected) in [
+            ("https://a:1#".to_owned(), "64 hex digits"),
+            (format!("https://a:1#{}", &hex[..12]), "64 hex digits"),
+            (format!("http://a:1#{hex}"), "cannot have a fingerprint"),
+            (format!("https://a#{hex}"), "no host and port"),
+        ] {
+            let error = parse(text).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
 
     #[test]
     fn valid_addresses_round_trip_and_invalid_are_rejected() {

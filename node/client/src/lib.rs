@@ -14,6 +14,7 @@
 pub mod address;
 pub mod channel;
 pub mod compare;
+mod connect;
 mod deadline;
 pub mod directive;
 pub mod keys;
@@ -21,9 +22,13 @@ pub mod signer;
 pub mod upload;
 
 use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_bundle::key::SecretKey;
+use cairn_trust::key_auth::KeyClient;
 use cairn_trust::tls::HttpsClient;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -35,13 +40,10 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
-use tokio::net::TcpStream;
 
 use self::address::Address;
 use self::deadline::Deadline;
 
-/// Timeout for connecting, after which the agent counts as unreachable.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a response: a whole bundle.
 const RESPONSE_BYTES_MAX: usize = cairn_bundle::upload::UPLOAD_BYTES_MAX;
 
@@ -51,6 +53,7 @@ pub struct Client {
     address: Address,
     timeout: Duration,
     https: Option<Https>,
+    keys: Option<Arc<KeyClient>>,
 }
 
 /// The credentials for a remote agent.
@@ -73,7 +76,19 @@ pub struct ApiResponse {
 impl Client {
     /// Creates a client with a response timeout. An `https://` address requires `https`.
     pub fn new(address: Address, timeout: Duration, https: Option<Https>) -> Client {
-        Client { address, timeout, https }
+        Client { address, timeout, https, keys: None }
+    }
+
+    /// Creates a client that authenticates to an [`Address::Controller`] with signing keys. See
+    /// [`KeyClient::new`].
+    pub fn with_key(
+        address: Address,
+        timeout: Duration,
+        keys: Vec<SecretKey>,
+        known_lists: Option<PathBuf>,
+    ) -> Client {
+        let keys = Some(Arc::new(KeyClient::new(keys, known_lists)));
+        Client { keys, ..Client::new(address, timeout, None) }
     }
 
     #[must_use]
@@ -138,10 +153,7 @@ impl Client {
         *request.uri_mut() = path.parse().map_err(|error| {
             Failure::internal(format!("`{path}` is not a request path: {error}"))
         })?;
-        let host = match &self.address {
-            Address::Http(host) | Address::Https(host) => host.as_str(),
-            Address::Unix(_) => "localhost",
-        };
+        let host = self.address.host().unwrap_or("localhost");
         let token = self.https.as_ref().and_then(|https| https.token.as_ref());
         let token = token.map(|token| format!("Bearer {token}"));
         let own = [("host", host), ("user-agent", concat!("cairn/", env!("CARGO_PKG_VERSION")))];
@@ -156,39 +168,8 @@ impl Client {
             request.headers_mut().insert("traceparent", context);
         }
         let exchange = async {
-            match &self.address {
-                Address::Http(host) => {
-                    let stream = self.connect(TcpStream::connect(host.clone())).await?;
-                    stream.set_nodelay(true).map_err(|error| self.io_failure(&error))?;
-                    self.exchange(TokioIo::new(stream), request, deadline).await
-                }
-                Address::Https(host) => {
-                    let stream = self.connect(TcpStream::connect(host.clone())).await?;
-                    stream.set_nodelay(true).map_err(|error| self.io_failure(&error))?;
-                    let https = self.https.as_ref().ok_or_else(|| {
-                        Failure::internal(format!("no TLS configuration for {}", self.address))
-                    })?;
-                    let name = host.rsplit_once(':').map_or(host.as_str(), |(name, _)| name);
-                    let tls = https.tls.connect(name.trim_matches(['[', ']']), stream).await;
-                    let tls = tls.map_err(|error| {
-                        let message =
-                            format!("TLS handshake with {} failed: {error}", self.address);
-                        Failure::new(Exit::Unreachable, message).hint(error.hint())
-                    })?;
-                    self.exchange(TokioIo::new(tls), request, deadline).await
-                }
-                #[cfg(windows)]
-                Address::Unix(_) => Err(Failure::usage(format!(
-                    "cannot connect to {}: Unix sockets are not supported on Windows",
-                    self.address
-                ))
-                .hint("pass --addr (CAIRN_ADDR) an http:// or https:// address")),
-                #[cfg(unix)]
-                Address::Unix(path) => {
-                    let stream = self.connect(tokio::net::UnixStream::connect(path)).await?;
-                    self.exchange(TokioIo::new(stream), request, deadline).await
-                }
-            }
+            let connection = self.open(&self.address).await?;
+            self.exchange(TokioIo::new(connection), request, deadline).await
         };
         tokio::select! {
             biased;
@@ -200,19 +181,6 @@ impl Client {
             )
             .hint("raise --timeout; the request may still take effect")),
         }
-    }
-
-    async fn connect<S>(
-        &self,
-        connecting: impl Future<Output = std::io::Result<S>>,
-    ) -> Result<S, Failure> {
-        let reason = match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("connection timed out after {CONNECT_TIMEOUT:?}"),
-        };
-        Err(Failure::new(Exit::Unreachable, format!("no agent at {}: {reason}", self.address))
-            .hint("start one with `cairn dev` or `cairn agent`, or point CAIRN_ADDR at one"))
     }
 
     async fn exchange<I>(

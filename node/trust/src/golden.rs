@@ -14,7 +14,7 @@ use crate::timer_checkpoint::TimerCheckpoint;
 
 /// Reads a golden file, which must equal `actual`.
 #[track_caller]
-fn golden(name: &str, actual: &[u8]) -> Vec<u8> {
+pub(crate) fn golden(name: &str, actual: &[u8]) -> Vec<u8> {
     let bytes = std::fs::read(format!("{}/src/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     assert_eq!(actual, bytes, "{name}");
     bytes

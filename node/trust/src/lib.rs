@@ -6,6 +6,7 @@
 //! | [`identity`] | the node's key, signature domains, and verification against the key list |
 //! | [`kill`], [`receipt`], [`timer_checkpoint`], [`rollout_evidence`] | the signed records of kill switches, rollbacks, timers and rollouts |
 //! | [`tls`] | mutual TLS between agents, and TLS for the remote API |
+//! | [`key_auth`] | authentication with signing keys for the remote API |
 //! | [`token`] | bearer tokens for the remote API |
 //!
 //! This crate is internal to Cairn: its API can change in any release.
@@ -20,6 +21,7 @@ pub mod directory;
 #[cfg(test)]
 mod golden;
 pub mod identity;
+pub mod key_auth;
 pub mod kill;
 pub mod receipt;
 pub mod rollout_evidence;

@@ -110,6 +110,11 @@ impl AgentHandle {
         self.shared.coordinator.is_some()
     }
 
+    /// Returns this node's newest controller key that the key list authorizes.
+    pub async fn controller_key(&self) -> Result<Option<Arc<SecretKey>>, Stopped> {
+        self.request(|reply| Request::ControllerKey { reply }).await
+    }
+
     /// Returns the coordinator for an operator's request, after checking that it belongs to this fleet and
     /// applying its key list.
     pub async fn coordinator(&self) -> Result<&dyn Coordinator, NoCoordinator> {

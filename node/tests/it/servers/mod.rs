@@ -11,6 +11,7 @@ mod games;
 mod guards;
 mod host;
 mod init;
+mod key_access;
 mod keys;
 mod kill;
 mod launch;

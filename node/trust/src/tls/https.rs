@@ -1,4 +1,5 @@
-//! TLS for the remote API: the agent presents a certificate, and the client authenticates with a token.
+//! TLS for the remote API: the agent presents a certificate, and the client authenticates with a token
+//! or [a key](crate::key_auth).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use zeroize::Zeroizing;
 
 use super::Credentials;
+use super::any_certificate::AnyCertificate;
 use super::error::{CredentialError, HandshakeError};
 use super::handshake::CertResolver;
 use super::loaded::{certificates, certified_key};
@@ -21,6 +23,8 @@ use crate::directory;
 
 /// Distinguishes API connections from gossip connections.
 const ALPN: &[u8] = b"http/1.1";
+/// Selects key authentication, followed by HTTP/1.1.
+pub(crate) const KEY_ALPN: &[u8] = b"cairn-key/1";
 
 /// The certificate that the API presents.
 #[derive(Clone)]
@@ -128,7 +132,7 @@ pub(super) fn server(resolver: Arc<CertResolver>) -> Result<Arc<ServerConfig>, E
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_no_client_auth()
         .with_cert_resolver(resolver);
-    config.alpn_protocols = vec![ALPN.to_vec()];
+    config.alpn_protocols = vec![KEY_ALPN.to_vec(), ALPN.to_vec()];
     Ok(Arc::new(config))
 }
 
@@ -157,6 +161,20 @@ impl HttpsClient {
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(|error| invalid(error.to_string()))?;
         Ok(HttpsClient::new(builder.with_root_certificates(roots).with_no_client_auth()))
+    }
+
+    /// Does not authenticate the server, which the caller must do before it sends anything.
+    pub(crate) fn for_key_auth() -> Result<HttpsClient, HandshakeError> {
+        let provider = default_provider();
+        let verifier = Arc::new(AnyCertificate(provider.signature_verification_algorithms));
+        let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
+            .with_protocol_versions(&[&rustls::version::TLS13])?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier)
+            .with_no_client_auth();
+        // An agent before 0.6 selects plain HTTP, which tells it apart from a gossip port.
+        config.alpn_protocols = vec![KEY_ALPN.to_vec(), ALPN.to_vec()];
+        Ok(HttpsClient(TlsConnector::from(Arc::new(config))))
     }
 
     fn new(mut config: ClientConfig) -> HttpsClient {

@@ -12,7 +12,7 @@
 //! | `files`, `loaded` | the credential files, and the credentials built from them |
 //! | `verify`, `handshake` | which certificates are accepted, and which one is presented |
 //! | `stream` | one connection |
-//! | `https` | the remote API: server and client |
+//! | `https`, `any_certificate` | the remote API: server and client |
 //!
 //! # Writing efficiently
 //!
@@ -22,6 +22,7 @@
 //! buffered until the next write, because a write completes when TLS has accepted the data, not when the
 //! socket has.
 
+mod any_certificate;
 mod authority;
 mod error;
 mod files;
@@ -47,6 +48,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 pub use error::{CredentialError, HandshakeError};
 use files::Contents;
 pub use files::{CredentialFiles, PkiFiles};
+pub(crate) use https::KEY_ALPN;
 pub use https::{CertificateFiles, HttpsClient, HttpsServer};
 use loaded::Loaded;
 pub use name::{NamePattern, PatternError};
@@ -105,6 +107,14 @@ impl Credentials {
     /// certificate from an external CA can fail, because those derived from a secret never expire.
     pub fn check(&self, now: SystemTime) -> Result<(), CredentialError> {
         self.loaded.load().check(&self.files, now)
+    }
+
+    /// Returns the names of the cluster secrets in effect, the presented one first.
+    #[must_use]
+    pub fn secret_names(&self) -> Vec<String> {
+        let loaded = self.loaded.load();
+        let secrets = loaded.verifier.secrets.iter().filter(|_| loaded.has_secrets);
+        secrets.map(|(_, name)| name.clone()).collect()
     }
 
     /// Returns the validity period of this node's certificate, if it expires.

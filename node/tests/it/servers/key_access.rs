@@ -1,0 +1,200 @@
+//! Tests of remote access with one signing key and the cluster's fingerprint.
+
+use std::fs;
+
+use cairn_api::routes::ROUTES;
+use cairn_harness::blocking::{Cli, Process};
+use cairn_harness::http::Request;
+use cairn_harness::{deadline, files};
+use cairn_merkle::Digest;
+use cairn_trust::directory;
+use cairn_trust::key_auth::KeyClient;
+use tempfile::TempDir;
+use tokio::net::TcpStream;
+use tokio::runtime::Runtime;
+use tokio_rustls::client::TlsStream;
+
+use crate::{HUNT, cairn};
+
+/// The letter in the permission table, name, role and scope of each key.
+/// Upper case marks the keys for another rule set.
+const KEYS: [(char, &str, &str, &str); 7] = [
+    ('p', "ci", "publisher", "--ruleset hunt"),
+    ('o', "alice", "operator", "--channel hunt/prod"),
+    ('b', "deploy", "bridge", ""),
+    ('c', "controller-2", "controller", ""),
+    ('P', "race-ci", "publisher", "--ruleset race"),
+    ('O', "bob", "operator", "--channel race/*"),
+    ('B', "race-deploy", "bridge", "--channel race/prod"),
+];
+
+/// A controller on which version 1.0.0 of `hunt/prod` is live.
+struct Fleet {
+    _controller: Process,
+    home: TempDir,
+    host: String,
+    cluster: Digest,
+    cli: Cli,
+    runtime: Runtime,
+}
+
+impl Fleet {
+    fn start() -> Fleet {
+        let home = tempfile::tempdir().unwrap();
+        let cli = cairn().dir(home.path()).env("CAIRN_CONTEXTS", home.path().join("contexts.toml"));
+        cli.ok("keys new keys");
+        for (_, name, role, scope) in KEYS {
+            cli.ok(format!("keys add keys {name} --role {role} --out {name}/{role}.key {scope}")
+                .trim());
+        }
+        files::copy(home.path().join("keys"), home.path().join("trust"));
+        let cluster = directory::open_with(&home.path().join("keys"), None).unwrap().cluster();
+        let (_controller, host) = agent(&cli, "controller", "--embedded");
+        let fleet =
+            Fleet { _controller, home, host, cluster, cli, runtime: Runtime::new().unwrap() };
+        fleet.user("ci").ok(&["publish", HUNT, "--version", "1.0.0"]);
+        fleet.user("alice").ok("rollout 1.0.0 --reason first");
+        fleet
+    }
+
+    fn user(&self, name: &str) -> Cli {
+        self.cli.agent(format!("https://{}#{}", self.host, self.cluster)).keys(name)
+    }
+
+    fn connect(&self, name: &str, role: &str) -> TlsStream<TcpStream> {
+        let key = directory::read_key(&self.home.path().join(format!("{name}/{role}.key")));
+        let client = KeyClient::new(vec![key.unwrap()], None);
+        self.runtime.block_on(async {
+            let stream = TcpStream::connect(&self.host).await.unwrap();
+            stream.set_nodelay(true).unwrap();
+            client.connect("127.0.0.1", stream, &self.cluster).await.unwrap()
+        })
+    }
+
+    fn status_of(&self, line: &str, connection: TlsStream<TcpStream>) -> u16 {
+        let request = Request::new("https://controller.example", line);
+        self.runtime.block_on(request.send_over(connection)).unwrap().status
+    }
+}
+
+/// Starts an agent, and returns its API's host and port. It treats the IPv4-mapped loopback address like a
+/// wildcard address, but no other machine can reach it.
+fn agent(cli: &Cli, name: &str, flags: &str) -> (Process, String) {
+    let ready = tempfile::tempdir().unwrap();
+    let command = cli.args(&format!(
+        "agent --api [::ffff:127.0.0.1]:0 --gossip 127.0.0.1:0 --trust trust --channel hunt/prod \
+         --name {name} --state {name} --ready-file"
+    ));
+    let process = command.arg(ready.path().join("ready.json")).serve(flags);
+    let api = process.ready_file()["api"].as_str().unwrap().to_owned();
+    (process, format!("127.0.0.1:{}", api.rsplit(':').next().unwrap()))
+}
+
+#[test]
+fn each_key_is_authorized_only_for_its_role_and_scope() {
+    let _serial = deadline::lock();
+    let fleet = Fleet::start();
+    // Local clients still use plain HTTP on the same port.
+    let live = Request::new(&format!("http://{}", fleet.host), "GET /v1/ruleset").json();
+    let mut table: Vec<(String, &str)> = [
+        ("GET /v1/ruleset", "pob"),
+        ("GET /v1/params", "pob"),
+        ("GET /v1/params?channel=race%2Fprod", "bPOB"),
+        ("GET /v1/params?ruleset=race", "pob"),
+        ("GET /v1/params/{name}", "pob"),
+        ("GET /v1/tables", "pob"),
+        ("GET /v1/tables/{name}", "pob"),
+        ("GET /v1/tables/{name}/{*key}", "pob"),
+        ("GET /v1/files", "pob"),
+        ("GET /v1/files/{*path}", "pob"),
+        ("POST /v1/evaluate", "o"),
+        ("POST /v1/roll", "pob"),
+        ("GET /v1/bundle", "pob"),
+        ("GET /v1/bundle?digest={digest}&channel=race/prod", "pob"),
+        ("PUT /v1/bundles", "pP"),
+        ("GET /v1/channels", "pobPOB"),
+        ("GET /v1/channels/{ruleset}/{name}", "pob"),
+        ("GET /v1/channels/hunt/staging?channel=race/prod", "pob"),
+        ("POST /v1/channels/{ruleset}/{name}", "ob"),
+        ("GET /v1/channels/{ruleset}/{name}/history", "pob"),
+        ("GET /v1/channels/{ruleset}/{name}/rollout", "pob"),
+        ("GET /v1/channels/{ruleset}/{name}/traffic", "pob"),
+        ("POST /v1/channels/{ruleset}/{name}/preview", "pob"),
+        ("GET /v1/versions", "pob"),
+        ("GET /v1/versions?ruleset=hunt&channel=race/prod", "pob"),
+        ("GET /v1/heads/{digest}", "pobPOB"),
+        ("GET /v1/kills", "pobPOB"),
+        ("GET /v1/kills?channel=hunt/prod", "pob"),
+        ("POST /v1/kills", "oO"),
+        ("POST /v1/receipts", "obOB"),
+        ("POST /v1/keys", "pobPOB"),
+        ("GET /v1/status", "pobPOB"),
+        ("GET /livez", "pobPOB"),
+        ("GET /readyz", "pobPOB"),
+        ("HEAD /v1/events", ""),
+    ]
+    .map(|(line, allowed)| (line.to_owned(), allowed))
+    .to_vec();
+    // Every other route is closed to all keys.
+    for route in ROUTES {
+        let line = format!("{} {}", route.method.as_str(), route.path);
+        if table.iter().all(|(known, _)| *known != line) {
+            table.push((line, ""));
+        }
+    }
+    for (line, expected) in table {
+        let line = line.replace("{ruleset}/{name}", "hunt/prod");
+        let line =
+            line.replace("{digest}", live["digest"].as_str().unwrap()).replace(['{', '*', '}'], "");
+        let allowed = KEYS.iter().filter(|(_, name, role, _)| {
+            !matches!(fleet.status_of(&line, fleet.connect(name, role)), 401 | 403)
+        });
+        assert_eq!(allowed.map(|key| key.0).collect::<String>(), expected, "{line}");
+    }
+}
+
+#[test]
+fn one_key_operates_the_fleet_through_rotations_until_it_is_revoked() {
+    let _serial = deadline::lock();
+    let fleet = Fleet::start();
+    let [ci, alice, deploy, admin] = ["ci", "alice", "deploy", "keys"].map(|name| fleet.user(name));
+    ci.ok(&["plan", HUNT]);
+    ci.ok(&["publish", HUNT, "--version", "1.1.0"]);
+    // No game has supplied inputs.
+    ci.exits(3, "preview 1.1.0");
+    admin.ok("keys allow keys deploy --channel hunt/prod --out deploy/bridge.policy");
+    deploy.ok("rollout 1.1.0 --reason second");
+    alice.ok("rollback --reason broken");
+    alice.ok("kill crypt_drop --reason broken");
+    ci.ok("history");
+    fleet.user("bob").fails(2, "history", &["limited to race/*"]);
+
+    let other = format!("https://{}#{}", fleet.host, Digest([1; 32]));
+    alice.agent(other).fails(2, "status", &["it belongs to cluster", &fleet.cluster.short()]);
+    fleet.cli.ok("keys make stranger/operator.key");
+    fleet.user("stranger").fails(2, "status", &["is not in key list", "cairn keys add"]);
+    // Another agent is refused although its trust directory has every key.
+    let (_game, host) = agent(&fleet.cli, "game", &format!("--seed {}", fleet.host));
+    alice.agent(format!("https://{host}#{}", fleet.cluster)).fails(
+        6,
+        "status",
+        &["not a controller"],
+    );
+
+    fleet.cli.ok("keys new other");
+    let home = fleet.home.path();
+    fs::rename(home.join("other/cluster.key"), home.join("trust/cluster.key")).unwrap();
+    fs::rename(home.join("controller-2/controller.key"), home.join("trust/controller.key"))
+        .unwrap();
+    admin.ok("keys revoke keys controller");
+    admin.ok("keys root keys --replace --root keys/root-2.key");
+    admin.ok("keys send keys");
+    alice.ok("unkill crypt_drop --reason fixed");
+
+    let open = fleet.connect("alice", "operator");
+    admin.ok("keys revoke keys alice --keep-live");
+    admin.ok("keys send keys");
+    assert_eq!(fleet.status_of("GET /v1/status", open), 401);
+    alice.fails(2, "status", &["`alice`", "was revoked"]);
+    ci.ok("status");
+}
