@@ -21,6 +21,8 @@ maxRefused: ""
 maxP99: ""
 # Hold a step until its canaries have seen this many successful evaluations. Off by default.
 minEvaluations: ""
+# Roll back if one of these metric gates, defined in the controllers' settings, is breached.
+gates: []
 # Ignore crashed games, hung games and health probes; the other gates still apply.
 noGameGates: false
 # Report a step as stalled after this time, excluding bake time. Default: 10m.

@@ -40,7 +40,7 @@ const NPM: [(&str, &str); 4] = [
 pub(crate) fn fetch() -> Result<Programs, String> {
     require(SYSTEM_PROGRAMS.iter().chain(ROOT_PROGRAMS.iter().filter(|_| is_root())))?;
     let [mcs, mono] = tools::mono()?;
-
+    let [prometheus, promtool] = tools::prometheus()?;
     let [lua, _] = tools::lua()?;
     let mut programs = vec![
         ("CAIRN_ETCD", tools::etcd()?),
@@ -50,7 +50,8 @@ pub(crate) fn fetch() -> Result<Programs, String> {
         ("CAIRN_MONO", mono),
         ("CAIRN_JDK", managed::jdk()?),
         ("CAIRN_DOTNET", managed::dotnet()?),
-        ("CAIRN_PROMTOOL", tools::promtool()?),
+        ("CAIRN_PROMETHEUS", prometheus),
+        ("CAIRN_PROMTOOL", promtool),
         ("CAIRN_NGINX", tools::nginx()?),
         ("CAIRN_LUA", lua),
         ("CAIRN_CHROMIUM", tools::chromium()?),

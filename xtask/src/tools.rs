@@ -142,12 +142,11 @@ pub(crate) fn mono() -> Result<[PathBuf; 2], String> {
     })
 }
 
-pub(crate) fn promtool() -> Result<PathBuf, String> {
-    let names = [("CAIRN_PROMTOOL", "promtool")];
-    let [promtool] = resolve("prometheus", "prometheus", &[], names, |into| {
-        Ok([format!("exec '{}/usr/bin/promtool' \"$@\"", into.display())])
-    })?;
-    Ok(promtool)
+pub(crate) fn prometheus() -> Result<[PathBuf; 2], String> {
+    let names = [("CAIRN_PROMETHEUS", "prometheus"), ("CAIRN_PROMTOOL", "promtool")];
+    resolve("prometheus", "prometheus", &[], names, |into| {
+        Ok(names.map(|(_, name)| format!("exec '{}/usr/bin/{name}' \"$@\"", into.display())))
+    })
 }
 
 /// Finds nginx, which tests configure through agents.

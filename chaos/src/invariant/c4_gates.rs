@@ -35,6 +35,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             step.short_canary_bake(),
             step.too_few_evaluations(),
             step.lost_failures(),
+            step.unmet_metric_gate(),
         ];
         let Directive { channel, target, .. } = step.directive;
         let (number, version) = (step.rollout.step + 1, &target.version);
@@ -135,6 +136,26 @@ impl<'a> PassedStep<'a> {
             .then(|| format!("its canaries saw at most {seen} of {required} evaluations"))
     }
 
+    /// Checks that a measurement passed after the bake time, and that no breach had time to reach the leader.
+    fn unmet_metric_gate(&self) -> Option<String> {
+        let name = self.rollout.limits.metric_gates.first()?;
+        let all = self.timeline.measurements.iter();
+        let mut all =
+            all.filter(|one| one.at <= self.at && is_same_rollout(&one.directive, self.directive));
+        let is_breached = all.clone().any(|one| {
+            one.is_breach == Some(true)
+                && ((one.process == self.leader && one.at < self.at)
+                    || self.was_stored(one.at)
+                    || self.received_by(self.leader, one.process, one.at).is_some())
+        });
+        if is_breached {
+            return Some(format!("gate {name} was breached"));
+        }
+        let baked = self.first.at.plus(self.bake());
+        (!all.any(|one| one.is_breach == Some(false) && one.started >= baked))
+            .then(|| format!("gate {name} did not pass after the bake time"))
+    }
+
     fn failures(&self) -> impl Iterator<Item = &CanaryFailure> {
         let failures = self.timeline.failures.iter();
         failures.filter(|one| one.at <= self.at && is_same_rollout(&one.directive, self.directive))
@@ -152,8 +173,8 @@ impl<'a> PassedStep<'a> {
     }
 
     /// Whether some leader had time to store a failure in etcd, and etcd has kept it.
-    fn was_stored(&self, failure: &CanaryFailure) -> bool {
-        let (from, to) = (failure.at, failure.at.plus(STORAGE_LATENCY));
+    fn was_stored(&self, from: Time) -> bool {
+        let to = from.plus(STORAGE_LATENCY);
         let can_store = |fleet: &Snapshot| {
             fleet.etcd == EtcdHealth::Healthy
                 && fleet.nodes.iter().any(|node| node.has_controller_key)
@@ -170,7 +191,7 @@ impl<'a> PassedStep<'a> {
         let was_reported = |failure: &&CanaryFailure| {
             let mut witnesses = self.timeline.at(failure.at).into_iter().flat_map(|at| &at.nodes);
             self.received_by(self.leader, failure.process, failure.at).is_some()
-                || self.was_stored(failure)
+                || self.was_stored(failure.at)
                 || witnesses.any(|witness| {
                     let seen = self.received_by(witness.process, failure.process, failure.at);
                     seen.and_then(|seen| self.received_by(self.leader, witness.process, seen))

@@ -18,8 +18,8 @@ use cairn_merkle::Digest;
 pub use self::games::{Ending, Outage, RolloutResult};
 pub use self::line::Line;
 pub use self::records::{
-    CanaryFailure, Claim, Command, KillRecord, Purpose, Revision, Rollback, StatusCheck, Write,
-    Writer,
+    CanaryFailure, Claim, Command, KillRecord, Measurement, Purpose, Revision, Rollback,
+    StatusCheck, Write, Writer,
 };
 pub use self::snapshot::{ChannelState, EtcdHealth, NodeState, ProcessId, Snapshot};
 pub use self::storage::{
@@ -52,6 +52,8 @@ pub struct Timeline {
     pub kills: Vec<KillRecord>,
     /// Every rejection and failed gate of a canary.
     pub failures: Vec<CanaryFailure>,
+    /// Every completed measurement of a metric gate.
+    pub measurements: Vec<Measurement>,
     /// Every crash and hang that a version caused.
     pub outages: Vec<Outage>,
     /// The result of the rollout, in a run with games.

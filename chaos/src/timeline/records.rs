@@ -99,6 +99,18 @@ pub struct CanaryFailure {
     pub directive: Arc<Directive>,
 }
 
+/// A leader's measurement of a metric gate.
+#[derive(Clone, Debug)]
+pub struct Measurement {
+    pub started: Time,
+    pub at: Time,
+    pub process: ProcessId,
+    /// The channel's directive at the start.
+    pub directive: Arc<Directive>,
+    /// `None` for an empty result.
+    pub is_breach: Option<bool>,
+}
+
 /// The claim that a command makes by exiting with 0.
 #[derive(Clone, Debug)]
 pub enum Claim {

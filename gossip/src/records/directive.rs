@@ -265,7 +265,7 @@ impl Directive {
         let (limits, widened) = self
             .rollout
             .as_ref()
-            .map(|rollout| (rollout.limits, rollout.widened))
+            .map(|rollout| (rollout.limits.clone(), rollout.widened))
             .unwrap_or_default();
         let (delegation, lineage) = (self.delegation.clone(), self.lineage.clone());
         Extensions { delegation, limits, widened, deleted: self.deleted, lineage }

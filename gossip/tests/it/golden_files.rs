@@ -236,12 +236,19 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let limits = Limits {
         failing_share: Some(500),
         progress_deadline_ms: Some(90_000),
-        evaluations_min: None,
-        ignores_games: false,
+        ..Limits::default()
     };
     let RolloutStrategy { steps, bake_ms, gates, paused, .. } = policy.strategy.take().unwrap();
-    (policy.format, policy.strategy) =
-        (2, Some(RolloutStrategy { steps: steps.clone(), bake_ms, gates, paused, limits }));
+    (policy.format, policy.strategy) = (
+        2,
+        Some(RolloutStrategy {
+            steps: steps.clone(),
+            bake_ms,
+            gates,
+            paused,
+            limits: limits.clone(),
+        }),
+    );
     let sample = from_hex(include_str!("golden/policy-2.hex"));
     assert_eq!(hex(&policy.encode().unwrap()), hex(&sample));
     assert_eq!(Policy::decode(&sample), Ok(policy));
@@ -263,6 +270,12 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let sample = from_hex(include_str!("golden/directive-4-no-game-gates.hex"));
     assert_eq!(hex(&ungated.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(ungated));
+    let mut measured = staged.clone();
+    measured.rollout.as_mut().unwrap().limits.metric_gates =
+        ["gold".into(), "crashes".into()].into();
+    let sample = from_hex(include_str!("golden/directive-4-metric-gates.hex"));
+    assert_eq!(hex(&measured.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(measured));
     let mut rollback = staged.clone();
     rollback.lineage.line = Some(vec![staged.rollout.clone().unwrap().baseline]);
     rollback.lineage.expects_receipt = true;

@@ -64,7 +64,7 @@ spec:
                     bake:
                       description: How long a step must stay healthy before the next one starts.
                       type: string
-                      pattern: &duration '^[0-9]+(ms|s|m|h|d)$'
+                      pattern: &duration '^([0-9]+(ms|s|m|h|d))+$'
                       default: 5m
                     manual:
                       description: Advance only on `cairn rollout promote`.
@@ -90,6 +90,11 @@ spec:
                       x-kubernetes-int-or-string: true
                       minimum: 1
                       pattern: '^[1-9][0-9]{0,8}$'
+                    gates:
+                      description: Roll back if one of these metric gates, defined in the controllers' settings, is breached.
+                      type: array
+                      maxItems: 8
+                      items: {type: string, pattern: '^[A-Za-z0-9_-]{1,32}$'}
                     noGameGates:
                       description: Ignore crashed games, hung games and health probes; the other gates still apply.
                       type: boolean

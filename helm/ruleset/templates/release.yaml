@@ -1,7 +1,7 @@
 {{- $gates := dict }}
-{{- range $name, $value := pick .Values "manual" "maxFailing" "maxRefused" "maxP99" "minEvaluations" "noGameGates" "progressDeadline" }}
+{{- range $name, $value := pick .Values "gates" "manual" "maxFailing" "maxRefused" "maxP99" "minEvaluations" "noGameGates" "progressDeadline" }}
   {{- /* A count of 0 is a value, so `if $value` would not do. */}}
-  {{- if not (has (toJson $value) (list "null" "false" `""`)) }}
+  {{- if not (has (toJson $value) (list "null" "false" "[]" `""`)) }}
     {{- $_ := set $gates $name $value }}
   {{- end }}
 {{- end }}

@@ -214,6 +214,7 @@ fn to_problem(error: ProposeError) -> Problem {
         ProposeError::InUse(_) => (StatusCode::CONFLICT, "conflict"),
         ProposeError::Refused { .. }
         | ProposeError::Outdated(_)
+        | ProposeError::UnknownGate(_)
         | ProposeError::ReadOnly { .. } => (StatusCode::FORBIDDEN, "directive-refused"),
         ProposeError::Unreachable { .. } => {
             (StatusCode::SERVICE_UNAVAILABLE, "coordinator-unreachable")

@@ -58,6 +58,8 @@ fn report(flags: u16) -> Report {
         floor: Floor::Unknown,
         knows_members: false,
         deviations: Vec::new(),
+        secrets: Vec::new(),
+        gate_holds: Vec::new(),
         kills: 305,
         addr: "game-1:7601".into(),
         root: "root-id".into(),
@@ -153,8 +155,15 @@ fn status_report_with_game_health() {
     report.rollouts = [Absent, Starting, Running, Silent, Missing].map(part).into();
     let bytes = golden("report-0.6.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    let held =
+        Report { gate_holds: vec![("hunt/beta".into(), 7, "no data".into())], ..report.clone() };
+    let bytes = golden("report-gate-holds.bin", &held.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(held));
     report.deviations = vec![crate::deviation::tests::deviation("hunt/prod")];
     let bytes = golden("report-deviations.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    (report.deviations, report.secrets) = (Vec::new(), vec!["7c1e09b2f4a8".into()]);
+    let bytes = golden("report-secrets.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -91,8 +91,10 @@ pub(crate) struct Report {
     pub(crate) floor: Floor,
     /// The node knows the fleet's membership, so a controller that has just started may rely on it.
     pub(crate) knows_members: bool,
-    /// Encoded only if there are any, which only the last field can be.
+    /// This field and the next are omitted while they are empty and last.
     pub(crate) deviations: Vec<Deviation>,
+    /// Set by the leader: the channel, generation and reason for each metric gate that holds a step.
+    pub(crate) gate_holds: Vec<(String, u64, String)>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -246,7 +248,7 @@ impl Report {
         if full.len() <= bytes_max {
             return full;
         }
-        (self.labels, self.api) = (None, None);
+        (self.labels, self.api, self.secrets) = (None, None, Vec::new());
         for usage in &mut self.usage {
             usage.games.clear();
             usage.triggers.truncate(1);
@@ -275,6 +277,7 @@ impl Report {
             if bytes.len() > bytes_max
                 && (self.usage.pop().is_some()
                     || self.games.pop().is_some()
+                    || self.gate_holds.pop().is_some()
                     || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
                     || self.relayed.pop().is_some())
             {
@@ -334,9 +337,10 @@ impl Report {
         }
         let measured: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.measured).collect();
         let fields = (measured, &self.games, &self.challenges, self.floor, self.knows_members);
-        match self.deviations.is_empty() {
-            true => postcard::to_extend(&fields, bytes),
-            false => postcard::to_extend(&(fields, &self.deviations), bytes),
+        match (self.deviations.is_empty(), self.gate_holds.is_empty()) {
+            (true, true) => postcard::to_extend(&fields, bytes),
+            (false, true) => postcard::to_extend(&(fields, &self.deviations), bytes),
+            (_, false) => postcard::to_extend(&(fields, &self.deviations, &self.gate_holds), bytes),
         }
         .unwrap_or_default()
     }
@@ -391,6 +395,8 @@ impl Report {
             floor,
             knows_members: take_or_default(rest),
             deviations: take_or_default(rest),
+            secrets: take_or_default(rest),
+            gate_holds: take_or_default(rest),
         };
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -455,8 +461,10 @@ mod tests {
             stored: None,
             games: Vec::new(),
             challenges: Vec::new(),
+            gate_holds: Vec::new(),
             floor: Floor::Unknown,
             knows_members: true,
+            secrets: vec!["7c1e09b2f4a8".to_owned()],
             deviations: vec![crate::deviation::tests::deviation(
                 &rollouts[channels_count - 1].channel,
             )],

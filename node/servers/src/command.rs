@@ -1,4 +1,4 @@
-//! Runs hooks and health commands.
+//! Runs hooks, health commands and the commands of metric gates.
 
 use std::ffi::OsString;
 use std::io;
@@ -84,7 +84,7 @@ pub(crate) async fn run_hook(
 ) -> Result<(), CommandError> {
     let discard = || std::fs::File::options().write(true).open("/dev/null");
     let file = log.as_ref().map_or_else(discard, |log| log.file.try_clone())?;
-    let mut group = spawn(line, environment, file.into())?;
+    let mut group = spawn(line, environment, None, file.into())?;
     let mut exited = std::pin::pin!(tokio::time::timeout(timeout, group.0.wait()));
     let status = loop {
         tokio::select! {
@@ -107,9 +107,42 @@ pub(crate) async fn run_probe(
     environment: &Environment,
     timeout: Duration,
 ) -> Result<(), CommandError> {
+    capture(line, environment, timeout, None).await
+}
+
+/// Runs a command line with the variables `CAIRN_{name}`, and returns its standard output. A command that
+/// prints more than a pipe holds blocks, and times out.
+///
+/// # Errors
+/// The command failed or timed out. The message ends with the tail of its standard error.
+pub async fn command_output(
+    line: &str,
+    variables: &[(&str, &str)],
+    timeout: Duration,
+) -> Result<String, String> {
+    let mut environment = Environment::new(false);
+    variables.iter().for_each(|(name, value)| environment.set(name, *value));
+    let run = async {
+        let (reader, writer) = io::pipe()?;
+        let pipe = Receiver::from_owned_fd(reader.into())?;
+        capture(line, &environment, timeout, Some(writer.into())).await?;
+        let mut buffer = vec![0; PIPE_BYTES];
+        let count = rustix::io::read(&pipe, &mut buffer[..]).unwrap_or(0);
+        Ok::<_, CommandError>(String::from_utf8_lossy(&buffer[..count]).into_owned())
+    };
+    run.await.map_err(|error| format!("the command {error}"))
+}
+
+/// Runs a command line, and keeps the tail of whatever it does not write to `stdout` for the error.
+async fn capture(
+    line: &str,
+    environment: &Environment,
+    timeout: Duration,
+    stdout: Option<OwnedFd>,
+) -> Result<(), CommandError> {
     let (reader, writer) = io::pipe()?;
     let mut pipe = Receiver::from_owned_fd(reader.into())?;
-    let mut group = spawn(line, environment, writer.into())?;
+    let mut group = spawn(line, environment, stdout, writer.into())?;
     let (mut output, mut buffer) = (Vec::new(), vec![0; PIPE_BYTES]);
     let exited = tokio::time::timeout(timeout, async {
         loop {
@@ -145,7 +178,12 @@ fn to_argv(line: &str, has_shell: bool) -> Vec<&str> {
     if has_shell { vec![SHELL, "-c", line] } else { line.split_whitespace().collect() }
 }
 
-fn spawn(line: &str, environment: &Environment, writer: OwnedFd) -> io::Result<Group> {
+fn spawn(
+    line: &str,
+    environment: &Environment,
+    stdout: Option<OwnedFd>,
+    writer: OwnedFd,
+) -> io::Result<Group> {
     let argv = to_argv(line, Path::new(SHELL).exists());
     let (program, arguments) = argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let folder = environment.folder.as_deref();
@@ -157,7 +195,7 @@ fn spawn(line: &str, environment: &Environment, writer: OwnedFd) -> io::Result<G
         .envs(folder.map(|folder| ("CAIRN_FOLDER", folder)))
         .envs(environment.variables.iter().cloned())
         .stdin(Stdio::null())
-        .stdout(writer.try_clone()?)
+        .stdout(stdout.map_or_else(|| writer.try_clone(), Ok)?)
         .stderr(writer)
         .process_group(0)
         .spawn()?;

@@ -7,7 +7,7 @@
 //! | [`settings`], `config`, [`secrets`] | the host's configuration |
 //! | `deployer` | the steps of a deployment: check, install, reload |
 //! | `render`, `renderings` | templates, and their retained results |
-//! | `site` | one server's files, in either layout |
+//! | `site`, `dry_run` | one server's files, in either layout |
 //! | `versions`, `tree` | the folders behind the `current` link |
 //! | `install`, `drift`, `root` | in-place updates, and their verification, without following links |
 //! | `command`, `output`, [`probe`] | child processes and health probes |
@@ -22,6 +22,7 @@ mod command;
 mod config;
 mod deployer;
 mod drift;
+mod dry_run;
 mod install;
 mod output;
 pub mod probe;
@@ -35,5 +36,7 @@ mod tree;
 mod versions;
 
 pub use cairn_template::Patterns;
+pub use command::command_output;
 pub use config::{Hooks, Identity, Instance, Layout, Server};
 pub use deployer::{Deployer, Deployment};
+pub use dry_run::dry_run;

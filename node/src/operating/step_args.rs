@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_control::command::gates::{Failing, GateOptions, deadline_ms, evaluations};
 use cairn_control::command::plan;
-use cairn_gossip::rollout::Share;
+use cairn_gossip::rollout::{Share, gate_name, metric_gates};
 use cairn_gossip::{RolloutStrategy, Step};
 use cairn_types::duration;
 use cairn_types::failure::Failure;
@@ -36,6 +36,9 @@ pub struct StepArgs {
     /// Hold a step until its canaries have seen this many successful evaluations
     #[arg(long, value_name = "COUNT", value_parser = evaluations)]
     min_evaluations: Option<u32>,
+    /// Roll back if this metric gate, defined in the controllers' settings, is breached (repeatable)
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = gate_name)]
+    gate: Vec<String>,
     /// Ignore crashed games, hung games and health probes; the other gates still apply
     #[arg(long)]
     no_game_gates: bool,
@@ -49,7 +52,7 @@ impl StepArgs {
     /// steps if `--steps` is absent.
     ///
     /// # Errors
-    /// Exit code 2 for a flag that has no effect without steps, and for a bake time that is too long.
+    /// Exit code 2 for a flag that has no effect without steps, too many gates, or too long a bake time.
     pub fn strategy(&self, is_staged: bool) -> Result<Option<RolloutStrategy>, Failure> {
         if self.steps.is_empty() && !is_staged {
             return match self.first_flag() {
@@ -60,6 +63,9 @@ impl StepArgs {
                 .hint("add --steps 1%,10%,100% (or --staged for a rollback)")),
             };
         }
+        metric_gates(&self.gate).map_err(|reason| {
+            Failure::usage(reason).hint("combine several conditions in one query or command")
+        })?;
         Ok(Some(self.gates().apply(plan::strategy(self.steps.clone(), self.bake())?)))
     }
 
@@ -79,6 +85,7 @@ impl StepArgs {
             max_p99: self.max_p99,
             min_evaluations: self.min_evaluations,
             no_game_gates: self.no_game_gates.then_some(true),
+            metric_gates: (!self.gate.is_empty()).then(|| self.gate.iter().cloned().collect()),
             progress_deadline_ms: self.progress_deadline,
         }
     }
@@ -91,6 +98,7 @@ impl StepArgs {
             (self.max_refused.is_some(), "--max-refused"),
             (self.max_p99.is_some(), "--max-p99"),
             (self.min_evaluations.is_some(), "--min-evaluations"),
+            (!self.gate.is_empty(), "--gate"),
             (self.no_game_gates, "--no-game-gates"),
             (self.progress_deadline.is_some(), "--progress-deadline"),
         ];

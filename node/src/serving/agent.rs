@@ -127,6 +127,10 @@ pub struct Args {
     /// 0.0.0.0:7602 for a remote Prometheus
     #[arg(long, env = "CAIRN_METRICS", value_name = "ADDR")]
     metrics: Option<SocketAddr>,
+    /// Metric gates that `cairn rollout --gate` can name, for controllers: `[gates.NAME]` tables in the
+    /// configuration file, or the same as JSON
+    #[arg(long, env = "CAIRN_GATES", value_name = "TABLES")]
+    gates: Option<String>,
     /// Display name of this node [default: the host name]
     #[arg(long, env = "CAIRN_NAME", value_name = "NAME")]
     name: Option<String>,
@@ -409,6 +413,7 @@ pub struct Checked {
     channels: Vec<String>,
     coordinator: coordinator::Choice,
     servers: Vec<Server>,
+    gates: cairn_outbound::gate::Gates,
 }
 
 /// Validates the settings without writing any file or binding any socket.
@@ -476,6 +481,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         is_controller.then(|| trust_dir.join(directory::key_file(Role::Controller)));
     let controller = controller_file.as_deref().and_then(controller_key);
     Ok(Checked {
+        gates: cairn_outbound::gate::parse(args.gates.as_deref().unwrap_or_default())?,
         state_dir,
         trust,
         credentials,
@@ -503,6 +509,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         channels,
         coordinator,
         servers,
+        gates,
     } = check(&args, settings)?;
     cairn_store::release_reserve(&state_dir);
     let coordinator = coordinator.open(&state_dir)?;
@@ -528,6 +535,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         is_sampling: !args.no_sampling,
         is_ephemeral: args.ephemeral,
         games: args.games,
+        gates,
         servers,
         code_cache: None,
         compile: Compile::default(),

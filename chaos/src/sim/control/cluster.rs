@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::sim::config::Faults;
+use cairn_control::rollout::Query;
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
@@ -25,7 +26,7 @@ use crate::sim::SimConfig;
 use crate::sim::queue::Queue;
 use crate::sim::rng::Rng;
 use crate::sim::world::World;
-use crate::timeline::ProcessId;
+use crate::timeline::{Measurement, ProcessId};
 
 /// Duration of the final fault-free phase: long enough for membership to settle and a step to pass.
 pub(super) const SETTLE_PERIOD: Duration = Duration::from_secs(60);
@@ -81,6 +82,8 @@ pub(super) enum ProcessEvent {
     Pass(Pass),
     /// The process restores a version from the archive.
     Restore(Digest),
+    /// A metric gate has been measured.
+    Measured(Box<Query>, Measurement),
     Staged {
         channel: String,
         generation: u64,
@@ -260,6 +263,7 @@ impl Cluster {
             ProcessEvent::Bridge => self.tick_bridge(slot),
             ProcessEvent::Watch => self.watch(slot),
             ProcessEvent::Pass(pass) => self.run_pass(slot, pass),
+            ProcessEvent::Measured(query, result) => self.on_measured(slot, &query, result),
             ProcessEvent::Restore(digest) => self.restore_content(slot, digest),
             ProcessEvent::Staged { channel, generation, digest } => {
                 self.on_staged(slot, channel, generation, digest)

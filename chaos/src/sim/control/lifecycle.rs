@@ -14,6 +14,7 @@ use super::archive::Archiver;
 use super::cluster::{Cluster, Event, ProcessEvent};
 use super::helm::Bridge;
 use super::keys::{Holder, KeyList, Verifier};
+use super::metric_gates;
 use super::process::{Machine, Process, SimHost};
 use super::{CHANNELS, bugs};
 use crate::sim::disk::Disk;
@@ -131,6 +132,7 @@ impl Cluster {
             channels,
             role: if machine.is_controller { NodeRole::Controller } else { NodeRole::Agent },
             api: None,
+            metric_gates: [(metric_gates::NAME.to_owned(), metric_gates::GATE)].into(),
             follows_crash: machine.has_crashed,
             start: machine.floor.map_or(Start::Blank, |floor| Start::Resumed { floor }),
             defects,

@@ -23,6 +23,7 @@ mod keys;
 mod large;
 mod lifecycle;
 mod losses;
+mod metric_gates;
 mod observer;
 mod process;
 mod proposal;

@@ -257,7 +257,10 @@ impl Cluster {
 fn refusal_failure(refusal: Refusal) -> Failure {
     let exit = match refusal {
         Refusal::Conflict { .. } | Refusal::InUse { .. } => Exit::Conflict,
-        Refusal::Outdated { .. } | Refusal::NoContent { .. } | Refusal::Invalid(_) => Exit::Usage,
+        Refusal::Outdated { .. }
+        | Refusal::NoContent { .. }
+        | Refusal::UnknownGate { .. }
+        | Refusal::Invalid(_) => Exit::Usage,
     };
     Failure::new(exit, refusal.to_string())
 }

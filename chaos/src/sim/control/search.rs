@@ -77,6 +77,7 @@ impl Cluster {
     pub(super) fn focus_on(&mut self, bug: Bug) {
         let workload = &mut self.workload;
         (workload.period, workload.kills_percent) = (Duration::from_secs(2), 0);
+        workload.has_metric_gates = false;
         self.helm = None;
         match bug {
             Bug::UnkillSupersedesAll | Bug::DurableWhenRefused | Bug::KillsNotRestored => {

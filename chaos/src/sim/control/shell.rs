@@ -170,7 +170,7 @@ impl Cluster {
         let (key, replaces) = (self.controller_key(slot), !self.has(Bug::CanaryNotReplaced));
         let Some(Node { process, core, now }) = self.node(slot) else { return };
         let overdue = process.barrier.expire(now);
-        let Agenda { mut decisions, to_load, to_store } =
+        let Agenda { mut decisions, to_load, to_store, to_measure } =
             process.control.agenda(core, &process.host, now);
         decisions.retain(|decision| {
             (replaces || decision.action != Action::ReplaceCanary)
@@ -178,6 +178,7 @@ impl Cluster {
         });
         let writer = (Writer::Controller(process.id()), Purpose::Other);
         overdue.into_iter().for_each(|overdue| self.world.handle(slot, overdue));
+        to_measure.into_iter().for_each(|query| self.measure(slot, query));
         self.sync_evidence(slot, to_load, to_store);
         for decision in decisions {
             match key.map(|key| key.sign_directive(&decision.directive)) {

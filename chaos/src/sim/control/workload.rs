@@ -33,6 +33,7 @@ pub(super) struct Workload {
     /// The mean time between commands.
     pub(super) period: Duration,
     pub(super) kills_percent: u64,
+    pub(super) has_metric_gates: bool,
     pub(super) bridges_percent: u64,
     /// Percent of commands that may interfere with a running rollout.
     pub(super) interference_percent: u64,
@@ -52,6 +53,7 @@ impl Workload {
             bridges_percent: [10, 30, 80][rng.below(3)],
             interference_percent: [5, 20, 50][rng.below(3)],
             has_retries: false,
+            has_metric_gates: true,
             paused_until: Time::ZERO,
             last: BTreeMap::new(),
         }
@@ -252,6 +254,9 @@ impl Cluster {
         // A single canary needs twice the bake time to reach this many evaluations.
         strategy.limits.evaluations_min =
             strategy.bake_ms.is_multiple_of(4).then_some(strategy.bake_ms / 50);
+        if self.workload.has_metric_gates && strategy.bake_ms % 4 == 1 {
+            strategy.limits.metric_gates.insert(super::metric_gates::NAME.to_owned());
+        }
         match self.rng.below(10) {
             0..=2 => strategy.gates.failing_max = 1,
             3 => strategy.limits.failing_share = Some(5_000),

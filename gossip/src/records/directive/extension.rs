@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use crate::records::directive::lineage::Lineage;
 use crate::records::directive::policy::DelegationProof;
-use crate::records::directive::rollout::{FULL_SHARE, Limits};
+use crate::records::directive::rollout::{FULL_SHARE, Limits, metric_gates};
 use crate::types::fault::Fault;
 
 const DELEGATION: u16 = 1;
@@ -21,6 +21,7 @@ const DELETED: u16 = 7;
 const EVALUATIONS_MIN: u16 = 9;
 const IGNORES_GAMES: u16 = 11;
 const LINE: u16 = 12;
+const METRIC_GATES: u16 = 13;
 const EXPECTS_RECEIPT: u16 = 14;
 const UNREPORTED: u16 = 16;
 
@@ -48,6 +49,7 @@ impl Extensions {
             field(EVALUATIONS_MIN, self.limits.evaluations_min),
             field(IGNORES_GAMES, self.limits.ignores_games.then_some(())),
             field(LINE, self.lineage.line.as_ref()),
+            field(METRIC_GATES, Some(&self.limits.metric_gates).filter(|all| !all.is_empty())),
             field(EXPECTS_RECEIPT, self.lineage.expects_receipt.then_some(())),
             field(UNREPORTED, Some(&self.lineage.unreported).filter(|all| !all.is_empty())),
         ]
@@ -73,6 +75,11 @@ impl Extensions {
                 EVALUATIONS_MIN => found.limits.evaluations_min = Some(value(subject, bytes)?),
                 IGNORES_GAMES => found.limits.ignores_games = true,
                 LINE => found.lineage.line = Some(value(subject, bytes)?),
+                METRIC_GATES => {
+                    let names: Vec<String> = value(subject, bytes)?;
+                    found.limits.metric_gates = metric_gates(&names)
+                        .map_err(|reason| Fault::Malformed { subject, reason })?;
+                }
                 EXPECTS_RECEIPT => found.lineage.expects_receipt = true,
                 UNREPORTED => found.lineage.unreported = value(subject, bytes)?,
                 optional if optional.is_multiple_of(2) => {}
@@ -118,6 +125,19 @@ mod tests {
         assert_eq!(with(100).as_ref(), Ok(&known));
         assert!(with(101).unwrap_err().to_string().contains("field 101"));
         assert!(with(WIDENED).unwrap_err().to_string().contains("out of order"));
+    }
+
+    #[test]
+    fn metric_gates_are_bounded_names() {
+        let is_valid = |names: &str| {
+            let names: Vec<_> = names.split(',').collect();
+            Extensions::decode("directive", &vec![field(METRIC_GATES, Some(names)).unwrap()])
+                .is_ok()
+        };
+        assert!(is_valid("a,b,c,d,e,f,g,Crash-rate_5") && is_valid(&"a".repeat(32)));
+        for names in ["", "a b", "a,b,c,d,e,f,g,h,i", &"a".repeat(33)] {
+            assert!(!is_valid(names), "{names}");
+        }
     }
 
     #[test]

@@ -101,7 +101,8 @@ impl Policy {
     /// # Errors
     /// The policy exceeds [`POLICY_BYTES_MAX`], or its steps are invalid.
     pub fn encode(&self) -> Result<Bytes, Fault> {
-        let limits = self.strategy.as_ref().map(|strategy| strategy.limits).unwrap_or_default();
+        let limits =
+            self.strategy.as_ref().map(|strategy| strategy.limits.clone()).unwrap_or_default();
         let fields = Extensions { limits, ..Extensions::default() }.encode();
         let encoded = match fields.is_empty() {
             true => postcard::to_stdvec(&Policy { format: POLICY_FORMAT, ..self.clone() }),
@@ -130,7 +131,9 @@ impl Policy {
         let ((mut policy, fields), rest) =
             decoded.map_err(|error| Fault::malformed(subject, &error))?;
         let Extensions { limits, .. } = Extensions::decode(subject, &fields)?;
-        policy.strategy.iter_mut().for_each(|strategy| strategy.limits = limits);
+        if let Some(strategy) = &mut policy.strategy {
+            strategy.limits = limits;
+        }
         if !rest.is_empty() {
             return Err(Fault::Trailing { subject, extra_bytes: rest.len() });
         }

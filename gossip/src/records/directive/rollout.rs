@@ -8,6 +8,7 @@
 //! A plan spans 17 generations, shared by steps and canary replacements. An operator who overrides it jumps
 //! 18 generations, which bounds what a stolen `controller.key` can do.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -26,6 +27,10 @@ pub const STEPS_MAX: usize = 16;
 pub const PLAN_SPAN: u64 = STEPS_MAX as u64 + 1;
 /// 100% in basis points, the unit of [`Step::BasisPoints`].
 pub const FULL_SHARE: u16 = 10_000;
+/// Maximum number of metric gates in a rollout. Plans with more are rejected.
+const METRIC_GATES_MAX: usize = 8;
+/// Maximum length of a metric gate's name.
+const GATE_NAME_BYTES_MAX: usize = 32;
 
 /// The nodes that a step adds to the rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +111,7 @@ pub struct Gates {
 }
 
 /// Optional limits of a rollout. They are stored as extension fields.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     /// The share of a step's nodes that may fail, in basis points, if that exceeds [`Gates::failing_max`].
     pub failing_share: Option<u16>,
@@ -116,6 +121,28 @@ pub struct Limits {
     pub evaluations_min: Option<u32>,
     /// Whether crashed games, hung games and health probes neither block nor fail a step.
     pub ignores_games: bool,
+    /// The names of the gates on external metrics. The controllers' settings define them.
+    pub metric_gates: BTreeSet<String>,
+}
+
+/// Validates the name of a metric gate.
+pub fn gate_name(name: &str) -> Result<String, String> {
+    let is_valid = (1..=GATE_NAME_BYTES_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    is_valid.then(|| name.to_owned()).ok_or_else(|| {
+        format!(
+            "{name:?} is not a gate's name: use 1 to {GATE_NAME_BYTES_MAX} letters, digits, - and _"
+        )
+    })
+}
+
+/// Validates the metric gates of one rollout.
+pub fn metric_gates(names: &[String]) -> Result<BTreeSet<String>, String> {
+    let names = names.iter().map(|name| gate_name(name)).collect::<Result<BTreeSet<_>, _>>()?;
+    match names.len() {
+        ..=METRIC_GATES_MAX => Ok(names),
+        count => Err(format!("the rollout has {count} metric gates, limit {METRIC_GATES_MAX}")),
+    }
 }
 
 /// The plan and progress of a staged rollout.

@@ -67,6 +67,8 @@ pub struct AgentConfig {
     pub channels: Vec<String>,
     /// A world-readable directory from which games that run as other users read the rules.
     pub games: Option<PathBuf>,
+    /// The metric gates that this node measures while it is the leader.
+    pub gates: cairn_outbound::gate::Gates,
     /// The local servers without an SDK.
     pub servers: Vec<cairn_servers::Server>,
     /// Machine code shared by agents of one machine. Default: `STATE/code`.
@@ -117,6 +119,7 @@ impl AgentConfig {
             api: None,
             channels,
             games: None,
+            gates: Default::default(),
             servers: Vec::new(),
             code_cache: None,
             compile: Compile::default(),

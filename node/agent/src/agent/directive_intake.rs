@@ -63,6 +63,7 @@ impl AgentHandle {
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
                 Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
                 Refusal::NoContent { .. } => ProposeError::NoContent(refusal),
+                Refusal::UnknownGate { .. } => ProposeError::UnknownGate(refusal),
                 Refusal::Invalid(reason) => refused(reason),
             })
         };

@@ -1,6 +1,6 @@
 //! Errors that an agent returns to its callers.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -38,9 +38,13 @@ pub enum StartError {
     Credentials(#[from] cairn_trust::tls::CredentialError),
     /// A wildcard address cannot be advertised, and no specific address was found.
     #[error(
-        "gossip listens on {bound}, and the address to advertise to peers cannot be determined"
+        "gossip listens on {bound}, and the address to advertise to peers cannot be determined: {}",
+        match candidates.is_empty() {
+            true => "this host has no external address for it".to_owned(),
+            false => format!("this host has the addresses {candidates:?} and no default route"),
+        }
     )]
-    Advertise { bound: SocketAddr },
+    Advertise { bound: SocketAddr, candidates: Vec<IpAddr> },
     /// The gossip socket could not be bound.
     #[error("cannot listen on {addr}")]
     Bind {
@@ -71,7 +75,7 @@ impl StartError {
                     .into(),
             ),
             StartError::Credentials(error) => Some(error.hint()),
-            StartError::Advertise { bound } => {
+            StartError::Advertise { bound, .. } => {
                 Some(format!("specify it with --advertise HOST:{}", bound.port()))
             }
             StartError::Bind { addr, .. } => Some(format!(
@@ -349,6 +353,9 @@ pub enum ProposeError {
     /// The content of the target version is unavailable.
     #[error(transparent)]
     NoContent(admission::Refusal),
+    /// The rollout names a metric gate that this node does not define.
+    #[error(transparent)]
+    UnknownGate(admission::Refusal),
     /// This node cannot use a coordinator, and the directive is not a break-glass one.
     #[error(transparent)]
     NoCoordinator(#[from] NoCoordinator),
@@ -383,6 +390,9 @@ impl ProposeError {
             }
             ProposeError::Outdated(_) => {
                 Some("upgrade these agents first, or do not use the feature")
+            }
+            ProposeError::UnknownGate(_) => {
+                Some("define [gates.NAME] in the settings of every controller, and restart them")
             }
             ProposeError::NoContent(_) => {
                 Some("publish it again from the same source, with the same --version")

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_control::admission::ChannelView;
 use cairn_control::kill::Record;
-use cairn_control::rollout::{Agenda, Evidence};
+use cairn_control::rollout::{Agenda, Evidence, Query, Reading};
 use cairn_coordinator::WatchEvent;
 use cairn_gossip::{
     BlobRef, BundleHead, ChannelRecord, Cursor, Dot, EventKey, FleetId, NodeId, Notice,
@@ -114,6 +114,7 @@ pub(crate) enum Request {
     /// Returns the leader's pending decisions, and the key to sign them with.
     Decisions {
         loaded: Vec<(String, Evidence)>,
+        readings: Vec<(Query, Reading)>,
         reply: oneshot::Sender<Option<(Arc<SecretKey>, Agenda)>>,
     },
     /// Adopts a fleet id, unless this node has one. Returns this node's fleet id.

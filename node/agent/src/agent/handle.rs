@@ -11,7 +11,7 @@ use cairn_control::admission::ChannelView;
 use cairn_control::authority::Keys as _;
 use cairn_control::election::Candidacy;
 use cairn_control::kill::Kill;
-use cairn_control::rollout::{Agenda, Evidence};
+use cairn_control::rollout::{Agenda, Evidence, Query, Reading};
 use cairn_coordinator::{Coordinator, Leadership};
 use cairn_gossip::{ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice};
 use cairn_runtime::live::{Live, LiveTable};
@@ -70,6 +70,7 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) coordinator: Option<Arc<dyn Coordinator>>,
     pub(crate) archiver: Option<Arc<Archiver>>,
+    pub(crate) gates: cairn_outbound::gate::Gates,
     pub(crate) fleet_pin: cairn_control::archive::identity::Pin,
     pub(crate) candidacy: watch::Receiver<Candidacy>,
     pub(crate) stopped: watch::Receiver<Option<Ended>>,
@@ -277,12 +278,13 @@ impl AgentHandle {
         self.request(|reply| Request::Progress { channel: channel.to_owned(), reply }).await
     }
 
-    /// Restores the `loaded` rollout evidence. Returns the pending decisions, and the key to sign them with.
+    /// Applies `loaded` evidence and the `readings` of gates. Returns the pending decisions, and their signing key.
     pub(crate) async fn decisions(
         &self,
         loaded: Vec<(String, Evidence)>,
+        readings: Vec<(Query, Reading)>,
     ) -> Result<Option<(Arc<SecretKey>, Agenda)>, Stopped> {
-        self.request(|reply| Request::Decisions { loaded, reply }).await
+        self.request(|reply| Request::Decisions { loaded, readings, reply }).await
     }
 
     /// Returns the leader's inputs for firing timers: the time, and every channel of the cluster.

@@ -5,6 +5,7 @@
 //! | [`leadership`] | whether this node fires timers (pure) |
 //! | `checkpoints` | the record of how far timers have fired |
 //! | `evidence` | the stored failures and totals of rollouts |
+//! | `measurement` | the queries and commands of metric gates |
 //! | `rollout_driver` | signing and proposing what `cairn_control` decides for the leader |
 //! | [`host`] | the interface that the controller needs from its node |
 //! | `run` | the loop around [`cairn_control::timers`] |
@@ -24,6 +25,7 @@ mod checkpoints;
 mod evidence;
 pub mod host;
 pub mod leadership;
+mod measurement;
 
 mod rollout_driver;
 mod run;

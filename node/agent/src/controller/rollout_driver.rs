@@ -6,9 +6,11 @@ use cairn_control::rollout::{Action, Agenda, Decision};
 use cairn_gossip::Directive;
 use cairn_trust::identity::sign_directive;
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use super::evidence::EvidenceStore;
+use super::measurement::measure;
 use crate::agent::{AgentHandle, ProposeError};
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -24,20 +26,31 @@ pub(super) async fn run(agent: AgentHandle, mut stop: oneshot::Receiver<()>) {
     let mut polls = tokio::time::interval(POLL_PERIOD);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut logged, mut loaded, mut store) = (Vec::new(), Vec::new(), EvidenceStore::default());
+    let mut measuring = JoinSet::new();
     loop {
         let is_last = tokio::select! {
             biased;
             _ = &mut stop => true,
             _ = polls.tick() => false,
         };
-        let Ok(agenda) = agent.decisions(std::mem::take(&mut loaded)).await else { return };
+        let readings = std::iter::from_fn(|| measuring.try_join_next()).flatten().collect();
+        let Ok(agenda) = agent.decisions(std::mem::take(&mut loaded), readings).await else {
+            return;
+        };
         if is_last {
             if let Some((key, agenda)) = agenda {
                 store.flush(&agent, agenda.to_store, &key).await;
             }
             return;
         }
-        let Some((key, Agenda { decisions, to_load, to_store })) = agenda else { continue };
+        let Some((key, Agenda { decisions, to_load, to_store, to_measure })) = agenda else {
+            continue;
+        };
+        for query in to_measure {
+            if let Some(gate) = agent.shared.gates.get(&query.gate) {
+                measuring.spawn(measure(gate.clone(), query));
+            }
+        }
         let mut errors = Vec::new();
         for Decision { action, directive, expected } in decisions {
             let proposed = match sign_directive(&directive, &key) {

@@ -1,5 +1,6 @@
 //! The optional gates of a staged rollout, as the command line and a `RulesetRelease` specify them.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use cairn_gossip::rollout::Share;
 use cairn_types::duration;
 
 /// The gates that a user has set. `None` keeps the value of the strategy that they are applied to.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GateOptions {
     /// Whether only `cairn rollout promote` advances the rollout.
     pub manual: Option<bool>,
@@ -23,6 +24,8 @@ pub struct GateOptions {
     pub min_evaluations: Option<u32>,
     /// Whether crashed games, hung games and health probes are ignored.
     pub no_game_gates: Option<bool>,
+    /// The names of the gates on external metrics.
+    pub metric_gates: Option<BTreeSet<String>>,
     /// The time after which a step is stalled, in milliseconds.
     pub progress_deadline_ms: Option<u32>,
 }
@@ -42,6 +45,9 @@ impl GateOptions {
         }
         if let Some(max) = self.max_p99 {
             gates.p99_us_max = Some(u32::try_from(max.as_micros()).unwrap_or(u32::MAX));
+        }
+        if let Some(names) = &self.metric_gates {
+            limits.metric_gates.clone_from(names);
         }
         limits.evaluations_min = self.min_evaluations.or(limits.evaluations_min);
         limits.ignores_games = self.no_game_gates.unwrap_or(limits.ignores_games);

@@ -108,8 +108,8 @@ fn change(
 
 /// Returns whether a running rollout has the requested strategy. It may have been paused or resumed since.
 fn has_strategy(running: &Rollout, strategy: &RolloutStrategy) -> bool {
-    (&running.steps, running.bake_ms, running.gates, running.limits)
-        == (&strategy.steps, strategy.bake_ms, strategy.gates, strategy.limits)
+    (&running.steps, running.bake_ms, running.gates, &running.limits)
+        == (&strategy.steps, strategy.bake_ms, strategy.gates, &strategy.limits)
 }
 
 /// Returns the writer that started the running rollout, while the chain still shows it.

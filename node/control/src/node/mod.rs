@@ -26,7 +26,7 @@ use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::recovery::{Recovery, Start};
 use crate::report::{ChannelReport, LEVEL, Report, report_interval};
-use crate::rollout::{Gatekeeper, Leader, Rollouts};
+use crate::rollout::{Gatekeeper, Leader, MetricGate, Rollouts};
 use crate::supply::Supply;
 use crate::survey::{Respondents, SurveyRequest, Topic};
 use crate::{channel, durability, epoch};
@@ -62,6 +62,8 @@ pub struct Profile {
     /// Whether the previous process ended without a graceful stop.
     pub follows_crash: bool,
     pub start: Start,
+    /// The metric gates that this node can measure, by name.
+    pub metric_gates: BTreeMap<String, MetricGate>,
     /// Seeded defects, for the simulation.
     #[doc(hidden)]
     pub defects: Defects,
@@ -295,6 +297,8 @@ impl Control {
         });
         let report = Report {
             deviations: deviations.collect(),
+            secrets: host.secrets(),
+            gate_holds: self.rollouts.gate_holds(),
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
             channels: channels.into_iter().map(ChannelReport::from).collect(),
             reachability: self.election.reachability(),

@@ -6,7 +6,9 @@ use cairn_gossip::Time;
 use super::Control;
 use crate::host::Host;
 use crate::report::Participation;
-use crate::rollout::{Action, Agenda, Decision, Evidence, GateContext, Leader, View};
+use crate::rollout::{
+    Action, Agenda, Decision, Evidence, GateContext, Leader, Query, Reading, View,
+};
 
 impl Control {
     /// Observes this node's games, and checks its gates.
@@ -52,6 +54,13 @@ impl Control {
         self.rollouts.restore(channel, evidence);
     }
 
+    /// Completes a query of [`Agenda::to_measure`].
+    pub fn record_reading(&mut self, query: &Query, reading: Reading) {
+        if let Some(gate) = self.profile.metric_gates.get(&query.gate) {
+            self.rollouts.record_reading(query, gate, reading);
+        }
+    }
+
     /// Like [`Control::decide`], and also returns the evidence to load and store. Until its stored evidence
     /// is loaded, a rollout cannot advance, and rolls back only on a failure that needs no baseline.
     pub fn agenda(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Agenda {
@@ -61,6 +70,10 @@ impl Control {
         }
         for channel in core.replica().channels() {
             let Some(evidence) = self.evidence(channel) else { continue };
+            if let Some(directive) = core.replica().directive(channel) {
+                let gates = &self.profile.metric_gates;
+                agenda.to_measure.extend(self.rollouts.start_queries(directive, gates, now));
+            }
             if self.rollouts.is_restored(channel) {
                 agenda.to_store.push((channel.to_owned(), evidence));
                 continue;
@@ -105,6 +118,7 @@ impl Control {
             own: &self.own,
             fleet: &self.fleet,
             is_leader: self.election.is_leader(),
+            metric_gates: &self.profile.metric_gates,
             defects: self.profile.defects,
             now,
         };

@@ -46,6 +46,7 @@ impl Control {
             joining: self.is_discovering(),
             awaits_members: self.awaits_members && !self.election.is_joining(),
             locked_out: self.locked_out(host),
+            secrets: host.secrets(),
             members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),
             channels: self.channels(core, host),
             usage: self.profile.channels.iter().filter_map(|name| host.usage(name)).collect(),
@@ -65,6 +66,7 @@ impl Control {
             status.game_warnings.extend(game_warnings(report));
         }
         status.warnings.extend(members::pending(&status));
+        status.warnings.extend(members::unreleased(&status, core.replica()));
         // This node's last report may be older than `status.channels`.
         for own in self.profile.channels.iter().filter_map(|name| Deviation::of(host, name, false))
         {
@@ -211,6 +213,7 @@ impl Control {
                     .collect(),
                 available: stored.iter().copied().chain(served).collect(),
                 fetching: fetching.clone(),
+                metric_gates: self.profile.metric_gates.keys().cloned().collect(),
                 rollbacks: crate::receipt::rollbacks(replica, channel),
             }
         };

@@ -75,7 +75,7 @@ pub(super) enum Health {
     Healthy,
     /// The step cannot pass yet.
     Waiting,
-    /// More nodes have failed than the limit allows.
+    /// More nodes have failed than the limit allows, or a metric gate is breached.
     Failing,
 }
 
@@ -125,6 +125,12 @@ pub(super) fn is_served(nodes: &[Participant]) -> bool {
     at_stage(nodes, &Stage::Active).any(|node| !node.is_starting)
 }
 
+/// Returns the assessment of a step that has failed.
+pub(super) fn failing(reason: String, is_frozen: bool) -> (Health, String) {
+    let frozen = if is_frozen { "; the channel is frozen, so it is not rolled back" } else { "" };
+    (Health::Failing, reason + frozen)
+}
+
 /// Returns the health of the current step, and an explanation.
 pub(super) fn assess(
     rollout: &Rollout,
@@ -144,11 +150,9 @@ pub(super) fn assess(
     let included = canaries_count(nodes) + failures.len();
     if failures.len() > rollout.failing_allowed(included) {
         let first = failures.first().map_or("", String::as_str);
-        let frozen =
-            if is_frozen { "; the channel is frozen, so it is not rolled back" } else { "" };
-        return (
-            Health::Failing,
-            format!("{} of {included} nodes failed, {first}{frozen}", failures.len()),
+        return failing(
+            format!("{} of {included} nodes failed, {first}", failures.len()),
+            is_frozen,
         );
     }
     let held = nodes.iter().find_map(|node| node.block_reason).map(|reason| {

@@ -20,6 +20,10 @@ const BOOTS_MAX: usize = 4_096;
 /// Maximum number of failures that are stored.
 const FAILURES_MAX: usize = 1_024;
 
+/// The key of a metric gate's breach among the failures, so that it is stored and relayed like them. No node has
+/// this id, and it sorts first, so truncation keeps it.
+pub(super) const BREACH: NodeId = NodeId([0; 16]);
+
 /// A node and its boot number.
 pub(super) type BootId = (NodeId, u64);
 
@@ -66,7 +70,7 @@ pub struct Evidence {
     pub(super) identity: Identity,
     /// A generation of the rollout. A later attempt may have the same identity.
     pub(super) generation: u64,
-    /// Name and failure reason of every node that has failed.
+    /// Name and failure reason of every node that has failed, and any [`BREACH`].
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
     pub(super) boots: BTreeMap<BootId, BootStats>,
     /// The fleet's game statistics on the baseline version. Stored because no node serves it in the last

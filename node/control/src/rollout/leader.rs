@@ -6,6 +6,7 @@ use cairn_gossip::rollout::{FULL_SHARE, RolloutAction, rank};
 use cairn_gossip::{Directive, Replica, Time};
 
 use super::evidence::Evidence;
+use super::metric_gates::Query;
 use super::tracker::Rollouts;
 
 /// Delay before a follower reapplies a superseded break-glass rollback that the leader may have missed.
@@ -47,6 +48,8 @@ pub struct Agenda {
     pub to_load: Vec<(String, Evidence)>,
     /// The evidence to store, where it has changed.
     pub to_store: Vec<(String, Evidence)>,
+    /// The measurements to start. Each must be completed, at the latest by a timeout.
+    pub to_measure: Vec<Query>,
 }
 
 /// Decides the controller's directives. A decision is repeated until the channel's record changes.

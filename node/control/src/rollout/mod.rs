@@ -12,6 +12,7 @@ mod confirmation;
 mod evidence;
 mod game_gates;
 mod leader;
+mod metric_gates;
 mod participation;
 mod restarts;
 mod roster;
@@ -24,6 +25,7 @@ pub use self::clock::PROGRESS_DEADLINE;
 pub use self::evidence::Evidence;
 pub(crate) use self::leader::Leader;
 pub use self::leader::{Action, Agenda, Decision};
+pub use self::metric_gates::{MetricGate, Query, Reading};
 pub(crate) use self::participation::{GateContext, Gatekeeper};
 pub(crate) use self::roster::View;
 pub(crate) use self::tracker::Rollouts;
@@ -31,7 +33,7 @@ pub(crate) use self::tracker::Rollouts;
 /// Identifies a rollout across its steps, pauses and promotions: target, baseline and salt.
 type Identity = (Digest, Digest, u64);
 
-fn identity(directive: &Directive) -> Option<Identity> {
+pub(crate) fn identity(directive: &Directive) -> Option<Identity> {
     let rollout = directive.rollout.as_ref()?;
     Some((directive.target.digest, rollout.baseline.digest, rollout.salt))
 }

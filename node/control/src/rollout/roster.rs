@@ -13,8 +13,9 @@ use cairn_types::status::{Rejection, is_transient};
 use super::Identity;
 use super::assessment::{Participant, Stage};
 use super::clock::StepClock;
-use super::evidence::{BootId, BootStats, Evidence, Incident};
+use super::evidence::{BREACH, BootId, BootStats, Evidence, Incident};
 use super::game_gates::{Baselines, GateResult};
+use super::metric_gates::MetricGate;
 use super::participation::ERROR_GATE;
 use super::restarts::{Exposure, Restarts};
 use crate::defects::Defects;
@@ -32,6 +33,7 @@ pub(crate) struct View<'a> {
     pub(crate) own: &'a Report,
     pub(crate) fleet: &'a Fleet,
     pub(crate) is_leader: bool,
+    pub(crate) metric_gates: &'a BTreeMap<String, MetricGate>,
     pub(crate) defects: Defects,
     pub(crate) now: Time,
 }
@@ -122,6 +124,7 @@ impl Roster {
         if self.is_restored {
             self.evidence.failures.clone_from(&failures);
         }
+        failures.remove(&BREACH);
         incidents.retain(|(node, _)| !failures.contains_key(node));
         self.nodes = self.participants(directive, step, &failures, view);
         if view.defects.deferred_is_evidence.is_on() {
@@ -135,6 +138,12 @@ impl Roster {
             let name = &self.evidence.boots_of(node).next_back()?.name;
             Some(format!("{} on {name}", gates.restart_cause(node, incident)?))
         })
+    }
+
+    /// Records the first breach of a metric gate. This node relays it even if it stops being a watcher.
+    pub(super) fn record_breach(&mut self, gate: &str, reason: String) {
+        self.evidence.failures.entry(BREACH).or_insert_with(|| (gate.to_owned(), reason));
+        self.self_reported.insert(BREACH, false);
     }
 
     fn record_boots(

@@ -9,11 +9,14 @@ use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
 use cairn_types::duration::show;
 
-use super::assessment::{Health, assess, is_held, replacement};
+use super::assessment::{
+    Health, Stage, assess, at_stage, failing, is_held, is_served, replacement,
+};
 use super::clock::{StepClock, deadline};
 use super::confirmation::Challenge;
-use super::evidence::Evidence;
+use super::evidence::{BREACH, Evidence};
 use super::identity;
+use super::metric_gates::{GateState, MetricGate, Query, Reading};
 use super::roster::{Roster, View};
 use crate::report::{RelayedFailure, name_list};
 
@@ -42,6 +45,10 @@ struct RolloutState {
     /// This node's own challenge while it leads, and otherwise a copy of the leader's.
     challenge: Option<Challenge>,
     is_confirmed: bool,
+    /// This node's measurements, by the gate's name.
+    gates: BTreeMap<String, GateState>,
+    /// The reasons for which metric gates hold the step, according to the leader.
+    gate_holds: Vec<String>,
 }
 
 impl Rollouts {
@@ -90,6 +97,55 @@ impl Rollouts {
     pub(crate) fn challenges(&self) -> impl Iterator<Item = (&String, u64)> {
         let led = self.running.iter().filter(|_| self.is_leader);
         led.filter_map(|(channel, tracked)| Some((channel, tracked.challenge.as_ref()?.nonce)))
+    }
+
+    /// Starts the measurements that are due on a channel. Only the leader calls this.
+    pub(crate) fn start_queries(
+        &mut self,
+        directive: &Directive,
+        defined: &BTreeMap<String, MetricGate>,
+        now: Time,
+    ) -> Vec<Query> {
+        let (Some(tracked), Some(rollout)) =
+            (self.running.get_mut(&directive.channel), &directive.rollout)
+        else {
+            return Vec::new();
+        };
+        let (nodes, challenge) = (&tracked.roster.nodes, tracked.nonce());
+        if tracked.health == Health::Failing || !is_served(nodes) {
+            return Vec::new();
+        }
+        let start = |name: &String| {
+            let state = tracked.gates.entry(name.clone()).or_default();
+            state.start_if_due(defined.get(name)?, challenge, now).then(|| Query {
+                gate: name.clone(),
+                channel: directive.channel.clone(),
+                version: directive.target.version.clone(),
+                baseline: rollout.baseline.version.clone(),
+                canaries: at_stage(nodes, &Stage::Active).map(|one| one.name.clone()).collect(),
+                started: now,
+            })
+        };
+        rollout.limits.metric_gates.iter().filter_map(start).collect()
+    }
+
+    pub(crate) fn record_reading(&mut self, query: &Query, gate: &MetricGate, reading: Reading) {
+        if let Some(tracked) = self.running.get_mut(&query.channel)
+            && let Some(state) = tracked.gates.get_mut(&query.gate)
+            && let Some(breach) = state.complete(gate, query.started, reading)
+        {
+            tracked.roster.record_breach(&query.gate, breach);
+        }
+    }
+
+    /// Returns the holds for the leader's report, from which other nodes explain a step.
+    pub(crate) fn gate_holds(&self) -> Vec<(String, u64, String)> {
+        let led = self.running.iter().filter(|_| self.is_leader);
+        let all = led.flat_map(|(channel, tracked)| {
+            let generation = tracked.roster.evidence.generation;
+            tracked.gate_holds.iter().map(move |hold| (channel.clone(), generation, hold.clone()))
+        });
+        all.collect()
     }
 
     /// Returns the failures to relay in this node's report. Watchers relay all, since any watcher may become
@@ -188,6 +244,8 @@ impl RolloutState {
             has_traffic: false,
             challenge: None,
             is_confirmed: false,
+            gates: BTreeMap::new(),
+            gate_holds: Vec::new(),
         }
     }
 
@@ -204,7 +262,12 @@ impl RolloutState {
         }
         let restart_cause = self.roster.update((directive, rollout), &self.step, stored, view);
         let nodes = &self.roster.nodes;
-        (self.health, self.detail) = assess(rollout, directive.freeze, nodes);
+        (self.health, self.detail) = match self.roster.evidence.failures.get(&BREACH) {
+            Some((gate, reason)) => {
+                failing(format!("gate {gate} is breached: {reason}"), directive.freeze)
+            }
+            None => assess(rollout, directive.freeze, nodes),
+        };
         self.step.advance(rollout, rollout.paused || directive.freeze, self.health, nodes, now);
         if let Some(cause) = restart_cause.filter(|_| !defects.bake_not_restarted.is_on()) {
             self.step.restart(cause);
@@ -226,6 +289,43 @@ impl RolloutState {
             self.add_detail("game gates are off");
         } else if !self.roster.evidence.is_adopted() && self.has_traffic {
             self.add_detail("no game was observed");
+        }
+        self.apply_metric_gates(directive, rollout, view);
+    }
+
+    fn nonce(&self) -> Option<u64> {
+        self.challenge.as_ref().map(|challenge| challenge.nonce)
+    }
+
+    /// Holds a step that is ready until every metric gate has passed. Bake time runs meanwhile.
+    fn apply_metric_gates(&mut self, directive: &Directive, rollout: &Rollout, view: &View<'_>) {
+        let names = &rollout.limits.metric_gates;
+        if names.is_empty() || self.health == Health::Failing {
+            return self.gate_holds.clear();
+        }
+        self.gate_holds = if view.is_leader {
+            let challenge = self.nonce();
+            let hold = |name: &String| {
+                let reason = match view.metric_gates.contains_key(name) {
+                    true => self.gates.entry(name.clone()).or_default().hold_reason(challenge)?,
+                    false => format!("the leader {} does not define it", view.own.name),
+                };
+                Some(format!("waiting for gate {name}: {reason}"))
+            };
+            names.iter().filter_map(hold).collect()
+        } else {
+            let all = view.fleet.priority_reports().flat_map(|(_, report)| &report.gate_holds);
+            let current =
+                all.filter(|one| one.0 == directive.channel && one.1 == directive.generation);
+            current.map(|one| one.2.clone()).take(names.len()).collect()
+        };
+        if !self.gate_holds.is_empty() {
+            self.detail += &format!("; {}", self.gate_holds.join("; "));
+            if self.is_ready(rollout) {
+                self.health = Health::Waiting;
+            }
+        } else if view.is_leader && self.is_confirmed {
+            names.iter().for_each(|name| self.add_detail(&format!("gate {name} passed")));
         }
     }
 

@@ -6,6 +6,7 @@ use cairn_control::bridge::Report;
 use cairn_control::command::gates::{GateOptions, deadline_ms, evaluations};
 use cairn_control::command::plan;
 use cairn_gossip::RolloutStrategy;
+use cairn_gossip::rollout::metric_gates;
 use cairn_types::duration;
 use serde::Deserialize;
 use serde_json::Value;
@@ -59,6 +60,10 @@ impl RolloutSpec {
 fn set_gate(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), String> {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     match name {
+        "gates" => {
+            let names = Vec::<String>::deserialize(value).map_err(|_| "write a list of names")?;
+            options.metric_gates = Some(metric_gates(&names)?);
+        }
         "manual" => options.manual = Some(value.as_bool().ok_or("write true or false")?),
         "maxFailing" => options.max_failing = Some(text.parse()?),
         "maxRefused" => options.max_refused = Some(text.parse()?),
@@ -88,8 +93,13 @@ mod tests {
 
     #[test]
     fn unset_gate_defaults_to_policy() {
-        let policy =
-            resolve(r#","maxFailing":"5%","maxP99":"2ms","manual":true"#, None, "").unwrap();
+        let policy = resolve(
+            r#","maxFailing":"5%","maxP99":"2ms","manual":true,"gates":["b","a"]"#,
+            None,
+            "",
+        )
+        .unwrap();
+        assert!(policy.limits.metric_gates.iter().eq(["a", "b"]));
         assert_eq!(resolve("", Some(&policy), ""), Ok(policy.clone()));
         let stricter = resolve(r#","maxFailing":0"#, Some(&policy), "maxFailing").unwrap();
         assert_eq!((stricter.limits.failing_share, stricter.gates), (None, policy.gates));
@@ -101,6 +111,8 @@ mod tests {
             (r#","maxFailing":70000"#, "", "maxFailing"),
             (r#","progressDeadline":"0s""#, "", "progressDeadline"),
             (r#","noGameGates":"yes""#, "", "noGameGates"),
+            (r#","gates":"crashes""#, "", "gates"),
+            (r#","gates":["a b"]"#, "", "gates"),
             (r#","maxMemory":"1G""#, "", "maxMemory"),
             (r#","manual":true"#, "manual,maxP99", "maxP99"),
         ] {

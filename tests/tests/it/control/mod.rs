@@ -8,6 +8,7 @@ mod canaries;
 mod channels;
 pub(crate) mod fixture;
 mod kills;
+mod metric_gates;
 mod progress;
 mod reporting;
 mod revocation;

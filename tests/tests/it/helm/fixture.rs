@@ -42,8 +42,9 @@ impl TestEnv {
     }
 
     pub(super) async fn without_bridge(helm: Helm, has_policy: bool) -> Result<TestEnv> {
-        let (cluster, fleet) =
-            tokio::try_join!(Cluster::start(), Fleet::builder(BINARY).etcd(&[]).seed(18).start(3))?;
+        let gates = r#"CAIRN_GATES={"crashes":{"command":"echo 0","max":0}}"#;
+        let fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).settings(&[gates]);
+        let (cluster, fleet) = tokio::try_join!(Cluster::start(), fleet.start(3))?;
         let rules = example().display().to_string();
         let trust = fleet.path("keys");
         let out = cluster.path("charts").display().to_string();

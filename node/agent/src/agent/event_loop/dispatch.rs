@@ -105,7 +105,10 @@ impl EventLoop {
             Request::Progress { channel, reply } => {
                 drop(reply.send(control.progress(core, &channel, now)))
             }
-            Request::Decisions { loaded, reply } => {
+            Request::Decisions { loaded, readings, reply } => {
+                for (query, reading) in readings {
+                    control.record_reading(&query, reading);
+                }
                 for (channel, evidence) in loaded {
                     control.restore_evidence(&channel, evidence);
                 }

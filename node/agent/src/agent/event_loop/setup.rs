@@ -206,6 +206,7 @@ pub(in crate::agent) fn launch(
         api,
         follows_crash: dir.mark_running(),
         start,
+        metric_gates: config.gates.iter().map(|(name, gate)| (name.clone(), gate.rule)).collect(),
         defects: Default::default(),
     };
     let games =
@@ -228,6 +229,7 @@ pub(in crate::agent) fn launch(
         store,
         archiver,
         fleet_pin,
+        gates: config.gates,
     });
     let mut event_loop = EventLoop {
         core,

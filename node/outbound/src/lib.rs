@@ -1,0 +1,10 @@
+//! The requests that controllers make to other systems. `cairn_control` decides what to send, and when.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
+#![allow(clippy::disallowed_methods, reason = "an I/O crate: it uses the real clock")]
+
+pub mod gate;
+pub mod http;
+pub mod prometheus;
+pub mod settings;
+pub mod webhook;

@@ -1,0 +1,143 @@
+//! Instant queries of the Prometheus HTTP API.
+
+use std::path::Path;
+use std::time::Duration;
+
+use cairn_control::rollout::{Query, Reading};
+use cairn_types::failure::Failure;
+use hyper::StatusCode;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+
+use crate::http::{Endpoint, Url};
+use crate::settings::Table;
+
+pub(crate) const KEYS: [&str; 5] = ["url", "query", "url_file", "token_file", "ca_file"];
+const PLACEHOLDERS: [&str; 4] = ["{{channel}}", "{{version}}", "{{baseline}}", "{{canaries}}"];
+
+/// A server, and a query with placeholders.
+#[derive(Clone)]
+pub struct Prometheus {
+    endpoint: Endpoint,
+    authorization: Option<String>,
+    template: String,
+}
+
+impl Prometheus {
+    pub(crate) fn new(table: &Table) -> Result<Prometheus, Failure> {
+        let url = match (table.text("url")?, table.secret("url_file")?) {
+            (Some(url), None) if url.contains('@') => {
+                return Err(table
+                    .error("`url` must not contain a password")
+                    .hint("put the URL in a private file, and set `url_file`"));
+            }
+            (Some(url), None) => url.parse::<Url>(),
+            (None, Some(url)) => url.parse(),
+            _ => Err("it needs either `url` or `url_file`"),
+        };
+        let url = url.map_err(|reason| table.error(reason))?.join("/api/v1/query");
+        let template = table.text("query")?.filter(|query| !query.trim().is_empty());
+        let template = template.ok_or_else(|| table.error("`query` is missing"))?;
+        let mut used = template
+            .match_indices("{{")
+            .filter_map(|(at, _)| template[at..].split_inclusive("}}").next());
+        if let Some(unknown) = used.find(|one| !PLACEHOLDERS.contains(one)) {
+            return Err(table
+                .error(format!("`query` has the unknown placeholder {unknown}"))
+                .hint(format!("use {}", PLACEHOLDERS.join(", "))));
+        }
+        let endpoint = Endpoint::new(url, table.text("ca_file")?.map(Path::new));
+        Ok(Prometheus {
+            endpoint: endpoint.map_err(|reason| table.error(reason))?,
+            authorization: table.secret("token_file")?.map(|token| format!("Bearer {token}")),
+            template: template.to_owned(),
+        })
+    }
+
+    /// Returns the current value of every series in the query's result.
+    pub async fn measure(&self, query: &Query, timeout: Duration) -> Reading {
+        let body = format!(
+            "query={}",
+            utf8_percent_encode(&render(&self.template, query), NON_ALPHANUMERIC)
+        );
+        let mut headers = vec![("content-type", "application/x-www-form-urlencoded")];
+        headers.extend(self.authorization.as_deref().map(|value| ("authorization", value)));
+        let response = self.endpoint.post(&headers, body, timeout).await;
+        response
+            .and_then(|response| values(response.status(), response.body()))
+            .map_err(|reason| format!("Prometheus: {reason}"))
+    }
+}
+
+/// Fills in the placeholders. An escaped value has no braces, so it cannot form another placeholder.
+fn render(template: &str, query: &Query) -> String {
+    let canaries: Vec<String> = query.canaries.iter().map(|name| escape(name, true)).collect();
+    let texts = [&query.channel, &query.version, &query.baseline].map(|text| escape(text, false));
+    let values = texts.into_iter().chain([format!("(?:{})", canaries.join("|"))]);
+    let pairs = PLACEHOLDERS.into_iter().zip(values);
+    pairs.fold(template.to_owned(), |text, (placeholder, value)| text.replace(placeholder, &value))
+}
+
+/// Escapes text for a PromQL string in single or double quotes, which may be a regular expression.
+fn escape(text: &str, is_regex: bool) -> String {
+    let one = |c: char| match c {
+        _ if c.is_ascii_alphanumeric() || !c.is_ascii() || c == '_' => c.to_string(),
+        // The string's parser removes one backslash, and leaves the escape to the regular expression.
+        _ if is_regex => format!(r"\\x{:02x}", u32::from(c)),
+        _ => format!(r"\x{:02x}", u32::from(c)),
+    };
+    text.chars().map(one).collect()
+}
+
+fn values(status: StatusCode, body: &[u8]) -> Reading {
+    let body: Value = serde_json::from_slice(body).unwrap_or_default();
+    if !status.is_success() || body["status"] != "success" {
+        return Err(format!("{status}: {}", body["error"].as_str().unwrap_or("no query result")));
+    }
+    let number = |sample: &Value| sample[1].as_str()?.parse::<f64>().ok();
+    let values = match (body["data"]["resultType"].as_str(), &body["data"]["result"]) {
+        (Some("scalar"), sample) => number(sample).map(|value| vec![value]),
+        (Some("vector"), Value::Array(all)) => {
+            all.iter().map(|one| number(&one["value"])).collect()
+        }
+        _ => None,
+    };
+    values.ok_or_else(|| "the result is not a scalar or an instant vector of numbers".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_stay_inside_their_strings() {
+        let query = Query {
+            gate: "a".into(),
+            channel: "{{version}}".into(),
+            version: "2+7".into(),
+            baseline: "1".into(),
+            canaries: vec!["a.b".into(), "\"|\\é".into()],
+            started: cairn_gossip::Time::ZERO,
+        };
+        let expected =
+            [r"\x7b\x7bversion\x7d\x7d", r"2\x2b7", "1", r"(?:a\\x2eb|\\x22\\x7c\\x5cé)"];
+        assert_eq!(PLACEHOLDERS.map(|placeholder| render(placeholder, &query)), expected);
+    }
+
+    #[test]
+    fn only_scalars_and_vectors_have_values() {
+        let read = |kind: &str, result: &str| {
+            let body = format!(
+                r#"{{"status":"success","data":{{"resultType":"{kind}","result":{result}}}}}"#
+            );
+            values(StatusCode::OK, body.as_bytes())
+        };
+        assert_eq!(
+            read("vector", r#"[{"value":[1,"0.5"]},{"value":[1,"+Inf"]}]"#),
+            Ok(vec![0.5, f64::INFINITY])
+        );
+        assert!(read("scalar", r#"[1,"NaN"]"#).unwrap()[0].is_nan());
+        assert!(read("matrix", "[]").is_err() && read("vector", r#"[{"histogram":[]}]"#).is_err());
+        assert!(values(StatusCode::OK, b"<html>").is_err());
+    }
+}
