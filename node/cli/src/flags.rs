@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cairn_client::address::Address;
+use cairn_client::addresses::Addresses;
 use cairn_client::{Client, Https, keys};
 use cairn_trust::directory;
 use cairn_trust::tls::{CredentialError, CredentialFiles, Credentials, HttpsClient};
@@ -13,18 +14,26 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::Args;
 
-/// The agent to connect to, and the timeout.
+use crate::context;
+
+/// The agent to connect to, the credentials, and the timeout.
 #[derive(Clone, Debug, Args)]
 pub struct NodeArgs {
-    /// Address of the agent: `http://127.0.0.1:PORT`, `unix:PATH`, or `https://HOST:PORT` for a remote agent
+    /// Context that supplies the address, keys and channel [default: the one from `cairn context use`]
+    #[arg(id = "named_context", long = "in", env = "CAIRN_CONTEXT", value_name = "CONTEXT")]
+    _context: Option<String>,
+    /// Address of the agent: `http://127.0.0.1:PORT`, `unix:PATH`, `https://HOST:PORT#FINGERPRINT` with --keys, or
+    /// `https://HOST:PORT` with --token; separate several with commas for failover
     #[arg(long, env = "CAIRN_ADDR", value_name = "ADDRESS")]
-    addr: Option<Address>,
+    addr: Option<Addresses>,
     /// Unix socket of the agent, used if --addr is not given
     #[arg(long, env = "CAIRN_SOCKET", value_name = "PATH")]
     socket: Option<PathBuf>,
     /// Timeout for a response, or for the whole operation
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub timeout: Duration,
+    #[command(flatten)]
+    pub keys: KeyArgs,
     /// Bearer token for a remote agent (create one with `cairn token`)
     #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     token: Option<String>,
@@ -44,18 +53,58 @@ impl NodeArgs {
         token: Option<String>,
         trust: Option<PathBuf>,
     ) -> NodeArgs {
-        NodeArgs { addr: Some(addr), socket: None, timeout, token, trust, ca: None }
+        NodeArgs {
+            _context: None,
+            addr: Some(addr.into()),
+            socket: None,
+            timeout,
+            keys: KeyArgs { keys: None },
+            token,
+            trust,
+            ca: None,
+        }
     }
 
-    /// Creates the agent's client. Exit code 2 for an HTTPS address without a usable `--trust` or `--ca`.
+    /// Creates the agent's client. Exit code 2 for an HTTPS address without usable credentials.
     pub fn client(&self) -> Result<Client, Failure> {
-        let socket = || self.socket.clone().map(Address::Unix);
-        let address = self.addr.clone().or_else(socket).unwrap_or_default();
-        let https = match address {
-            Address::Https(_) => Some(Https { tls: self.tls()?, token: self.token.clone() }),
-            _ => None,
+        self.client_with(self.keys.path())
+    }
+
+    /// Creates the client of a command that administers the key directory `dir`, whose keys replace a missing
+    /// `--keys`. Exit code 2 if the address has another cluster's fingerprint.
+    pub fn admin_client(&self, dir: &Path) -> Result<Client, Failure> {
+        let client = self.client_with(self.keys.path().or(Some(dir)))?;
+        let cluster =
+            directory::open_with(dir, None).map_err(|error| keys::to_failure(&error))?.cluster();
+        if let Address::Controller { fingerprint, .. } = client.address()
+            && *fingerprint != cluster
+        {
+            let message = format!(
+                "{} belongs to another cluster than {}, whose fingerprint is {cluster}",
+                client.address(),
+                dir.display()
+            );
+            return Err(Failure::usage(message).hint("select its fleet with --in or --addr"));
+        }
+        Ok(client)
+    }
+
+    fn client_with(&self, key_dir: Option<&Path>) -> Result<Client, Failure> {
+        let local = || Addresses::from(self.socket.clone().map(Address::Unix).unwrap_or_default());
+        let addresses = self.addr.clone().unwrap_or_else(local);
+        let address = addresses.current().clone();
+        let client = match address {
+            Address::Controller { .. } => {
+                let known_lists = context::path().map(|file| file.with_file_name("key-lists"));
+                Client::with_key(address, self.timeout, keys::credentials(key_dir)?, known_lists)
+            }
+            Address::Https(_) => {
+                let https = Https { tls: self.tls()?, token: self.token.clone() };
+                Client::new(address, self.timeout, Some(https))
+            }
+            Address::Http(_) | Address::Unix(_) => Client::new(address, self.timeout, None),
         };
-        Ok(Client::new(address, self.timeout, https))
+        Ok(client.with_failover(addresses))
     }
 
     /// Converts the flags back to command-line arguments.
@@ -72,7 +121,8 @@ impl NodeArgs {
         let token = self.token.as_ref().map(|token| arg("token", token.as_ref()));
         let trust = self.trust.as_ref().map(|path| arg("trust", path.as_ref()));
         let ca = self.ca.as_ref().map(|path| arg("ca", path.as_ref()));
-        [addr, socket, Some(timeout), token, trust, ca].into_iter().flatten().collect()
+        let keys = self.keys.path().map(|path| arg("keys", path.as_ref()));
+        [addr, socket, Some(timeout), keys, token, trust, ca].into_iter().flatten().collect()
     }
 
     fn tls(&self) -> Result<HttpsClient, Failure> {
@@ -82,8 +132,9 @@ impl NodeArgs {
         }
         let untrusted = |message: &str| {
             Failure::usage(message).hint(
-                "pass --trust (CAIRN_TRUST), a directory with the cluster's cluster.key, or --ca \
-                 (CAIRN_CA), the CA of the agent's certificate",
+                "add #FINGERPRINT from `cairn keys show` to a controller's address; or pass --trust \
+                 (CAIRN_TRUST), a directory with the cluster's cluster.key, or --ca (CAIRN_CA), the \
+                 CA of the agent's certificate",
             )
         };
         let dir = self.trust.as_ref();

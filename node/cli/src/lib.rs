@@ -1,4 +1,4 @@
-//! The flags, output formats and signal handling that the subcommands share.
+//! The flags, contexts, output formats and signal handling that the subcommands share.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(
@@ -7,6 +7,7 @@
     reason = "an I/O crate: it uses the real clock and the system's random source"
 )]
 
+pub mod context;
 pub mod executor;
 pub mod flags;
 pub mod output;

@@ -12,11 +12,13 @@
 )]
 
 pub mod address;
+pub mod addresses;
 pub mod channel;
 pub mod compare;
 mod connect;
 mod deadline;
 pub mod directive;
+mod failover;
 pub mod keys;
 pub mod signer;
 pub mod upload;
@@ -42,15 +44,17 @@ use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 
 use self::address::Address;
+use self::addresses::Addresses;
 use self::deadline::Deadline;
+use self::failover::Failover;
 
 /// Maximum size of a response: a whole bundle.
 const RESPONSE_BYTES_MAX: usize = cairn_bundle::upload::UPLOAD_BYTES_MAX;
 
-/// An HTTP client for one agent.
+/// An HTTP client for one agent at a time.
 #[derive(Clone)]
 pub struct Client {
-    address: Address,
+    addresses: Addresses,
     timeout: Duration,
     https: Option<Https>,
     keys: Option<Arc<KeyClient>>,
@@ -76,7 +80,7 @@ pub struct ApiResponse {
 impl Client {
     /// Creates a client with a response timeout. An `https://` address requires `https`.
     pub fn new(address: Address, timeout: Duration, https: Option<Https>) -> Client {
-        Client { address, timeout, https, keys: None }
+        Client { addresses: address.into(), timeout, https, keys: None }
     }
 
     /// Creates a client that authenticates to an [`Address::Controller`] with signing keys. See
@@ -96,8 +100,15 @@ impl Client {
         Client { timeout, ..self.clone() }
     }
 
+    /// Replaces the address with a list of the same kind, along which requests fail over.
+    #[must_use]
+    pub fn with_failover(self, addresses: Addresses) -> Client {
+        Client { addresses, ..self }
+    }
+
+    /// Returns the address in use.
     pub fn address(&self) -> &Address {
-        &self.address
+        self.addresses.current()
     }
 
     /// Sends a `GET` and decodes the JSON response.
@@ -136,11 +147,20 @@ impl Client {
         headers: &[(&'static str, String)],
         body: Bytes,
     ) -> Result<ApiResponse, Failure> {
-        self.request(method, path, headers, Full::new(body), &Deadline::after(self.timeout)).await
+        let mut failover = Failover::new(&self.addresses, &method, path);
+        loop {
+            let (body, deadline) = (Full::new(body.clone()), Deadline::after(self.timeout));
+            let attempt =
+                self.request(&mut failover, method.clone(), path, headers, body, &deadline).await;
+            if let Some(result) = failover.settle(attempt) {
+                return result;
+            }
+        }
     }
 
     async fn request(
         &self,
+        failover: &mut Failover<'_>,
         method: Method,
         path: &str,
         headers: &[(&'static str, String)],
@@ -153,7 +173,8 @@ impl Client {
         *request.uri_mut() = path.parse().map_err(|error| {
             Failure::internal(format!("`{path}` is not a request path: {error}"))
         })?;
-        let host = self.address.host().unwrap_or("localhost");
+        let address = failover.address();
+        let host = address.host().unwrap_or("localhost");
         let token = self.https.as_ref().and_then(|https| https.token.as_ref());
         let token = token.map(|token| format!("Bearer {token}"));
         let own = [("host", host), ("user-agent", concat!("cairn/", env!("CARGO_PKG_VERSION")))];
@@ -168,8 +189,9 @@ impl Client {
             request.headers_mut().insert("traceparent", context);
         }
         let exchange = async {
-            let connection = self.open(&self.address).await?;
-            self.exchange(TokioIo::new(connection), request, deadline).await
+            let connection = self.open(address).await?;
+            failover.mark_sent();
+            self.exchange(address, TokioIo::new(connection), request, deadline).await
         };
         tokio::select! {
             biased;
@@ -177,7 +199,7 @@ impl Client {
             response = Box::pin(exchange) => response,
             waited = deadline.expired() => Err(Failure::new(
                 Exit::Timeout,
-                format!("no response from {} to {summary} within {waited:?}", self.address),
+                format!("no response from {address} to {summary} within {waited:?}"),
             )
             .hint("raise --timeout; the request may still take effect")),
         }
@@ -185,6 +207,7 @@ impl Client {
 
     async fn exchange<I>(
         &self,
+        address: &Address,
         io: I,
         request: Request<impl Body<Data = Bytes, Error = Infallible> + Send + 'static>,
         deadline: &Deadline,
@@ -194,11 +217,11 @@ impl Client {
     {
         let (mut sender, connection) = hyper::client::conn::http1::handshake(io)
             .await
-            .map_err(|error| self.io_failure(&error))?;
+            .map_err(|error| io_failure(address, &error))?;
         // The connection does the reading and writing; it ends when the sender is dropped.
         let driver = tokio::spawn(connection);
         let response =
-            sender.send_request(request).await.map_err(|error| self.io_failure(&error))?;
+            sender.send_request(request).await.map_err(|error| io_failure(address, &error))?;
         let (head, body) = response.into_parts();
         // A download of known length may take any time as long as it progresses.
         let is_sized = body.size_hint().exact().is_some();
@@ -211,17 +234,17 @@ impl Client {
         let body = Limited::new(body, RESPONSE_BYTES_MAX)
             .collect()
             .await
-            .map_err(|error| self.io_failure(&error))?
+            .map_err(|error| io_failure(address, &error))?
             .to_bytes();
         drop(sender);
         driver.abort();
         Ok(ApiResponse { status: head.status, headers: head.headers, body })
     }
+}
 
-    fn io_failure(&self, error: &dyn std::fmt::Display) -> Failure {
-        Failure::new(Exit::Unreachable, format!("connection to {} lost: {error}", self.address))
-            .hint("check the agent's log")
-    }
+fn io_failure(address: &Address, error: &dyn std::fmt::Display) -> Failure {
+    Failure::new(Exit::Unreachable, format!("connection to {address} lost: {error}"))
+        .hint("check the agent's log")
 }
 
 impl ApiResponse {

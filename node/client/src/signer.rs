@@ -30,12 +30,12 @@ impl Signer {
     /// # Errors
     /// Exit code 2 if a file is missing or readable by others, 3 if it is invalid.
     pub fn open(dir: &Path) -> Result<Signer, Failure> {
-        let has = |role| dir.join(directory::key_file(role)).exists();
+        let has = |role| keys::has_file(dir, role);
         let role = match !has(Role::Operator) && has(Role::Bridge) {
             true => Role::Bridge,
             false => Role::Operator,
         };
-        let key = directory::secret(dir, role).map_err(|error| keys::to_failure(&error))?;
+        let key = keys::signing_key(dir, role)?;
         let policy = (role == Role::Bridge).then(|| read_policy(&dir.join(POLICY))).transpose()?;
         Ok(Signer { key, policy })
     }

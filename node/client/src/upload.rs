@@ -22,6 +22,7 @@ use hyper::{Method, StatusCode};
 use tokio::sync::mpsc;
 
 use crate::deadline::Deadline;
+use crate::failover::Failover;
 use crate::{ApiResponse, Client};
 
 const PATH: &str = "/v1/bundles";
@@ -44,6 +45,7 @@ pub struct Progress {
 }
 
 /// A part of a request's body.
+#[derive(Clone)]
 enum Part {
     Plain(Bytes),
     Fragment(Bytes),
@@ -104,9 +106,26 @@ fn offers_unsupported(response: &ApiResponse) -> bool {
     serde_json::from_slice::<Problem>(&response.body).is_ok_and(|one| one.code == "bad-bundle")
 }
 
-/// Sends one request. Returns on the response, which may arrive before the body is fully sent.
+/// Sends one request to the first controller that answers it.
 async fn put(
     client: &Client,
+    parts: Vec<Part>,
+    version_bytes: u64,
+    report: &mut impl FnMut(Progress),
+) -> Result<ApiResponse, Failure> {
+    let mut failover = Failover::new(&client.addresses, &Method::PUT, PATH);
+    loop {
+        let attempt = put_once(client, &mut failover, parts.clone(), version_bytes, report).await;
+        if let Some(result) = failover.settle(attempt) {
+            return result;
+        }
+    }
+}
+
+/// Returns on the response, which may arrive before the body is fully sent.
+async fn put_once(
+    client: &Client,
+    failover: &mut Failover<'_>,
     parts: Vec<Part>,
     version_bytes: u64,
     report: &mut impl FnMut(Progress),
@@ -140,7 +159,7 @@ async fn put(
     };
     let headers = headers();
     tokio::select! {
-        response = client.request(Method::PUT, PATH, &headers, ChunkedBody(receiver), &deadline) => response,
+        response = client.request(failover, Method::PUT, PATH, &headers, ChunkedBody(receiver), &deadline) => response,
         failed = send => failed,
     }
 }

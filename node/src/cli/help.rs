@@ -17,7 +17,7 @@ const GROUPS: [(&str, &str); 4] = [
         "init check fmt test eval roll sim calendar explain import export codegen lsp dev",
     ),
     ("Releasing", "plan breaking build publish preview rollout rollback kill unkill history chart"),
-    ("Operating", "status top console doctor channels events keys token drift"),
+    ("Operating", "status top console doctor channels events context keys token drift"),
     ("Serving", "agent config wait bridge"),
 ];
 

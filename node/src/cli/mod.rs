@@ -15,6 +15,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+use cairn_cli::context::selection;
 use cairn_cli::executor::runtime;
 use cairn_cli::output::{Format, Output};
 use cairn_types::exit::Exit;
@@ -22,7 +23,7 @@ use cairn_types::failure::Failure;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
-use crate::operating::{channels, preview};
+use crate::operating::{channels, context, preview};
 
 pub use platform::*;
 
@@ -110,6 +111,7 @@ enum Cmd {
     Serving(Box<platform::Cmd>),
     Chart(chart::Args),
     Drift(drift::Args),
+    Context(context::Args),
     Keys(keys::Args),
     Token(token::Args),
     Lsp(lsp::Args),
@@ -130,7 +132,8 @@ fn execute<S>(
         output::line(command().render_help().to_string().trim_end());
         return output::exit_code(Exit::Ok).into();
     }
-    let parsed = parse(&arguments).and_then(|(mut matches, settings)| {
+    let parsed = parse(&arguments).and_then(|(matches, settings)| {
+        let mut matches = with_context(matches, &arguments)?;
         let cli = Cli::from_arg_matches_mut(&mut matches);
         Ok((cli.map_err(|error| report_parse_error(&error, &arguments))?, settings))
     });
@@ -144,6 +147,32 @@ fn execute<S>(
         failure.exit
     });
     output::exit_code(exit).into()
+}
+
+/// Parses the command line again with the values of its context, if it has one. Reports its own errors.
+fn with_context(matches: ArgMatches, arguments: &[OsString]) -> Result<ArgMatches, Exit> {
+    match selection::apply(command(), &matches, is_local) {
+        Ok(None) => Ok(matches),
+        Ok(Some(command)) => command
+            .try_get_matches_from(arguments)
+            .map_err(|error| report_parse_error(&error, arguments)),
+        Err(failure) => {
+            let format = matches.get_one::<Output>("output").copied().unwrap_or_default();
+            output::failure(format.error_format(), &failure);
+            Err(failure.exit)
+        }
+    }
+}
+
+/// Returns whether a subcommand that takes `--addr` ignores the current context: it is a service, or works
+/// on local files.
+fn is_local(path: &[&str], args: &ArgMatches) -> bool {
+    match path {
+        ["bridge"] => true,
+        ["plan"] => args.contains_id("second"),
+        ["keys", "revoke"] => !args.get_flag("keep_live"),
+        _ => args.ids().any(|id| id.as_str() == "rules"),
+    }
 }
 
 fn run(
@@ -169,6 +198,7 @@ fn run(
         Cmd::Calendar(args) => calendar::run(&args, format),
         Cmd::Codegen(args) => codegen::run(&args, format),
         Cmd::Drift(args) => drift::run(&args, format),
+        Cmd::Context(args) => context::run(&args, format),
         Cmd::Keys(args) => keys::run(&args, format),
         Cmd::Token(args) => token::run(&args, format),
         Cmd::Lsp(args) => lsp::run(&args),

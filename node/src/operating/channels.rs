@@ -1,6 +1,6 @@
 //! `cairn channels`: list the channels of the cluster, and delete unused ones.
 
-use cairn_cli::flags::{KeyArgs, NodeArgs, RecordArgs};
+use cairn_cli::flags::{NodeArgs, RecordArgs};
 use cairn_cli::output::{self, Format};
 use cairn_control::command;
 use cairn_types::channels::{Channel, Channels, Proposed};
@@ -37,8 +37,6 @@ struct DeleteArgs {
     name: String,
     #[command(flatten)]
     record: RecordArgs,
-    #[command(flatten)]
-    keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -86,7 +84,7 @@ fn row(channel: &Channel) -> Vec<String> {
 
 async fn delete(args: &DeleteArgs, format: Format) -> Result<Exit, Failure> {
     let author = author(args.record.actor(), &args.record.reason);
-    let mut operation = Operation::open(&args.name, &args.keys, &args.node, author, format).await?;
+    let mut operation = Operation::open(&args.name, &args.node, author, format).await?;
     let generation = match operation.current.deleted {
         true => operation.current.generation,
         false => operation.record(Retry::Never, command::delete).await?.0.generation,

@@ -11,7 +11,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs};
+use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_cli::signal::Stop;
 use cairn_client::escape;
@@ -26,9 +26,9 @@ use tokio::sync::mpsc;
 use session::Session;
 
 const EXAMPLES: &str = "Examples:
-  cairn console                             # view the local agent
-  cairn console --addr https://game-1:7600  # view a remote agent (needs --trust and --token)
-  cairn console --keys keys/                # also make changes, signed with your key";
+  cairn console               # view the current context, or the local agent
+  cairn console --in prod     # view and change the fleet of another context
+  cairn console --keys keys/  # sign changes with this key";
 
 const PORT: u16 = 7603;
 
@@ -44,8 +44,6 @@ pub struct Args {
     port: u16,
     #[command(flatten)]
     channel: ChannelArgs,
-    #[command(flatten)]
-    keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -70,7 +68,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     let listener = listener.map_err(bind_error)?;
     let addr = listener.local_addr().map_err(bind_error)?;
     let (queue, mut changes) = mpsc::channel(CHANGES_MAX);
-    let session = Arc::new(Session::new(args.keys, args.node, addr.port(), queue));
+    let session = Arc::new(Session::new(args.node, addr.port(), queue));
     let mut url = format!("http://{addr}/open?key={}", session.access_key());
     if let Some(channel) = &args.channel.channel {
         url.push_str(&format!("&channel={}", escape(channel)));

@@ -20,12 +20,17 @@ const POLL_PERIOD: Duration = Duration::from_millis(20);
 /// command.
 pub(super) async fn confirm(client: &Client, kind: StateKind) -> Option<bool> {
     let started = Instant::now();
+    let holder = client.address();
     let cause = loop {
         let Status { durability, coordinator, joining, awaits_members, .. } =
             match client.with_timeout(TIMEOUT).read("/v1/status").await {
                 Ok(status) => status,
                 Err(failure) => break failure.message,
             };
+        // An agent that lacks the decision has nothing pending either.
+        if client.address() != holder {
+            break format!("{holder} failed before it confirmed that");
+        }
         let durability = durability?;
         if !durability.pending.contains(&kind) {
             return Some(true);

@@ -11,7 +11,6 @@ use cairn_control::command::kill as command;
 use cairn_control::kill::Kill;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
-use cairn_trust::directory;
 use cairn_types::durability::StateKind;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
@@ -62,8 +61,6 @@ pub struct Args {
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
-    keys: KeyArgs,
-    #[command(flatten)]
     node: NodeArgs,
     /// The state that a console form showed.
     #[arg(skip)]
@@ -80,8 +77,6 @@ pub struct UnkillArgs {
     record: RecordArgs,
     #[command(flatten)]
     channel: ChannelArgs,
-    #[command(flatten)]
-    keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
     /// The state that a console form showed.
@@ -123,7 +118,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             ..command::disable(&known, &name, rule, &author, !args.unchecked)?
         };
         let started = Instant::now();
-        match submit(&client, &args.keys, &kill).await {
+        match submit(&client, &args.node.keys, &kill).await {
             // Retrying is safe: a kill switch does not depend on concurrent changes.
             Err(failure) if failure.exit == Exit::Conflict && attempts < ATTEMPTS_MAX => {
                 attempts += 1
@@ -150,7 +145,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                         "warning: `{rule}` has too many rules to record; some are enabled again if its file is renamed"
                     ));
                 }
-                return wait(&client, &kill, started, args.node.timeout, format).await;
+                return wait(&client, &kill, started, &args.node, format).await;
             }
         }
     }
@@ -171,8 +166,8 @@ pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> 
     let author = author(args.record.actor(), &args.record.reason);
     let kill = command::enable(&known, &name, &args.rule, &author)?;
     let started = Instant::now();
-    submit(&client, &args.keys, &kill).await?;
-    wait(&client, &kill, started, args.node.timeout, format).await
+    submit(&client, &args.node.keys, &kill).await?;
+    wait(&client, &kill, started, &args.node, format).await
 }
 
 /// Warns about kill switches that match nothing in the agent's live version. This runs after a successful
@@ -209,7 +204,7 @@ struct Report {
 
 async fn submit(client: &Client, key_args: &KeyArgs, kill: &Kill) -> Result<(), Failure> {
     let dir = directive::key_dir(key_args.path())?;
-    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::to_failure(&error))?;
+    let key = keys::signing_key(&dir, Role::Operator)?;
     let signed = cairn_trust::kill::sign(kill, &key).map_err(|fault| {
         Failure::usage(format!("the kill switch record is invalid: {fault}"))
             .hint("shorten --reason")
@@ -224,14 +219,24 @@ async fn wait(
     client: &Client,
     kill: &Kill,
     started: Instant,
-    timeout: Duration,
+    node: &NodeArgs,
     format: Format,
 ) -> Result<Exit, Failure> {
     let (channel, rule, off) = (kill.channel.clone(), kill.rule.clone(), kill.off);
     let state = if off { "disabled" } else { "enabled" };
     let mut reported = format != Format::Table;
+    let (mut holder, mut attempts) = (client.address(), 1);
     loop {
         let known = read(client, Some(&channel)).await?;
+        if client.address() != holder && attempts < ATTEMPTS_MAX {
+            // The agent may have died before it gossiped the record. A second copy changes nothing, and the
+            // next read judges a conflict.
+            match submit(client, &node.keys, kill).await {
+                Err(failure) if failure.exit != Exit::Conflict => return Err(failure),
+                _ => (holder, attempts) = (client.address(), attempts + 1),
+            }
+            continue;
+        }
         let progress = command::progress(&known, kill)?;
         let took = started.elapsed();
         if progress.confirmed >= progress.nodes {
@@ -267,7 +272,7 @@ async fn wait(
             let behind = sanitize(&progress.behind.join(", ")).into_owned();
             output::note(&format!("  {state} on {confirmed}/{nodes} nodes, waiting for {behind}"));
         }
-        if took >= timeout {
+        if took >= node.timeout {
             return Err(Failure::new(
                 Exit::Timeout,
                 format!(

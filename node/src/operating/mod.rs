@@ -3,6 +3,7 @@
 pub mod channels;
 pub mod chart;
 pub mod console;
+pub mod context;
 mod durable;
 pub mod events;
 pub mod history;

@@ -54,20 +54,18 @@ impl<'a> Operation<'a> {
     /// Reads the named channel, or the only one that the agent serves.
     pub(super) async fn for_channel(
         requested: Option<&str>,
-        keys: &'a KeyArgs,
-        node: &NodeArgs,
+        node: &'a NodeArgs,
         author: Author,
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
         let name = channel::resolve(&node.client()?, requested).await?;
-        Operation::open(&name, keys, node, author, format).await
+        Operation::open(&name, node, author, format).await
     }
 
     /// Reads any channel of the cluster.
     pub(super) async fn open(
         name: &str,
-        keys: &'a KeyArgs,
-        node: &NodeArgs,
+        node: &'a NodeArgs,
         author: Author,
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
@@ -76,7 +74,7 @@ impl<'a> Operation<'a> {
         Ok(Operation {
             client,
             current,
-            keys,
+            keys: &node.keys,
             author,
             snapshot: None,
             timeout: node.timeout,

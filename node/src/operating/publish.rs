@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use cairn_authoring::{build, local};
-use cairn_cli::flags::{KeyArgs, NodeArgs};
+use cairn_cli::flags::NodeArgs;
 use cairn_cli::output::{self, Format};
 use cairn_client::{directive, keys};
 use cairn_merkle::Digest;
@@ -16,7 +16,7 @@ use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::meta::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT, LootTables, Segment as _};
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
-use cairn_trust::{directory, identity};
+use cairn_trust::identity;
 use cairn_types::clock::wall_ms;
 use cairn_types::durability::Storage;
 use cairn_types::duration;
@@ -44,8 +44,6 @@ pub struct Args {
     #[arg(long, env = "CAIRN_REVISION", value_name = "TEXT", default_value = "")]
     revision: String,
     #[command(flatten)]
-    keys: KeyArgs,
-    #[command(flatten)]
     node: NodeArgs,
 }
 
@@ -55,8 +53,8 @@ pub struct Args {
 /// Exit code 7 when the version exists with other content, 6 when the coordinator is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let started = Instant::now();
-    let dir = directive::key_dir(args.keys.path())?;
-    let key = directory::secret(&dir, Role::Publisher).map_err(|error| keys::to_failure(&error))?;
+    let dir = directive::key_dir(args.node.keys.path())?;
+    let key = keys::signing_key(&dir, Role::Publisher)?;
     let (manifest, blobs) = content(args)?;
     if !args.revision.is_empty() && args.revision != manifest.provenance.revision {
         output::note("warning: a bundle keeps its own revision; pass --revision to `cairn build`");

@@ -2,7 +2,7 @@
 
 use cairn_authoring::plan;
 use cairn_authoring::version::Version;
-use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs};
+use cairn_cli::flags::{ChannelArgs, NodeArgs, RecordArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
@@ -61,8 +61,6 @@ pub struct Args {
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
-    keys: KeyArgs,
-    #[command(flatten)]
     node: NodeArgs,
     /// The state that a console form showed.
     #[arg(skip)]
@@ -77,8 +75,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let staging = args.steps.strategy(args.staged)?;
     let author = author(args.record.actor(), &args.record.reason);
     let channel_name = args.channel.channel.as_deref();
-    let operation =
-        Operation::for_channel(channel_name, &args.keys, &args.node, author, format).await?;
+    let operation = Operation::for_channel(channel_name, &args.node, author, format).await?;
     let operation = operation.bound_to(args.snapshot.as_ref())?;
     let (client, current) = (&operation.client, &operation.current);
     let to = match &args.to {

@@ -1,6 +1,6 @@
 //! `cairn rollout`: deploys a version to a channel, at once or as a staged rollout.
 
-use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_empty};
+use cairn_cli::flags::{ChannelArgs, NodeArgs, RecordArgs, actor, non_empty};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_control::command::guard::{self, Snapshot};
@@ -64,8 +64,6 @@ pub struct Args {
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
-    keys: KeyArgs,
-    #[command(flatten)]
     node: NodeArgs,
     /// The channel state that the console displayed when the form was submitted.
     #[arg(skip)]
@@ -127,8 +125,6 @@ struct ActionArgs {
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
-    keys: KeyArgs,
-    #[command(flatten)]
     node: NodeArgs,
 }
 
@@ -187,7 +183,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let steps = args.steps.strategy(false)?;
     let author = author(actor(args.actor.as_deref()), reason);
     let name = args.channel.channel.as_deref();
-    let operation = Operation::for_channel(name, &args.keys, &args.node, author, format).await?;
+    let operation = Operation::for_channel(name, &args.node, author, format).await?;
     let mut operation = operation.bound_to(args.snapshot.as_ref())?;
     let client = operation.client.clone();
     let target = channel::find_published(&client, &operation.current.channel, requested).await?;
@@ -246,15 +242,9 @@ impl ActionArgs {
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
         let author = author(self.record.actor(), &self.record.reason);
-        Operation::for_channel(
-            self.channel.channel.as_deref(),
-            &self.keys,
-            &self.node,
-            author,
-            format,
-        )
-        .await?
-        .bound_to(snapshot)
+        Operation::for_channel(self.channel.channel.as_deref(), &self.node, author, format)
+            .await?
+            .bound_to(snapshot)
     }
 
     /// Records a change that no node has to activate.

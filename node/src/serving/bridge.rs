@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use cairn_agent::telemetry::{self, LogFormat};
-use cairn_cli::flags::{KeyArgs, NodeArgs};
+use cairn_cli::flags::NodeArgs;
 use cairn_cli::output::{self, Format};
 use cairn_cli::signal::Stop;
 use cairn_client::address::Address;
@@ -47,8 +47,6 @@ pub struct Args {
     #[arg(long, env = "RUST_LOG", value_name = "FILTER", default_value = "info")]
     log: String,
     #[command(flatten)]
-    keys: KeyArgs,
-    #[command(flatten)]
     node: NodeArgs,
 }
 
@@ -59,7 +57,7 @@ pub struct Args {
 pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     let (host, namespace) = (host(args.kube)?, namespace(args.namespace)?);
     // Fail at startup rather than at the first release.
-    let keys = directive::key_dir(args.keys.path())?;
+    let keys = directive::key_dir(args.node.keys.path())?;
     Signer::open(&keys).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
     let logs = match format {
         Format::Table => LogFormat::Text,

@@ -1,23 +1,13 @@
-//! Human-readable durations: `500ms`, `30s`, `5m`, `2h`, `3d`.
+//! Human-readable durations: `500ms`, `30s`, `5m`, `1h30m`, `3d`.
 
 use std::time::Duration;
 
-/// Parses a whole number with a unit of `ms`, `s`, `m`, `h` or `d`.
+/// Parses whole numbers with the units `d`, `h`, `m`, `s` and `ms`, in that order, as the rule language does.
 pub fn parse(text: &str) -> Result<Duration, String> {
     let invalid =
-        || format!("`{text}` is not a duration; use for example 500ms, 30s, 5m, 2h or 3d");
-    let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(invalid)?;
-    let (number, unit) = text.split_at(split);
-    let number: u64 = number.parse().map_err(|_| invalid())?;
-    let unit_ms = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(invalid()),
-    };
-    number.checked_mul(unit_ms).map(Duration::from_millis).ok_or_else(invalid)
+        || format!("`{text}` is not a duration; use for example 500ms, 30s, 5m, 1h30m or 3d");
+    let ms = cairn_bundle::value::parse_duration(text).ok().filter(|_| !text.starts_with('-'));
+    ms.map(|ms| Duration::from_millis(ms.unsigned_abs())).ok_or_else(invalid)
 }
 
 /// Formats a latency: microseconds below 1 ms, else milliseconds or seconds with one decimal.
@@ -50,6 +40,15 @@ mod tests {
         for text in
             ["", "5", "s", "-1s", "1.5s", "1w", "99999999999999999999s", "18446744073709551615h"]
         {
+            assert!(parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn units_combine_in_descending_order() {
+        assert_eq!(parse("1h30m"), Ok(Duration::from_secs(5_400)));
+        assert_eq!(parse("1d1h1m1s1ms"), Ok(Duration::from_millis(90_061_001)));
+        for text in ["30m1h", "1h1h", "1h30", "1h 30m", "1hm", "1h-1m"] {
             assert!(parse(text).is_err(), "{text}");
         }
     }

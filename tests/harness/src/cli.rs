@@ -21,7 +21,7 @@ pub struct Async;
 
 /// A program with its directory and environment. Use it as [`Cli`] or [`crate::blocking::Cli`].
 ///
-/// Commands inherit no `CAIRN_*` variable, and their standard input is empty unless it is set.
+/// Commands inherit no `CAIRN_*` variable or context, and their standard input is empty unless it is set.
 /// Every setter returns a modified copy.
 #[derive(Clone, Debug)]
 #[must_use]
@@ -42,11 +42,12 @@ impl<Mode: Clone> Runner<Mode> {
     pub fn new(program: impl AsRef<OsStr>) -> Self {
         let inherited = std::env::vars_os().map(|(name, _)| name);
         let settings = inherited.filter(|name| name.as_encoded_bytes().starts_with(b"CAIRN_"));
+        let no_contexts = (OsString::from("CAIRN_CONTEXTS"), Some(OsString::new()));
         Runner {
             program: program.as_ref().to_owned(),
             leading_args: Vec::new(),
             directory: None,
-            environment: settings.map(|name| (name, None)).collect(),
+            environment: settings.map(|name| (name, None)).chain([no_contexts]).collect(),
             stdin: None,
             log: None,
             timeout: TIMEOUT,

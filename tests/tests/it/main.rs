@@ -10,6 +10,7 @@ mod etcd_cluster;
 mod etcd_down;
 mod events;
 mod exactly_once;
+mod failover;
 mod files;
 mod games;
 mod helm;

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use cairn_cli::flags::{KeyArgs, NodeArgs};
+use cairn_cli::flags::NodeArgs;
 use cairn_client::directive;
 use cairn_client::signer::Signer;
 use cairn_console::actions::Action;
@@ -27,7 +27,6 @@ const SUBMISSIONS_MAX: usize = 2;
 pub(super) struct Session {
     /// Random per-process secret from which the access key and form tokens are derived.
     secret: [u8; 32],
-    keys: KeyArgs,
     node: NodeArgs,
     port: u16,
     forms: Mutex<Forms>,
@@ -36,15 +35,9 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(
-        keys: KeyArgs,
-        node: NodeArgs,
-        port: u16,
-        queue: Sender<(u64, Change)>,
-    ) -> Session {
+    pub(super) fn new(node: NodeArgs, port: u16, queue: Sender<(u64, Change)>) -> Session {
         Session {
             secret: rand::random(),
-            keys,
             node,
             port,
             forms: Mutex::default(),
@@ -99,7 +92,7 @@ impl Session {
 
     /// Returns a message if the signing key is unusable. Not cached: a key may be added at any time.
     fn key_error(&self) -> Option<String> {
-        let signer = directive::key_dir(self.keys.path()).and_then(|dir| Signer::open(&dir));
+        let signer = directive::key_dir(self.node.keys.path()).and_then(|dir| Signer::open(&dir));
         let failure = signer.err()?;
         Some(format!("This console is read-only: {}.", failure.message))
     }
@@ -112,11 +105,6 @@ impl Session {
         let program = [OsString::from("cairn")].into_iter();
         let mut all: Vec<OsString> = program.chain(args.iter().map(OsString::from)).collect();
         all.extend(self.node.to_args());
-        if let Some(dir) = &self.keys.keys {
-            let mut flag = OsString::from("--keys=");
-            flag.push(dir);
-            all.push(flag);
-        }
         let mut change = Change::parse(all)?;
         change.bind(form.snapshot.clone());
         let permit = self.queue.try_reserve().map_err(|_| {

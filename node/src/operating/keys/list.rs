@@ -164,7 +164,7 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     let entry = resolve(change.keyring(), &args.key)?;
     let (id, mut keep) = (entry.key.id(), args.keep.clone());
     if args.keep_live {
-        keep.extend(runtime()?.block_on(live_digests(&args.node, &entry.roles))?);
+        keep.extend(runtime()?.block_on(live_digests(args, &entry.roles))?);
     }
     let mut draft = change.keyring().draft();
     draft.revoke(id, &keep).map_err(|error| revoke_failure(&error))?;
@@ -187,8 +187,8 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
 }
 
 /// Digests in use that a key with these roles may have signed: directives, bundles and kill switches.
-async fn live_digests(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
-    let client = node.client()?;
+async fn live_digests(args: &RevokeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
+    let client = args.node.admin_client(&args.dir)?;
     let mut digests = Vec::new();
     for channel in all_channels(&client).await? {
         if roles.iter().any(|role| *role != Role::Publisher) {

@@ -49,7 +49,7 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;
     let serial = keyring.list().serial;
     let list = Bytes::from(keyring.signed().encode());
-    let client = args.node.client()?;
+    let client = args.node.admin_client(&args.dir)?;
     let Report { response, durable } = runtime()?.block_on(async {
         let kills = client.read::<Kills>("/v1/kills").await.ok();
         let headers = [("content-type", "application/octet-stream".to_owned())];

@@ -29,6 +29,8 @@ pub(super) struct ShowArgs {
 struct Report {
     dir: String,
     cluster: Digest,
+    /// The part after `#` in a controller's address.
+    fingerprint: Digest,
     serial: u64,
     root: Root,
     next_root: Option<Root>,
@@ -210,6 +212,7 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Report, Failure> {
     Ok(Report {
         dir: dir.display().to_string(),
         cluster: keyring.cluster(),
+        fingerprint: keyring.cluster(),
         serial: keyring.list().serial,
         root,
         next_root,
@@ -265,7 +268,7 @@ fn text(report: &Report) -> String {
         count => format!("{count} cluster secrets"),
     };
     let mut text = format!(
-        "cluster {}, key list {}, {secrets}\n\n{}\n\n",
+        "cluster {0}, key list {1}, {secrets}\nfingerprint {0}\n\n{2}\n\n",
         report.cluster,
         report.serial,
         output::table(&["KEY", "ID", "ROLES", "SECRET KEY"], &rows)

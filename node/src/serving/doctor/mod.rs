@@ -9,9 +9,10 @@ mod host;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use cairn_cli::flags::NodeArgs;
+use cairn_cli::flags::{KeyArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::address::Address;
+use cairn_client::addresses::Addresses;
 use cairn_types::channels::Channels;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
@@ -35,7 +36,9 @@ pub struct Args {
     agent: agent::Args,
     /// Address of the agent [default: the listen address in its settings]
     #[arg(long, env = "CAIRN_ADDR", value_name = "ADDRESS")]
-    addr: Option<Address>,
+    addr: Option<Addresses>,
+    #[command(flatten)]
+    keys: KeyArgs,
     /// Bearer token for an https address (create one with `cairn token`)
     #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     token: Option<String>,
@@ -117,8 +120,9 @@ pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exi
 }
 
 async fn check_agent(args: &Args) -> Vec<Check> {
-    let addr = args.addr.clone().unwrap_or_else(|| address(&args.agent));
-    let node = NodeArgs::of(addr, args.timeout, args.token.clone(), args.agent.trust.clone());
+    let addr = args.addr.as_ref().map_or_else(|| address(&args.agent), |all| all.current().clone());
+    let mut node = NodeArgs::of(addr, args.timeout, args.token.clone(), args.agent.trust.clone());
+    node.keys = args.keys.clone();
     let request = async { node.client()?.read("/v1/status").await };
     match request.await {
         Ok(status) => {

@@ -4,6 +4,7 @@ mod agent;
 mod api;
 mod changes;
 mod console;
+mod contexts;
 mod dev;
 mod doctor;
 mod evaluate;

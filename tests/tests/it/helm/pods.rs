@@ -149,12 +149,16 @@ fn release_and_roll_back(guide: &mut Guide<'_>) -> Result<()> {
         "helm upgrade cairn helm/cairn --namespace cairn --values values.yaml \
             --set controllers.service.type=NodePort
         port=$(kubectl get service/cairn-api --namespace cairn --output 'jsonpath={.spec.ports[0].nodePort}')
-        export CONTROLLERS=https://10.200.0.11:$port",
+        export CONTROLLERS=https://10.200.0.11:$port#$(cairn keys show $CAIRN_KEYS | sed -n 's/^fingerprint //p')",
     )?;
     let address = "${CONTROLLERS#https://}";
-    nodes
-        .until(&format!("address={address}; : </dev/tcp/${{address/://}} && echo open"), "open")?;
-    guide.run_next("cairn token")?;
+    nodes.until(
+        &format!(
+            "address={address}; address=${{address%#*}}; : </dev/tcp/${{address/://}} && echo open"
+        ),
+        "open",
+    )?;
+    guide.run_next("$CONTROLLERS")?;
     guide.await_both("1.0.1", "")?;
     guide.run_next("helm rollback")?;
     guide.await_both("1.0.0", "")?;

@@ -1,0 +1,26 @@
+//! The command line with several addresses.
+
+use anyhow::Result;
+use cairn_harness::deadline;
+use cairn_tests::fleet::{CHANNEL, Fleet, example};
+
+use crate::BINARY;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_continue_at_the_next_address_when_an_agent_dies() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut fleet = Fleet::builder(BINARY).start(2).await?;
+    fleet.deploy(&example(), "1.0.0").await?;
+    fleet.cli(0)?.arg("publish").arg(example()).ok("--version 1.0.1").await?;
+    fleet.cli(0)?.ok("rollout 1.0.1 --steps label=node-1,100% --bake 1h30m --reason r").await?;
+    let addresses = format!("http://{},http://{}", fleet.api(1)?, fleet.api(0)?);
+    let cli = fleet.offline_cli().agent(addresses);
+
+    let mut watch = cli.spawn("rollout status --watch")?;
+    watch.until_stderr("1.0.1").await?;
+    fleet.agents[1].kill().await?;
+    let _abort = cli.spawn("rollout abort --reason r")?;
+    watch.exits(4).await?;
+    cli.arg("publish").arg(example()).ok("--version 1.0.2").await?;
+    fleet.assert_serves(0, CHANNEL, "1.0.0").await
+}
