@@ -54,6 +54,11 @@ pub trait Host {
         Vec::new()
     }
 
+    /// Returns the names of the cluster secrets in effect, the presented one first.
+    fn secrets(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the key list in effect.
     fn key_list(&self) -> Notice;
 

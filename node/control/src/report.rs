@@ -91,10 +91,12 @@ pub(crate) struct Report {
     pub(crate) floor: Floor,
     /// The node knows the fleet's membership, so a controller that has just started may rely on it.
     pub(crate) knows_members: bool,
-    /// This field and the next are omitted while they are empty and last.
+    /// This field and the later ones are omitted while they are empty and last.
     pub(crate) deviations: Vec<Deviation>,
     /// Set by the leader: the channel, generation and reason for each metric gate that holds a step.
     pub(crate) gate_holds: Vec<(String, u64, String)>,
+    /// The names of the cluster secrets, the presented one first.
+    pub(crate) secrets: Vec<String>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -338,6 +340,10 @@ impl Report {
         let measured: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.measured).collect();
         let fields = (measured, &self.games, &self.challenges, self.floor, self.knows_members);
         match (self.deviations.is_empty(), self.gate_holds.is_empty()) {
+            _ if !self.secrets.is_empty() => postcard::to_extend(
+                &(fields, &self.deviations, &self.gate_holds, &self.secrets),
+                bytes,
+            ),
             (true, true) => postcard::to_extend(&fields, bytes),
             (false, true) => postcard::to_extend(&(fields, &self.deviations), bytes),
             (_, false) => postcard::to_extend(&(fields, &self.deviations, &self.gate_holds), bytes),
@@ -395,8 +401,8 @@ impl Report {
             floor,
             knows_members: take_or_default(rest),
             deviations: take_or_default(rest),
-            secrets: take_or_default(rest),
             gate_holds: take_or_default(rest),
+            secrets: take_or_default(rest),
         };
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);

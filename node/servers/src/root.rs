@@ -123,13 +123,7 @@ impl Root {
         let file = self.open_private(path)?;
         let id = |file: &File| file.metadata().ok().map(|found| (found.dev(), found.ino()));
         if held.as_ref().is_none_or(|held| id(held) != id(&file)) {
-            let locked = file.try_lock().map_err(|error| match error {
-                TryLockError::WouldBlock => {
-                    io::Error::new(ErrorKind::WouldBlock, "another agent uses this directory")
-                }
-                TryLockError::Error(error) => error,
-            });
-            locked.map_err(StoreError::io("lock", self.path.join(path)))?;
+            file.try_lock().map_err(|error| lock_error(error, self.path.join(path)))?;
             *held = Some(file);
         }
         Ok(())
@@ -248,6 +242,15 @@ fn if_exists<T>(result: Result<T>) -> Result<Option<T>> {
 
 fn open_at(dir: &File, name: &str, flags: OFlags) -> io::Result<File> {
     Ok(openat(dir, name, flags | SAFE, Mode::RUSR | Mode::WUSR)?.into())
+}
+
+pub(crate) fn lock_error(error: TryLockError, path: PathBuf) -> StoreError {
+    StoreError::io("lock", path)(match error {
+        TryLockError::WouldBlock => {
+            io::Error::new(ErrorKind::WouldBlock, "another agent uses this directory")
+        }
+        TryLockError::Error(error) => error,
+    })
 }
 
 fn read_at(dir: &File, name: &str) -> io::Result<Vec<u8>> {

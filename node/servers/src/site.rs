@@ -31,6 +31,7 @@ use crate::root::{Access, Result, Root, kind, warn};
 use crate::tree::{Tree, make_dirs, parents, remove};
 use crate::versions::Versions;
 
+pub(crate) const LOCK: &str = ".cairn/lock";
 const MANIFEST: &str = ".cairn/manifest.json";
 const RESERVE: &str = ".cairn/reserve";
 const RESERVE_BYTES: u64 = 1 << 20;
@@ -96,7 +97,7 @@ impl Site {
             Some(versions) => versions.attach()?,
             None => {
                 make_dirs(&self.home, &self.home)?;
-                self.home()?.lock(".cairn/lock", &mut self.lock)?;
+                self.home()?.lock(LOCK, &mut self.lock)?;
             }
         }
         let home = self.home()?;

@@ -31,7 +31,8 @@ use crate::tree::{READ_ONLY, Tree, list_dir, make_dirs, remove, rename, sync_dir
 const SALT: &str = ".cairn/salt";
 const CURRENT: &str = "current";
 const VERSIONS: &str = "versions";
-const HISTORY: &str = ".history";
+pub(crate) const LOCK: &str = ".lock";
+pub(crate) const HISTORY: &str = ".history";
 const RELOADED: &str = ".reloaded";
 const TEMPORARY: &str = ".tmp";
 /// Read limit, far above the size of the longest [`History`].
@@ -160,7 +161,7 @@ impl Versions {
     /// Creates and locks the directory, also after it was deleted.
     pub(crate) fn attach(&mut self) -> Result<(), StoreError> {
         make_dirs(&self.root, &self.path)?;
-        self.home()?.lock(".lock", &mut self.lock)
+        self.home()?.lock(LOCK, &mut self.lock)
     }
 
     /// If a set has secrets, salts its name, and lets the group of `DIR` read it.
@@ -255,7 +256,7 @@ impl Versions {
     }
 }
 
-fn read_history(path: &Path) -> Result<History, StoreError> {
+pub(crate) fn read_history(path: &Path) -> Result<History, StoreError> {
     let mut bytes = Vec::new();
     match File::open(path).and_then(|file| file.take(HISTORY_BYTES_MAX).read_to_end(&mut bytes)) {
         Err(error) if error.kind() != ErrorKind::NotFound => {

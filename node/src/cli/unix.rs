@@ -70,7 +70,7 @@ fn run(cmd: Cmd, settings: &Settings, format: Format, defects: Defects) -> Resul
             runtime()?.block_on(agent::run(args, settings, command, format, defects))
         }
         Cmd::Bridge(args) => runtime()?.block_on(bridge::run(args, format)),
-        Cmd::Config(args) => config::run(&args, settings, format),
+        Cmd::Config(args) => config::run(args, settings, format),
         Cmd::Doctor(args) => runtime()?.block_on(doctor::run(&args, settings, format)),
         Cmd::Wait(args) => wait::run(&args, format),
         Cmd::HostDirectory(args) => host_directory::run(&args),

@@ -244,12 +244,10 @@ pub async fn run(
         // Remove a stale ready file, if any.
         let _ = std::fs::remove_file(path);
     }
-    let (listen, socket, metrics) = (args.api, args.socket.clone(), args.metrics);
-    let files = args.api_cert.clone().zip(args.api_key.clone());
-    let config = agent_config(args, settings, defects)?;
-    let https = https(listen, files, config.credentials.clone())
-        .map_err(|error| Failure::usage(error.to_string()).hint(error.hint()))?;
-    let api = ApiConfig { listen, https, socket, metrics };
+    let (config, api) = configure(args, settings, defects, |coordinator, state_dir| {
+        cairn_store::release_reserve(state_dir);
+        coordinator.open(state_dir)
+    })?;
     let logs = match format {
         Format::Table => LogFormat::Text,
         Format::Json => LogFormat::Json,
@@ -498,7 +496,28 @@ pub(super) fn check_channels(channels: &[String]) -> Result<(), Failure> {
     agent::check_channels(channels).map_err(|error| node_failure(&NodeError::Agent(error)))
 }
 
-fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<AgentConfig, Failure> {
+/// Builds a node's configuration, for `cairn agent` and for its dry run. Only `open` may write.
+pub(super) fn configure(
+    args: Args,
+    settings: &Settings,
+    defects: Defects,
+    open: impl FnOnce(coordinator::Choice, &Path) -> coordinator::Opened,
+) -> Result<(AgentConfig, ApiConfig), Failure> {
+    let (listen, socket, metrics) = (args.api, args.socket.clone(), args.metrics);
+    let files = args.api_cert.clone().zip(args.api_key.clone());
+    let config = agent_config(args, settings, defects, open)?;
+    let https = https(listen, files, config.credentials.clone())
+        .map_err(|error| Failure::usage(error.to_string()).hint(error.hint()))?;
+    let api = ApiConfig { listen, https, socket, metrics };
+    Ok((config, api))
+}
+
+fn agent_config(
+    args: Args,
+    settings: &Settings,
+    defects: Defects,
+    open: impl FnOnce(coordinator::Choice, &Path) -> coordinator::Opened,
+) -> Result<AgentConfig, Failure> {
     let routes = args.coordinator.routes();
     let Checked {
         state_dir,
@@ -511,8 +530,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         servers,
         gates,
     } = check(&args, settings)?;
-    cairn_store::release_reserve(&state_dir);
-    let coordinator = coordinator.open(&state_dir)?;
+    let coordinator = open(coordinator, &state_dir)?;
     let has_files = servers.iter().any(|server| !matches!(server.layout, Layout::None));
     Ok(AgentConfig {
         state_dir,

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use cairn_cli::executor::runtime;
 use cairn_cli::output::{self, Format, Output};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -10,12 +11,12 @@ use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::agent;
+use super::{agent, dry_run};
 use crate::serving::settings::{ConfigError, Layer, Settings};
 
 pub const EXAMPLES: &str = "Examples:
   cairn config                             # list every setting with its value and source
-  cairn config && systemctl restart cairn  # validate first: an invalid setting exits with 2";
+  cairn config && systemctl restart cairn  # exits with 2 if the agent would not start";
 
 pub enum ParseError {
     /// An invalid argument or environment variable.
@@ -84,12 +85,13 @@ pub fn reload(command: fn() -> Command) -> Result<(agent::Args, Settings), Failu
     Ok((args.map_err(|error| Failure::usage(error.to_string()))?, settings))
 }
 
-/// Prints the settings, followed by any validation error.
+/// Prints the settings, followed by the reason why the agent would not start, if any.
 ///
 /// # Errors
 /// Exit code 2, with the error that `cairn agent` would report.
-pub fn run(args: &agent::Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
-    let checked = agent::check(args, settings);
+pub fn run(args: agent::Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
+    let checked = runtime()?.block_on(dry_run::run(args, settings));
+    let checked = checked.map_err(|failure| Failure { exit: Exit::Usage, ..failure });
     match format {
         Format::Json => {
             let error = checked.as_ref().err().map(Failure::to_json);

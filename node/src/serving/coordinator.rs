@@ -3,15 +3,22 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_coordinator::Coordinator;
 use cairn_coordinator::embedded::Embedded;
 use cairn_coordinator::etcd::{Etcd, EtcdConfig};
+use cairn_coordinator::{Coordinator, CoordinatorError};
 use cairn_gossip::Address;
 use cairn_types::failure::Failure;
+use cairn_types::text::with_sources;
 use clap::builder::BoolishValueParser;
 use zeroize::Zeroizing;
 
 use crate::serving::settings::Settings;
+
+/// The embedded coordinator's folder in the state directory.
+const EMBEDDED_DIR: &str = "coordinator";
+
+/// The result of opening the coordinator, which only a controller has.
+pub type Opened = Result<Option<Arc<dyn Coordinator>>, Failure>;
 
 /// Either `--etcd` or `--embedded` makes this node a controller.
 #[derive(Debug, clap::Args)]
@@ -118,7 +125,7 @@ impl Choice {
     ///
     /// # Errors
     /// Exit code 2 if the embedded coordinator cannot be opened in `state_dir`.
-    pub fn open(self, state_dir: &Path) -> Result<Option<Arc<dyn Coordinator>>, Failure> {
+    pub fn open(self, state_dir: &Path) -> Opened {
         use std::os::unix::fs::DirBuilderExt as _;
 
         match self {
@@ -132,13 +139,28 @@ impl Choice {
             Failure::usage(format!("cannot create {}: {error}", state_dir.display()))
                 .hint("choose another directory with --state")
         })?;
-        let opened = Embedded::open(&state_dir.join("coordinator"));
-        let coordinator = opened.map_err(|error| {
-            Failure::usage(format!("the embedded coordinator cannot be opened: {error}"))
-                .hint(error.hint())
-        })?;
-        Ok(Some(coordinator))
+        embedded(Embedded::open(&state_dir.join(EMBEDDED_DIR)))
     }
+
+    /// Fails as [`Choice::open`] would, but writes nothing.
+    pub(super) fn dry_run(self, state_dir: &Path) -> Opened {
+        let Choice::Embedded = self else { return self.open(state_dir) };
+        let directory = state_dir.join(EMBEDDED_DIR);
+        let mut both = [state_dir, directory.as_path()].into_iter();
+        both.try_for_each(cairn_store::check_writable_dir).map_err(|error| {
+            Failure::usage(with_sources(&error))
+                .hint("run this as the agent's user, or choose another directory with --state")
+        })?;
+        embedded(Embedded::dry_run(&directory))
+    }
+}
+
+fn embedded(opened: Result<Arc<Embedded>, CoordinatorError>) -> Opened {
+    let coordinator = opened.map_err(|error| {
+        Failure::usage(format!("the embedded coordinator cannot be opened: {error}"))
+            .hint(error.hint())
+    })?;
+    Ok(Some(coordinator))
 }
 
 /// Returns whether `key` wins over the mutually exclusive setting `other`. The source with higher precedence

@@ -7,6 +7,7 @@ pub mod config;
 pub mod coordinator;
 pub mod dev;
 pub mod doctor;
+mod dry_run;
 pub mod host_directory;
 pub mod node;
 pub mod service;

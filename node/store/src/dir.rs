@@ -14,8 +14,10 @@ pub const KEYS_LIST: &str = "keys.list";
 
 const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
+/// See [`undo_fs_group`].
+const FS_GROUP_BITS: u32 = 0o2070;
 /// Subdirectories that every agent needs.
-const DIRS: [&str; 5] = ["bundles", "fragments", "images", "live", "tmp"];
+pub(crate) const DIRS: [&str; 5] = ["bundles", "fragments", "images", "live", "tmp"];
 /// See [`StateDir::mark_running`].
 const RUNNING: &str = "running";
 
@@ -54,7 +56,7 @@ impl StateDir {
     pub fn open(root: &Path) -> Result<StateDir, StoreError> {
         create_dir(root)?;
         undo_fs_group(root)?;
-        check_mode(root, DIR_MODE)?;
+        check_mode(root, DIR_MODE, 0)?;
         let lock = take_lock(root)?;
         for name in DIRS {
             create_dir(&root.join(name))?;
@@ -225,7 +227,6 @@ pub fn write_file(path: &Path, bytes: &[u8]) -> Result<File, StoreError> {
 /// Removes the group permissions that Kubernetes adds recursively at every mount of a volume (`fsGroup`):
 /// `g+rw`, and setgid on directories. Other excess permissions are still rejected.
 fn undo_fs_group(root: &Path) -> Result<(), StoreError> {
-    const FS_GROUP_BITS: u32 = 0o2070;
     let mode = |path: &Path| {
         let metadata = fs::symlink_metadata(path).map_err(StoreError::io("inspect", path))?;
         Ok::<u32, StoreError>(metadata.permissions().mode() & 0o7777)
@@ -257,17 +258,27 @@ fn undo_fs_group(root: &Path) -> Result<(), StoreError> {
 
 /// Checks that only the owner can access a state directory and its content.
 pub fn check_modes(root: &Path) -> Result<(), StoreError> {
-    check_mode(root, DIR_MODE)?;
+    check_modes_except(root, 0)
+}
+
+/// Like [`check_modes`], but accepts the permissions that [`StateDir::open`] removes.
+pub(crate) fn check_modes_at_open(root: &Path) -> Result<(), StoreError> {
+    let mode = root.symlink_metadata().map_or(0, |found| found.mode());
+    check_modes_except(root, if mode & FS_GROUP_BITS == FS_GROUP_BITS { FS_GROUP_BITS } else { 0 })
+}
+
+fn check_modes_except(root: &Path, ignored: u32) -> Result<(), StoreError> {
+    check_mode(root, DIR_MODE, ignored)?;
     let dirs = DIRS.iter().map(|name| (root.join(name), DIR_MODE));
     let files = ["origin.key", "cairn.redb"].iter().map(|name| (root.join(name), FILE_MODE));
     dirs.chain(files)
         .filter(|(path, _)| path.exists())
-        .try_for_each(|(path, mode)| check_mode(&path, mode))
+        .try_for_each(|(path, mode)| check_mode(&path, mode, ignored))
 }
 
-fn check_mode(path: &Path, expected: u32) -> Result<(), StoreError> {
+fn check_mode(path: &Path, expected: u32, ignored: u32) -> Result<(), StoreError> {
     let meta = fs::metadata(path).map_err(StoreError::io("inspect", path))?;
-    let actual = meta.permissions().mode() & 0o7777;
+    let actual = meta.permissions().mode() & 0o7777 & !ignored;
     // Stricter is fine (0500 on a read-only mount fails later, with its own error); only bits
     // for group and others are refused.
     if actual & 0o077 != 0 {

@@ -22,6 +22,7 @@
 
 mod content;
 mod dir;
+mod dry_run;
 mod error;
 mod free_space;
 mod journal;
@@ -51,6 +52,7 @@ pub use crate::journal::retained::DeadLetterKey;
 pub use content::OpenEnvelope;
 pub use dir::{KEYS_LIST, StateDir};
 pub use dir::{check_modes, create_dir, is_locked, sync_dir, write_file};
+pub use dry_run::{check_writable_dir, dry_run};
 pub use error::StoreError;
 pub use free_space::release_reserve;
 pub use spool::Spool;

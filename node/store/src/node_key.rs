@@ -22,24 +22,26 @@ pub enum IdentityError {
 
 /// Loads the node key from `dir`, or generates and persists one if there is none.
 pub fn load_or_create(dir: &StateDir) -> Result<Identity, IdentityError> {
-    let path = dir.path("origin.key");
+    if let Some(identity) = load(dir.root())? {
+        return Ok(identity);
+    }
+    let secret = SecretKey::from_seed(rand::random());
+    dir.write_durable(&dir.path("origin.key"), secret.to_file().as_bytes())?;
+    Ok(Identity::new(secret))
+}
+
+pub(crate) fn load(root: &Path) -> Result<Option<Identity>, IdentityError> {
+    let path = root.join("origin.key");
     let text = match fs::read_to_string(&path) {
-        Ok(text) => Some(Zeroizing::new(text)),
-        Err(error) if error.kind() == ErrorKind::NotFound => None,
+        Ok(text) => Zeroizing::new(text),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) if error.kind() == ErrorKind::InvalidData => {
             return Err(malformed(&path, &error));
         }
         Err(source) => return Err(StoreError::Io { action: "read", path, source }.into()),
     };
-    let secret = match text {
-        Some(text) => SecretKey::from_file(&text).map_err(|error| malformed(&path, &error))?,
-        None => {
-            let secret = SecretKey::from_seed(rand::random());
-            dir.write_durable(&path, secret.to_file().as_bytes())?;
-            secret
-        }
-    };
-    Ok(Identity::new(secret))
+    let secret = SecretKey::from_file(&text).map_err(|error| malformed(&path, &error))?;
+    Ok(Some(Identity::new(secret)))
 }
 
 fn malformed(path: &Path, error: &dyn std::fmt::Display) -> IdentityError {

@@ -1,6 +1,7 @@
 //! The settings of `cairn agent`: precedence, error messages, and that `cairn config` agrees with the agent.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::Value;
 
@@ -22,9 +23,10 @@ fn setting<'a>(document: &'a Value, key: &str) -> &'a Value {
     settings.iter().find(|setting| setting["key"] == key).unwrap_or_else(|| panic!("{key}"))
 }
 
-const GOOD: &str = "state = \"/nowhere/state\"\ntrust = \"KEYS\"\n\n# Two games.\n\
+const GOOD: &str = "state = \"KEYS/state\"\ntrust = \"KEYS\"\n\n# Two games.\n\
                     channels = [\"hunt/prod\", \"dig/prod\"]\nembedded = true\n\
-                    name = \"file\"\nzone = \"file\"\nshard = \"file\"\n";
+                    name = \"file\"\nzone = \"file\"\nshard = \"file\"\n\
+                    api = \"127.0.0.1:0\"\ngossip = \"127.0.0.1:0\"\n";
 
 #[test]
 fn precedence_is_flag_then_variable_then_file_then_default() {
@@ -99,10 +101,20 @@ fn config_and_agent_report_the_same_error_and_line() {
 
 #[test]
 fn certificate_and_key_are_required_together_across_sources() {
-    let api = "api_cert = \"/c/api.crt\"\n";
-    let tls = "tls_cert = \"/c/a.crt\"\ntls_key = \"/c/a.key\"\ntls_ca = \"/c/ca.crt\"\n";
+    use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = rcgen::CertificateParams::new(["n.a.example".to_owned()]).unwrap();
+    params.extended_key_usages = vec![ServerAuth, ClientAuth];
+    let (certificate, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
+    let files = cairn_harness::files::folder(&[("a.crt", &certificate), ("a.key", &key)]);
+    fs::set_permissions(files.path().join("a.key"), fs::Permissions::from_mode(0o600)).unwrap();
+    let cairn = || cairn().dir(&files);
+
+    let api = "api_cert = \"a.crt\"\n";
+    let tls = "tls_cert = \"a.crt\"\ntls_key = \"a.key\"\ntls_ca = \"a.crt\"\n";
     let (_home, complete) =
-        home(&format!("{GOOD}{api}api_key = \"/c/api.key\"\n{tls}tls_names = [\"*.a.example\"]\n"));
+        home(&format!("{GOOD}{api}api_key = \"a.key\"\n{tls}tls_names = [\"*.a.example\"]\n"));
     cairn().ok(&["config", "--config", &complete]);
 
     for (settings, missing) in
@@ -114,12 +126,11 @@ fn certificate_and_key_are_required_together_across_sources() {
     }
     // The certificate comes from the file and the key from a variable.
     let (_home, partial) = home(&format!("{GOOD}{api}"));
-    cairn().env("CAIRN_API_KEY", "/c/api.key").ok(&["config", "--config", &partial]);
+    cairn().env("CAIRN_API_KEY", "a.key").ok(&["config", "--config", &partial]);
 }
 
 #[test]
 fn world_readable_controller_key_is_only_a_warning() {
-    use std::os::unix::fs::PermissionsExt as _;
     let (home, file) = home(GOOD);
     let key = home.path().join("keys/controller.key");
     fs::set_permissions(key, fs::Permissions::from_mode(0o644)).unwrap();

@@ -96,6 +96,9 @@ pub struct Status {
     /// The keys that this node trusts.
     #[serde(default)]
     pub keys: KeysStatus,
+    /// The names of the cluster secrets in effect, the presented one first. Empty before release 0.6.
+    #[serde(default)]
+    pub secrets: Vec<String>,
     /// Events delivered here since the start of this process.
     #[serde(default)]
     pub delivered_count: u64,
@@ -382,6 +385,9 @@ pub struct MemberStatus {
     /// Whether `channels` may be incomplete. That happens only while agents before 0.2 are members.
     #[serde(default)]
     pub channels_truncated: bool,
+    /// The peer's last reported [`Status::secrets`].
+    #[serde(default)]
+    pub secrets: Vec<String>,
     /// The peer's games, for each channel that has any.
     #[serde(default)]
     pub usage: Vec<Usage>,

@@ -1,10 +1,16 @@
 //! `STATE/fleet`: the id of the fleet that a state directory belongs to, as text.
 
+use std::path::Path;
+
 use cairn_gossip::FleetId;
 use cairn_store::Store;
 use cairn_types::text::with_sources;
 
 const FILE: &str = "fleet";
+
+pub(super) fn read(state: &Path) -> Option<FleetId> {
+    std::fs::read_to_string(state.join(FILE)).ok()?.trim().parse().ok()
+}
 
 pub(super) struct FleetFile {
     store: Store,
@@ -15,7 +21,7 @@ pub(super) struct FleetFile {
 impl FleetFile {
     pub(super) fn open(store: Store) -> FleetFile {
         let path = store.dir().path(FILE);
-        let saved = std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
+        let saved = read(store.dir().root());
         if saved.is_none() && path.exists() {
             tracing::error!(
                 path = %path.display(),

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions, Permissions};
-use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -33,17 +33,36 @@ pub(super) const PRIVATE_MODE: u32 = 0o600;
 
 /// Creates the shared directory for games that run as other users. Rejects any agent's state directory.
 pub(super) fn prepare(games: &Path) -> Result<(), StartError> {
-    if games.join("lock").exists() {
-        let reason = "it is an agent's state directory; games that run as other users need a \
-                      separate directory";
-        return super::refuse("games", &games.display().to_string(), reason);
-    }
-    for dir in [games.to_owned(), games.join("live"), games.join("images")] {
+    for dir in directories(games, false)? {
         fs::create_dir_all(&dir).map_err(StoreError::io("create", &dir))?;
         fs::set_permissions(&dir, Permissions::from_mode(DIR_MODE))
             .map_err(StoreError::io("change the mode of", &dir))?;
     }
     Ok(())
+}
+
+/// Fails as [`prepare`] would, but writes nothing.
+pub(super) fn dry_run(games: &Path, state: &Path) -> Result<(), StartError> {
+    let user = rustix::process::geteuid();
+    let is_state = std::path::absolute(games).ok() == std::path::absolute(state).ok();
+    for dir in directories(games, is_state)? {
+        cairn_store::check_writable_dir(&dir)?;
+        if !user.is_root() && dir.metadata().is_ok_and(|found| found.uid() != user.as_raw()) {
+            let denied = std::io::Error::from(rustix::io::Errno::PERM);
+            return Err(StoreError::io("change the mode of", &dir)(denied).into());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the directories to create, unless `games` is a state directory or is about to become one.
+fn directories(games: &Path, becomes_state: bool) -> Result<[PathBuf; 3], StartError> {
+    if becomes_state || games.join("lock").exists() {
+        let reason = "it is an agent's state directory; games that run as other users need a \
+                      separate directory";
+        super::refuse("games", &games.display().to_string(), reason)?;
+    }
+    Ok([games.to_owned(), games.join("live"), games.join("images")])
 }
 
 /// The directories that local games read.

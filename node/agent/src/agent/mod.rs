@@ -21,7 +21,7 @@
 //! | `archive` | the passes that reconcile etcd with this node |
 //! | `drain` | a graceful shutdown |
 //! | `bundle_intake`, `directive_intake`, `versions`, `dead_letter`, `election` | the handle's work outside the loop |
-//! | `recovery`, `advertised`, `games`, `compare`, `api_file` | the state directory, the gossip address, and the files for games |
+//! | `recovery`, `advertised`, `host_address`, `games`, `compare`, `api_file` | the state directory, the gossip address, and the files for games |
 
 mod activation;
 mod advertised;
@@ -51,6 +51,7 @@ mod fleet_file;
 mod floor_file;
 mod games;
 mod handle;
+mod host_address;
 mod intake;
 mod keys;
 mod kill_switch;
@@ -74,10 +75,13 @@ mod uploads;
 mod versions;
 mod watcher;
 
+use std::fs::File;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 pub use cairn_control::election::WATCHERS;
-use cairn_trust::tls::{CredentialFiles, Credentials};
+use cairn_gossip::Address;
+use cairn_trust::tls::Credentials;
 use tokio::net::TcpListener;
 
 use advertised::advertised;
@@ -91,6 +95,7 @@ pub use error::{
     RenewKeysError, StartError, Stopped,
 };
 pub use handle::AgentHandle;
+pub use host_address::host_address;
 pub use intake::Intake;
 pub use request::{
     Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
@@ -103,24 +108,49 @@ const CHANNELS_MAX: usize = 64;
 /// Starts an agent. On return, it is listening and serves the last live versions, even if no peer or
 /// coordinator is reachable. On error, no task is running and no port stays bound.
 pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
-    check(&config)?;
-    let credentials = Credentials::open(config.credentials.clone())?;
-    let (listener, gossip) =
-        listen(config.gossip_listen, &config.credentials, &credentials).await?;
-    let routes = config.seeds.iter().chain(&config.routes);
-    let advertised = advertised(config.gossip_advertise.as_ref(), gossip, routes).await?;
+    let credentials = check(&config)?;
+    let bind = |source| StartError::Bind { addr: config.gossip_listen, source };
+    let listener = TcpListener::bind(config.gossip_listen).await.map_err(bind)?;
+    let gossip = listener.local_addr().map_err(bind)?;
+    let advertised = own_address(&config, gossip).await?;
 
     event_loop::launch(config, credentials, (listener, gossip), advertised)
 }
 
-fn check(config: &AgentConfig) -> Result<(), StartError> {
+/// Fails as [`start`] would, but writes nothing and leaves the gossip port to the caller. `is_own` returns
+/// whether a locked file belongs to the agent that already runs on this state directory.
+pub async fn dry_run(
+    config: &AgentConfig,
+    is_own: impl Fn(&File) -> bool,
+) -> Result<(), StartError> {
+    check(config)?;
+    own_address(config, config.gossip_listen).await?;
+    cairn_store::dry_run(&config.state_dir)?;
+    config.games.iter().try_for_each(|games| games::dry_run(games, &config.state_dir))?;
+    config.fleet.check(fleet_file::read(&config.state_dir)).map_err(StartError::Fleet)?;
+    let mut servers = config.servers.iter();
+    servers.try_for_each(|one| cairn_servers::dry_run(one, &is_own)).map_err(StartError::Files)
+}
+
+async fn own_address(config: &AgentConfig, bound: SocketAddr) -> Result<Address, StartError> {
+    let routes = config.seeds.iter().chain(&config.routes);
+    advertised(config.gossip_advertise.as_ref(), bound, routes, host_address).await
+}
+
+/// Validates the settings and loads the credentials, without which gossip is restricted to loopback.
+fn check(config: &AgentConfig) -> Result<Arc<Credentials>, StartError> {
     if config.coordinator.is_none() || !config.channels.is_empty() {
         check_channels(&config.channels)?;
     }
     if config.limits.deliveries_count_max == 0 || config.limits.requests_count_max == 0 {
-        return refuse("limits", "0", "a queue's capacity must be at least 1");
+        refuse("limits", "0", "a queue's capacity must be at least 1")?;
     }
-    Ok(())
+    let (credentials, addr) =
+        (Credentials::open(config.credentials.clone())?, config.gossip_listen);
+    if credentials.is_loopback_only() && !addr.ip().to_canonical().is_loopback() {
+        return Err(StartError::NoSecret { addr, secret: config.credentials.secret.clone() });
+    }
+    Ok(credentials)
 }
 
 /// Validates the number and names of an agent's channels.
@@ -149,21 +179,6 @@ pub fn check_channels(channels: &[String]) -> Result<(), StartError> {
 
 fn refuse(setting: &'static str, value: &str, reason: &str) -> Result<(), StartError> {
     Err(StartError::Setting { setting, value: value.to_owned(), reason: reason.to_owned() })
-}
-
-/// Binds the gossip port. Without a cluster secret or certificate, only loopback addresses are allowed.
-async fn listen(
-    addr: SocketAddr,
-    files: &CredentialFiles,
-    credentials: &Credentials,
-) -> Result<(TcpListener, SocketAddr), StartError> {
-    if credentials.is_loopback_only() && !addr.ip().to_canonical().is_loopback() {
-        return Err(StartError::NoSecret { addr, secret: files.secret.clone() });
-    }
-    let bind = |source| StartError::Bind { addr, source };
-    let listener = TcpListener::bind(addr).await.map_err(bind)?;
-    let bound = listener.local_addr().map_err(bind)?;
-    Ok((listener, bound))
 }
 
 // Former names.

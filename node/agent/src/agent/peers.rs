@@ -98,6 +98,10 @@ impl Peers {
         &self.clocks
     }
 
+    pub(super) fn secrets(&self) -> Vec<String> {
+        self.credentials.secret_names()
+    }
+
     pub(super) fn certificate(&self) -> Option<Certificate> {
         self.credentials.validity()
     }

@@ -133,6 +133,11 @@ pub fn set_filter(text: &str) -> Result<(), TelemetryError> {
     Ok(())
 }
 
+/// Fails as [`init`] would for the exporter's settings, but installs and sends nothing.
+pub fn dry_run() -> Result<(), TelemetryError> {
+    export::exporter(&mut Vec::new()).map(|exporter| drop(Guard { exporter }))
+}
+
 /// Installs logging and, if the environment enables it, trace export. Call once per process.
 pub fn init(format: LogFormat, log_filter: &str) -> Result<Guard, TelemetryError> {
     let (filter, handle) = reload::Layer::new(filter(log_filter)?);

@@ -1,17 +1,18 @@
 //! The member list of a status: each other node once, with its health.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_gossip::{Replica, Time};
 use cairn_types::duration::show;
 use cairn_types::status::{
     MemberChannel, MemberState, MemberStatus, Status, is_reload_fault, is_transient,
 };
+use cairn_types::suggest;
 
 use super::{Fleet, Lag, Member};
 use crate::archive::identity;
 use crate::channel::version_name;
-use crate::report::{ChannelReport, Report};
+use crate::report::{ChannelReport, Report, name_list};
 
 /// The status detail of a node with a full disk.
 const DISK_FULL: &str = "it rejects events and versions until disk space is freed";
@@ -73,6 +74,7 @@ fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
         has_games: !report.no_games,
         controller: member.is_controller(),
         api: report.api.clone(),
+        secrets: report.secrets.clone(),
         addr: report.addr.clone(),
         channels: report.channels.iter().map(channel).collect(),
         channels_truncated: report.truncated,
@@ -134,6 +136,37 @@ pub(crate) fn pending(status: &Status) -> Vec<String> {
     let warnings = own.chain(others).filter_map(|(name, channel, fault)| {
         let reason = &fault.as_ref().filter(|fault| fault.is_pending())?.reason;
         Some(format!("{} is pending on {channel}: {reason}", name?))
+    });
+    warnings.collect()
+}
+
+/// Returns a warning for each channel that a live node serves, and that has never had a release.
+pub(crate) fn unreleased(status: &Status, replica: &Replica) -> Vec<String> {
+    let alive = || status.members.iter().filter(|member| member.alive);
+    // This node may not have received the fleet's releases yet.
+    if status.joining || status.storing_records || !(status.controller || alive().count() > 0) {
+        return Vec::new();
+    }
+    let own = status.channels.iter().map(|one| (&one.channel, one.generation, status.name.clone()));
+    let others = alive().flat_map(|member| {
+        member.channels.iter().map(move |one| (&one.channel, one.generation, member.label()))
+    });
+    let mut released: BTreeSet<&str> = replica.channels().collect();
+    let mut waiting = BTreeMap::<&str, Vec<String>>::new();
+    for (channel, generation, node) in own.chain(others) {
+        if generation == 0 {
+            waiting.entry(channel).or_default().push(node);
+        } else {
+            released.insert(channel);
+        }
+    }
+    waiting.retain(|channel, _| !released.contains(channel));
+    let warnings = waiting.into_iter().map(|(channel, nodes)| {
+        let fix = match suggest::nearest_by_edits(channel, released.iter().copied()) {
+            Some(near) => format!("did you mean `{near}`?"),
+            None => "roll out a version, or correct the `channels` setting".to_owned(),
+        };
+        format!("{channel} has never had a release, but is served by {}; {fix}", name_list(&nodes))
     });
     warnings.collect()
 }

@@ -64,6 +64,16 @@ impl File {
         Ok((File { directory: directory.to_owned(), path, _lock: lock }, durable))
     }
 
+    /// Fails if [`File::open`] could not read the state.
+    pub(super) fn check(directory: &Path) -> Result<(), CoordinatorError> {
+        let path = directory.join("coordinator.state");
+        let bytes = read(&path).map_err(|error| storage(&path, &error.to_string()))?;
+        match bytes.as_deref().map(decode) {
+            Some(Err(DecodeError::Newer(reason))) => Err(storage(&path, &reason)),
+            _ => Ok(()),
+        }
+    }
+
     /// Replaces the file atomically. After an error, either the old or the new state may be on disk.
     pub(super) fn replace(&self, durable: &Durable) -> Result<(), CoordinatorError> {
         let bytes = encode(durable).map_err(|reason| storage(&self.path, &reason))?;

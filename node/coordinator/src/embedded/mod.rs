@@ -79,6 +79,16 @@ impl Embedded {
         Ok(Embedded::with(State::recovered(durable), Some(file)))
     }
 
+    /// Checks the state in `directory` without locking or changing it, and returns an empty coordinator in
+    /// memory.
+    ///
+    /// # Errors
+    /// [`CoordinatorError::Storage`] if the state is unreadable or was written by a later release.
+    pub fn dry_run(directory: &Path) -> Result<Arc<Embedded>, CoordinatorError> {
+        File::check(directory)?;
+        Ok(Embedded::with(State::recovered(Default::default()), None))
+    }
+
     fn with(state: State, file: Option<File>) -> Arc<Embedded> {
         let (changes, _) = signal::channel(0);
         Arc::new(Embedded {

@@ -13,6 +13,7 @@ mod list;
 mod new;
 mod root;
 mod secret;
+mod secret_hosts;
 mod send;
 mod show;
 

@@ -2,22 +2,27 @@
 
 use std::path::PathBuf;
 
+use cairn_cli::executor::runtime;
+use cairn_cli::flags::NodeArgs;
 use cairn_cli::output;
 use cairn_client::keys::to_failure;
 use cairn_trust::directory::ClusterSecrets;
+use cairn_types::status::Status;
 use cairn_types::suggest;
 use serde::Serialize;
 
+use super::secret_hosts::{Hosts, State};
 use super::{Exit, Failure, Format};
 
 const EXAMPLES: &str = "Examples:
-  cairn keys secret keys/                         # list the secrets
+  cairn keys secret keys/                         # list the secrets and the hosts that have them
   cairn keys secret keys/ --add                   # 1. add a secret; both are accepted
   cairn keys secret keys/ --present 7c1e09b2f4a8  # 2. present the new one; both are accepted
   cairn keys secret keys/ --remove-old            # 3. remove the old one
 
 After each step, copy cluster.key to every machine. Agents reload it automatically. No agent loses
-its peers, provided that each step reaches all machines before the next one starts.";
+its peers, provided that each step reaches all machines before the next one starts. If an agent is
+reachable, the output shows which hosts lack the new secret or do not present it yet.";
 
 /// Show or rotate the cluster secret, which authenticates machines to each other
 #[derive(Debug, clap::Args)]
@@ -34,6 +39,11 @@ pub(super) struct SecretArgs {
     /// Remove all secrets except the presented one
     #[arg(long, group = "step")]
     remove_old: bool,
+    /// With --remove-old, proceed even if that removes a newer secret or locks out hosts
+    #[arg(long, requires = "remove_old", conflicts_with_all = ["add", "present"])]
+    force: bool,
+    #[command(flatten)]
+    node: NodeArgs,
 }
 
 #[derive(Serialize)]
@@ -41,12 +51,16 @@ struct Report {
     dir: String,
     /// Fingerprints of the secrets. Nodes authenticate with the first.
     secrets: Vec<String>,
+    /// The progress of the newest secret; null if no agent of the fleet answered.
+    hosts: Option<Hosts>,
     next: String,
 }
 
 pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
     let dir = args.dir.display().to_string();
     let opened = ClusterSecrets::open(&args.dir).map_err(|error| to_failure(&error))?;
+    let status = opened.as_ref().map(|secrets| fleet_status(args, secrets)).transpose();
+    let fleet = status.as_ref().ok().and_then(Option::as_ref);
     let secrets = match opened {
         None if args.add => {
             ClusterSecrets::create(&args.dir).map_err(|error| to_failure(&error))?
@@ -56,16 +70,21 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
                 .hint(format!("`cairn keys secret {dir} --add` creates one")));
         }
         Some(mut secrets) => {
+            if args.remove_old && !args.force {
+                check_removal(&secrets, fleet, &dir)?;
+            }
             change(&mut secrets, args)?;
             secrets
         }
     };
-    let secrets = secrets.fingerprints();
+    let (successor, secrets) = (secrets.successor(), secrets.fingerprints());
+    let newest = successor.as_ref().unwrap_or(&secrets[0]);
+    let hosts = fleet.map(|status| Hosts::of(status, newest));
     let copy = "copy cluster.key to every machine";
     let next = match secrets.as_slice() {
         [_] if args.add || args.remove_old => format!("{copy}; no further step is needed"),
-        [.., added] if args.add => {
-            format!("{copy}; when all have it: cairn keys secret {dir} --present {added}")
+        _ if successor.is_some() => {
+            format!("{copy}; when all have it: cairn keys secret {dir} --present {newest}")
         }
         [_, _, ..] if args.present.is_some() => {
             format!("{copy}; when all have it: cairn keys secret {dir} --remove-old")
@@ -76,16 +95,59 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
         _ => "a machine needs cluster.key to join; --add starts a rotation".to_owned(),
     };
     match format {
-        Format::Json => output::json(&Report { dir, secrets, next })?,
+        Format::Json => output::json(&Report { dir, secrets, hosts, next })?,
         Format::Table => {
             let state = |at| if at == 0 { "presented and accepted" } else { "accepted" };
             let rows = secrets.into_iter().enumerate();
             let rows: Vec<_> = rows.map(|(at, name)| vec![name, state(at).to_owned()]).collect();
             output::line(&output::table(&["SECRET", "STATE"], &rows));
+            if let Some(hosts) = hosts {
+                output::line(&format!("\n{}", hosts.lines().join("\n")));
+            }
+            if let Err(failure) = status {
+                output::note(&format!("the hosts were not checked: {}", failure.message));
+            }
             output::note(&format!("next: {next}"));
         }
     }
     Ok(Exit::Ok)
+}
+
+fn fleet_status(args: &SecretArgs, secrets: &ClusterSecrets) -> Result<Status, Failure> {
+    let client = args.node.admin_client(&args.dir)?;
+    let status: Status = runtime()?.block_on(client.read("/v1/status"))?;
+    // The agent may belong to another fleet, such as that of `cairn dev`.
+    if !secrets.fingerprints().iter().any(|name| status.secrets.contains(name)) {
+        return Err(Failure::usage("the agent has none of these secrets, or is older than 0.6"));
+    }
+    Ok(status)
+}
+
+/// Refuses a `--remove-old` that would remove the new secret, or lock out a live host.
+fn check_removal(
+    secrets: &ClusterSecrets,
+    fleet: Option<&Status>,
+    dir: &str,
+) -> Result<(), Failure> {
+    let missing = |name: &str| Hosts::of(fleet?, name).line(State::Missing);
+    if let Some(new) = secrets.successor() {
+        let hosts = missing(&new).map(|line| format!("; {line}")).unwrap_or_default();
+        let message = format!(
+            "--remove-old would remove the new secret {new}, which is not presented yet{hosts}"
+        );
+        return Err(Failure::new(Exit::Conflict, message).hint(format!(
+            "when every machine has cluster.key, run `cairn keys secret {dir} --present {new}`; \
+             to abandon the rotation, add --force"
+        )));
+    }
+    if let [presented, _, ..] = secrets.fingerprints().as_slice()
+        && let Some(hosts) = missing(presented)
+    {
+        let message = format!("--remove-old would lock out hosts: {hosts}");
+        return Err(Failure::new(Exit::Conflict, message)
+            .hint("copy cluster.key to them and wait 30 s; to lock them out, add --force"));
+    }
+    Ok(())
 }
 
 fn change(secrets: &mut ClusterSecrets, args: &SecretArgs) -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 
 mod evicted;
 pub(crate) mod meta;
+mod overlay;
 pub(crate) mod retained;
 pub(crate) mod versions;
 
@@ -75,9 +76,24 @@ impl Journal {
         paging: Paging,
     ) -> Result<(Journal, Snapshot), StoreError> {
         let journal = Journal::open_unchecked(dir)?;
-        let meta = journal.init(dir, node)?;
-        let snapshot = journal.snapshot(meta, node, paging)?;
+        let snapshot = journal.recover(dir, node, paging)?;
         Ok((journal, snapshot))
+    }
+
+    pub(crate) fn recover(
+        &self,
+        dir: &Path,
+        node: NodeId,
+        paging: Paging,
+    ) -> Result<Snapshot, StoreError> {
+        self.snapshot(self.init(dir, node)?, node, paging)
+    }
+
+    /// Opens a database file without locking it, and keeps all changes in memory.
+    pub(crate) fn open_overlay(path: &Path) -> Result<Journal, StoreError> {
+        let overlay = overlay::Overlay::open(path).map_err(StoreError::io("open", path))?;
+        let db = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(overlay);
+        Ok(Journal { db: db.map_err(StoreError::database("open"))? })
     }
 
     /// Opens the database file without checking its owning node.

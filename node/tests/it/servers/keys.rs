@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cairn::trust;
 use cairn_harness::blocking::{Cli, until};
+use cairn_harness::signal::Signal;
 use cairn_harness::{Args, deadline};
 use cairn_ruleset::trust::{Keyring, Role, SignedKeyList, digest_of};
 use serde_json::Value;
@@ -31,7 +32,7 @@ impl Keys {
 
     /// The CLI in the parent of the directory `keys`.
     fn cli(&self) -> Cli {
-        cairn().dir(&self.home)
+        cairn().dir(&self.home).agent(format!("unix:{}", self.path("no-agent").display()))
     }
 
     #[track_caller]
@@ -195,12 +196,21 @@ fn a_secret_is_rotated_in_three_steps_and_never_printed() {
     let added = keys.json("secret keys")["secrets"][1].as_str().unwrap().to_owned();
     assert!(printed.contains("next: copy cluster.key") && printed.contains(&added), "{printed}");
     keys.fails(2, "secret keys --present new", &["no secret is called `new`", &added]);
+    keys.fails(
+        7,
+        "secret keys --remove-old",
+        &["would remove the new secret", &added, "--present"],
+    );
+    assert_eq!(lines(), both);
     // `--present` is idempotent.
     printed += &keys.ok(&["secret", "keys", "--present", &added]);
     printed += &keys.ok(&["secret", "keys", "--present", &added]);
     assert_eq!(lines(), [&both[0], &both[2], &both[1]].map(String::clone));
     printed += &keys.ok("secret keys --remove-old");
     assert_eq!(lines(), [&both[0], &both[2]].map(String::clone));
+    keys.ok("secret keys --add");
+    keys.ok("secret keys --remove-old --force");
+    assert_eq!(lines(), [&both[0], &both[2]].map(String::clone), "the rotation is abandoned");
     printed += &keys.ok("secret keys");
     assert!(both[1..].iter().all(|secret| !printed.contains(secret.as_str())), "{printed}");
     let mode = fs::metadata(&path).unwrap().permissions().mode() & 0o777;
@@ -216,6 +226,34 @@ fn start(keys: &Keys, trust: &str) -> Server {
     let mut process = agent.spawn(&format!("--channel hunt/prod --state state --trust {trust}"));
     let api = process.next_json()["api"].as_str().unwrap().to_owned();
     Server { process, cli: keys.cli().agent(&api), api }
+}
+
+#[test]
+fn rotation_shows_the_hosts_that_lack_the_new_secret() {
+    let _serial = deadline::lock();
+    let keys = Keys::new();
+    keys.copy_for_agent("game");
+    let Server { process: controller, cli, .. } = &start(&keys, "keys");
+    let seed = cli.json("status")["gossip"].as_str().unwrap().to_owned();
+    let agent = keys.cli().args("agent --api 127.0.0.1:0 --gossip 127.0.0.1:0 --name game-1");
+    let game =
+        agent.serve(&format!("--channel hunt/prod --state game/state --trust game --seed {seed}"));
+    let secret = cli.args("keys secret keys");
+    let reaches = |state: &str| {
+        controller.signal(Signal::HUP);
+        game.signal(Signal::HUP);
+        until(|| secret.json("")["hosts"][state].to_string().contains("game-1"));
+    };
+    reaches("complete");
+    let new = secret.json("--add")["hosts"]["secret"].as_str().unwrap().to_owned();
+    secret.run("").ok().prints(&[&format!("{new} is missing on"), "game-1"]);
+    secret.fails(7, "--remove-old", &["not presented yet", "game-1"]);
+    secret.ok(&["--present", &new]);
+    secret.fails(7, "--remove-old", &["would lock out", "game-1", "--force"]);
+    fs::copy(keys.path("keys/cluster.key"), keys.path("game/cluster.key")).unwrap();
+    reaches("presented");
+    until(|| secret.json("")["hosts"]["missing"].is_null());
+    secret.run("--remove-old").ok().prints(&["is presented on 2 hosts"]);
 }
 
 #[test]

@@ -26,4 +26,5 @@ mod released;
 mod remote;
 mod service;
 mod socket;
+mod startup;
 mod tutorial;

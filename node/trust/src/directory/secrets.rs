@@ -2,6 +2,9 @@
 //!
 //! The file has a header line, then one secret of 64 hex digits per line. The first secret authenticates this
 //! node; peers may use any of them.
+//!
+//! The order does not tell the new secret of a rotation from the old one, and released agents reject any
+//! other line. So an added secret has 224 random bits and ends with a tag that binds it to its predecessor.
 
 use std::path::{Path, PathBuf};
 
@@ -16,6 +19,9 @@ const HEADER: &str = "cairn cluster secret v1";
 
 /// Maximum number of secrets per file. A rotation needs two; more suggests a tool that only appends.
 const SECRETS_MAX: usize = 8;
+
+/// The number of hex digits of an added secret that precede its tag.
+const RANDOM_DIGITS: usize = 56;
 
 /// Returns the text of a new `cluster.key` with one secret. The caller must write it with mode 0600.
 #[must_use]
@@ -73,8 +79,20 @@ impl ClusterSecrets {
                 &format!("the limit of {SECRETS_MAX} secrets is reached"),
             ));
         }
-        self.secrets.push(generate());
+        let mut secret = generate();
+        let tag = successor_tag(&self.secrets[0], &secret);
+        secret.truncate(RANDOM_DIGITS);
+        secret.push_str(&tag);
+        self.secrets.push(secret);
         self.write()
+    }
+
+    /// Returns the fingerprint of the last secret that was added to replace the presented one.
+    pub fn successor(&self) -> Option<String> {
+        let presented = &self.secrets[0];
+        let at =
+            self.secrets.iter().rposition(|one| one.ends_with(&successor_tag(presented, one)))?;
+        Some(self.fingerprints().swap_remove(at))
     }
 
     /// Makes the secret with this fingerprint the one presented to peers; the others are still accepted.
@@ -138,6 +156,13 @@ fn file_text(secrets: &[Zeroizing<String>]) -> Zeroizing<String> {
     text
 }
 
+fn successor_tag(predecessor: &str, secret: &str) -> String {
+    let parts = [predecessor.as_bytes(), &secret.as_bytes()[..RANDOM_DIGITS]];
+    Digest::derive("cairn 2026 cluster secret successor v1", &parts)
+        .to_string()
+        .split_off(RANDOM_DIGITS)
+}
+
 fn generate() -> Zeroizing<String> {
     let mut bytes: [u8; 32] = rand::random();
     let mut text = Zeroizing::new(String::with_capacity(64));
@@ -148,4 +173,21 @@ fn generate() -> Zeroizing<String> {
     }
     bytes.zeroize();
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn successor_is_recognized_from_the_file_alone_until_it_is_presented() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || ClusterSecrets::open(dir.path()).unwrap().unwrap();
+        ClusterSecrets::create(dir.path()).unwrap().add().unwrap();
+        let names = open().fingerprints();
+        for (presented, successor) in [(0, Some(&names[1])), (1, None), (0, Some(&names[1]))] {
+            assert!(open().make_primary(&names[presented]).unwrap());
+            assert_eq!(open().successor().as_ref(), successor);
+        }
+    }
 }

@@ -102,6 +102,10 @@ impl Host for Components {
         self.live.load(channel)?.usage()
     }
 
+    fn secrets(&self) -> Vec<String> {
+        self.peers.secrets()
+    }
+
     fn key_list(&self) -> Notice {
         self.keys.list()
     }
