@@ -18,7 +18,7 @@ const GROUPS: [(&str, &str); 4] = [
     ),
     ("Releasing", "plan breaking build publish preview rollout rollback kill unkill history chart"),
     ("Operating", "status top console doctor channels events context keys token drift"),
-    ("Serving", "agent config wait bridge"),
+    ("Serving", "setup join agent config wait bridge"),
 ];
 
 /// Applies the help layout to the top-level command and all of its subcommands.

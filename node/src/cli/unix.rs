@@ -13,7 +13,7 @@ use clap::{ArgMatches, Subcommand};
 
 use super::{command, execute, needs_linux, report_parse_error};
 use crate::serving::settings::Settings;
-use crate::serving::{host_directory, wait};
+use crate::serving::{host_directory, setup, wait};
 
 // The subcommands, also re-exported at their former paths.
 #[doc(hidden)]
@@ -22,6 +22,8 @@ pub use crate::serving::{agent, bridge, config, coordinator, dev, doctor};
 #[derive(Debug, Subcommand)]
 pub(super) enum Cmd {
     Dev(dev::Args),
+    Setup(setup::Args),
+    Join(setup::join::Args),
     Agent(agent::Args),
     Bridge(bridge::Args),
     /// Show and validate the agent's effective configuration, with the source of each value
@@ -69,6 +71,8 @@ fn run(cmd: Cmd, settings: &Settings, format: Format, defects: Defects) -> Resul
         Cmd::Agent(args) => {
             runtime()?.block_on(agent::run(args, settings, command, format, defects))
         }
+        Cmd::Setup(args) => setup::run(&args, format),
+        Cmd::Join(args) => runtime()?.block_on(setup::join::run(&args, format)),
         Cmd::Bridge(args) => runtime()?.block_on(bridge::run(args, format)),
         Cmd::Config(args) => config::run(args, settings, format),
         Cmd::Doctor(args) => runtime()?.block_on(doctor::run(&args, settings, format)),

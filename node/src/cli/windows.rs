@@ -13,6 +13,10 @@ use super::{command, execute, needs_linux, report_parse_error};
 pub(super) enum Cmd {
     /// Not on Windows: use `cairn build --watch --out FILE`, or WSL2
     Dev(Ignored),
+    /// Not on Windows: configures a controller's host
+    Setup(Ignored),
+    /// Not on Windows: configures an agent's host
+    Join(Ignored),
     /// Not on Windows: the production agent runs only on Linux
     Agent(Ignored),
     /// Not on Windows: the Kubernetes controller runs in the cluster
@@ -54,6 +58,8 @@ fn unsupported(cmd: &Cmd) -> Failure {
                  then follows; or run `cairn dev` in WSL2",
             );
         }
+        Cmd::Setup(_) => "setup",
+        Cmd::Join(_) => "join",
         Cmd::Agent(_) => "agent",
         Cmd::Bridge(_) => "bridge",
         Cmd::Config(_) => "config",

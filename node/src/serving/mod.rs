@@ -1,4 +1,5 @@
-//! The subcommands that run or diagnose a server: `agent`, `dev`, `bridge`, `config`, `doctor` and `wait`.
+//! The subcommands that configure, run or diagnose a server: `setup`, `join`, `agent`, `dev`, `bridge`,
+//! `config`, `doctor` and `wait`.
 
 pub mod agent;
 pub mod agent_page;
@@ -12,4 +13,5 @@ pub mod host_directory;
 pub mod node;
 pub mod service;
 pub mod settings;
+pub mod setup;
 pub mod wait;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`directory`] | the key directory on disk: root key, key list, signing keys, `cluster.key` |
 //! | [`identity`] | the node's key, signature domains, and verification against the key list |
+//! | [`join`] | the join string, which admits a host to a fleet |
 //! | [`kill`], [`receipt`], [`timer_checkpoint`], [`rollout_evidence`] | the signed records of kill switches, rollbacks, timers and rollouts |
 //! | [`tls`] | mutual TLS between agents, and TLS for the remote API |
 //! | [`key_auth`] | authentication with signing keys for the remote API |
@@ -22,6 +23,7 @@ pub mod directory;
 mod golden;
 pub mod identity;
 pub mod key_auth;
+pub mod join;
 pub mod kill;
 pub mod receipt;
 pub mod rollout_evidence;

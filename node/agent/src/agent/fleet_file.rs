@@ -2,11 +2,15 @@
 
 use std::path::Path;
 
+use cairn_control::archive::identity::Pin;
 use cairn_gossip::FleetId;
 use cairn_store::Store;
 use cairn_types::text::with_sources;
 
-const FILE: &str = "fleet";
+/// The file in a state directory with the id of its fleet.
+pub const FLEET_FILE: &str = "fleet";
+/// The file in which `cairn setup` leaves an id that it has generated, until the first release.
+pub const NEW_FLEET_FILE: &str = "fleet.new";
 
 pub(super) fn read(state: &Path) -> Option<FleetId> {
     std::fs::read_to_string(state.join(FILE)).ok()?.trim().parse().ok()
@@ -20,7 +24,7 @@ pub(super) struct FleetFile {
 
 impl FleetFile {
     pub(super) fn open(store: Store) -> FleetFile {
-        let path = store.dir().path(FILE);
+        let path = store.dir().path(FLEET_FILE);
         let saved = read(store.dir().root());
         if saved.is_none() && path.exists() {
             tracing::error!(
@@ -35,15 +39,23 @@ impl FleetFile {
         self.saved
     }
 
+    /// Whether `pin` names a fleet that was generated for this directory, and so has no history to recover.
+    pub(super) fn is_new(&self, pin: &Pin) -> bool {
+        let text = std::fs::read_to_string(self.store.dir().path(NEW_FLEET_FILE));
+        self.saved.is_none() && text.is_ok_and(|text| text.trim() == pin.to_string())
+    }
+
     /// Saves a new id. Must be called before any of that fleet's data is written.
     pub(super) fn save(&mut self, fleet: Option<FleetId>) {
         let Some(id) = fleet.filter(|_| fleet != self.saved) else { return };
         let dir = self.store.dir();
         // Blocks on disk I/O, but only once per state directory.
-        match dir.write_durable(&dir.path(FILE), format!("{id}\n").as_bytes()) {
+        match dir.write_durable(&dir.path(FLEET_FILE), format!("{id}\n").as_bytes()) {
             Ok(()) => {
                 tracing::info!(fleet = %id, "joined the fleet");
                 self.saved = fleet;
+                // If the marker stays, the saved id overrides it.
+                let _ = std::fs::remove_file(dir.path(NEW_FLEET_FILE));
             }
             Err(_) if std::mem::replace(&mut self.has_failed, true) => {}
             Err(error) => {

@@ -94,6 +94,7 @@ pub use error::{
     AddBundleError, ConsumeError, Ended, KillError, NoCoordinator, ProposeError, PublishError,
     RenewKeysError, StartError, Stopped,
 };
+pub use fleet_file::{FLEET_FILE, NEW_FLEET_FILE};
 pub use handle::AgentHandle;
 pub use host_address::host_address;
 pub use intake::Intake;

@@ -12,7 +12,7 @@ use super::LinkError;
 use super::handshake::{Authenticated, Handshaker};
 
 /// Maximum number of resolved addresses to try for one name.
-const ADDRESSES_MAX: usize = 8;
+pub(super) const ADDRESSES_MAX: usize = 8;
 
 /// Resolves `addr` and dials each address in turn until it reaches the target node. Failing that, returns the
 /// last other node that responded, which is also a valid peer.

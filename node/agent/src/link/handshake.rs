@@ -9,6 +9,7 @@ use std::time::Duration;
 use cairn_control::archive::identity::{self, FleetMismatch, Pin};
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Body, FleetId, Frame, Hello, Peer};
+use cairn_merkle::Digest;
 use cairn_trust::identity::{Identity, LinkSide, proves_link};
 use cairn_trust::tls::{Credentials, SecureStream};
 use tokio::io::AsyncWriteExt as _;
@@ -97,7 +98,7 @@ impl Handshaker {
             let Some(Frame { body: Body::Hello(hello), .. }) = first else {
                 return Err(LinkError::NoHello);
             };
-            let protocol = self.check(&hello, side.other(), &binding)?;
+            let protocol = check(&hello, self.hello.cluster, side.other(), &binding)?;
             if hello.fleet.is_some() && self.waits_for_etcd() {
                 let _ =
                     timeout(ETCD_WAIT, self.etcd_first_until.subscribe().wait_for(Option::is_none))
@@ -122,21 +123,26 @@ impl Handshaker {
             |_| LinkError::Timeout { action: "complete the handshake", limit: self.timeout };
         timeout(self.timeout, exchange).await.map_err(timed_out)?
     }
+}
 
-    /// Verifies the peer's hello, and returns the negotiated protocol version.
-    fn check(&self, hello: &Hello, side: LinkSide, binding: &[u8; 32]) -> Result<u16, LinkError> {
-        if hello.cluster != self.hello.cluster {
-            let (actual, expected) = (hello.cluster, self.hello.cluster);
-            return Err(LinkError::OtherCluster { actual, expected });
-        }
-        let Some(protocol) = hello.protocol() else {
-            let (min, max) = (hello.protocol_min, hello.protocol_max);
-            let (own_min, own_max) = (PROTOCOL_MIN, PROTOCOL_MAX);
-            return Err(LinkError::OtherProtocol { min, max, own_min, own_max });
-        };
-        if !proves_link(&hello.key, side, binding, &hello.proof) {
-            return Err(LinkError::Forged { node: hello.peer().node });
-        }
-        Ok(protocol)
+/// Verifies the peer's hello, and returns the negotiated protocol version.
+pub(super) fn check(
+    hello: &Hello,
+    cluster: Digest,
+    side: LinkSide,
+    binding: &[u8; 32],
+) -> Result<u16, LinkError> {
+    if hello.cluster != cluster {
+        let (actual, expected) = (hello.cluster, cluster);
+        return Err(LinkError::OtherCluster { actual, expected });
     }
+    let Some(protocol) = hello.protocol() else {
+        let (min, max) = (hello.protocol_min, hello.protocol_max);
+        let (own_min, own_max) = (PROTOCOL_MIN, PROTOCOL_MAX);
+        return Err(LinkError::OtherProtocol { min, max, own_min, own_max });
+    };
+    if !proves_link(&hello.key, side, binding, &hello.proof) {
+        return Err(LinkError::Forged { node: hello.peer().node });
+    }
+    Ok(protocol)
 }

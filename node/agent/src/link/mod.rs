@@ -28,6 +28,7 @@ mod error;
 mod fleet;
 mod handshake;
 mod lockouts;
+mod probe;
 mod queue;
 mod reader;
 mod refusals;
@@ -56,6 +57,7 @@ use refusals::Refusals;
 
 pub use error::LinkError;
 pub use handshake::Authenticated;
+pub use probe::probe;
 
 /// An event from a link task to the event loop. [`Links::handle_event`] translates it into inputs for the core.
 #[derive(Debug)]

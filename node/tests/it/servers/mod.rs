@@ -25,6 +25,7 @@ mod plan;
 mod released;
 mod remote;
 mod service;
+mod setup;
 mod socket;
 mod startup;
 mod tutorial;

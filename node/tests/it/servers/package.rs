@@ -82,10 +82,9 @@ systemd-analyze security --offline=true --threshold=15 /usr/lib/systemd/system/c
 test -s /usr/share/man/man1/cairn-agent.1.gz
 test -s /usr/share/bash-completion/completions/cairn
 
-cairn keys new keys
-install -o cairn -m 600 keys/root.pub keys/keys.list keys/controller.key /etc/cairn/trust/
-echo 'channels = ["treasure_hunt/prod"]' >> /etc/cairn/cairn.toml
-echo 'embedded = true' >> /etc/cairn/cairn.toml
+# This machine has only a loopback address.
+cairn setup --keys keys --channel treasure_hunt/prod --advertise 127.0.0.1:7601
+fails setpriv --reuid cairn --regid cairn --clear-groups test -r keys/operator.key
 cairn config
 systemctl enable --now cairn
 cairn status

@@ -11,6 +11,7 @@ mod nodes;
 mod pods;
 mod releases;
 mod roles;
+mod setup;
 
 use std::path::{Path, PathBuf};
 

@@ -120,6 +120,7 @@ pub(in crate::agent) fn launch(
         (Some(_), Some(_)) => NodeRole::Controller,
     };
     let start = match floor_file::open(&dir, role, !recovered.replica.channels.is_empty()) {
+        Start::Blank if fleet.is_new(&config.fleet) => Start::Blank,
         Start::Blank if role != NodeRole::Agent && config.fleet.is_complete() => Start::Rebuilt,
         start => start,
     };

@@ -1,0 +1,34 @@
+//! Installs the chart with the output of `cairn setup --kubernetes`.
+
+use anyhow::{Result, ensure};
+use cairn_harness::{Cli, deadline};
+
+use super::cluster::Cluster;
+use super::{Helm, charts};
+use crate::BINARY;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
+async fn chart_accepts_the_secrets_and_values_of_setup() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = Cluster::start().await?;
+    let path = |name: &str| cluster.path(name).display().to_string();
+    let chart = charts().join("cairn").display().to_string();
+    let setup =
+        Cli::new(BINARY).dir(cluster.path("")).args("setup --channel hunt/prod --kubernetes");
+    setup.ok("embedded --image registry.example/cairn").await?;
+    setup.ok("with-etcd --etcd https://etcd.example:2379").await?;
+    let secrets = path("embedded/secrets.yaml");
+    ensure!(std::fs::read(&secrets)? == std::fs::read(path("with-etcd/secrets.yaml"))?);
+
+    cluster.kubectl_ok(&["create", "namespace", "cairn"]).await?;
+    cluster.kubectl_ok(&["apply", "--server-side", "-n", "cairn", "-f", &secrets]).await?;
+    let values = path("embedded/values.yaml");
+    cluster
+        .helm_ok(Helm::Four, &["install", "cairn", &chart, "-n", "cairn", "-f", &values])
+        .await?;
+    let values = path("with-etcd/values.yaml");
+    let rendered = cluster.helm_ok(Helm::Three, &["template", &chart, "-f", &values]).await?;
+    ensure!(rendered.contains("https://etcd.example:2379"), "{rendered}");
+    Ok(())
+}
