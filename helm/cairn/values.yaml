@@ -61,6 +61,13 @@ controllers:
   # once the fleet has several. Recommended: false, which needs Cairn 0.6.
   serveChannels: true
 
+  # Webhooks and metric gates by name, with the keys of their tables in cairn.toml, such as
+  # `ops: {url_file: /etc/cairn/outbound/ops.url, format: slack}`. Ports other than 443 need `networkPolicy.egressPorts`.
+  webhooks: {}
+  gates: {}
+  # Secret with their URLs, tokens and CA certificates, mounted at /etc/cairn/outbound in controllers only.
+  secret: ""
+
   # A persistent volume for each controller, which keeps events and the versions over the etcd budget when all pods
   # are lost. An embedded controller always has one. Kubernetes does not let these values change after the install.
   persistence:

@@ -169,8 +169,7 @@ impl Core {
                 // durable.
                 epoch.iter().for_each(|epoch| self.events.publisher.enter_epoch(epoch.number));
                 match tree {
-                    // Flooded: a kill is urgent, and anti-entropy does not repair a lost receipt.
-                    Some(_) if matches!(notice.kind, Notice::KILL | Notice::RECEIPT) => {
+                    Some(_) if notice.is_flooded() => {
                         self.flood(&Body::Notice(notice), from, None, fx);
                     }
                     Some(origin) => {
@@ -242,7 +241,7 @@ impl Core {
     pub(crate) fn send_initial_notices(&self, peer: Peer, fx: &mut Effects<'_>) {
         // A new node may need a later key list to verify the kill switches and receipts.
         let has = |kind| self.records.notices.of_kind(kind).next().is_some();
-        let needs_keys = has(Notice::KILL) || has(Notice::RECEIPT);
+        let needs_keys = has(Notice::KILL) || has(Notice::RECEIPT) || has(Notice::OUTBOX);
         for keys in self.records.notices.of_kind(Notice::KEYS).filter(|_| needs_keys) {
             fx.send(peer, Body::Notice(keys.clone()), Class::Directive);
         }

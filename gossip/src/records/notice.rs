@@ -17,7 +17,7 @@ pub const NOTICES_MAX: usize = 1_024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
-    /// [`Notice::EPOCH`], [`Notice::KEYS`], [`Notice::KILL`], [`Notice::TIMERS`] or [`Notice::RECEIPT`].
+    /// One of this type's constants, such as [`Notice::EPOCH`].
     pub kind: u8,
     /// The signed payload, at most [`NOTICE_BYTES_MAX`] bytes.
     pub body: Bytes,
@@ -36,16 +36,23 @@ impl Notice {
     pub const TIMERS: u8 = 4;
     /// The rollbacks that were reported as done. It is outside the content root, because agents before 0.6 drop it.
     pub const RECEIPT: u8 = 5;
+    /// A webhook's undelivered messages. Like a receipt, it is outside the content root.
+    pub const OUTBOX: u8 = 6;
     /// The highest kind that this release supports.
-    pub(crate) const KIND_MAX: u8 = Notice::RECEIPT;
+    pub(crate) const KIND_MAX: u8 = Notice::OUTBOX;
 
     /// Returns whether the content root covers this notice. Other notices are sent on each new connection.
     pub(crate) fn is_content(&self) -> bool {
-        !matches!(self.kind, Notice::TIMERS | Notice::RECEIPT)
+        !matches!(self.kind, Notice::TIMERS | Notice::RECEIPT | Notice::OUTBOX)
+    }
+
+    /// A kill is urgent, and anti-entropy does not repair a lost receipt or outbox.
+    pub(crate) fn is_flooded(&self) -> bool {
+        matches!(self.kind, Notice::KILL | Notice::RECEIPT | Notice::OUTBOX)
     }
 
     pub(crate) fn is_sent_on_connect(&self) -> bool {
-        matches!(self.kind, Notice::KILL | Notice::TIMERS | Notice::RECEIPT)
+        matches!(self.kind, Notice::KILL | Notice::TIMERS | Notice::RECEIPT | Notice::OUTBOX)
     }
 
     /// Returns the digest that breaks ties between notices of equal order.

@@ -71,6 +71,15 @@ The agent's container and volumes. Each template takes the chart's context and t
 {{- with $root.Values.agents.labels }}
 - {name: CAIRN_LABELS, value: {{ join "," . | quote }}}
 {{- end }}
+{{- if include "cairn.agent.isController" . }}
+{{- if and $root.Values.controllers.webhooks (not $root.Values.controllers.secret) }}
+{{- fail "controllers.webhooks needs controllers.secret, the Secret with the URLs" }}
+{{- end }}
+{{- /* Kubernetes expands $(NAME) and $$ in a value, but not their JSON escapes. */}}
+{{- range $name, $tables := pick $root.Values.controllers "webhooks" "gates" }}{{ if $tables }}
+- {name: CAIRN_{{ upper $name }}, value: {{ toJson $tables | replace "$" "\\u0024" | quote }}}
+{{- end }}{{ end }}
+{{- end }}
 {{- if not (include "cairn.agent.isController" .) }}
 {{- if eq (index . 1) "sidecar" }}
 - {name: CAIRN_EPHEMERAL, value: "true"}
@@ -146,6 +155,9 @@ volumeMounts:
   - {name: cairn-state, mountPath: /var/lib/cairn}
   - {name: cairn-run, mountPath: /run/cairn}
   - {name: cairn-trust, mountPath: /etc/cairn/trust, readOnly: true}
+  {{- if and $root.Values.controllers.secret (include "cairn.agent.isController" .) }}
+  - {name: cairn-outbound, mountPath: /etc/cairn/outbound, readOnly: true}
+  {{- end }}
   {{- if include "cairn.agent.etcdSecret" . }}
   - {name: cairn-etcd, mountPath: /etc/cairn/etcd, readOnly: true}
   {{- end }}
@@ -172,6 +184,9 @@ volumeMounts:
       {{- if include "cairn.agent.isController" . }}
       - secret: {name: {{ $trust }}, items: [{key: controller.key, path: controller.key}], optional: true}
       {{- end }}
+{{- if and $root.Values.controllers.secret (include "cairn.agent.isController" .) }}
+- {name: cairn-outbound, secret: {secretName: {{ $root.Values.controllers.secret | quote }}, defaultMode: 0440}}
+{{- end }}
 {{- with include "cairn.agent.etcdSecret" . }}
 - {name: cairn-etcd, secret: {secretName: {{ . | quote }}, defaultMode: 0440}}
 {{- end }}

@@ -1,6 +1,7 @@
 {{/* The rules of the controllers' NetworkPolicy. */}}
 {{- define "cairn.networkPolicy" -}}
 {{- $ports := concat (list 53 7601) .Values.networkPolicy.apiServerPorts .Values.networkPolicy.egressPorts }}
+{{- if or .Values.controllers.webhooks .Values.controllers.gates }}{{ $ports = append $ports 443 }}{{ end }}
 {{- range .Values.etcd.endpoints }}
 {{- $url := urlParse . }}
 {{- $port := regexFind "[0-9]+$" (regexFind ":[0-9]+$" $url.host) }}

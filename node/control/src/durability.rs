@@ -80,7 +80,7 @@ pub(crate) struct Tracker {
 
 /// Returns the notices to archive. `key_list` is passed in because the replica gets it only after an fsync.
 pub(crate) fn notices_to_archive(replica: &Replica, key_list: Notice) -> Vec<Notice> {
-    let kinds = [Notice::EPOCH, Notice::KILL, Notice::RECEIPT];
+    let kinds = [Notice::EPOCH, Notice::KILL, Notice::RECEIPT, Notice::OUTBOX];
     let others = kinds.into_iter().flat_map(|kind| replica.notices(kind));
     std::iter::once(key_list).chain(others.cloned()).collect()
 }

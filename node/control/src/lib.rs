@@ -7,6 +7,7 @@
 //! | node | [`authority`], [`admission`], [`receipt`] | the agent's verifier and API |
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
 //! | node | [`recovery`] | the agent's startup |
+//! | node | [`notify`] | the controller's webhooks |
 //! | node | [`probe`] | the agent's health probes |
 //! | node | [`survey`] | the agent's queries to other nodes about their games |
 //! | node | [`timers`] | the leader's timer loop |
@@ -36,6 +37,7 @@ mod golden;
 mod host;
 pub mod kill;
 mod node;
+pub mod notify;
 pub mod probe;
 pub mod receipt;
 pub mod recovery;

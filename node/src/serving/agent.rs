@@ -16,6 +16,7 @@ use cairn_client::address::{API_PORT, GOSSIP_PORT};
 use cairn_client::keys;
 use cairn_control::archive::identity::Pin;
 use cairn_gossip::Address;
+use cairn_outbound::webhook::Webhook;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::{self, Scope};
 use cairn_ruleset::trust::{Keyring, Role};
@@ -154,6 +155,10 @@ pub struct Args {
     #[arg(long, env = "CAIRN_EVENT_LOG", value_name = "SIZE", default_value = "1GiB",
           value_parser = log_size)]
     event_log: u64,
+    /// Webhooks that a controller notifies of releases, rollbacks, stalls and kills: `[webhooks.NAME]` tables
+    /// in the configuration file, or the same as JSON
+    #[arg(long, env = "CAIRN_WEBHOOKS", value_name = "TABLES")]
+    webhooks: Option<String>,
     /// Log level: error, warn, info, debug or trace, or MODULE=LEVEL for one module
     #[arg(long, env = "RUST_LOG", value_name = "FILTER", default_value = "info", value_parser = filter)]
     log: String,
@@ -411,6 +416,7 @@ pub struct Checked {
     channels: Vec<String>,
     coordinator: coordinator::Choice,
     servers: Vec<Server>,
+    webhooks: Vec<Webhook>,
     gates: cairn_outbound::gate::Gates,
 }
 
@@ -475,10 +481,16 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         return Err(Failure::usage("a controller cannot be --ephemeral (CAIRN_EPHEMERAL)")
             .hint("controllers store the events of ephemeral agents: remove --ephemeral, or use --seed instead of --etcd or --embedded"));
     }
+    let webhooks = Webhook::parse_all(args.webhooks.as_deref().unwrap_or_default())?;
+    if !is_controller && !webhooks.is_empty() {
+        return Err(Failure::usage("only a controller posts to webhooks")
+            .hint("move the setting `webhooks` (CAIRN_WEBHOOKS) to the controllers"));
+    }
     let controller_file =
         is_controller.then(|| trust_dir.join(directory::key_file(Role::Controller)));
     let controller = controller_file.as_deref().and_then(controller_key);
     Ok(Checked {
+        webhooks,
         gates: cairn_outbound::gate::parse(args.gates.as_deref().unwrap_or_default())?,
         state_dir,
         trust,
@@ -520,6 +532,7 @@ fn agent_config(
 ) -> Result<AgentConfig, Failure> {
     let routes = args.coordinator.routes();
     let Checked {
+        webhooks,
         state_dir,
         trust,
         credentials,
@@ -555,6 +568,7 @@ fn agent_config(
         games: args.games,
         gates,
         servers,
+        webhooks,
         code_cache: None,
         compile: Compile::default(),
         limits: Limits {

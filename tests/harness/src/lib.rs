@@ -18,6 +18,7 @@ pub mod http;
 mod output;
 mod poll;
 mod process;
+pub mod receiver;
 pub mod signal;
 
 use std::time::Duration;

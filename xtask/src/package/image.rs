@@ -44,6 +44,14 @@ impl Package {
                 Err(error) => eprintln!("warning: the image lacks a library's licence: {error}"),
             }
         }
+        // Webhooks and gates verify https servers with these.
+        for file in ["etc/ssl/certs/ca-certificates.crt", "usr/share/doc/ca-certificates/copyright"]
+        {
+            match read(&Path::new("/").join(file)) {
+                Ok(text) => write_file(&rootfs.join(file), &text, 0o644)?,
+                Err(error) => eprintln!("warning: the image lacks a ca-certificates file: {error}"),
+            }
+        }
         create_dir(&context.join("state"))?;
 
         let podman = tools::podman()?;

@@ -56,6 +56,11 @@ pub(crate) enum Completion {
         channel: String,
         revision: Revision,
     },
+    /// A post to a webhook has ended.
+    Posted {
+        webhook: usize,
+        response: cairn_control::notify::Response,
+    },
     Leadership(Leadership),
     SessionDropped(SessionId),
     /// The number of dead-lettered events has changed.

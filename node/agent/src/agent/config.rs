@@ -71,6 +71,8 @@ pub struct AgentConfig {
     pub gates: cairn_outbound::gate::Gates,
     /// The local servers without an SDK.
     pub servers: Vec<cairn_servers::Server>,
+    /// The receivers of a controller's notifications.
+    pub webhooks: Vec<cairn_outbound::webhook::Webhook>,
     /// Machine code shared by agents of one machine. Default: `STATE/code`.
     ///
     /// It must be as private as the state directory, because cached code is executed without verification.
@@ -121,6 +123,7 @@ impl AgentConfig {
             games: None,
             gates: Default::default(),
             servers: Vec::new(),
+            webhooks: Vec::new(),
             code_cache: None,
             compile: Compile::default(),
             limits: Limits::default(),

@@ -19,6 +19,7 @@
 //! | `keys` | the key list and `controller.key` |
 //! | `coordination`, `watcher`, `last_peers` | the coordinator watch, write-backs, and peer discovery |
 //! | `archive` | the passes that reconcile etcd with this node |
+//! | `webhooks` | the notifications in flight |
 //! | `drain` | a graceful shutdown |
 //! | `bundle_intake`, `directive_intake`, `versions`, `dead_letter`, `election` | the handle's work outside the loop |
 //! | `recovery`, `advertised`, `host_address`, `games`, `compare`, `api_file` | the state directory, the gossip address, and the files for games |
@@ -74,6 +75,7 @@ mod timer_channels;
 mod uploads;
 mod versions;
 mod watcher;
+mod webhooks;
 
 use std::fs::File;
 use std::net::SocketAddr;

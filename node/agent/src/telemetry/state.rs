@@ -10,6 +10,7 @@ use cairn_types::status::{ChannelStatus, Progress, Rejection, is_reload_fault};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::metrics::gauge;
@@ -27,6 +28,8 @@ pub(crate) struct NodeState {
     pub(crate) served: Vec<ChannelStatus>,
     /// The latest generation of each served channel; on a controller, of every channel of the fleet.
     pub(crate) desired: Vec<(String, u64)>,
+    /// Each webhook, with its numbers of queued and of dropped messages.
+    pub(crate) webhooks: Vec<(String, usize, u64)>,
 }
 
 /// Collects the latest [`NodeState`]. Exports nothing until the first snapshot is set.
@@ -52,6 +55,7 @@ impl Collector for State {
             let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             ConstGauge::new(i64::from(value)).encode(metric)?;
         }
+        encode_webhooks(&mut encoder, &state.webhooks)?;
         let role = if state.is_controller { "controller" } else { "agent" };
         let fleet = state.fleet.as_deref().unwrap_or_default();
         encode_gauges(
@@ -100,6 +104,21 @@ impl Collector for State {
             }),
         )
     }
+}
+
+fn encode_webhooks(encoder: &mut DescriptorEncoder, all: &[(String, usize, u64)]) -> fmt::Result {
+    encode_gauges(
+        encoder,
+        ("webhook_queued", "Notifications that wait for delivery."),
+        all.iter().map(|(name, queued, _)| ([("webhook", name.as_str())], *queued as u64)),
+    )?;
+    let help = "Notifications that the receiver rejected or that overflowed the queue.";
+    let mut metric =
+        encoder.encode_descriptor("webhook_dropped", help, None, MetricType::Counter)?;
+    for (name, _, dropped) in all {
+        ConstCounter::new(*dropped).encode(metric.encode_family(&[("webhook", name.as_str())])?)?;
+    }
+    Ok(())
 }
 
 pub(super) fn encode_gauges<'a, const N: usize>(

@@ -6,7 +6,7 @@
 //! | key under `<prefix>/v2/` | value | module |
 //! |---|---|---|
 //! | `identity/cluster`, `identity/fleet` | hexadecimal text, create-only | [`identity`] |
-//! | `notice/{keys,epoch,kill}/<digest>`, `notice-receipt/<digest>` | a signed notice | [`notices`] |
+//! | `notice/{keys,epoch,kill}/<digest>`, `notice-{receipt,outbox}/<digest>` | a signed notice | [`notices`] |
 //! | `history/<channel>/<generation>-<digest>` | a signed directive | [`history`] |
 //! | `bundle/<digest>` | a signed head and its envelope | [`content`] |
 //! | `chunk/<digest>/<index>` | a piece of a fragment | [`content`] |

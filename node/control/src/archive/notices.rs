@@ -1,4 +1,4 @@
-//! The key list, the event epoch, kill switches and the receipts of rollbacks in the archive.
+//! The key list, the event epoch, kill switches, the receipts of rollbacks and the outboxes of webhooks in the archive.
 //!
 //! The stored notices form a set, which readers merge as they merge gossip. A notice is added unless a stored
 //! one supersedes it, and deleted once its successor is stored.
@@ -10,7 +10,7 @@ use cairn_gossip::{Notice, Verify};
 
 use super::{Entry, Plan, Verifiers, check_key, decode, encode, skipped};
 
-/// The common prefix of all notice keys. Receipts are outside `notice/`, where controllers before 0.6 would
+/// The common prefix of all notice keys. Receipts and outboxes are outside `notice/`, where controllers before 0.6 would
 /// report them as invalid.
 pub const PREFIX: &str = "notice";
 
@@ -25,6 +25,7 @@ pub fn key(notice: &Notice) -> String {
         Notice::KEYS => "/keys",
         Notice::EPOCH => "/epoch",
         Notice::RECEIPT => "-receipt",
+        Notice::OUTBOX => "-outbox",
         _ => "/kill",
     };
     format!("{PREFIX}{kind}/{}", notice.digest())
@@ -32,7 +33,8 @@ pub fn key(notice: &Notice) -> String {
 
 fn read((stored_key, value): &Entry) -> Result<Notice, String> {
     let notice: Notice = decode(value, VALUE_BYTES_MAX)?;
-    if ![Notice::KEYS, Notice::EPOCH, Notice::KILL, Notice::RECEIPT].contains(&notice.kind) {
+    let kinds = [Notice::KEYS, Notice::EPOCH, Notice::KILL, Notice::RECEIPT, Notice::OUTBOX];
+    if !kinds.contains(&notice.kind) {
         return Err(format!("a notice of kind {}, which is not archived", notice.kind));
     }
     check_key(stored_key, &key(&notice)).map(|()| notice)

@@ -1,6 +1,7 @@
 //! The control plane of one node.
 
 mod membership;
+mod messages;
 mod rollouts;
 mod status;
 mod storage;

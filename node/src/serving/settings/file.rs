@@ -1,9 +1,10 @@
-//! Reads the configuration file, which is TOML without tables.
+//! Reads the configuration file, which is TOML.
 
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use serde_json::Value;
 use toml::de::{DeTable, DeValue};
 
 use super::ConfigError;
@@ -32,6 +33,27 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
         return Err(failed(format!("larger than {FILE_BYTES_MAX} bytes")));
     }
     Ok(text)
+}
+
+/// Converts a value to JSON. `None` if it contains a date or a number that JSON cannot express.
+pub(super) fn to_json(value: &DeValue<'_>) -> Option<Value> {
+    match value {
+        DeValue::String(text) => Some(text.to_string().into()),
+        DeValue::Boolean(flag) => Some((*flag).into()),
+        DeValue::Integer(number) => {
+            i64::from_str_radix(number.as_str(), number.radix()).ok().map(Value::from)
+        }
+        DeValue::Float(number) => {
+            number.as_str().parse::<f64>().ok().filter(|one| one.is_finite()).map(Value::from)
+        }
+        DeValue::Datetime(_) => None,
+        DeValue::Array(items) => items.iter().map(|item| to_json(item.get_ref())).collect(),
+        DeValue::Table(table) => table
+            .iter()
+            .map(|(key, item)| Some((key.get_ref().to_string(), to_json(item.get_ref())?)))
+            .collect::<Option<_>>()
+            .map(Value::Object),
+    }
 }
 
 /// Parses `text` into entries in line order. `path` is only used in errors.

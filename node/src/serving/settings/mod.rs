@@ -129,6 +129,11 @@ pub(crate) fn is_secret(arg: &Arg) -> bool {
     arg.is_hide_env_values_set()
 }
 
+/// Whether a setting is `[KEY.NAME]` tables in the file, and JSON in its flag and variable.
+fn is_tables(arg: &Arg) -> bool {
+    arg.get_value_names().is_some_and(|names| names.iter().any(|name| name.as_str() == "TABLES"))
+}
+
 fn is_list(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::Append)
 }
@@ -144,6 +149,10 @@ fn arg_values(arg: &Arg, value: &DeValue<'_>) -> Result<Vec<String>, &'static st
         DeValue::Integer(number) => Some(number.to_string()),
         _ => None,
     };
+    if is_tables(arg) {
+        let json = file::to_json(value).map(|json| vec![json.to_string()]);
+        return json.ok_or("only strings and finite numbers in its tables");
+    }
     if is_switch(arg) {
         return value.as_bool().map(|on| vec![on.to_string()]).ok_or("true or false");
     }

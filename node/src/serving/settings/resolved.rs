@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use cairn_merkle::Digest;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 use serde::Serialize;
 
-use super::{Layer, is_secret, is_switch, key, settings};
+use super::{Layer, is_secret, is_switch, is_tables, key, settings};
 
 /// The source of a value, in ascending order of precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -33,6 +34,9 @@ pub struct Setting {
     /// Line in the settings file, if the value came from there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
+    /// Identifies the contents of tables, of which `values` has only the names.
+    #[serde(skip)]
+    tables: Option<Digest>,
 }
 
 /// All settings, in the order of the help.
@@ -64,11 +68,14 @@ impl Settings {
                 () if is_switch(arg) => matches.get_flag(id).to_string(),
                 () => value.to_string_lossy().into_owned(),
             });
+            let values: Vec<String> = values.collect();
+            let tables = is_tables(arg).then(|| values.concat());
             Setting {
                 key: key(arg).unwrap_or_default(),
                 flag: arg.get_long().map(|flag| format!("--{flag}")).unwrap_or_default(),
                 variable: arg.get_env().unwrap_or_default().to_string_lossy().into_owned(),
-                values: values.collect(),
+                values: tables.as_deref().map_or(values, cairn_outbound::settings::names),
+                tables: tables.map(|json| Digest::of(json.as_bytes())),
                 origin,
                 line: line.filter(|_| origin == Origin::File),
             }
@@ -87,7 +94,10 @@ impl Settings {
     /// Returns the keys whose values differ from `before`.
     pub fn changed(&self, before: &Settings) -> Vec<&str> {
         let pairs = self.settings.iter().zip(&before.settings);
-        pairs.filter(|(new, old)| new.values != old.values).map(|(new, _)| &*new.key).collect()
+        pairs
+            .filter(|(new, old)| new.values != old.values || new.tables != old.tables)
+            .map(|(new, _)| &*new.key)
+            .collect()
     }
 }
 

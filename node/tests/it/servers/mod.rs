@@ -29,3 +29,4 @@ mod setup;
 mod socket;
 mod startup;
 mod tutorial;
+mod webhooks;

@@ -364,6 +364,7 @@ impl Verify for Verifier {
             Notice::KILL => self.kill(notice).map(|register| NoticeInfo::from(&register)),
             Notice::TIMERS => self.timer_checkpoint(notice).map(|record| NoticeInfo::from(&record)),
             Notice::RECEIPT => authority::receipt(self, notice),
+            Notice::OUTBOX => self.outbox(notice).map(|outbox| NoticeInfo::from(&outbox)),
             kind => Err(Fault::Malformed { subject, reason: format!("unknown kind {kind}") }),
         }
     }

@@ -13,3 +13,4 @@ mod records;
 mod retention;
 mod roles;
 mod rotation;
+mod webhooks;

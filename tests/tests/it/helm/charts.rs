@@ -56,6 +56,20 @@ fn charts_pass_strict_lint() {
 
 #[test]
 #[ignore = "needs helm"]
+fn only_controllers_get_webhooks_gates_and_their_secret() {
+    let tables = [
+        "controllers.secret=urls",
+        "controllers.webhooks.ops.url_file=/etc/cairn/outbound/ops",
+        "controllers.gates.errors.command=echo $(CAIRN_NAME)",
+    ];
+    let all = render(Helm::Four, "cairn", &[&CAIRN_VALUES[..], &tables].concat());
+    for part in ["CAIRN_WEBHOOKS", "CAIRN_GATES", "u0024(CAIRN_NAME)", "secretName: \"urls\""] {
+        assert_eq!(all.matches(part).count(), 1, "{part}: {all}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn helm_versions_render_identically_and_containers_are_unprivileged() {
     for (chart, settings) in [("cairn", &CAIRN_VALUES[..]), ("ruleset", &RULESET_VALUES)] {
         let [three, four] = HELMS.map(|version| render(version, chart, settings));

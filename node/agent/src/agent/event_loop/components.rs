@@ -27,6 +27,7 @@ use crate::agent::publishers::Publishers;
 use crate::agent::retention::Retention;
 use crate::agent::surveys::Surveys;
 use crate::agent::uploads::Uploads;
+use crate::agent::webhooks::Webhooks;
 
 /// The I/O components of an agent, which together implement the control plane's [`Host`].
 pub(super) struct Components {
@@ -45,6 +46,7 @@ pub(super) struct Components {
     pub(super) keys: Keys,
     pub(super) surveys: Surveys,
     pub(super) coordination: Coordination,
+    pub(super) webhooks: Webhooks,
     /// The drain has finished, and peers are notified of a graceful shutdown.
     pub(super) is_leaving: bool,
 }

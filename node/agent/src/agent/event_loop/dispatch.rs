@@ -263,6 +263,10 @@ impl EventLoop {
                 io.coordination.write_back_all(replica, control.election(), fx);
                 io.coordination.archiver().into_iter().for_each(Archiver::bundles_changed);
             }
+            Completion::Posted { webhook, response } => {
+                io.webhooks.on_response(webhook, &response, fx.now());
+                self.poll_webhooks();
+            }
             Completion::SessionDropped(session) => io.consumers.close(session, fx),
             Completion::DeadLetters(remaining) => io.retention.set_dead_letter_count(remaining),
             Completion::Reload => {

@@ -153,10 +153,32 @@ impl EventLoop {
         if now >= self.control.next_poll() {
             let effects = self.control.poll(&self.core, &self.io, now);
             effects.into_iter().for_each(|effect| self.apply(effect));
+            self.poll_webhooks();
             self.update_control_metrics();
         }
         self.drive();
         self.update_metrics();
+    }
+
+    /// Queues the notifications of changed records at once, because the next change may replace them.
+    fn notify(&mut self) {
+        if !self.io.webhooks.is_empty() {
+            self.io.webhooks.observe(self.core.replica(), &self.control);
+            self.poll_webhooks();
+        }
+    }
+
+    fn poll_webhooks(&mut self) {
+        let EventLoop { core, control, io, fx, .. } = self;
+        if io.webhooks.is_empty() {
+            return;
+        }
+        let Some(key) = io.keys.controller() else { return };
+        let replica = core.replica();
+        let is_synchronized = control.election().is_synced()
+            && (replica.others_count() == 0 || replica.is_synchronized())
+            && !io.coordination.is_ahead_of(replica);
+        io.webhooks.poll(replica, control, is_synchronized, key, fx);
     }
 
     /// Passes one input to the core, and performs everything that follows from it.

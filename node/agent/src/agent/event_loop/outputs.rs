@@ -138,6 +138,7 @@ impl EventLoop {
                     .archiver()
                     .into_iter()
                     .for_each(|archiver| archiver.channel_changed(&channel));
+                self.notify();
             }
             // The directive already arrived by another route, or lost to another directive. The outcome is
             // known once the higher one is durable.
@@ -247,8 +248,10 @@ impl EventLoop {
                 }
             }
             Notice::KILL => {
-                self.io.kill_switches.on_stored(&notice, self.control.kills_mut(), &mut self.fx)
+                self.io.kill_switches.on_stored(&notice, self.control.kills_mut(), &mut self.fx);
+                self.notify();
             }
+            Notice::OUTBOX => self.notify(),
             _ => {}
         }
     }

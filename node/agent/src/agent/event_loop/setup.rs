@@ -48,6 +48,7 @@ use crate::agent::reports::Socket;
 use crate::agent::retention::Retention;
 use crate::agent::surveys::Surveys;
 use crate::agent::uploads::Uploads;
+use crate::agent::webhooks::Webhooks;
 use crate::agent::{census_file, floor_file};
 use crate::link::{LinkLimits, Links};
 
@@ -195,6 +196,7 @@ pub(in crate::agent) fn launch(
             store.clone(),
             verifier.clone(),
         ),
+        webhooks: Webhooks::new(&config.webhooks, core.replica(), verifier.clone(), clock.now()),
         is_leaving: false,
     };
 
@@ -270,6 +272,7 @@ impl EventLoop {
     fn start(&mut self, games: Games) {
         self.input(Input::Start);
         self.io.keys.gossip(&mut self.fx);
+        self.notify();
         self.fx.schedule_report();
         self.drive();
         self.io.coordination.read_registry(&mut self.fx);

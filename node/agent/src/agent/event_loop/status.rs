@@ -40,6 +40,8 @@ impl EventLoop {
             ..Status::default()
         };
         let mut status = self.control.status(&self.core, &self.io, base, now);
+        let has_key = self.io.keys.controller().is_some();
+        status.warnings.extend(self.io.webhooks.warnings(replica, has_key));
         for channel in &mut status.channels {
             channel.staleness_ms = self.io.live.contact().staleness_ms();
         }
@@ -139,6 +141,9 @@ impl EventLoop {
                 !directive.deleted && (is_controller || is_served(&directive.channel))
             })
             .map(|directive| (directive.channel.clone(), directive.generation));
+        let outboxes = self.io.webhooks.outboxes();
+        let webhooks =
+            outboxes.map(|one| (one.webhook.clone(), one.queue.len(), one.dropped_count));
         NodeState {
             name: self.shared.name.clone(),
             fleet: self.io.peers.fleet().map(|fleet| fleet.to_string()),
@@ -147,6 +152,7 @@ impl EventLoop {
             has_leader: election.status().leader.is_some(),
             served: self.control.channels(&self.core, &self.io),
             desired: desired.collect(),
+            webhooks: webhooks.collect(),
         }
     }
 }

@@ -1,0 +1,141 @@
+//! The replicated state of one webhook.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use cairn_gossip::{Fault, NoticeInfo, Peer};
+use cairn_types::text::plural;
+use serde::{Deserialize, Serialize};
+
+use super::message::{Id, Message};
+
+const FORMAT: u8 = 1;
+const DOCUMENT: &str = "outbox";
+/// Number of remembered ids. The oldest are forgotten, and whatever is older than the rest counts as known.
+const KNOWN_MAX: usize = 512;
+/// Size of the encoded queue, so that an outbox fits a notice. The oldest messages are dropped.
+const QUEUE_BYTES_MAX: usize = 20 << 10;
+/// Time for which a dropped message is a warning.
+const DROP_WARNING_MS: u64 = 3_600_000;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outbox {
+    pub webhook: String,
+    /// An outbox with a higher order replaces this one. It is 0 until the first write.
+    pub(super) order: u64,
+    /// The start of the controller that created the outbox. Earlier records are not announced.
+    pub(super) created_ms: u64,
+    /// The process that posts the messages.
+    pub sender: Option<Peer>,
+    /// Every message that is queued, delivered, dropped, or older than the webhook.
+    pub(super) known: BTreeSet<Id>,
+    pub queue: Vec<Message>,
+    /// The cause of the last attempt's failure.
+    pub(super) failure: Option<String>,
+    /// That attempt's `Retry-After`, which also binds the next sender.
+    pub(super) retry_after_s: u64,
+    pub dropped_count: u64,
+    /// The time and the cause.
+    pub(super) last_drop: Option<(u64, String)>,
+}
+
+impl Outbox {
+    /// Encodes the outbox as a format byte followed by postcard.
+    pub fn encode(&self) -> Bytes {
+        // Serialising into memory cannot fail.
+        postcard::to_extend(self, vec![FORMAT]).unwrap_or_default().into()
+    }
+
+    /// Decodes an outbox, and skips the fields of later releases.
+    pub fn decode(bytes: &[u8]) -> Result<Outbox, Fault> {
+        match bytes.split_first() {
+            Some((&FORMAT, body)) => postcard::take_from_bytes(body)
+                .map(|(outbox, _later)| outbox)
+                .map_err(|error| Fault::malformed(DOCUMENT, &error)),
+            Some((&other, _)) => Err(Fault::UnknownFormat {
+                subject: DOCUMENT,
+                actual: other.into(),
+                supported: FORMAT.into(),
+            }),
+            None => Err(Fault::malformed(DOCUMENT, &"it is empty")),
+        }
+    }
+
+    /// Returns the warnings for `cairn status`.
+    pub fn warnings(&self, time_ms: u64) -> Vec<String> {
+        let (name, waiting) = (&self.webhook, plural(self.queue.len(), "message"));
+        let failure = self.failure.iter().filter(|_| !self.queue.is_empty());
+        let drop = self.last_drop.iter().filter(|one| one.0.abs_diff(time_ms) < DROP_WARNING_MS);
+        failure
+            .map(|cause| format!("webhook {name} is failing, with {waiting} waiting: {cause}"))
+            .chain(drop.map(|(_, cause)| {
+                format!(
+                    "webhook {name} dropped a message ({} in total): {cause}",
+                    self.dropped_count
+                )
+            }))
+            .collect()
+    }
+
+    fn knows(&self, id: &Id) -> bool {
+        self.known.contains(id) || (self.known.len() >= KNOWN_MAX && Some(id) < self.known.first())
+    }
+
+    fn is_queued(&self, id: &Id) -> bool {
+        self.queue.iter().any(|message| message.id == *id)
+    }
+
+    fn is_done(&self, id: &Id) -> bool {
+        self.knows(id) && !self.is_queued(id)
+    }
+
+    pub(super) fn remember(&mut self, id: Id) {
+        self.known.insert(id);
+        if self.known.len() > KNOWN_MAX {
+            self.known.pop_first();
+        }
+    }
+
+    /// Queues a message, unless it is known.
+    pub(super) fn push(&mut self, message: &Message, time_ms: u64) {
+        if self.knows(&message.id) {
+            return;
+        }
+        self.remember(message.id);
+        self.queue.push(message.clone());
+        while postcard::to_stdvec(&self.queue).is_ok_and(|bytes| bytes.len() > QUEUE_BYTES_MAX) {
+            self.queue.remove(0);
+            self.record_drop("its queue is full".to_owned(), time_ms);
+        }
+    }
+
+    pub(super) fn record_drop(&mut self, cause: String, time_ms: u64) {
+        self.dropped_count = self.dropped_count.saturating_add(1);
+        self.last_drop = Some((time_ms, cause));
+    }
+
+    /// Adds what `other` knows about messages. The order, the sender and its failure stay.
+    pub(super) fn merge(&mut self, mut other: Outbox, time_ms: u64) {
+        // An outbox that was created in ignorance of an earlier one mistook undelivered messages for history,
+        // so only its queue counts.
+        let age = |outbox: &Outbox| (outbox.order == 0, outbox.created_ms);
+        let is_same = age(self) == age(&other);
+        if age(&other) < age(self) {
+            self.created_ms = other.created_ms;
+            std::mem::swap(&mut self.known, &mut other.known);
+            std::mem::swap(&mut self.queue, &mut other.queue);
+        }
+        self.queue.retain(|message| !(is_same && other.is_done(&message.id)));
+        other.queue.iter().for_each(|message| self.push(message, time_ms));
+        other.known.iter().filter(|_| is_same).for_each(|id| self.remember(*id));
+        if other.dropped_count > self.dropped_count {
+            (self.dropped_count, self.last_drop) = (other.dropped_count, other.last_drop);
+        }
+    }
+}
+
+impl From<&Outbox> for NoticeInfo {
+    fn from(outbox: &Outbox) -> NoticeInfo {
+        NoticeInfo { name: outbox.webhook.clone(), order: outbox.order, epoch: None }
+    }
+}
