@@ -39,7 +39,7 @@ fn new_webhook_gets_no_history_and_its_queue_survives_a_crash() {
     agent.cli.ok("unkill crypt_drop --reason fixed");
     agent
         .cli
-        .ok("rollout 1.0.1 --steps 100% --min-evaluations 1 --progress-deadline 1s --reason next");
+        .ok("rollout 1.0.1 --steps 100% --bake 1s --min-evaluations 1 --progress-deadline 1s --reason r");
     let status = || agent.cli.run("status").text();
     until(|| status().contains("webhook ops is failing, with 4 messages waiting"));
     assert!(!status().contains(SECRET));
