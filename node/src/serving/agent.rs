@@ -164,7 +164,7 @@ pub struct Args {
     log: String,
     /// File to write once the node is listening
     #[arg(long, env = "CAIRN_READY_FILE", value_name = "PATH")]
-    ready_file: Option<PathBuf>,
+    pub(super) ready_file: Option<PathBuf>,
 }
 
 impl Args {
@@ -272,7 +272,7 @@ struct Process<'a> {
     /// Defines the command line, which a reload parses again.
     command: fn() -> clap::Command,
     format: Format,
-    ready_file: Option<PathBuf>,
+    pub(super) ready_file: Option<PathBuf>,
     supervisor: Supervisor,
     stop: Stop,
     hangup: Option<Signal>,

@@ -13,7 +13,7 @@ pub const FLEET_FILE: &str = "fleet";
 pub const NEW_FLEET_FILE: &str = "fleet.new";
 
 pub(super) fn read(state: &Path) -> Option<FleetId> {
-    std::fs::read_to_string(state.join(FILE)).ok()?.trim().parse().ok()
+    std::fs::read_to_string(state.join(FLEET_FILE)).ok()?.trim().parse().ok()
 }
 
 pub(super) struct FleetFile {

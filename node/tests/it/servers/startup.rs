@@ -89,7 +89,7 @@ fn config_fails_exactly_when_the_agent_does_and_changes_nothing() {
         assert_eq!(snapshot(home.path()), before);
         if error.is_empty() {
             config.ok();
-            cli.arg("agent").serve(flags);
+            drop(cli.arg("agent").serve(flags));
         } else {
             config.exits(2).prints(&[error]);
             assert_ne!(cli.arg("agent").run(flags).prints(&[error]).code(), Some(0));
