@@ -33,6 +33,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("", &["content evicted", "refused without content", "countersigned"]),
     ("command", &["at a seeds-only agent"]),
     ("canary", &["Rejected", "FailsGate", "FailsBriefly", "FailsUntilRestart"]),
+    ("metric gate", &["passed", "empty", "breached"]),
     ("controller", &["Advance", "Complete", "RollBack", "ReplaceCanary", "Confirm"]),
     ("blocker", &["CoordinatorUnreachable", "CoordinatorReadOnly", "NoControllerKey"]),
     ("blocker", &["RolloutStalled", "RevokedRecord", "GenerationAhead", "ContentMissing"]),

@@ -37,23 +37,29 @@ pub enum Source {
     Command(String),
 }
 
+/// Rejects a command line that this host cannot run.
+pub type ValidateCommand = fn(&str) -> Result<(), &'static str>;
+
 /// Parses the setting `gates`, and reads the files that it names.
 ///
 /// # Errors
 /// Exit code 2, naming the gate.
-pub fn parse(json: &str) -> Result<Gates, Failure> {
+pub fn parse(json: &str, validate: ValidateCommand) -> Result<Gates, Failure> {
     let all = tables("gates", json, &[KEYS, prometheus::KEYS].concat(), GATES_MAX)?;
     let named = |table: &Table| -> Result<(String, Gate), Failure> {
-        Ok((gate_name(&table.name).map_err(|reason| table.error(reason))?, gate(table)?))
+        Ok((gate_name(&table.name).map_err(|reason| table.error(reason))?, gate(table, validate)?))
     };
     all.iter().map(named).collect()
 }
 
-fn gate(table: &Table) -> Result<Gate, Failure> {
+fn gate(table: &Table, validate: ValidateCommand) -> Result<Gate, Failure> {
     let prometheus_key = prometheus::KEYS.into_iter().find(|key| table.get(key).is_some());
     let source = match (table.text("command")?, prometheus_key) {
         (Some(_), Some(key)) => return Err(table.error(format!("`command` excludes `{key}`"))),
-        (Some(line), None) if !line.trim().is_empty() => Source::Command(line.to_owned()),
+        (Some(line), None) if !line.trim().is_empty() => {
+            validate(line).map_err(|reason| table.error(format!("`command`: {reason}")))?;
+            Source::Command(line.to_owned())
+        }
         (None, Some(_)) => Source::Prometheus(Box::new(Prometheus::new(table)?)),
         _ => return Err(table.error("it needs `url` and `query`, or `command`")),
     };
@@ -94,7 +100,7 @@ mod tests {
 
     #[test]
     fn a_gate_has_one_source_and_a_threshold() {
-        let gate = |keys: &str| parse(&format!(r#"{{"a":{{{keys}}}}}"#));
+        let gate = |keys: &str| parse(&format!(r#"{{"a":{{{keys}}}}}"#), |_| Ok(()));
         let rule = gate(r#""command":"x","min":-1,"max":"0.5""#).unwrap()["a"].rule;
         assert_eq!(
             rule,

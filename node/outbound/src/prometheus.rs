@@ -94,6 +94,14 @@ fn values(status: StatusCode, body: &[u8]) -> Reading {
     if !status.is_success() || body["status"] != "success" {
         return Err(format!("{status}: {}", body["error"].as_str().unwrap_or("no query result")));
     }
+    // A federating server reports a missing store only as a warning. Prometheus 2 also puts mere advice there.
+    let mut warnings = body["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    if let Some(warning) = warnings.find(|text| !text.starts_with("PromQL info")) {
+        return Err(format!("the result has a warning: {warning}"));
+    }
+    if body["isPartial"] == true {
+        return Err("the result is partial".to_owned());
+    }
     let number = |sample: &Value| sample[1].as_str()?.parse::<f64>().ok();
     let values = match (body["data"]["resultType"].as_str(), &body["data"]["result"]) {
         (Some("scalar"), sample) => number(sample).map(|value| vec![value]),
@@ -122,6 +130,17 @@ mod tests {
         let expected =
             [r"\x7b\x7bversion\x7d\x7d", r"2\x2b7", "1", r"(?:a\\x2eb|\\x22\\x7c\\x5cé)"];
         assert_eq!(PLACEHOLDERS.map(|placeholder| render(placeholder, &query)), expected);
+    }
+
+    #[test]
+    fn a_partial_result_is_an_error() {
+        let is_ok = |field: &str| {
+            let data = r#""data":{"resultType":"scalar","result":[1,"0"]}"#;
+            let body = format!(r#"{{"status":"success",{data},{field}}}"#);
+            values(StatusCode::OK, body.as_bytes()).is_ok()
+        };
+        assert!(is_ok(r#""warnings":["PromQL info: not a counter"]"#));
+        assert!(!is_ok(r#""warnings":["a store is down"]"#) && !is_ok(r#""isPartial":true"#));
     }
 
     #[test]

@@ -66,7 +66,7 @@ pub(crate) enum CommandError {
 }
 
 /// Rejects a command line that uses shell syntax on a host without a shell.
-pub(crate) fn validate(line: &str) -> Result<(), &'static str> {
+pub fn validate(line: &str) -> Result<(), &'static str> {
     if line.contains(|c| SHELL_SYNTAX.contains(c)) && !Path::new(SHELL).exists() {
         return Err("there is no /bin/sh here, so it must be a program and plain words");
     }

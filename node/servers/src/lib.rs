@@ -36,7 +36,7 @@ mod tree;
 mod versions;
 
 pub use cairn_template::Patterns;
-pub use command::command_output;
+pub use command::{command_output, validate as validate_command};
 pub use config::{Hooks, Identity, Instance, Layout, Server};
 pub use deployer::{Deployer, Deployment};
 pub use dry_run::dry_run;

@@ -491,7 +491,10 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     let controller = controller_file.as_deref().and_then(controller_key);
     Ok(Checked {
         webhooks,
-        gates: cairn_outbound::gate::parse(args.gates.as_deref().unwrap_or_default())?,
+        gates: cairn_outbound::gate::parse(
+            args.gates.as_deref().unwrap_or_default(),
+            cairn_servers::validate_command,
+        )?,
         state_dir,
         trust,
         credentials,

@@ -51,6 +51,7 @@ impl StepClock {
         &mut self,
         rollout: &Rollout,
         is_paused: bool,
+        has_gate_hold: bool,
         health: Health,
         nodes: &[Participant],
         now: Time,
@@ -58,7 +59,7 @@ impl StepClock {
         let elapsed = now.since(std::mem::replace(&mut self.observed_at, now)).min(OBSERVATION_MAX);
         self.has_started |= health == Health::Healthy;
         self.canaries_peak = self.canaries_peak.max(canaries_count(nodes));
-        let is_served = is_served(nodes) && !is_held(nodes);
+        let is_served = is_served(nodes) && !is_held(nodes) && !has_gate_hold;
         let is_baking = self.has_started && is_served && !is_paused && health != Health::Failing;
         let was_baking = std::mem::replace(&mut self.is_baking, is_baking);
         if is_paused {
@@ -118,6 +119,7 @@ mod tests {
             clock.advance(
                 rollout,
                 rollout.paused,
+                false,
                 health,
                 &nodes,
                 Time::from_millis(second * 1_000),
@@ -146,6 +148,17 @@ mod tests {
             simulate(&rollout, &[&[Active], &[Active, Unreported], &[Active, Activating]]),
             (2, 0)
         );
+    }
+
+    #[test]
+    fn time_in_which_a_metric_gate_has_no_verdict_is_not_bake_time() {
+        let (rollout, nodes) = (rollout(Step::BasisPoints(100)), nodes(&[Active]));
+        let mut clock = StepClock::new(0, Time::ZERO);
+        for (second, has_hold) in (0..).zip([false, false, true, true]) {
+            let now = Time::from_millis(second * 1_000);
+            clock.advance(&rollout, false, has_hold, Health::Healthy, &nodes, now);
+        }
+        assert_eq!((clock.baked.as_secs(), clock.waited.as_secs()), (1, 2));
     }
 
     #[test]

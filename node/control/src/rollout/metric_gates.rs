@@ -56,10 +56,10 @@ impl MetricGate {
         match breach {
             Some(reason) => Verdict::Breached(reason),
             None if values.is_empty() => Verdict::Unknown("the result is empty".to_owned()),
-            None if values.iter().any(|value| value.is_nan()) => {
-                Verdict::Unknown("the result is NaN".to_owned())
-            }
-            None => Verdict::Passed,
+            None => match values.iter().find(|value| !value.is_finite()) {
+                Some(value) => Verdict::Unknown(format!("the result is {value}")),
+                None => Verdict::Passed,
+            },
         }
     }
 }
@@ -135,7 +135,10 @@ mod tests {
         assert_eq!(judge(&[1.0, 2.5]), Verdict::Passed);
         assert_eq!(judge(&[2.0, 0.5]), breached("0.5 is below the minimum of 1"));
         assert_eq!(judge(&[f64::NAN, f64::INFINITY]), breached("inf is above the maximum of 2.5"));
-        for verdict in [judge(&[]), judge(&[2.0, f64::NAN]), GATE.judge(Err("down".into()))] {
+        let unbounded = MetricGate { max: None, ..GATE }.judge(Ok(vec![f64::INFINITY]));
+        for verdict in
+            [unbounded, judge(&[]), judge(&[2.0, f64::NAN]), GATE.judge(Err("down".into()))]
+        {
             assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
         }
     }

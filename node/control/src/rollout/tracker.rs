@@ -268,7 +268,8 @@ impl RolloutState {
             }
             None => assess(rollout, directive.freeze, nodes),
         };
-        self.step.advance(rollout, rollout.paused || directive.freeze, self.health, nodes, now);
+        let is_paused = rollout.paused || directive.freeze;
+        self.step.advance(rollout, is_paused, !self.gate_holds.is_empty(), self.health, nodes, now);
         if let Some(cause) = restart_cause.filter(|_| !defects.bake_not_restarted.is_on()) {
             self.step.restart(cause);
             self.challenge = None;
@@ -297,7 +298,7 @@ impl RolloutState {
         self.challenge.as_ref().map(|challenge| challenge.nonce)
     }
 
-    /// Holds a step that is ready until every metric gate has passed. Bake time runs meanwhile.
+    /// Holds the step while a metric gate has no verdict, and after the bake time until all have passed.
     fn apply_metric_gates(&mut self, directive: &Directive, rollout: &Rollout, view: &View<'_>) {
         let names = &rollout.limits.metric_gates;
         if names.is_empty() || self.health == Health::Failing {
@@ -321,9 +322,7 @@ impl RolloutState {
         };
         if !self.gate_holds.is_empty() {
             self.detail += &format!("; {}", self.gate_holds.join("; "));
-            if self.is_ready(rollout) {
-                self.health = Health::Waiting;
-            }
+            self.health = Health::Waiting;
         } else if view.is_leader && self.is_confirmed {
             names.iter().for_each(|name| self.add_detail(&format!("gate {name} passed")));
         }
