@@ -20,14 +20,16 @@ const POLL_PERIOD: Duration = Duration::from_millis(20);
 /// Timeout for a starting controller to find its peers and coordinator. Kill switches must not wait longer.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Returns the requested channel. Defaults to the agent's only channel or, on a controller that serves none,
-/// to the fleet's only channel.
+/// Returns the requested channel. Defaults to the agent's only channel or, on a controller that serves none
+/// and with several addresses, to the fleet's only channel.
 ///
 /// # Errors
 /// Exit code 2 if the channel is ambiguous or unknown.
 pub async fn resolve(client: &Client, requested: Option<&str>) -> Result<String, Failure> {
     let status = loaded_status(client).await?;
-    if status.controller && status.channels.is_empty() {
+    // The default must not depend on which of several agents answers.
+    let may_fail_over = requested.is_none() && client.addresses.all().len() > 1;
+    if may_fail_over || (status.controller && status.channels.is_empty()) {
         let Channels { channels } = client.read("/v1/channels").await?;
         return choose(requested, &fleet_channels(&status, &channels));
     }

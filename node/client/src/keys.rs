@@ -41,7 +41,12 @@ pub fn credentials(dir: Option<&Path>) -> Result<Vec<SecretKey>, Failure> {
         ))
         .hint(HINT));
     }
-    roles.into_iter().map(|role| signing_key(dir, role)).collect()
+    // A damaged publisher.key must not block a rollback.
+    let mut keys: Vec<_> = roles.into_iter().map(|role| signing_key(dir, role)).collect();
+    if keys.iter().any(Result::is_ok) {
+        keys.retain(Result::is_ok);
+    }
+    keys.into_iter().collect()
 }
 
 pub(crate) fn has_file(dir: &Path, role: Role) -> bool {

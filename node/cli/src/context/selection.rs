@@ -63,8 +63,10 @@ pub fn apply(
     Ok(Some(with_defaults(command, &path, &values, is_flag)))
 }
 
+/// Counts only arguments that also have a variable. The `--channel` of `cairn events`, which narrows an event
+/// that is otherwise for the whole fleet, has none.
 fn has_argument(command: &Command, id: &str) -> bool {
-    command.get_arguments().any(|arg| arg.get_id().as_str() == id)
+    command.get_arguments().any(|arg| arg.get_id().as_str() == id && arg.get_env().is_some())
 }
 
 fn with_defaults(
@@ -86,4 +88,19 @@ fn with_defaults(
         });
     }
     command
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Arg;
+
+    use super::*;
+
+    #[test]
+    fn flag_without_a_variable_gets_no_default() {
+        let command = Command::new("publish").arg(Arg::new("channel").long("channel"));
+        let values = [("channel", Some("hunt/prod".to_owned()))];
+        let matches = with_defaults(command, &[], &values, false).get_matches_from(["publish"]);
+        assert!(!matches.contains_id("channel"));
+    }
 }

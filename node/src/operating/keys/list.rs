@@ -164,7 +164,11 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     let entry = resolve(change.keyring(), &args.key)?;
     let (id, mut keep) = (entry.key.id(), args.keep.clone());
     if args.keep_live {
-        keep.extend(runtime()?.block_on(live_digests(args, &entry.roles))?);
+        keep.extend(runtime()?.block_on(live_digests(
+            args,
+            change.keyring().cluster(),
+            &entry.roles,
+        ))?);
     }
     let mut draft = change.keyring().draft();
     draft.revoke(id, &keep).map_err(|error| revoke_failure(&error))?;
@@ -187,8 +191,19 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
 }
 
 /// Digests in use that a key with these roles may have signed: directives, bundles and kill switches.
-async fn live_digests(args: &RevokeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
+async fn live_digests(
+    args: &RevokeArgs,
+    cluster: Digest,
+    roles: &[Role],
+) -> Result<Vec<Digest>, Failure> {
     let client = args.node.admin_client(&args.dir)?;
+    let status: Status = client.read("/v1/status").await?;
+    // The oldest agents do not report their cluster.
+    if ![cluster, Digest::default()].contains(&status.keys.cluster) {
+        let message =
+            format!("{} belongs to another cluster than {}", client.address(), args.dir.display());
+        return Err(Failure::usage(message).hint("select its fleet with --in or --addr"));
+    }
     let mut digests = Vec::new();
     for channel in all_channels(&client).await? {
         if roles.iter().any(|role| *role != Role::Publisher) {

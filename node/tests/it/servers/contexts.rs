@@ -70,6 +70,7 @@ fn one_key_file_and_one_address_run_every_operation() {
         cli.run(&["rollout", version, "--reason", "r"]).ok().prints(&["context prod", "hunt/prod"]);
     }
     cli.ok(&["plan", HUNT]);
+    fs::write(home.join("me/publisher.key"), "damaged").unwrap();
     for command in [
         "status",
         "history",

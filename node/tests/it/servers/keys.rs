@@ -248,11 +248,15 @@ fn rotation_shows_the_hosts_that_lack_the_new_secret() {
     let new = secret.json("--add")["hosts"]["secret"].as_str().unwrap().to_owned();
     secret.run("").ok().prints(&[&format!("{new} is missing on"), "game-1"]);
     secret.fails(7, "--remove-old", &["not presented yet", "game-1"]);
+    let added = fs::read(keys.path("keys/cluster.key")).unwrap();
     secret.ok(&["--present", &new]);
-    secret.fails(7, "--remove-old", &["would lock out", "game-1", "--force"]);
+    secret.fails(7, "--remove-old", &["would disconnect", "game-1", "--force"]);
+    fs::write(keys.path("game/cluster.key"), added).unwrap();
+    reaches("accepted");
+    until(|| secret.json("")["hosts"]["presented"].is_array());
+    secret.fails(7, "--remove-old", &["not yet presented on 1 host: game-1"]);
     fs::copy(keys.path("keys/cluster.key"), keys.path("game/cluster.key")).unwrap();
     reaches("presented");
-    until(|| secret.json("")["hosts"]["missing"].is_null());
     secret.run("--remove-old").ok().prints(&["is presented on 2 hosts"]);
 }
 
@@ -284,6 +288,11 @@ fn running_agent_persists_a_new_key_list_and_keeps_its_live_version() {
 
     // Another cluster's key list is rejected, and the status reports the mismatch.
     keys.ok("new other");
+    keys.fails(
+        2,
+        &["revoke", "other", "operator", "--keep-live", "--addr", addr],
+        &["another cluster"],
+    );
     keys.fails(3, &["send", "other", "--addr", addr], &["is for cluster", "this one is"]);
     let text = keys.cli().run(&["status", "--addr", addr]).stdout;
     assert!(text.contains("trust a different root key"), "{text}");
