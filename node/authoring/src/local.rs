@@ -12,7 +12,7 @@ use cairn_sources::{Fault, Overlooked, SourcesError};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-use super::{line_endings, version};
+use super::line_endings;
 use crate::compile::{self, Compilation, CompileError};
 use crate::diagnostics::{self, Tally};
 
@@ -55,20 +55,6 @@ pub fn warn_ignored(found: &[Overlooked]) {
     for one in found {
         output::note(&format!("warning: {one}\n  hint: {}", one.hint()));
     }
-}
-
-/// Loads a folder, a rule file or a bundle file for local queries.
-///
-/// # Errors
-/// Exit code 3 for invalid rules or an invalid bundle, 2 for missing input.
-pub fn load(path: &Path, compile_fragments: bool) -> Result<Live, Failure> {
-    if let Some(upload) = version::read_bundle(path)? {
-        return load_upload(upload, compile_fragments);
-    }
-    let (_, built) =
-        check(path)?.bundle("0.0.0", "").map_err(|error| compile_failure(path, &error))?;
-    let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
-    Live::local(&built.manifest, &built.blobs, digest, compile_fragments).map_err(Failure::internal)
 }
 
 /// Loads a bundle for local queries.

@@ -16,8 +16,8 @@ use cairn_types::roll::{ExcludedEntry, Request, RollResult};
 use serde_json::{Map, Value};
 
 use super::eval::{
-    CONTEXT_EXAMPLE, PITY_EXAMPLE, disabled_note, instant, object, pity_table, request_json,
-    usage_error, warn_unknown_pity,
+    CONTEXT_EXAMPLE, PITY_EXAMPLE, disabled_note, instant, join_names, object, pity_table,
+    request_json, usage_error, warn_unknown_pity,
 };
 use super::scope_args::ScopeArgs;
 use super::state_args::StateArgs;
@@ -225,14 +225,4 @@ pub(super) fn needs_trigger(trigger: Option<&str>, flags: &[(&str, bool)]) -> Re
         flags.join(", ")
     ))
     .hint("add --trigger TRIGGER, whose rules roll the table, with its --context"))
-}
-
-/// Joins names with commas, and truncates long lists with a count.
-pub(super) fn join_names(names: &[String]) -> String {
-    const SHOWN_MAX: usize = 16;
-    let shown: Vec<&str> = names.iter().take(SHOWN_MAX).map(String::as_str).collect();
-    match names.len().saturating_sub(SHOWN_MAX) {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
 }

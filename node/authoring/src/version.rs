@@ -242,3 +242,18 @@ impl Machine for Sandboxed<'_> {
         runner.run(&code.meta.name, context)
     }
 }
+
+/// Loads a folder, a rule file or a bundle file for local queries.
+///
+/// # Errors
+/// Exit code 3 for invalid rules or an invalid bundle, 2 for missing input.
+pub fn load(path: &Path, compile_fragments: bool) -> Result<Live, Failure> {
+    if let Some(upload) = read_bundle(path)? {
+        return local::load_upload(upload, compile_fragments);
+    }
+    let (_, built) = local::check(path)?
+        .bundle("0.0.0", "")
+        .map_err(|error| local::compile_failure(path, &error))?;
+    let digest = digest(&built.manifest);
+    Live::local(&built.manifest, &built.blobs, digest, compile_fragments).map_err(Failure::internal)
+}

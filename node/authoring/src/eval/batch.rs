@@ -20,7 +20,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::{CONTEXT_BYTES_MAX, evaluate_local};
-use crate::local;
+use crate::version;
 
 /// Maximum size of a batch: the agent's body limit, minus the JSON wrapper.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - 64;
@@ -85,7 +85,7 @@ impl LineErrors {
 /// batch aborts the run; earlier batches have already been printed.
 pub(super) async fn run(evaluator: &Evaluator<'_>, lines: impl BufRead) -> Result<(), Failure> {
     let live = match evaluator {
-        Evaluator::Folder(dir) => Some(local::load(dir, true)?),
+        Evaluator::Folder(dir) => Some(version::load(dir, true)?),
         Evaluator::Agent(..) => None,
     };
     let mut batch = Batch::default();

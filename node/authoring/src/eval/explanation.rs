@@ -23,7 +23,7 @@ use serde::Serialize;
 use super::subject::{Subject, TriggerChoice, fields, find, is_rule, parse_trigger, trigger_name};
 use super::{Args, request_for, usage_error};
 use crate::testing::{Location, excerpt};
-use crate::{compile, local};
+use crate::{compile, local, version};
 
 /// Maximum number of tree lines in the text output. The rest are only counted.
 const LINES_MAX: usize = 400;
@@ -117,7 +117,7 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     let subject = all.swap_remove(at);
     let on = subject.on;
     let reads = subject.reads(|_| true);
-    let live = local::load(dir, false)?;
+    let live = version::load(dir, false)?;
     let reads = |field| reads.fields.contains(&field);
     request.trigger = Some(choice.trigger.clone());
     let context = live

@@ -27,9 +27,9 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
 
-use crate::local;
 use crate::scope_args::ScopeArgs;
 use crate::state_args::StateArgs;
+use crate::version;
 
 const EXAMPLES: &str = "Examples:
   # evaluate one rule; fight.json has every field of its trigger
@@ -135,7 +135,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     // Keep the raw JSON, so that numbers lose no precision.
     let response: Box<RawValue> = match &args.rules {
         Some(dir) => {
-            let live = local::load(dir, true)?;
+            let live = version::load(dir, true)?;
             local_response(&live, &request)?
         }
         None => {
@@ -351,5 +351,15 @@ pub(super) fn warn_unknown_pity(unknown: &[UnknownCounter]) {
             "warning: there is no pity counter {table}.{entry} in this version; its misses are \
              unchanged\n  hint: {hint}"
         ));
+    }
+}
+
+/// Joins names with commas, and truncates long lists with a count.
+pub(super) fn join_names(names: &[String]) -> String {
+    const SHOWN_MAX: usize = 16;
+    let shown: Vec<&str> = names.iter().take(SHOWN_MAX).map(String::as_str).collect();
+    match names.len().saturating_sub(SHOWN_MAX) {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
     }
 }

@@ -11,7 +11,7 @@ use serde_json::Map;
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::Args;
-use crate::local;
+use crate::version;
 
 /// The fields of `GET /v1/params/NAME` that are printed.
 #[derive(Serialize, Deserialize)]
@@ -27,7 +27,7 @@ struct Resolved {
 pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit, Failure> {
     let resolved = match &args.rules {
         Some(path) => {
-            let live = local::load(path, false)?;
+            let live = version::load(path, false)?;
             let param = live.param(name, &args.scope.scope()).ok_or_else(|| {
                 Failure::usage(format!("there is no parameter `{name}`"))
                     .hint(suggest::hint(name, live.param_names()))

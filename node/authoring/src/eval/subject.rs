@@ -9,7 +9,7 @@ use cairn_ruleset::reads::Reads;
 use cairn_types::failure::Failure;
 use cairn_types::suggest;
 
-use crate::roll::join_names;
+use super::join_names;
 
 /// The rule, condition or loot entry to explain, with its expressions for one trigger.
 pub(super) struct Subject<'a> {

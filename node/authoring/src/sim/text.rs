@@ -11,7 +11,7 @@ use cairn_types::failure::Failure;
 
 use super::{EntryStats, Report};
 use crate::csv;
-use crate::roll::join_names;
+use crate::eval::join_names;
 use crate::version::Version;
 
 /// Describes the excluded entries, with the cause and how to include them.
