@@ -117,17 +117,18 @@ impl Outbox {
     /// Adds what `other` knows about messages. The order, the sender and its failure stay.
     pub(super) fn merge(&mut self, mut other: Outbox, time_ms: u64) {
         // An outbox that was created in ignorance of an earlier one mistook undelivered messages for history,
-        // so only its queue counts.
+        // so it is believed only about those after its creation.
         let age = |outbox: &Outbox| (outbox.order == 0, outbox.created_ms);
         let is_same = age(self) == age(&other);
         if age(&other) < age(self) {
-            self.created_ms = other.created_ms;
+            std::mem::swap(&mut self.created_ms, &mut other.created_ms);
             std::mem::swap(&mut self.known, &mut other.known);
             std::mem::swap(&mut self.queue, &mut other.queue);
         }
-        self.queue.retain(|message| !(is_same && other.is_done(&message.id)));
+        let is_believed = |id: &Id| is_same || id.time_ms >= other.created_ms;
+        self.queue.retain(|message| !(is_believed(&message.id) && other.is_done(&message.id)));
         other.queue.iter().for_each(|message| self.push(message, time_ms));
-        other.known.iter().filter(|_| is_same).for_each(|id| self.remember(*id));
+        other.known.iter().filter(|id| is_believed(id)).for_each(|id| self.remember(*id));
         if other.dropped_count > self.dropped_count {
             (self.dropped_count, self.last_drop) = (other.dropped_count, other.last_drop);
         }

@@ -7,6 +7,7 @@ use cairn_gossip::Time;
 
 use super::message::{Id, Message};
 
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// A longer `Retry-After` is shortened.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
@@ -45,7 +46,7 @@ pub(super) enum Outcome {
 
 /// The sender's retry state.
 ///
-/// Statuses such as 403 and 500 do not tell a broken receiver from one bad message. Dropping would lose messages
+/// Statuses such as 400 and 500 do not tell a broken receiver from one bad message. Dropping would lose messages
 /// in the first case, and waiting would block the queue in the second, so the later messages are tried too.
 #[derive(Debug, Default)]
 pub(super) struct Retry {
@@ -79,7 +80,6 @@ impl Retry {
                 self.skipped.iter().for_each(|id| _ = self.overtaken.entry(*id).or_default());
                 return Outcome::Delivered;
             }
-            Response::Status { code: 400 | 413 | 422, .. } => return Outcome::Rejected,
             Response::Status { code: 408 | 429 | 502.., .. } | Response::Error(_) => {
                 self.back_off(now)
             }
@@ -93,11 +93,12 @@ impl Retry {
                 None => self.back_off(now),
             },
         }
+        self.at = self.at.max(now.plus(BACKOFF_MIN));
         Outcome::Failed
     }
 
     fn back_off(&mut self, now: Time) {
-        let backoff = Duration::from_secs(2_u64.saturating_pow(self.failures)).min(BACKOFF_MAX);
+        let backoff = (BACKOFF_MIN * 2_u32.saturating_pow(self.failures)).min(BACKOFF_MAX);
         self.at = self.at.max(now.plus(backoff));
         self.failures = self.failures.saturating_add(1);
         self.skipped.clear();

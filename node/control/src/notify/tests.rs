@@ -233,7 +233,7 @@ fn rejected_messages_do_not_block_the_rest() {
     let mut world = World::new(3);
     world.receiver = |number| status([0, 400, 403, 500, 200][usize::from(number)]);
     (1..=4).for_each(|number| world.decide(number));
-    world.run(20);
+    world.run(25);
     assert_eq!(world.accepted, [4]);
     world.run(400);
     assert!(world.warnings().starts_with("webhook ops dropped a message (3 in total)"));
