@@ -164,7 +164,9 @@ fn classify<'a>(
         _ if next.rollout.is_some() => Event::Rollout,
         _ => Event::Release,
     };
-    Some((event, before.map(|before| &before.target)))
+    // A release that supersedes a canary replaces what the other nodes serve.
+    let stable = baseline.filter(|one| event != Event::Rollback && **one != next.target);
+    Some((event, stable.or(before.map(|before| &before.target))))
 }
 
 pub(super) fn truncate(text: &str, bytes_max: usize) -> String {
@@ -204,6 +206,7 @@ mod tests {
         check(|one| one.leader_step(Advance), "");
         check(|one| one.leader_step(Advance), "Release 1>2 auto");
         check(|one| one.set(2, "cli freeze"), "");
+        check(|one| one.stage(9, ROLLOUT), "Rollout 2>9");
         check(|one| one.stage(3, ROLLOUT), "Rollout 2>3");
         check(|one| one.leader_step(RollBack), "Rollback 3>2 auto");
         check(|one| one.set(4, BRIDGE), "Release 2>4");

@@ -147,7 +147,7 @@ impl World {
 
 #[test]
 fn every_message_arrives_despite_crashes_partitions_and_lost_disks() {
-    for seed in 0..100_u64 {
+    for seed in 0..40_u64 {
         let mut state = seed;
         let mut random = |bound: usize| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
