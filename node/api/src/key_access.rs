@@ -6,11 +6,12 @@
 
 use std::sync::Arc;
 
-use axum::extract::FromRequestParts as _;
+use axum::extract::{FromRequestParts as _, MatchedPath};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use cairn_bundle::key::{KeyId, PublicKey};
 use cairn_bundle::trust::{KeyEntry, Keyring, Role};
+use cairn_gossip::policy::covers;
 use cairn_merkle::Digest;
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
@@ -40,8 +41,15 @@ impl ClientKeys {
     ) -> Result<(), Problem> {
         let keyring = api.agent.verifier().keyring();
         let listed = self.listed(&keyring)?;
-        // The router responds with 404 or 405.
-        let Some(route) = route else { return Ok(()) };
+        let Some(route) = route else {
+            return match request.extensions.get::<MatchedPath>() {
+                Some(_) => {
+                    Err(forbidden("role-missing").detail("no role has access to this route"))
+                }
+                // An unknown path falls through to the usual 404.
+                None => Ok(()),
+            };
+        };
         let KeyAccess { roles, subject } = route.keys;
         let mut scopes = Vec::new();
         for entry in &listed {
@@ -61,17 +69,18 @@ impl ClientKeys {
             });
         }
         let scope: Vec<String> = scopes.concat();
-        match requested_ruleset(api, subject, request).await? {
-            Some(ruleset) if !scope.iter().any(|pattern| ruleset_of(pattern) == ruleset) => {
-                Err(forbidden("out-of-scope")
-                    .detail(format!(
-                        "the key is limited to {}, which does not include the rule set {ruleset:.128}",
-                        scope.join(", ")
-                    ))
-                    .hint("choose a channel in that scope with --channel, or use another key"))
-            }
-            _ => Ok(()),
+        let Some(target) = target(api, subject, request).await? else { return Ok(()) };
+        let is_covered = match subject {
+            Subject::ExactChannel => covers(&scope, &target),
+            _ => scope.iter().any(|pattern| ruleset_of(pattern) == target),
+        };
+        if is_covered {
+            return Ok(());
         }
+        let scope = scope.join(", ");
+        Err(forbidden("out-of-scope")
+            .detail(format!("the key is limited to {scope}, which does not include {target:.128}"))
+            .hint("choose a channel in that scope with --channel, or use another key"))
     }
 }
 
@@ -95,8 +104,9 @@ struct Selection {
     digest: Option<Digest>,
 }
 
-/// Returns the rule set that the route's handler will use, or `None` for a request about the whole fleet.
-async fn requested_ruleset(
+/// Returns the rule set that the route's handler will use, or the channel for [`Subject::ExactChannel`].
+/// Returns `None` for a request about the whole fleet.
+async fn target(
     api: &Api,
     subject: Subject,
     request: &mut Parts,
@@ -125,7 +135,10 @@ async fn requested_ruleset(
         (_, Selection { channel: Some(channel), .. }) => channel,
         (_, Selection { channel: None, .. }) => api.managed_or_default(None).await?,
     };
-    Ok(Some(ruleset_of(&channel).to_owned()))
+    Ok(Some(match subject {
+        Subject::ExactChannel => channel,
+        _ => ruleset_of(&channel).to_owned(),
+    }))
 }
 
 fn unlisted(keyring: &Keyring, key: Option<&PublicKey>) -> Problem {

@@ -12,7 +12,9 @@ use cairn_types::problem::Problem;
 use cairn_types::suggest;
 
 use self::Method::{Delete, Get, Post, Put};
-use self::Subject::{Channel, ChannelOrFleet, DigestOrChannel, Fleet, Path, RulesetOrChannel};
+use self::Subject::{
+    Channel, ChannelOrFleet, DigestOrChannel, ExactChannel, Fleet, Path, RulesetOrChannel,
+};
 use crate::{
     Api, bundle, bundles, channels, consumers, dead_letters, evaluate, events, files, heads,
     health, keys, kills, metrics, ofrep, openapi, params, publish, receipts, roll, ruleset,
@@ -47,6 +49,8 @@ pub(crate) enum Subject {
     Path,
     /// `?channel=`, or else the only channel.
     Channel,
+    /// The same, and the scope must include that very channel.
+    ExactChannel,
     /// `?channel=`, if present.
     ChannelOrFleet,
     /// `?ruleset=`, or else the channel.
@@ -86,7 +90,7 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/tables/{name}/{*key}", READER, allow(SIGNERS, Channel), |method| on(method, tables::row)),
     route(Get, "/v1/files", READER, allow(SIGNERS, Channel), |method| on(method, files::list)),
     route(Get, "/v1/files/{*path}", READER, allow(SIGNERS, Channel), |method| on(method, files::read)),
-    route(Post, "/v1/evaluate", READER, allow(OPERATORS, Channel), |method| on(method, evaluate::evaluate)),
+    route(Post, "/v1/evaluate", READER, allow(OPERATORS, ExactChannel), |method| on(method, evaluate::evaluate)),
     route(Get, "/v1/socket", READER, NO_KEY, |method| on(method, socket::open)),
     route(Post, "/v1/roll", READER, allow(SIGNERS, Channel), |method| on(method, roll::roll)),
     route(Get, "/v1/events", READER, NO_KEY, |method| on(method, events::consume)),

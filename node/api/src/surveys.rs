@@ -13,7 +13,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 use cairn_types::traffic::Traffic;
 
-use crate::{Api, body};
+use crate::{Api, body, stored};
 
 /// `GET …/traffic`: returns the current generation's evaluation, rule and drop counts, by version.
 ///
@@ -39,6 +39,13 @@ pub async fn preview(
         from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
     let full_name = format!("{ruleset}/{name}");
     let channel = api.managed_channel(Some(&full_name)).await?;
+    // A key's scope was checked only for the rule set in the path.
+    let store = api.agent.store().clone();
+    let manifest = tokio::task::spawn_blocking(move || stored::manifest(&store, digest)).await;
+    if manifest.map_err(Problem::stopped)?.is_some_and(|manifest| manifest.ruleset != ruleset) {
+        let detail = format!("{digest} is not a version of {ruleset}");
+        return Err(Problem::bad("bad-request", "the version is of another rule set", detail));
+    }
     let timeout = Duration::from_millis(timeout_ms.into());
     api.agent.preview(channel, digest, timeout).await.map(Json).map_err(to_problem)
 }

@@ -7,7 +7,7 @@ use cairn_cli::output::{self, Format};
 use cairn_client::{directive, keys};
 use cairn_ruleset::trust::Role;
 use cairn_trust::directory;
-use cairn_trust::token::{self, TTL_MAX, TokenRole};
+use cairn_trust::token::{self, TTL_MAX, TokenError, TokenRole};
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -44,6 +44,11 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(args.keys.path())?;
     let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::to_failure(&error))?;
     let trusted = directory::open_with(&dir, None).map_err(|error| keys::to_failure(&error))?;
+    let id = key.public().id();
+    if trusted.rulesets(id).is_some() {
+        return Err(Failure::usage(TokenError::Scoped { key: id.to_string() }.to_string())
+            .hint("use an operator key that was added without --ruleset"));
+    }
     let cluster = trusted.cluster();
     let token = token::issue(&key, &cluster, args.role, args.ttl, SystemTime::now());
     match format {

@@ -56,6 +56,9 @@ pub enum TokenError {
         "key {key} is not an operator key in this agent's key list, or its signature is invalid"
     )]
     Untrusted { key: String },
+    /// A token has no scope, so it would lift the key's.
+    #[error("key {key} is limited to rule sets, so it cannot issue tokens")]
+    Scoped { key: String },
     #[error("it expired at {end}, and the time on this agent is {now}")]
     Expired { end: String, now: String },
     /// The lifetime exceeds [`TTL_MAX`].
@@ -69,7 +72,7 @@ impl TokenError {
         match self {
             TokenError::Malformed => "token-malformed",
             TokenError::Foreign { .. } => "token-foreign",
-            TokenError::Untrusted { .. } => "token-untrusted",
+            TokenError::Untrusted { .. } | TokenError::Scoped { .. } => "token-untrusted",
             TokenError::Expired { .. } => "token-expired",
             TokenError::TooLong { .. } => "token-too-long",
         }
@@ -118,6 +121,9 @@ pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<TokenR
     let key = verifier.operator(&header.kid);
     if !key.is_some_and(|key| key.verify_token(signed, &signature)) {
         return Err(TokenError::Untrusted { key: header.kid });
+    }
+    if key.is_some_and(|key| verifier.keyring().rulesets(key.id()).is_some()) {
+        return Err(TokenError::Scoped { key: header.kid });
     }
     let now = seconds(now);
     if claims.exp <= now {
@@ -181,6 +187,18 @@ mod tests {
         let list = KeyList::new(1, vec![entry(2, Role::Operator), entry(3, Role::Publisher)]);
         let list = SignedKeyList::sign(&root, &list).unwrap();
         Verifier::new(Keyring::open(&root.public(), &list).unwrap())
+    }
+
+    #[test]
+    fn key_limited_to_rule_sets_cannot_issue_tokens() {
+        let (verifier, ci) = (cluster(1), SecretKey::from_seed([3; 32]));
+        let mut draft = verifier.keyring().draft();
+        draft.list.entries[1].roles.push(Role::Operator);
+        draft.limit_publisher(ci.public().id(), vec!["hunt".to_owned()]).unwrap();
+        let list = draft.sign(&SecretKey::from_seed([1; 32])).unwrap();
+        verifier.install_list(&list.encode()).unwrap();
+        let token = issue(&ci, &verifier.cluster(), TokenRole::Reader, TTL_MAX, UNIX_EPOCH);
+        assert!(matches!(check(&token, &verifier, UNIX_EPOCH), Err(TokenError::Scoped { .. })));
     }
 
     #[test]

@@ -108,6 +108,7 @@ fn each_key_is_authorized_only_for_its_role_and_scope() {
         ("GET /v1/files", "pob"),
         ("GET /v1/files/{*path}", "pob"),
         ("POST /v1/evaluate", "o"),
+        ("POST /v1/evaluate?channel=hunt/staging", ""),
         ("POST /v1/roll", "pob"),
         ("GET /v1/bundle", "pob"),
         ("GET /v1/bundle?digest={digest}&channel=race/prod", "pob"),
@@ -131,6 +132,7 @@ fn each_key_is_authorized_only_for_its_role_and_scope() {
         ("GET /v1/status", "pobPOB"),
         ("GET /livez", "pobPOB"),
         ("GET /readyz", "pobPOB"),
+        ("DELETE /v1/params", ""),
         ("HEAD /v1/events", ""),
     ]
     .map(|(line, allowed)| (line.to_owned(), allowed))
@@ -167,6 +169,16 @@ fn one_key_operates_the_fleet_through_rotations_until_it_is_revoked() {
     alice.ok("rollback --reason broken");
     alice.ok("kill crypt_drop --reason broken");
     ci.ok("history");
+    // A preview does not reveal another rule set's version.
+    let rules = fleet.home.path().join("race/base.rules.hcl");
+    files::copy(HUNT, fleet.home.path().join("race"));
+    files::write(&rules, fs::read_to_string(&rules).unwrap().replace("\"hunt\"", "\"race\""));
+    fleet.user("race-ci").ok("publish race --version 1.0.0");
+    let local = |line: &str| Request::new(&format!("http://{}", fleet.host), line);
+    let versions = local("GET /v1/versions?ruleset=race").json();
+    let body = format!(r#"{{"digest":{},"timeout_ms":1}}"#, versions["versions"][0]["digest"]);
+    let refused = local("POST /v1/channels/hunt/prod/preview").body(body).returns(400).text();
+    assert!(refused.contains("is not a version of hunt"), "{refused}");
     fleet.user("bob").fails(2, "history", &["limited to race/*"]);
 
     let other = format!("https://{}#{}", fleet.host, Digest([1; 32]));
