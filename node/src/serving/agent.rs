@@ -131,7 +131,7 @@ pub struct Args {
     /// Metric gates that `cairn rollout --gate` can name, for controllers: `[gates.NAME]` tables in the
     /// configuration file, or the same as JSON
     #[arg(long, env = "CAIRN_GATES", value_name = "TABLES")]
-    gates: Option<String>,
+    pub(super) gates: Option<String>,
     /// Display name of this node [default: the host name]
     #[arg(long, env = "CAIRN_NAME", value_name = "NAME")]
     name: Option<String>,
@@ -158,7 +158,7 @@ pub struct Args {
     /// Webhooks that a controller notifies of releases, rollbacks, stalls and kills: `[webhooks.NAME]` tables
     /// in the configuration file, or the same as JSON
     #[arg(long, env = "CAIRN_WEBHOOKS", value_name = "TABLES")]
-    webhooks: Option<String>,
+    pub(super) webhooks: Option<String>,
     /// Log level: error, warn, info, debug or trace, or MODULE=LEVEL for one module
     #[arg(long, env = "RUST_LOG", value_name = "FILTER", default_value = "info", value_parser = filter)]
     log: String,

@@ -39,7 +39,7 @@ pub(super) struct SecretArgs {
     /// Remove all secrets except the presented one
     #[arg(long, group = "step")]
     remove_old: bool,
-    /// With --remove-old, proceed even if that removes a newer secret or locks out hosts
+    /// With --remove-old, proceed even if that removes a newer secret or disconnects hosts
     #[arg(long, requires = "remove_old", conflicts_with_all = ["add", "present"])]
     force: bool,
     #[command(flatten)]
@@ -60,6 +60,10 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
     let dir = args.dir.display().to_string();
     let opened = ClusterSecrets::open(&args.dir).map_err(|error| to_failure(&error))?;
     let status = opened.as_ref().map(|secrets| fleet_status(args, secrets)).transpose();
+    // A rotation must also work offline.
+    if let Err(failure) = &status {
+        output::note(&format!("the hosts were not checked: {}", failure.message));
+    }
     let fleet = status.as_ref().ok().and_then(Option::as_ref);
     let secrets = match opened {
         None if args.add => {
@@ -82,7 +86,11 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
     let hosts = fleet.map(|status| Hosts::of(status, newest));
     let copy = "copy cluster.key to every machine";
     let next = match secrets.as_slice() {
-        [_] if args.add || args.remove_old => format!("{copy}; no further step is needed"),
+        [_] if args.remove_old => format!(
+            "{copy}, and replace any join string from before the rotation: \
+             cairn setup --reissue --keys {dir}"
+        ),
+        [_] if args.add => format!("{copy}; no further step is needed"),
         _ if successor.is_some() => {
             format!("{copy}; when all have it: cairn keys secret {dir} --present {newest}")
         }
@@ -104,9 +112,6 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
             if let Some(hosts) = hosts {
                 output::line(&format!("\n{}", hosts.lines().join("\n")));
             }
-            if let Err(failure) = status {
-                output::note(&format!("the hosts were not checked: {}", failure.message));
-            }
             output::note(&format!("next: {next}"));
         }
     }
@@ -123,15 +128,15 @@ fn fleet_status(args: &SecretArgs, secrets: &ClusterSecrets) -> Result<Status, F
     Ok(status)
 }
 
-/// Refuses a `--remove-old` that would remove the new secret, or lock out a live host.
+/// Refuses a `--remove-old` that would remove the new secret, or disconnect a live host.
 fn check_removal(
     secrets: &ClusterSecrets,
     fleet: Option<&Status>,
     dir: &str,
 ) -> Result<(), Failure> {
-    let missing = |name: &str| Hosts::of(fleet?, name).line(State::Missing);
+    let line = |name: &str, state| Hosts::of(fleet?, name).line(state);
     if let Some(new) = secrets.successor() {
-        let hosts = missing(&new).map(|line| format!("; {line}")).unwrap_or_default();
+        let hosts = line(&new, State::Missing).map(|line| format!("; {line}")).unwrap_or_default();
         let message = format!(
             "--remove-old would remove the new secret {new}, which is not presented yet{hosts}"
         );
@@ -141,11 +146,12 @@ fn check_removal(
         )));
     }
     if let [presented, _, ..] = secrets.fingerprints().as_slice()
-        && let Some(hosts) = missing(presented)
+        && let Some(hosts) =
+            line(presented, State::Missing).or_else(|| line(presented, State::Accepted))
     {
-        let message = format!("--remove-old would lock out hosts: {hosts}");
+        let message = format!("--remove-old would disconnect hosts: {hosts}");
         return Err(Failure::new(Exit::Conflict, message)
-            .hint("copy cluster.key to them and wait 30 s; to lock them out, add --force"));
+            .hint("copy cluster.key to them and wait 30 s; to proceed without them, add --force"));
     }
     Ok(())
 }
@@ -160,7 +166,15 @@ fn change(secrets: &mut ClusterSecrets, args: &SecretArgs) -> Result<(), Failure
             }
             presented => presented.map(|_| ()),
         },
-        None if args.add => secrets.add(),
+        None if args.add => {
+            if let Some(pending) = secrets.successor() {
+                output::note(&format!(
+                    "warning: the secret {pending} was already added and is not presented yet; \
+                     adding another, so copy cluster.key again"
+                ));
+            }
+            secrets.add()
+        }
         None if args.remove_old => secrets.remove_old(),
         None => Ok(()),
     };

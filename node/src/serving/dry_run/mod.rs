@@ -3,17 +3,16 @@
 //! Both commands build their configuration with [`agent::configure`]. Each later step that can fail has a
 //! read-only counterpart beside it. The agent does not run those, so a wrong prediction never stops it.
 
+mod owner;
 mod running;
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf, absolute};
 
 use cairn_agent::agent::{AgentConfig, Defects, StartError};
 use cairn_agent::telemetry;
 use cairn_api::{ApiConfig, ApiError};
-use cairn_cli::output;
 use cairn_servers::Layout;
 use cairn_types::failure::Failure;
 use rustix::fs::Access;
@@ -27,7 +26,8 @@ use running::Running;
 
 /// Fails if this user could not start the agent, after stopping the one that uses its state directory.
 pub(super) async fn run(args: Args, settings: &Settings) -> Result<(), Failure> {
-    let (ready_file, trust) = (args.ready_file.clone(), args.trust.clone());
+    owner::check(&args, settings)?;
+    let ready_file = args.ready_file.clone();
     // The directories that the agent would have created by each step.
     let mut created = Vec::new();
     let (config, api) = agent::configure(args, settings, Defects::default(), |choice, state| {
@@ -35,10 +35,13 @@ pub(super) async fn run(args: Args, settings: &Settings) -> Result<(), Failure> 
         choice.dry_run(state)
     })?;
     telemetry::dry_run().map_err(|error| Failure::usage(error.to_string()))?;
-    node(&config, &api, &created).await.map_err(|error| node_failure(&error))?;
-    if let Some(trust) = trust {
-        warn_of_owners(&config, &trust);
-    }
+    node(&config, &api, &created).await.map_err(|error| {
+        let failure = node_failure(&error);
+        Failure {
+            message: failure.message.replacen("did not start", "would not start", 1),
+            ..failure
+        }
+    })?;
     let Some(path) = ready_file else { return Ok(()) };
     created.extend(config.games.into_iter().chain([config.state_dir]));
     created.extend(config.servers.iter().filter_map(|server| match &server.layout {
@@ -109,21 +112,4 @@ fn check_new_file(path: &Path, created: &[PathBuf]) -> io::Result<()> {
         return Ok(());
     }
     Ok(rustix::fs::access(parent.join("."), Access::WRITE_OK | Access::EXEC_OK)?)
-}
-
-/// Warns of keys that root can read, but the agent's probable user cannot.
-fn warn_of_owners(config: &AgentConfig, trust: &Path) {
-    let home = config.state_dir.metadata().or_else(|_| trust.metadata());
-    let Some(user) = home.ok().map(|found| found.uid()).filter(|user| *user != 0) else { return };
-    let files =
-        [trust.join("root.pub"), trust.join("keys.list"), config.credentials.secret.clone()];
-    for path in files.iter().chain(&config.controller_file) {
-        if path.metadata().is_ok_and(|found| found.uid() != user && found.mode() & 0o044 == 0) {
-            let path = path.display();
-            output::note(&format!(
-                "warning: user {user} owns the agent's directory but cannot read {path}; if the \
-                 agent runs as that user: chown {user} {path}"
-            ));
-        }
-    }
 }

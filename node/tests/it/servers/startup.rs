@@ -69,7 +69,7 @@ fn config_fails_exactly_when_the_agent_does_and_changes_nothing() {
         ("mkdir -m 755 state", "", "has mode 0755"),
         ("", "--games state", "an agent's state directory"),
         ("touch games", "--games games", "cannot create games"),
-        ("touch files", "--files files", "Not a directory"),
+        ("touch files", "--files files", "it is not a directory"),
         ("mkdir files a; ln -s ../a files/hunt", "--files files", "cannot create the directory"),
         ("", &format!("--files {other}/files"), "another agent uses"),
         (&crashed("chmod -R g+rwX state; chmod g+s state"), "", ""),
@@ -120,18 +120,32 @@ fn config_accepts_only_what_the_running_agent_itself_holds() {
 }
 
 #[test]
+#[ignore = "needs root"]
+fn config_as_root_rejects_files_that_the_agents_user_cannot_read() {
+    let (_home, cli) = host();
+    let sh = cli.program("sh").arg("-ec");
+    sh.ok(&["chown -R 65532 .; umask 077; touch private"]);
+    cli.ok("config");
+    for flags in ["--cluster-key private", r#"--webhooks {"ops":{"url_file":"private"}}"#] {
+        cli.arg("config").fails(2, flags, &["chown 65532 private"]);
+    }
+    sh.ok(&["chown 0 keys/cluster.key"]);
+    cli.fails(2, "config", &["chown 65532 keys/cluster.key"]);
+}
+
+#[test]
 #[ignore = "needs root and ip"]
 fn wildcard_gossip_advertises_the_only_address_or_that_of_the_default_route() {
     let _serial = deadline::lock();
-    let one = "ip addr add 10.9.0.2/24 dev a";
-    let two = format!("{one}; ip addr add 10.8.0.2/24 dev a");
+    let one = "ip addr add 10.9.0.2/24 dev eth0";
+    let two = format!("{one}; ip addr add 10.8.0.2/24 dev eth0");
     let route = "ip route add default via 10.9.0.1";
     let cases: &[(&str, &str, Result<&str, &str>)] = &[
         (one, "0.0.0.0", Ok("10.9.0.2")),
         (one, "[::]", Ok("10.9.0.2")),
         (&format!("{one}; {route}"), "0.0.0.0", Ok("10.9.0.2")),
         (&format!("{two}; {route}"), "0.0.0.0", Ok("10.9.0.2")),
-        ("ip addr add fd09::2/64 dev a nodad", "[::]", Ok("[fd09::2]")),
+        ("ip addr add fd09::2/64 dev eth0 nodad", "[::]", Ok("[fd09::2]")),
         (&two, "0.0.0.0", Err("10.8.0.2, 10.9.0.2")),
         ("true", "0.0.0.0", Err("no external address")),
         (one, "10.9.0.3", Err("cannot listen on 10.9.0.3")),
@@ -139,7 +153,8 @@ fn wildcard_gossip_advertises_the_only_address_or_that_of_the_default_route() {
     for &(network, listen, expected) in cases {
         let (_home, cli) = host();
         let script = format!(
-            "ip link add a type veth peer name b; for link in lo a b; do ip link set $link up; done
+            "ip link add eth0 type veth peer name wire
+             for link in lo eth0 wire; do ip link set $link up; done
              {network}; exec \"$0\" \"$1\" --log info --gossip '{listen}:7601'"
         );
         let cli = cli.program("unshare").args(&["--net", "sh", "-ec", &script, CAIRN]);
