@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use cairn_agent::agent::host_address;
+use cairn_agent::agent::{NEW_FLEET_FILE, host_address};
 use cairn_client::address::API_PORT;
 use cairn_gossip::{Address, FleetId};
 use cairn_merkle::Digest;
@@ -12,7 +12,10 @@ use cairn_types::failure::Failure;
 
 use super::host::Host;
 use super::key_directory::{FleetRecord, KeyDirectory};
-use super::{Args, Report, check_join_file, conflict, files, given_or, write_join_file};
+use super::{
+    Args, Report, check_join_file, conflict, existing_fleet, files, given_or, new_fleet_warning,
+    write_join_file,
+};
 
 pub(super) fn set_up(args: &Args) -> Result<Report, Failure> {
     let mut host = Host::open(&args.host, &args.channel)?;
@@ -26,19 +29,20 @@ pub(super) fn set_up(args: &Args) -> Result<Report, Failure> {
         let received = directory::read(&host.state.join(KEYS_LIST)).ok();
         keys = Some(KeyDirectory::read(&host.trust, received.as_deref())?);
     }
-    let recorded = keys.as_ref().map_or(Ok(args.fleet), |keys| keys.fleet(args.fleet))?;
+    let recorded = existing_fleet(args, keys.as_ref())?;
     let known = recorded.or(host.stored_fleet()?).or(host.settings.value("fleet"));
     let fleet = known.unwrap_or_else(|| FleetId(rand::random()));
     host.check(fleet, keys.as_ref().map(|keys| &keys.keyring))?;
-    check_join_file(&args.join_file, fleet)?;
+    let issued_seeds = check_join_file(&args.join_file, fleet)?;
 
     // New keys cannot have a history, whoever chose the id.
     let is_new = known.is_none() || keys.is_none();
+    let are_keys_reused = is_new && keys.is_some();
     let keys = keys.map_or_else(|| KeyDirectory::create(&args.keys), Ok)?;
     let controller_key = keys.controller_key()?;
     let address = api_address(api, &own, keys.keyring.cluster());
-    let earlier = keys.record.as_ref().map(|record| record.seeds.clone());
-    let seeds = earlier.filter(|seeds| seeds.contains(&own)).unwrap_or_else(|| vec![own]);
+    let earlier = keys.record.as_ref().map_or(issued_seeds, |record| record.seeds.clone());
+    let seeds = if earlier.contains(&own) { earlier } else { vec![own] };
     let channels = host.settings.values("channels").to_vec();
     let record = FleetRecord { fleet, seeds: given_or(&args.seed, seeds), channels };
     // The marker comes first: an id that is found only in the record may have been used on a lost disk.
@@ -70,6 +74,11 @@ pub(super) fn set_up(args: &Args) -> Result<Report, Failure> {
             warnings.push(format!("an agent that runs as this user can read {dir}; see --user"));
         }
     }
+    if are_keys_reused {
+        let marker = host.state.join(NEW_FLEET_FILE);
+        let written = format!("{}, {file} and the setting `fleet`", marker.display());
+        warnings.push(new_fleet_warning(args, &written));
+    }
     if host.stored_fleet()?.is_none() && host.settings.values("etcd_endpoints").is_empty() {
         warnings.push(format!(
             "fleet {fleet} was set up before, and this host replaces its embedded controller: never run both"
@@ -79,6 +88,7 @@ pub(super) fn set_up(args: &Args) -> Result<Report, Failure> {
         address: Some(address),
         keys: (!were_keys_moved).then_some(keys.path),
         join_file: Some(args.join_file.clone()),
+        added: host.settings.added_lines(),
         settings: Some(host.settings.path),
         warnings,
         next,

@@ -181,7 +181,8 @@ impl Host {
         for (path, bytes) in secrets {
             if !files::create(&path, bytes, access)? {
                 warnings.push(format!(
-                    "{} differs and was kept; to replace it, delete it and repeat this command",
+                    "{} differs and was kept. The join string or key directory may be out of date; if \
+                     this file is the older one, delete it and repeat this command",
                     path.display()
                 ));
             }

@@ -73,8 +73,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Err(failure) if failure.exit != Exit::Unreachable => return Err(failure.clone()),
         _ => host.install(&join, None)?,
     };
+    let added = host.settings.added_lines();
     let (next, settings) = (vec![host.start_step()], Some(host.settings.path));
-    Report { reached: reached?, settings, warnings, next, ..Report::of(&join) }.print(format)
+    Report { reached: reached?, settings, added, warnings, next, ..Report::of(&join) }.print(format)
 }
 
 fn read(file: Option<&Path>) -> Result<JoinString, Failure> {

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::{conflict, files};
 
-const RECORD_FILE: &str = "fleet.json";
+pub(super) const RECORD_FILE: &str = "fleet.json";
 
 /// The parts of a join string that are not keys. Readers ignore unknown fields.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
@@ -102,9 +102,17 @@ impl KeyDirectory {
         files::replace(&self.path.join(RECORD_FILE), record.encode().as_bytes(), files::PRIVATE)
     }
 
+    /// Returns the text of `controller.key`. Fails if the key is revoked or not listed.
     pub(super) fn controller_key(&self) -> Result<Zeroizing<String>, Failure> {
         let key = directory::secret(&self.path, Role::Controller);
-        key.map(|key| key.to_file()).map_err(|error| to_failure(&error))
+        let key = key.map_err(|error| to_failure(&error))?;
+        let mut entries = self.keyring.list().entries.iter();
+        if !entries.any(|one| one.key == key.public() && one.roles.contains(&Role::Controller)) {
+            let path = self.path.join(directory::key_file(Role::Controller));
+            return Err(conflict(format!("{} is revoked or not listed", path.display()))
+                .hint("copy the controllers' current key over it"));
+        }
+        Ok(key.to_file())
     }
 
     pub(super) fn join_string(&self, record: FleetRecord) -> JoinString {

@@ -16,7 +16,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::key_directory::{FleetRecord, KeyDirectory};
-use super::{Args, Report, conflict, files};
+use super::{Args, Report, conflict, existing_fleet, files, new_fleet_warning};
 
 /// The name of the bridge's key in the key list, and of its folder in the key directory.
 const BRIDGE: &str = "bridge";
@@ -25,9 +25,13 @@ const BRIDGE: &str = "bridge";
 pub(super) fn write(args: &Args, out: &Path) -> Result<Report, Failure> {
     check_flags(args)?;
     let keys = KeyDirectory::open(&args.keys)?;
-    let known = keys.as_ref().map_or(Ok(args.fleet), |keys| keys.fleet(args.fleet))?;
-    let fleet = known.unwrap_or_else(|| FleetId(rand::random()));
+    let known = existing_fleet(args, keys.as_ref())?;
     let (secrets_file, values_file) = (out.join("secrets.yaml"), out.join("values.yaml"));
+    // The values are written before the record, so only they have the id after an interruption.
+    let written = files::read_text(&values_file)?.filter(|_| !secrets_file.exists());
+    let written =
+        written.and_then(|text| text.strip_prefix("fleet: \"")?.get(..32)?.parse::<FleetId>().ok());
+    let fleet = known.or(written).unwrap_or_else(|| FleetId(rand::random()));
     for path in [&secrets_file, &values_file] {
         let is_foreign = |text: String| keys.is_none() || !text.contains(&fleet.to_string());
         if files::read_text(path)?.is_some_and(is_foreign) {
@@ -36,13 +40,17 @@ pub(super) fn write(args: &Args, out: &Path) -> Result<Report, Failure> {
         }
     }
 
+    let mut warnings = Vec::new();
+    if let Some(keys) = keys.as_ref().filter(|_| !values_file.exists()) {
+        warnings.extend(check_reuse(args, keys)?);
+    }
+
     let mut keys = keys.map_or_else(|| KeyDirectory::create(&args.keys), Ok)?;
+    keys.controller_key()?;
     let new = || FleetRecord { fleet, seeds: Vec::new(), channels: args.channel.clone() };
     let record = keys.record.clone().unwrap_or_else(new);
-    keys.save(&record)?;
     let bridge = bridge_key(&mut keys)?;
     let policy_file = keys.path.join(BRIDGE).join("bridge.policy");
-    let mut warnings = Vec::new();
     for (path, bytes, access) in [
         (&policy_file, policy(&keys, &bridge, &args.channel)?, files::PRIVATE),
         (&values_file, values(args, fleet).into_bytes(), files::PUBLIC),
@@ -51,6 +59,7 @@ pub(super) fn write(args: &Args, out: &Path) -> Result<Report, Failure> {
             warnings.push(format!("{} differs from the flags, and was kept", path.display()));
         }
     }
+    keys.save(&record)?;
     let mut text = Zeroizing::new(format!("# Keys of fleet {fleet}. Do not commit this file.\n"));
     let trust = ["root.pub", "keys.list", "cluster.key", "controller.key"];
     push_secret(&mut text, "cairn-trust", &keys.path, &trust)?;
@@ -76,6 +85,19 @@ pub(super) fn write(args: &Args, out: &Path) -> Result<Report, Failure> {
         next,
         ..Report::of(&keys.join_string(record))
     })
+}
+
+/// Guards against new values that give a second installation the identity of the first. Returns a warning.
+fn check_reuse(args: &Args, keys: &KeyDirectory) -> Result<Option<String>, Failure> {
+    if args.fleet.is_some() {
+        return Ok(None);
+    }
+    let Some(FleetRecord { fleet, .. }) = &keys.record else {
+        return Ok(Some(new_fleet_warning(args, "values.yaml and secrets.yaml")));
+    };
+    Err(conflict(format!("{} already belongs to fleet {fleet}", keys.path.display())).hint(format!(
+        "give each fleet its own --keys directory; to write that fleet's values again, add --fleet {fleet}"
+    )))
 }
 
 fn check_flags(args: &Args) -> Result<(), Failure> {

@@ -54,7 +54,7 @@ pub struct Args {
     /// etcd endpoints (repeatable or comma-separated) [default: an embedded coordinator]
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     etcd: Vec<String>,
-    /// Id of an existing fleet that `cairn setup` did not create, from `cairn status -o json`
+    /// Id of the existing fleet that --keys belongs to, from `cairn status -o json`
     #[arg(long, value_name = "ID")]
     fleet: Option<FleetId>,
     /// Write only the join string, from the key directory
@@ -105,6 +105,24 @@ fn reissue(args: &Args) -> Result<Report, Failure> {
     Ok(Report { join_file: Some(args.join_file.clone()), ..Report::of(&join) })
 }
 
+/// Returns the existing fleet that the keys or `--fleet` name, if any.
+fn existing_fleet(args: &Args, keys: Option<&KeyDirectory>) -> Result<Option<FleetId>, Failure> {
+    if let (None, Some(fleet)) = (keys, args.fleet) {
+        return Err(Failure::usage(format!("there are no keys in {}", args.keys.display()))
+            .hint(format!("pass the key directory of fleet {fleet} as --keys")));
+    }
+    keys.map_or(Ok(None), |keys| keys.fleet(args.fleet))
+}
+
+/// The warning for keys that may already have a fleet. `written` is what holds the new id.
+fn new_fleet_warning(args: &Args, written: &str) -> String {
+    format!(
+        "this is a new fleet with existing keys. If they already have one, delete {}, {written}, \
+         and repeat with --fleet ID",
+        args.keys.join(key_directory::RECORD_FILE).display()
+    )
+}
+
 fn given_or<T: Clone>(given: &[T], default: Vec<T>) -> Vec<T> {
     if given.is_empty() { default } else { given.to_vec() }
 }
@@ -113,11 +131,12 @@ fn conflict(message: String) -> Failure {
     Failure::new(Exit::Conflict, message)
 }
 
-/// Fails if writing the join string would destroy anything but an earlier one of the same fleet.
-fn check_join_file(path: &Path, fleet: FleetId) -> Result<(), Failure> {
+/// Returns the seeds of an earlier join string of this fleet. Fails if the file holds anything else.
+fn check_join_file(path: &Path, fleet: FleetId) -> Result<Vec<Address>, Failure> {
     let text = zeroize::Zeroizing::new(files::read_text(path)?.unwrap_or_default());
-    if text.is_empty() || JoinString::decode(&text).is_ok_and(|join| join.fleet == fleet) {
-        return Ok(());
+    let earlier = JoinString::decode(&text).ok().filter(|join| join.fleet == fleet);
+    if text.is_empty() || earlier.is_some() {
+        return Ok(earlier.map(|join| join.seeds).unwrap_or_default());
     }
     Err(conflict(format!("{} exists, and is not a join string of this fleet", path.display()))
         .hint("choose another file with --join-file"))
@@ -145,6 +164,8 @@ struct Report {
     join_file: Option<PathBuf>,
     /// The settings file, or the Helm values.
     settings: Option<PathBuf>,
+    /// The lines that were added to the settings file.
+    added: Vec<String>,
     secrets: Option<PathBuf>,
     warnings: Vec<String>,
     #[serde(skip)]
@@ -183,6 +204,7 @@ impl Report {
                 output::line(&format!("{name:<12} {value}"));
             }
         }
+        self.added.iter().for_each(|line| output::line(&format!("{:<12} + {line}", "")));
         self.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
         self.next.iter().for_each(|step| output::note(&format!("next: {step}")));
         Ok(Exit::Ok)

@@ -45,6 +45,10 @@ impl SettingsFile {
         self.values(key).first()?.parse().ok()
     }
 
+    pub(super) fn added_lines(&self) -> Vec<String> {
+        self.added.lines().map(str::to_owned).collect()
+    }
+
     pub(super) fn is_controller(&self) -> bool {
         self.value::<bool>("embedded") == Some(true) || !self.values("etcd_endpoints").is_empty()
     }

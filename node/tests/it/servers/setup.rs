@@ -98,6 +98,7 @@ fn conflicts_and_invalid_flags_change_nothing() {
     setup.fails(7, "", &["not a join string of this fleet"]);
     setup.fails(7, "--state used", &["another fleet"]);
     setup.fails(7, "--keys keys --join-file keys/root.key", &["not a join string"]);
+    setup.fails(2, &format!("--fleet {}", "1".repeat(32)), &["there are no keys"]);
     setup.fails(2, "--keys trust/keys", &["overlaps"]);
     setup.fails(2, "--set zome=eu", &["no setting `zome`"]);
     setup.fails(2, "--set etcd_password=x", &["is a secret"]);
@@ -115,6 +116,27 @@ fn setup_adds_etcd_and_the_remote_api_to_existing_settings() {
     let text = fs::read_to_string(file).unwrap();
     assert!(text.starts_with(own) && text.contains("etcd_endpoints"), "{text}");
     assert!(!text.contains("embedded"), "{text}");
+}
+
+#[test]
+fn kubernetes_files_are_repeatable_and_belong_to_one_fleet() {
+    let home = tempfile::tempdir().unwrap();
+    let cli = cairn().dir(&home);
+    let setup = cli.args("setup --keys keys --channel hunt/prod --kubernetes");
+    setup.ok("staging");
+    let complete = contents(home.path());
+    for file in ["keys/fleet.json", "staging/secrets.yaml"] {
+        fs::remove_file(home.path().join(file)).unwrap();
+    }
+    for _ in 0..2 {
+        setup.ok("staging");
+    }
+    setup.fails(7, "prod", &["its own --keys"]);
+    assert_eq!(contents(home.path()), complete);
+
+    cli.ok("keys add keys next --role controller --out next.key");
+    cli.ok("keys revoke keys controller");
+    setup.fails(7, "staging", &["controller.key is revoked"]);
 }
 
 #[test]

@@ -17,9 +17,8 @@ async fn chart_accepts_the_secrets_and_values_of_setup() -> Result<()> {
     let setup =
         Cli::new(BINARY).dir(cluster.path("")).args("setup --channel hunt/prod --kubernetes");
     setup.ok("embedded --image registry.example/cairn").await?;
-    setup.ok("with-etcd --etcd https://etcd.example:2379").await?;
+    setup.ok("with-etcd --keys other --etcd https://etcd.example:2379").await?;
     let secrets = path("embedded/secrets.yaml");
-    ensure!(std::fs::read(&secrets)? == std::fs::read(path("with-etcd/secrets.yaml"))?);
 
     cluster.kubectl_ok(&["create", "namespace", "cairn"]).await?;
     cluster.kubectl_ok(&["apply", "--server-side", "-n", "cairn", "-f", &secrets]).await?;
