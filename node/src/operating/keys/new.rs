@@ -87,10 +87,10 @@ pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
         Format::Table => {
             let row = vec![id, secret, public.clone()];
             output::line(&output::table(&["ID", "SECRET KEY", "PUBLIC KEY"], &[row]));
-            let role = match args.file.file_stem().and_then(|stem| stem.to_str()) {
-                Some(role @ ("operator" | "controller" | "bridge")) => role,
-                _ => "publisher",
-            };
+            let role = ["operator", "controller", "bridge"]
+                .into_iter()
+                .find(|role| args.file.file_stem().is_some_and(|stem| stem == *role))
+                .unwrap_or("publisher");
             output::note(&format!(
                 "next: send {public} to the holder of the root key, who runs\n  cairn keys add \
                  DIR NAME --role {role} --public {public}"
