@@ -211,6 +211,13 @@ impl Deployer {
         let missing =
             || fault(RELOAD_FAILED_CODE, self.server.label("the folder of the files is missing"));
         let folder = self.server.folder().ok_or_else(missing)?;
+        let failed = |error: StageError| fault(RELOAD_FAILED_CODE, error.to_string());
+        // The server has loaded all other changes, so the hooks run again only once these files are gone.
+        let leftovers = self.with_site(|site| site.leftovers.clone()).await.unwrap_or_default();
+        if !leftovers.is_empty() {
+            self.reinstall(version, leftovers).await.map_err(failed)?;
+            self.check_removed().await.map_err(failed)?;
+        }
         let mut environment = self.environment(version, changes).in_folder(Some(folder));
         // Once a hook has run, it is unknown what the server has loaded, unless the first one was postponed.
         let (mut loaded, is_same) = self.with_site(Site::take_loaded).await.unwrap_or_default();
@@ -221,19 +228,30 @@ impl Deployer {
                 .await?;
         }
         // Even if this fails, the server must start again.
-        let reinstalled = self.reinstall(version, changes).await;
+        let may_differ =
+            |path: &&String| hooks.stop.is_some() || self.server.rewritten.matches(path);
+        let paths = changes.paths.iter().filter(may_differ).cloned().collect();
+        let reinstalled = self.reinstall(version, paths).await;
         if let Some(line) = &hooks.reload {
             let name = self.hook_name("reload", "--on-activate");
             self.run_reload_hook(&name, line, &environment, loaded).await?;
         }
-        reinstalled.map_err(|error| fault(RELOAD_FAILED_CODE, error.to_string()))
+        reinstalled.map_err(failed)?;
+        self.check_removed().await.map_err(failed)
     }
 
-    async fn reinstall(&self, version: &Deployment, changes: &Changes) -> Result<(), StageError> {
-        let may_differ =
-            |path: &String| self.server.hooks.stop.is_some() || self.server.rewritten.matches(path);
-        let paths: BTreeSet<_> =
-            changes.paths.iter().filter(|path| may_differ(path)).cloned().collect();
+    async fn check_removed(&self) -> Result<(), StageError> {
+        self.blocking(|this, state| {
+            state.site.check_removed().map_err(|error| this.disk_error(&error))
+        })
+        .await
+    }
+
+    async fn reinstall(
+        &self,
+        version: &Deployment,
+        paths: BTreeSet<String>,
+    ) -> Result<(), StageError> {
         let staged = version.staged.clone();
         self.blocking(move |this, State { site, live, .. }| {
             let Some(live) = live.as_ref().filter(|_| !paths.is_empty()) else { return Ok(()) };

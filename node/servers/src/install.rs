@@ -53,7 +53,7 @@ impl Install<'_> {
         results.into_iter().collect()
     }
 
-    /// Removes files, and Cairn's folders that become empty. A file that remains is reported as drift.
+    /// Removes files, and Cairn's folders that become empty. A file that remains stays in the manifest.
     fn remove(&self, manifest: &mut Manifest, paths: &[String]) {
         for path in paths {
             let removed = self.update(manifest, path).map(|()| drop(manifest.files.remove(path)));
@@ -79,7 +79,10 @@ impl Install<'_> {
             entry.mark_disposable(found.digest());
         }
         let original = entry.original.as_ref().and_then(|(backup, mode)| {
-            Some((self.home.open_file(backup).ok()?, Access { file_mode: mode & 0o777, ..access }))
+            let file = self.home.open_file(backup).inspect_err(|error| {
+                tracing::warn!(%error, path, "the backup is gone, so a rollback removes this file");
+            });
+            Some((file.ok()?, Access { file_mode: mode & 0o777, ..access }))
         });
         match (self.tree.bytes(path), original) {
             (Some(bytes), _) => self.home.replace(&location, bytes, access)?,

@@ -50,6 +50,8 @@ pub(crate) struct Site {
     scanner: Option<Scanner>,
     /// The name of the set of the last successful reload, unless another may have begun since.
     pub(crate) loaded: Option<String>,
+    /// The removed files that were still there at the last reload of the installed set.
+    pub(crate) leftovers: BTreeSet<String>,
 }
 
 impl Site {
@@ -78,6 +80,7 @@ impl Site {
             manifest,
             scanner: None,
             loaded: None,
+            leftovers: BTreeSet::new(),
         };
         match site.attach() {
             Err(error) if kind(&error) == Some(ErrorKind::WouldBlock) => return Err(error),
@@ -205,6 +208,7 @@ impl Site {
         }
         if self.manifest.begin(&tree.name(), &tree.digests, is_rollback) {
             self.scanner = None;
+            self.leftovers.clear();
         }
         let saved = self.save(&home);
         if let Some(versions) = &mut self.versions {
@@ -218,7 +222,11 @@ impl Site {
             saved?;
             if self.scanner.is_none() {
                 let changed = self.manifest.pending.clone().unwrap_or_default().paths;
-                if let Err(error) = install.run(&mut self.manifest, |path| changed.contains(path)) {
+                let mut result = install.run(&mut self.manifest, |path| changed.contains(path));
+                if self.server.hooks.reload.is_none() {
+                    result = result.and_then(|()| self.check_removed());
+                }
+                if let Err(error) = result {
                     // Record the backups, so that the retries make no more of them.
                     return self.save(&home).and(Err(error));
                 }
@@ -247,6 +255,20 @@ impl Site {
         let result = install.run(&mut self.manifest, |path| paths.contains(path));
         warn(self.save(&home), "cannot update the manifest");
         result
+    }
+
+    /// Fails if an instance still has a file that the pending changes remove, and updates `leftovers`.
+    pub(crate) fn check_removed(&mut self) -> Result<()> {
+        let Manifest { files, pending, .. } = &self.manifest;
+        let remains =
+            |path: &&String| files.get(*path).is_some_and(|entry| entry.desired.is_none());
+        let pending = pending.iter().filter(|_| self.versions.is_none());
+        self.leftovers =
+            pending.flat_map(|changes| &changes.paths).filter(remains).cloned().collect();
+        self.leftovers.first().map_or(Ok(()), |path| {
+            let error = std::io::Error::other("the agent's log has the cause");
+            Err(StoreError::io("remove", self.home.join(path))(error))
+        })
     }
 
     /// Forgets the loaded set. Returns it, and whether it is the installed one.

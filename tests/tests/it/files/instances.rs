@@ -60,6 +60,25 @@ async fn two_instances_get_their_own_files_and_keep_their_saves() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rollback_reloads_but_fails_while_an_added_file_remains() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::with_agents(1).await?;
+    cluster.add_instances(&[("a", "reload = 'echo * $(cat motd) > ../loaded'")]).await?;
+    cluster.publish_config("1.0.0", &[("motd", "one")]).await?;
+    cluster.publish_config("2.0.0", &[("motd", "two"), ("plugin", "")]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    cluster.release(PROD, "2.0.0").await?;
+    // An edited file is not removed without a backup.
+    fs::write(cluster.path("a/plugin"), "edited")?;
+    fs::write(cluster.path("a/.cairn/backups"), "")?;
+    let output = cluster.cli(0)?.exits(exit::ROLLED_BACK, "rollback --reason test").await?;
+    assert_contains(&output, &["cannot remove", "a/plugin"])?;
+    cluster.assert_file("loaded", "motd plugin one\n")?;
+    fs::remove_file(cluster.path("a/.cairn/backups"))?;
+    eventually(async || cluster.assert_file("loaded", "motd one\n")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drift_is_reported_and_restored_without_a_reload() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::with_agents(1).await?;
