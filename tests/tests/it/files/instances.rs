@@ -71,8 +71,9 @@ async fn rollback_reloads_but_fails_while_an_added_file_remains() -> Result<()> 
     // An edited file is not removed without a backup.
     fs::write(cluster.path("a/plugin"), "edited")?;
     fs::write(cluster.path("a/.cairn/backups"), "")?;
-    let output = cluster.cli(0)?.exits(exit::ROLLED_BACK, "rollback --reason test").await?;
-    assert_contains(&output, &["cannot remove", "a/plugin"])?;
+    let output =
+        cluster.cli(0)?.run("rollback --reason test").await?.try_exits(exit::ROLLED_BACK)?;
+    assert_contains(&output.stderr, &["cannot remove", "a/plugin"])?;
     cluster.assert_file("loaded", "motd plugin one\n")?;
     fs::remove_file(cluster.path("a/.cairn/backups"))?;
     eventually(async || cluster.assert_file("loaded", "motd one\n")).await
