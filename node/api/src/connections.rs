@@ -39,6 +39,10 @@ impl Limits {
     /// Returns the concurrency limit for a long-lived request, or `None` for a short request. A publish is
     /// usually short, but can wait for other nodes, so it leaves a few connections for health probes.
     fn for_request<B>(&self, request: &Request<B>) -> Option<usize> {
+        // These answer at once, whatever the client accepts.
+        if matches!(request.uri().path(), "/livez" | "/readyz" | "/metrics") {
+            return None;
+        }
         let spare = self.count_max.saturating_sub(self.streams_max).div_ceil(4);
         match is_long_lived(request) {
             true => Some(self.streams_max),
@@ -216,6 +220,15 @@ mod tests {
             assert_ne!(stream.read_buf(&mut response).await.unwrap(), 0, "unexpected EOF");
         }
         assert!(response.starts_with(b"HTTP/1.1 200"));
+    }
+
+    #[test]
+    fn health_probes_never_count_as_streams() {
+        let limits = Limits { streams_max: 3, ..Limits::default() };
+        for (path, expected) in [("/livez", None), ("/readyz", None), ("/v1/events", Some(3))] {
+            let request = Request::get(path).header(ACCEPT, "text/event-stream").body(()).unwrap();
+            assert_eq!(limits.for_request(&request), expected, "{path}");
+        }
     }
 
     #[tokio::test]
