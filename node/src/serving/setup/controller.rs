@@ -7,10 +7,9 @@ use cairn_client::address::API_PORT;
 use cairn_gossip::{Address, FleetId};
 use cairn_merkle::Digest;
 use cairn_store::KEYS_LIST;
-use cairn_trust::directory;
 use cairn_types::failure::Failure;
 
-use super::host::Host;
+use super::host::{Host, read_key_list};
 use super::key_directory::{FleetRecord, KeyDirectory};
 use super::{
     Args, Report, check_join_file, conflict, existing_fleet, files, given_or, new_fleet_warning,
@@ -26,7 +25,7 @@ pub(super) fn set_up(args: &Args) -> Result<Report, Failure> {
     // Once the keys have left the host, a repeated command must not create others.
     let were_keys_moved = keys.is_none() && host.trust.join("controller.key").exists();
     if were_keys_moved {
-        let received = directory::read(&host.state.join(KEYS_LIST)).ok();
+        let received = read_key_list(&host.state.join(KEYS_LIST))?;
         keys = Some(KeyDirectory::read(&host.trust, received.as_deref())?);
     }
     let recorded = existing_fleet(args, keys.as_ref())?;

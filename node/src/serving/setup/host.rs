@@ -121,7 +121,7 @@ impl Host {
     /// Fails if a file belongs to another fleet. Without a keyring, any key or stored data is another fleet's.
     pub(super) fn check(&self, fleet: FleetId, keyring: Option<&Keyring>) -> Result<(), Failure> {
         for path in [self.trust.join(KEYS_LIST), self.state.join(KEYS_LIST)] {
-            let bytes = directory::read(&path).unwrap_or_default();
+            let bytes = read_key_list(&path)?.unwrap_or_default();
             if let Ok(list) = SignedKeyList::decode(&bytes)
                 && keyring
                     .is_none_or(|own| matches!(succession(own, &list), Succession::Refused(_)))
@@ -232,5 +232,27 @@ fn owner(user: Option<&str>, state: &Path) -> Result<Option<(u32, u32)>, Failure
         None => Err(Failure::usage(format!("there is no user `{user}` in /etc/passwd"))
             .hint("pass the user's numeric id to --user")),
         ids => Ok(ids.filter(is_other)),
+    }
+}
+
+/// Returns `None` if there is no list. An unreadable one is an error: it may be newer, or another fleet's.
+pub(super) fn read_key_list(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
+    if matches!(path.try_exists(), Ok(false)) {
+        return Ok(None);
+    }
+    directory::read(path).map(Some).map_err(|error| to_failure(&error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreadable_key_list_does_not_count_as_absent() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(KEYS_LIST);
+        assert_eq!(read_key_list(&path).unwrap(), None);
+        std::fs::create_dir(&path).unwrap();
+        assert!(read_key_list(&path).unwrap_err().message.contains(KEYS_LIST));
     }
 }
