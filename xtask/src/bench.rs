@@ -13,6 +13,8 @@ const SIM: &str = "sim";
 const BASELINE_SECTIONS: [&str; 3] = ["decide", "compile", SIM];
 /// The propagation benchmark on a fleet of processes. Not run by default, because it needs root.
 const SPREAD: &str = "spread";
+/// The benchmark of up to 500 processes, which also needs root.
+const SCALE: &str = "scale";
 
 /// Bench target and package.
 const BENCHES: [(&str, &str); 9] = [
@@ -37,18 +39,19 @@ const LONG_RUNS: [(&str, &str); 6] = [
     ("agree", "agree --programs 20000"),
 ];
 
-/// Runs the named benchmarks, or the default set. `rivals` and `spread` take section names as arguments.
+/// Runs the named benchmarks, or the default set. `rivals`, `spread` and `scale` take arguments.
 pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     match names.split_first() {
         Some((first, sections)) if first == BASELINES => return baselines(sections),
         Some((first, parts)) if first == SPREAD => return spread(parts),
+        Some((first, arguments)) if first == SCALE => return scale(arguments),
         _ => {}
     }
     let known: Vec<_> = BENCHES.iter().chain(&LONG_RUNS).map(|(name, _)| *name).collect();
     if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
         let known = known.join(", ");
         return Err(format!(
-            "unknown benchmark `{unknown}`; choose from {known}, {SPREAD}, {BASELINES}"
+            "unknown benchmark `{unknown}`; choose from {known}, {SPREAD}, {SCALE}, {BASELINES}"
         ));
     }
     let is_named = |name: &str| names.iter().any(|arg| arg == name);
@@ -96,6 +99,14 @@ fn spread(parts: &[String]) -> Result<(), String> {
         return record(SPREAD, &mut bench);
     }
     run(SPREAD, &mut bench)
+}
+
+/// Records the results only of a full run, without `arguments`.
+fn scale(arguments: &[String]) -> Result<(), String> {
+    let mut bench = cargo();
+    bench.args(["bench", "--locked", "-p", "cairn-tests", "--bench", SCALE, "--"]).args(arguments);
+    bench.env("CAIRN_ETCD", tools::etcd()?).env("CAIRN_SERF", tools::serf()?);
+    if arguments.is_empty() { record(SCALE, &mut bench) } else { run(SCALE, &mut bench) }
 }
 
 fn baselines(sections: &[String]) -> Result<(), String> {

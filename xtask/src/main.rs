@@ -61,6 +61,9 @@ Usage: cargo xtask <command>
   bench spread [part]
                   compare fifty processes each of this version, the one in CAIRN_RIVAL, serf and
                   chitchat: idle, event, weight; needs root; a single part writes no rows
+  bench scale [args]
+                  measure 50, 200 and 500 processes of this version, the one in CAIRN_RIVAL and serf;
+                  needs root; --sizes, --phases and --programs select a part, which writes no rows
   bench rivals [section]
                   compare with other engines, and benchmark the compiler: decide, compile, sim
   package [deb|tar|image] [--target TRIPLE]

@@ -13,8 +13,8 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 
-use crate::machine::Machine;
-use crate::messages::{Messages, Publisher, listen};
+use crate::common::machine::Machine;
+use crate::common::messages::{Messages, Publisher, listen};
 
 /// The target of every rollback.
 const FIRST_VERSION: &str = "1.0.0";

@@ -9,11 +9,8 @@
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 mod agents;
-mod machine;
-mod messages;
-mod programs;
-mod serf;
-mod table;
+#[path = "../common/mod.rs"]
+mod common;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -21,11 +18,12 @@ use std::time::{Duration, Instant};
 use agents::Releases;
 use anyhow::{Context, Result, ensure};
 use cairn_tests::shutdown::run_until_signal;
-use machine::{Cost, Machine};
-use messages::Messages;
+use common::machine::{Cost, Machine};
+use common::messages::Messages;
+use common::table::Table;
+use common::{name_of, programs, serf};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use table::Table;
 
 const NODES: usize = 50;
 /// `idle`: traffic, CPU and memory of an idle fleet. `event`: latency from publish to every consumer.
@@ -50,6 +48,17 @@ const LOST_MAX: usize = 3;
 const WEIGHT_ROUNDS: usize = 30;
 /// Wait after each command, to include the status gossip that follows it.
 const COOLDOWN: Duration = Duration::from_millis(800);
+
+/// The rows for `docs/benchmarks.md`, with their budgets.
+const BUDGETS: [(&str, &str); 7] = [
+    ("idle, traffic per node", "2 KB/s"),
+    ("idle, private dirty memory", "8 MB"),
+    ("event of 500 B, median", "25 ms"),
+    ("event of 16 KB, median", "35 ms"),
+    ("one changed weight, live everywhere, median", "60 ms"),
+    ("rollback, live everywhere, median", "40 ms"),
+    ("one changed weight, published and live, traffic per node", "4 KB"),
+];
 
 struct Contender {
     /// Column in the results table.
@@ -76,7 +85,7 @@ async fn main() -> Result<()> {
 
     let table = run_until_signal(measure(is_selected)).await?;
     table.print();
-    table.print_doc_rows(NODES);
+    table.print_doc_rows(NODES, &BUDGETS);
     let chart = Path::new(env!("CARGO_TARGET_TMPDIR")).join("spread.svg");
     std::fs::write(&chart, table.draw())?;
     println!("\nChart: {}", chart.display());
@@ -85,8 +94,7 @@ async fn main() -> Result<()> {
 
 async fn measure(is_selected: impl Fn(&str) -> bool) -> Result<Table> {
     let env_path = |variable| std::env::var_os(variable).map(PathBuf::from);
-    let built = || PathBuf::from(env!("CARGO_BIN_EXE_cairn-under-test"));
-    let ours = ("this version".to_owned(), env_path("CAIRN_UNDER_TEST").unwrap_or_else(built));
+    let ours = ("this version".to_owned(), common::under_test());
     let baseline = env_path("CAIRN_RIVAL").map(|binary| (name_of(&binary), binary));
     let cairns: Vec<_> = [ours].into_iter().chain(baseline).collect();
     let others = [("serf", env_path("CAIRN_SERF")), ("chitchat", env_path("CAIRN_CHITCHAT"))];
@@ -134,11 +142,6 @@ async fn compare(
         measure_weights(&mut contenders, started, table).await?;
     }
     Ok(())
-}
-
-/// Returns the column label of a baseline `cairn`: its file name.
-fn name_of(binary: &Path) -> String {
-    binary.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 impl Contender {

@@ -10,8 +10,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
 
-use crate::machine::Machine;
-use crate::messages::{Messages, Publisher};
+use super::machine::Machine;
+use super::messages::{Messages, Publisher};
 
 const GOSSIP_PORT: usize = 7_000;
 

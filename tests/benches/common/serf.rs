@@ -1,4 +1,4 @@
-//! Fifty serf agents, driven through serf's client protocol: msgpack over TCP.
+//! Serf agents, driven through serf's client protocol: msgpack over TCP.
 //!
 //! Client traffic must stay off the fleet's measured loopback, so one process on the auxiliary host listens
 //! to all agents. It is this binary, started with [`LISTENER`] as its first argument.
@@ -8,13 +8,14 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use cairn_harness::Cli;
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-use crate::machine::Machine;
-use crate::messages::Messages;
-use crate::programs;
+use super::machine::Machine;
+use super::messages::Messages;
+use super::programs;
 
 /// The argument that selects listener mode.
 pub(crate) const LISTENER: &str = "serf-listener";
@@ -24,30 +25,34 @@ const SETTINGS: &str = r#"{ "user_event_size_limit": 9216 }"#;
 const GOSSIP_PORT: usize = 7_000;
 const CLIENT_PORT: usize = 8_000;
 
+/// Returns the command of agent `number`, which joins the first agent with `join_flag`.
+pub(crate) fn agent(machine: &Machine, program: &Path, number: usize, join_flag: &str) -> Cli {
+    let command = machine
+        .on_fleet()
+        .arg(program)
+        .args(&["agent", "-log-level=err", &format!("-node=node-{number}")])
+        .arg(format!("-bind=127.0.0.1:{}", GOSSIP_PORT + number))
+        .arg(format!("-rpc-addr={}", client_address(machine, number)));
+    if number == 0 { command } else { command.arg(format!("{join_flag}=127.0.0.1:{GOSSIP_PORT}")) }
+}
+
+pub(crate) fn client_address(machine: &Machine, number: usize) -> String {
+    format!("{}:{}", machine.addresses()[0], CLIENT_PORT + number)
+}
+
 /// Starts `count` agents with serf's LAN defaults.
 pub(crate) async fn start(program: &Path, count: usize) -> Result<(Machine, Messages)> {
     let mut machine = Machine::new()?;
     let settings = machine.directory().join("settings.json");
     std::fs::write(&settings, SETTINGS)?;
-    let [fleet, _] = machine.addresses();
     let mut clients = Vec::new();
     for number in 0..count {
-        let client = format!("{fleet}:{}", CLIENT_PORT + number);
-        let mut command = machine
-            .on_fleet()
-            .arg(program)
-            .args(&["agent", "-log-level=err", &format!("-node=node-{number}")])
-            .arg(format!("-bind=127.0.0.1:{}", GOSSIP_PORT + number))
-            .arg(format!("-rpc-addr={client}"))
-            .arg(format!("-config-file={}", settings.display()));
-        if number > 0 {
-            command = command.arg(format!("-join=127.0.0.1:{GOSSIP_PORT}"));
-        }
-        let mut node = command.spawn("")?;
+        let command = agent(&machine, program, number, "-join");
+        let mut node = command.arg("-config-file").spawn(&[&settings])?;
         node.until(&["agent running"]).await?;
         machine.add_node(node.id());
         machine.keep(node);
-        clients.push(client);
+        clients.push(client_address(&machine, number));
     }
     let listener =
         machine.on_auxiliary().arg(std::env::current_exe()?).arg(LISTENER).args(&clients);
@@ -71,7 +76,7 @@ pub(crate) async fn listen(clients: &[String]) -> Result<()> {
         write.write_all(&request("stream", &[("Type", Value::Text(b"user:bench"))])?).await?;
         let sender = sender.clone();
         let mut parts = BTreeMap::<usize, usize>::new();
-        tokio::spawn(crate::messages::listen(BufReader::new(read), move |number| {
+        tokio::spawn(super::messages::listen(BufReader::new(read), move |number| {
             let received = parts.entry(number).or_default();
             *received += 1;
             Ok(sender.send((number, *received))?)

@@ -1,11 +1,15 @@
 //! The results, as a table and a chart.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, PreEscaped, html};
 
 /// Results by row and contender.
 pub(crate) struct Table {
     contenders: Vec<String>,
     rows: Vec<Row>,
+    /// The measurements that did not complete, as label and description.
+    problems: BTreeSet<(String, String)>,
 }
 
 struct Row {
@@ -13,16 +17,6 @@ struct Row {
     unit: &'static str,
     values: Vec<Option<f64>>,
 }
-
-const BUDGETS: [(&str, &str); 7] = [
-    ("idle, traffic per node", "2 KB/s"),
-    ("idle, private dirty memory", "8 MB"),
-    ("event of 500 B, median", "25 ms"),
-    ("event of 16 KB, median", "35 ms"),
-    ("one changed weight, live everywhere, median", "60 ms"),
-    ("rollback, live everywhere, median", "40 ms"),
-    ("one changed weight, published and live, traffic per node", "4 KB"),
-];
 
 /// Chart dimensions, in SVG user units.
 const WIDTH: usize = 760;
@@ -37,7 +31,7 @@ const STYLE: &str = "text { font: 12px system-ui, sans-serif; fill: #1a1a1a } \
 
 impl Table {
     pub(crate) fn new(contenders: Vec<String>) -> Table {
-        Table { contenders, rows: Vec::new() }
+        Table { contenders, rows: Vec::new(), problems: BTreeSet::new() }
     }
 
     /// Sets one cell, and creates its row if needed.
@@ -54,6 +48,12 @@ impl Table {
         row.values[contender] = Some(value);
     }
 
+    /// Records that a contender did not complete a measurement.
+    pub(crate) fn put_problem(&mut self, contender: usize, label: &str, problem: &str) {
+        self.problems
+            .insert((label.to_owned(), format!("{} {problem}", self.contenders[contender])));
+    }
+
     /// Prints the table. The last column is the ratio of the first contender to the second.
     pub(crate) fn print(&self) {
         println!("\n| metric | {} | ratio |", self.contenders.join(" | "));
@@ -68,9 +68,9 @@ impl Table {
         }
     }
 
-    /// Prints the budgeted rows for `docs/benchmarks.md`, with baselines as ratios to this version.
-    pub(crate) fn print_doc_rows(&self, nodes: usize) {
-        for (label, budget) in BUDGETS {
+    /// Prints the rows in `budgets` and all problems for `docs/benchmarks.md`, with baselines as ratios to this version.
+    pub(crate) fn print_doc_rows(&self, nodes: usize, budgets: &[(&str, &str)]) {
+        for &(label, budget) in budgets {
             let Some(row) = self.rows.iter().find(|row| row.label == label) else { continue };
             let Some(ours) = row.values[0] else { continue };
             let mut cells = row.format_value(Some(ours));
@@ -79,7 +79,11 @@ impl Table {
                     cells += &format!("; {name} {:.2}×", value / ours);
                 }
             }
-            println!("figure: {nodes} processes: {label} | {cells} | {budget}");
+            let separator = if budget.is_empty() { "" } else { " | " };
+            println!("figure: {nodes} processes: {label} | {cells}{separator}{budget}");
+        }
+        for (label, problem) in &self.problems {
+            println!("figure: {nodes} processes: {label} | {problem}");
         }
     }
 

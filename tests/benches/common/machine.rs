@@ -1,11 +1,13 @@
 //! The host of one fleet, with a private loopback interface, and the resource use of its processes.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::Cli;
+use cairn_tests::cpu::{Thread, threads};
 use cairn_tests::fleet::memory_directory;
 use cairn_tests::network::{Network, sent_bytes};
 use tempfile::TempDir;
@@ -39,7 +41,7 @@ pub(crate) struct Cost {
 impl Machine {
     pub(crate) fn new() -> Result<Machine> {
         let network = Network::new(AUXILIARY).context("network namespaces require root")?;
-        let directory = memory_directory("cairn-spread")?;
+        let directory = memory_directory("cairn-bench")?;
         Ok(Machine { nodes: Vec::new(), owners: Vec::new(), network, directory })
     }
 
@@ -72,6 +74,11 @@ impl Machine {
         self.nodes.push(process);
     }
 
+    /// Replaces the measured processes.
+    pub(crate) fn set_nodes(&mut self, processes: impl Iterator<Item = u32>) {
+        self.nodes = processes.collect();
+    }
+
     /// Keeps a process or a fleet running until the machine is dropped.
     pub(crate) fn keep(&mut self, owner: impl Any) {
         self.owners.push(Box::new(owner));
@@ -83,14 +90,27 @@ impl Machine {
 
     /// Returns the cumulative resource use of all nodes, with the time measured from `since`.
     pub(crate) fn cost(&self, since: Instant) -> Result<Cost> {
-        let first = self.nodes.first().context("no node")?;
-        // An `f64` represents any realistic byte count exactly.
-        let wire_bytes = sent_bytes(*first, "lo")? as f64;
+        let wire_bytes = self.wire_bytes()?;
         let mut cpu = Duration::ZERO;
         for id in &self.nodes {
             cpu += cpu_time(&std::fs::read_to_string(format!("/proc/{id}/stat"))?)?;
         }
         Ok(Cost { time: since.elapsed(), wire_bytes, cpu })
+    }
+
+    /// Returns the bytes that the nodes have sent to each other.
+    pub(crate) fn wire_bytes(&self) -> Result<f64> {
+        // An `f64` represents any realistic byte count exactly.
+        Ok(sent_bytes(*self.nodes.first().context("no node")?, "lo")? as f64)
+    }
+
+    /// Returns the live threads of all nodes, by id.
+    pub(crate) fn threads(&self) -> Result<BTreeMap<u32, Thread>> {
+        let mut all = BTreeMap::new();
+        for id in &self.nodes {
+            all.extend(threads(*id)?);
+        }
+        Ok(all)
     }
 
     /// Returns the mean private dirty memory per node, in bytes.
