@@ -89,6 +89,7 @@ impl Core {
             }
             Input::Content { digest, bytes } => self.records.transfer.cache.insert(digest, &bytes),
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
+            Input::ExpediteStatus => self.statuses.expedite(fx),
             Input::Leaving => self.send_statuses(true, fx),
             Input::FlushStatuses => {
                 self.statuses.flush(&self.overlay.view.up().collect::<Vec<_>>(), fx)
@@ -225,7 +226,11 @@ impl Core {
             }
             Due::Flood(channel) => self.flood_if_missed(&channel, fx),
             Due::Retry => self.records.transfer.retry(&mut self.records.bundles, fx),
-            Due::Statuses => self.send_statuses(false, fx),
+            Due::Statuses(at) => {
+                if self.statuses.pacing.on_timer(at, fx) {
+                    self.send_statuses(false, fx);
+                }
+            }
         }
     }
 

@@ -9,6 +9,7 @@
 mod backup;
 mod compare;
 mod dissemination;
+mod pacing;
 mod table;
 
 use std::collections::BTreeMap;
@@ -16,8 +17,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use self::pacing::{Pacing, Update};
 use self::table::Table;
-use crate::interface::effects::{Due, Effects};
+use crate::interface::effects::Effects;
 use crate::interface::output::Class;
 use crate::overlay::trees::Trees;
 use crate::records::status::{
@@ -34,11 +36,6 @@ use crate::wire::tree::Kind;
 /// refute each other in a tight loop.
 const REFUTE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// Delay for coalescing local updates, so that a version's arrival and activation are sent as one update. Too
-/// short for users to notice.
-const BATCH_DELAY: Duration = Duration::from_millis(60);
-/// Delay for coalescing relayed updates at each hop toward the aggregator.
-const RELAY_DELAY: Duration = Duration::from_millis(20);
 /// Typical round-trip time of an update through the aggregator.
 const PROPAGATION_TIME: Duration = Duration::from_millis(500);
 
@@ -53,7 +50,7 @@ pub(crate) struct Statuses {
     pending: BTreeMap<NodeId, Option<Peer>>,
     /// The last sent status of each pending node, used as its delta base.
     bases: BTreeMap<NodeId, NodeStatus>,
-    flush_armed: bool,
+    pub(crate) pacing: Pacing,
     /// Time until which this node's last update, and correlated updates of other nodes, may be in flight.
     settled_at: Time,
     /// The broadcast trees for status batches.
@@ -89,7 +86,7 @@ impl Statuses {
             table: Table::new(),
             pending: BTreeMap::new(),
             bases: BTreeMap::new(),
-            flush_armed: false,
+            pacing: Pacing::default(),
             settled_at: Time::ZERO,
             trees: Trees::new(Kind::Statuses, own_peer.node),
             own_peer,
@@ -120,16 +117,17 @@ impl Statuses {
         if old.seq > 0 {
             self.bases.entry(old.node).or_insert(old);
         }
-        if !std::mem::replace(&mut self.flush_armed, true) {
-            let after = if self.aggregator == self.own_peer.node {
-                // Allow for a rollout's updates to arrive from the deepest branches of the tree.
-                BATCH_DELAY + RELAY_DELAY * 2 * (self.table.len() + 2).ilog2()
-            } else if from.is_some() {
-                RELAY_DELAY
-            } else {
-                BATCH_DELAY
-            };
-            fx.arm(after, Due::Statuses);
+        self.schedule(if from.is_some() { Update::Relayed } else { Update::Own }, fx);
+    }
+
+    fn schedule(&mut self, update: Update, fx: &mut Effects<'_>) {
+        self.pacing.schedule(update, self.aggregator == self.own_peer.node, self.table.len(), fx);
+    }
+
+    /// See [`crate::Input::ExpediteStatus`].
+    pub(crate) fn expedite(&mut self, fx: &mut Effects<'_>) {
+        if self.pending.contains_key(&self.own.node) {
+            self.schedule(Update::Awaited, fx);
         }
     }
 

@@ -263,6 +263,9 @@ impl Core {
         }
         register.durable = true;
         let notice = register.notice.clone();
+        if notice.kind == Notice::KILL {
+            self.statuses.pacing.on_decision(fx.now);
+        }
         let is_content = notice.is_content();
         if is_content {
             self.records.content.set(ContentKey::Notice(name), digest);

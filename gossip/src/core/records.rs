@@ -156,6 +156,7 @@ impl Core {
     /// Puts a channel's record into effect once it is durable.
     pub(crate) fn on_channel_persisted(&mut self, name: &str, fx: &mut Effects<'_>) {
         let Some(installed) = self.records.channels.on_persisted(name, fx) else { return };
+        self.statuses.pacing.on_decision(fx.now);
         self.records.channels.advertise(&installed.channel, &mut self.records.content);
         self.broadcast_proposed(name, installed.trace.as_deref(), fx);
         self.retain_bundles(fx);

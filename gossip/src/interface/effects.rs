@@ -49,8 +49,8 @@ pub(crate) enum Due {
     Flood(String),
     /// Retry the bundles that have no available source.
     Retry,
-    /// Send the batched status updates.
-    Statuses,
+    /// Send the batched status updates that were due at this time.
+    Statuses(Time),
 }
 
 /// The write that a ticket tracks.

@@ -122,6 +122,8 @@ pub enum Input {
     /// Sets this node's status, which is gossiped to every member: at most
     /// [`crate::records::status::STATUS_BYTES_MAX`] opaque bytes.
     SetStatus(Bytes),
+    /// The status that was just set confirms a change, so a command may be waiting for it.
+    ExpediteStatus,
     /// Peers learned at run time, for example from a coordinator's registry: announced to like
     /// [`crate::Config::seeds`]. Replaces the peers of an earlier call; beyond
     /// [`crate::config::LEARNED_SEEDS_MAX`] the rest is ignored.

@@ -45,7 +45,7 @@ impl Statuses {
 
     /// Returns whether no update is pending or in flight, so that a mismatch indicates real divergence.
     pub(crate) fn is_settled(&self, now: Time) -> bool {
-        !self.flush_armed && now >= self.settled_at
+        self.pacing.is_idle() && now >= self.settled_at
     }
 
     pub(crate) fn send_checksum(&self, to: Peer, fx: &mut Effects<'_>) {

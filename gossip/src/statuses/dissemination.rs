@@ -24,7 +24,7 @@ const AGGREGATORS_MAX: usize = 16;
 impl Statuses {
     /// Sends the pending updates. `flood` bypasses the aggregator and sends them to all peers.
     pub(crate) fn send_pending(&mut self, to: &[Peer], flood: bool, fx: &mut Effects<'_>) {
-        self.flush_armed = false;
+        self.pacing.on_sent();
         let (pending, mut bases) =
             (std::mem::take(&mut self.pending), std::mem::take(&mut self.bases));
         if flood {

@@ -182,6 +182,27 @@ fn directive_is_sent_once_per_node_despite_coordinator_watchers() {
 }
 
 #[test]
+fn confirmations_of_a_directive_return_early_in_little_more_traffic() {
+    let [(normal_ms, normal_bytes), (early_ms, early_bytes)] = [false, true].map(|is_awaited| {
+        let (mut net, rollback) = prepare_rollback();
+        net.input(7, Input::Propose { record: rollback.clone(), trace: None });
+        net.until(100, "pushed to all nodes", |net| all_have(net, &rollback));
+        net.run(if is_awaited { 0 } else { 3_000 });
+        for n in 1..=NODES {
+            net.input(n, Input::SetStatus(state(n, 4)));
+            if is_awaited {
+                net.input(n, Input::ExpediteStatus);
+            }
+        }
+        let elapsed = net.until(900, "statuses converge", |net| statuses_agree(net, 4));
+        net.run(if is_awaited { 4_000 } else { 1_000 } - elapsed);
+        (elapsed, bytes_per_node(&net))
+    });
+    assert!(early_ms * 3 <= normal_ms, "{early_ms} ms against {normal_ms}");
+    assert!(early_bytes * 10 <= normal_bytes * 11, "{early_bytes} bytes against {normal_bytes}");
+}
+
+#[test]
 fn status_flush_does_not_delay_later_updates() {
     let (mut net, _) = prepare_rollback();
     for generation in [4, 6, 8, 10] {

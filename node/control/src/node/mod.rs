@@ -338,7 +338,9 @@ impl Control {
         if !report.rollouts.is_empty() {
             self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));
         }
+        let is_awaited = !self.election.is_joining() && confirms_change(&self.own, &report);
         let mut effects = vec![Effect::Gossip(Input::SetStatus(self.set_report(report)))];
+        effects.extend(is_awaited.then_some(Effect::Gossip(Input::ExpediteStatus)));
         effects.extend(census);
         // Sent before the activation: if the version crashes this node, others must know that it was a canary.
         effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
@@ -420,4 +422,12 @@ impl Control {
         self.fleet.refresh(core.replica());
         self.fleet.all().next().is_some() && self.fleet.all().all(|member| member.is_leaving())
     }
+}
+
+/// Returns whether `new` reports an activation, or that a kill switch is in effect or durable.
+fn confirms_change(old: &Report, new: &Report) -> bool {
+    let kills = |one: &Report| (one.kills, one.stored.as_ref().map(|stored| stored.digests.kills));
+    let mut channels = old.channels.iter().zip(&new.channels);
+    kills(old) != kills(new)
+        || channels.any(|(old, new)| old.active_generation < new.active_generation)
 }
