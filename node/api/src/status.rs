@@ -5,11 +5,34 @@ use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use cairn_types::problem::Problem;
+use cairn_types::query::Query;
+use serde::Deserialize;
 
-use crate::Api;
+use crate::{Api, wait};
+
+/// Unknown parameters are ignored, as in the releases in which this route had none.
+#[derive(Debug, Deserialize)]
+pub struct StatusQuery {
+    channel: Option<String>,
+    generation: Option<u64>,
+    wait: Option<String>,
+}
 
 /// Returns this node's view of itself, its peers, its channels and the coordinator.
-pub async fn read(State(api): State<Api>, headers: HeaderMap) -> Result<Response, Problem> {
+/// With `generation`, it first waits up to `wait` for the live nodes of `channel` to activate it.
+pub async fn read(
+    State(api): State<Api>,
+    Query(query): Query<StatusQuery>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    if let Some(generation) = query.generation {
+        let wait = wait::parse(query.wait.as_deref())?;
+        let channel = match query.channel {
+            Some(channel) => channel,
+            None => api.managed_or_default(None).await?,
+        };
+        let _ = tokio::time::timeout(wait, api.agent.await_activation(channel, generation)).await;
+    }
     let mut status = api.agent.status().await.map_err(Problem::stopped)?;
     // CLIs and bridges before 0.6 send no `User-Agent`.
     if !headers.contains_key(header::USER_AGENT) {

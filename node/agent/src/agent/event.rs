@@ -190,6 +190,12 @@ pub(crate) enum Request {
         query: SurveyRequest,
         reply: oneshot::Sender<Option<OpenSurvey>>,
     },
+    /// Replies once the channel's live nodes have activated the generation.
+    Activated {
+        channel: String,
+        generation: u64,
+        reply: oneshot::Sender<()>,
+    },
     Status {
         reply: oneshot::Sender<Status>,
     },

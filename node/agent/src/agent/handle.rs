@@ -354,6 +354,12 @@ impl AgentHandle {
         self.request(|reply| Request::RenewKeys { list, reply }).await?
     }
 
+    /// Waits until every live node of `channel` has activated `generation` or a later one. Returns early if the
+    /// agent stops, or if too many callers are waiting.
+    pub async fn await_activation(&self, channel: String, generation: u64) {
+        let _ = self.request(|reply| Request::Activated { channel, generation, reply }).await;
+    }
+
     pub async fn status(&self) -> Result<Status, Stopped> {
         self.request(|reply| Request::Status { reply }).await
     }

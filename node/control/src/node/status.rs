@@ -83,6 +83,15 @@ impl Control {
         channel::statuses(core, host, &self.profile.channels)
     }
 
+    /// Returns whether every live node that may serve `channel` has activated `generation` or a later one.
+    /// This only ends a long poll: [`crate::command::Goal`] decides whether a change has succeeded.
+    pub fn has_activated(&mut self, core: &Agent, channel: &str, generation: u64) -> bool {
+        self.fleet.refresh(core.replica());
+        let others = self.fleet.serving(channel).map(|one| one.report.as_ref()?.channel(channel));
+        let mut all = self.own.channel(channel).map(Some).into_iter().chain(others);
+        all.all(|served| served.is_some_and(|served| served.active_generation >= generation))
+    }
+
     /// Returns the conditions that block a release or a rollback, as of the last poll.
     pub fn blockers(&self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Blocker> {
         let (replica, facts) = (core.replica(), host.facts());

@@ -179,6 +179,9 @@ impl EventLoop {
                     fx,
                 )));
             }
+            Request::Activated { channel, generation, reply } => {
+                self.activation_waits.push((channel, generation, reply))
+            }
             Request::Status { reply } => drop(reply.send(self.status())),
             Request::Readiness { reply } => drop(reply.send(self.readiness())),
         }

@@ -48,6 +48,8 @@ struct EventLoop {
     barrier: Barrier<Input>,
     /// The requests that wait for their receipts to reach the disk.
     receipts: Vec<(Notice, oneshot::Sender<()>)>,
+    /// The long polls that wait for the fleet to activate a generation of a channel.
+    activation_waits: Vec<(String, u64, oneshot::Sender<()>)>,
     drain: Option<Drain>,
     drain_timeout: Option<Duration>,
     /// Buffers that are reused for the core's outputs and for the inputs from one link event.
@@ -99,6 +101,7 @@ impl EventLoop {
                 }
                 Some(_) = self.fx.tasks().join_next(), if has_tasks => {}
             }
+            self.end_activation_waits();
             self.poll_drain();
         }
         self.stop().await

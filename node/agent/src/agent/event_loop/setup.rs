@@ -244,6 +244,7 @@ pub(in crate::agent) fn launch(
         timers: Timers::default(),
         barrier: Barrier::default(),
         receipts: Vec::new(),
+        activation_waits: Vec::new(),
         drain: None,
         drain_timeout: limits.drain_timeout,
         outputs: Vec::new(),

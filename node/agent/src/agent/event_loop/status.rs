@@ -8,8 +8,18 @@ use crate::telemetry::NodeState;
 
 /// Bounds [`Status::storing_records`], because the replica may refuse a record for good.
 const STARTUP_MS: u64 = 10_000;
+/// Maximum number of long polls that wait for an activation. Further ones end at once.
+const ACTIVATION_WAITS_MAX: usize = 16;
 
 impl EventLoop {
+    pub(super) fn end_activation_waits(&mut self) {
+        let ended = self.activation_waits.extract_if(.., |(channel, generation, reply)| {
+            reply.is_closed() || self.control.has_activated(&self.core, channel, *generation)
+        });
+        ended.for_each(|(.., reply)| _ = reply.send(()));
+        self.activation_waits.truncate(ACTIVATION_WAITS_MAX);
+    }
+
     pub(super) fn status(&mut self) -> Status {
         let (replica, now) = (self.core.replica(), self.fx.now());
         let (stats, log) = (replica.stats(), self.io.retention.status(&self.core, now));
