@@ -26,12 +26,20 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 /// # Errors
 /// Exit code 2 if the channel is ambiguous or unknown.
 pub async fn resolve(client: &Client, requested: Option<&str>) -> Result<String, Failure> {
-    let status = loaded_status(client).await?;
+    resolve_in(client, &loaded_status(client).await?, requested).await
+}
+
+/// Like [`resolve`], for a caller that has the [`loaded_status`].
+pub async fn resolve_in(
+    client: &Client,
+    status: &Status,
+    requested: Option<&str>,
+) -> Result<String, Failure> {
     // The default must not depend on which of several agents answers.
     let may_fail_over = requested.is_none() && client.addresses.all().len() > 1;
     if may_fail_over || (status.controller && status.channels.is_empty()) {
         let Channels { channels } = client.read("/v1/channels").await?;
-        return choose(requested, &fleet_channels(&status, &channels));
+        return choose(requested, &fleet_channels(status, &channels));
     }
     let names: Vec<&str> = status.channels.iter().map(|status| status.channel.as_str()).collect();
     // Since 0.3, a controller manages every channel of the fleet. Older releases have no durability status.

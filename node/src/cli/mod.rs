@@ -151,7 +151,7 @@ fn execute<S>(
 
 /// Parses the command line again with the values of its context, if it has one. Reports its own errors.
 fn with_context(matches: ArgMatches, arguments: &[OsString]) -> Result<ArgMatches, Exit> {
-    match selection::apply(command(), &matches, is_local) {
+    match selection::apply(command, &matches, is_local) {
         Ok(None) => Ok(matches),
         Ok(Some(command)) => command
             .try_get_matches_from(arguments)

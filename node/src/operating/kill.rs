@@ -22,6 +22,7 @@ use serde::Serialize;
 
 use super::durable;
 use super::operation::author;
+use super::stragglers::Stragglers;
 
 const EXAMPLES: &str = "Examples:
   cairn kill crypt_drop --reason \"drops twice\"           # disable one rule on every node
@@ -36,8 +37,6 @@ const UNKILL_EXAMPLES: &str = "Example:
 const POLL_PERIOD: Duration = Duration::from_millis(10);
 /// Maximum number of attempts to record a kill switch on conflicts.
 const ATTEMPTS_MAX: usize = 5;
-/// Delay before the lagging nodes are printed.
-const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 
 /// Disable a rule on every node with a kill switch, or list the active kill switches
 #[derive(Debug, clap::Args)]
@@ -224,7 +223,7 @@ async fn wait(
 ) -> Result<Exit, Failure> {
     let (channel, rule, off) = (kill.channel.clone(), kill.rule.clone(), kill.off);
     let state = if off { "disabled" } else { "enabled" };
-    let mut reported = format != Format::Table;
+    let mut stragglers = Stragglers::default();
     let (mut holder, mut attempts) = (client.address(), 1);
     loop {
         let known = read(client, Some(&channel)).await?;
@@ -267,11 +266,7 @@ async fn wait(
             }
             return Ok(Exit::Ok);
         }
-        if took >= PROGRESS_DELAY && !std::mem::replace(&mut reported, true) {
-            let (confirmed, nodes) = (progress.confirmed, progress.nodes);
-            let behind = sanitize(&progress.behind.join(", ")).into_owned();
-            output::note(&format!("  {state} on {confirmed}/{nodes} nodes, waiting for {behind}"));
-        }
+        stragglers.show(state, (progress.confirmed, progress.nodes), &progress.behind, took);
         if took >= node.timeout {
             return Err(Failure::new(
                 Exit::Timeout,

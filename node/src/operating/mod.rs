@@ -18,6 +18,7 @@ pub mod rollout;
 mod rollout_status;
 pub mod status;
 pub mod step_args;
+mod stragglers;
 mod summary;
 pub mod token;
 pub mod top;

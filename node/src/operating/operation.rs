@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use cairn_cli::flags::{KeyArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
+use cairn_client::address::Address;
 use cairn_client::{Client, channel, directive};
 use cairn_control::command::guard::Snapshot;
 use cairn_control::command::plan::{NO_CONTROLLER_KEY, NO_GAME_GATES};
@@ -20,6 +21,8 @@ use super::wait::Wait;
 /// Maximum number of attempts to record a change. Exceeds the number of steps that a rollout can have.
 const ATTEMPTS_MAX: usize = 20;
 const POLL_PERIOD: Duration = Duration::from_millis(100);
+/// Maximum age at which the status that resolved the channel is used again.
+const STATUS_AGE_MAX: Duration = Duration::from_millis(500);
 
 /// Retry policy for conflicts with concurrent changes. A conflict that is not retried exits with code 7.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +40,8 @@ pub(super) struct Operation<'a> {
     pub(super) client: Client,
     /// The channel's record as last read.
     pub(super) current: Channel,
+    /// The status that was read before `current`, with its agent and time.
+    status: Option<(Box<Status>, Address, Instant)>,
     pub(super) keys: &'a KeyArgs,
     pub(super) author: Author,
     /// The state that a console form showed.
@@ -58,8 +63,19 @@ impl<'a> Operation<'a> {
         author: Author,
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
-        let name = channel::resolve(&node.client()?, requested).await?;
-        Operation::open(&name, node, author, format).await
+        let client = node.client()?;
+        let status = Box::new(channel::loaded_status(&client).await?);
+        let (address, read_at) = (client.address().clone(), Instant::now());
+        let name = channel::resolve_in(&client, &status, requested).await?;
+        let operation = Operation::open(&name, node, author, format).await?;
+        Ok(Operation { status: Some((status, address, read_at)), ..operation })
+    }
+
+    /// Returns the status that resolved the channel, unless it is stale or the client has failed over since.
+    /// A status lists the whole fleet, so reading it again would delay the change.
+    pub(super) fn take_status(&mut self) -> Option<Status> {
+        let (status, address, read_at) = self.status.take()?;
+        (address == *self.client.address() && read_at.elapsed() < STATUS_AGE_MAX).then_some(*status)
     }
 
     /// Reads any channel of the cluster.
@@ -74,6 +90,7 @@ impl<'a> Operation<'a> {
         Ok(Operation {
             client,
             current,
+            status: None,
             keys: &node.keys,
             author,
             snapshot: None,

@@ -18,6 +18,7 @@ use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 use tokio::time::Instant;
 
+use super::operation::Operation;
 use super::summary::{self, Summary};
 
 /// Timeout for a version that was published on another controller to reach this controller.
@@ -32,22 +33,30 @@ pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay
     agents and games first";
 
 /// Waits until the agent knows the members that a release of `target` affects, and returns its status. Also
-/// refreshes the generation floor in `current`, which depends on those members.
+/// refreshes the generation floor of the channel, which depends on those members.
 ///
 /// # Errors
 /// Exit code 5 after `timeout`, and as [`lockout::check`].
 pub(super) async fn await_membership(
-    client: &Client,
-    current: &mut Channel,
+    operation: &mut Operation<'_>,
     target: &BundleRef,
     timeout: Duration,
 ) -> Result<Status, Failure> {
     let (started, mut has_explained) = (Instant::now(), false);
+    let mut known = operation.take_status();
+    let Operation { client, current, .. } = operation;
     loop {
-        let status: Status = client.read("/v1/status").await?;
+        let is_record_newer = known.is_some();
+        let status: Status = match known.take() {
+            Some(status) => status,
+            None => client.read("/v1/status").await?,
+        };
         if !breaking::must_wait(current, target, &status) {
             if !line::is_earlier(current, &target.digest) {
                 lockout::check(&status, &current.channel)?;
+            }
+            if is_record_newer {
+                return Ok(status);
             }
             let later = channel::read(client, &current.channel).await?;
             // A concurrent change must still cause a conflict.
@@ -70,25 +79,23 @@ pub(super) async fn await_membership(
 /// Warns about breaking changes in `target`. Returns the summary to print once the release is recorded.
 ///
 /// # Errors
-/// Unless `is_allowed`: exit code 3 if `target` breaks triggers that games use, and any comparison failure if
-/// games use the channel.
+/// If `is_guarded`: exit code 3 if `target` breaks triggers that games use, and any comparison failure.
 pub(super) async fn check(
     client: &Client,
     (current, status): (&Channel, &Status),
     (target, is_staged): (&BundleRef, bool),
-    is_allowed: bool,
+    is_guarded: bool,
     (format, timeout): (Format, Duration),
 ) -> Result<Option<Summary>, Failure> {
     let Some(baseline) = breaking::baseline(current, target, is_staged) else { return Ok(None) };
-    let is_guarded = !is_allowed && breaking::is_guarded(current, target, status);
     let history = format!("`cairn history {} {}`", baseline.version, target.version);
     let rules_only = baseline.envelope_bytes.max(target.envelope_bytes) > SMALL_ENVELOPE_BYTES;
     let wait = if is_guarded { ARRIVAL_TIMEOUT } else { Duration::ZERO };
-    let downloaded = async {
-        let old = compare::download(client, &baseline, rules_only).await?;
-        Ok::<_, Failure>([old, download_with_retry(client, target, rules_only, wait).await?])
-    };
-    let [old, new] = match downloaded.await {
+    let downloaded = tokio::try_join!(
+        compare::download(client, &baseline, rules_only),
+        download_with_retry(client, target, rules_only, wait),
+    );
+    let (old, new) = match downloaded {
         Ok(both) => both,
         Err(failure) if is_guarded => {
             let message = format!(

@@ -158,7 +158,10 @@ async fn apply(
     staging: Option<RolloutStrategy>,
     break_glass: bool,
 ) -> Result<Exit, Failure> {
-    let status: Status = operation.client.read("/v1/status").await?;
+    let status: Status = match operation.take_status() {
+        Some(status) => status,
+        None => operation.client.read("/v1/status").await?,
+    };
     let strategy = staging.map(|staging| Planner {
         strategy: staging,
         status: &status,

@@ -4,7 +4,7 @@ use cairn_cli::flags::{ChannelArgs, NodeArgs, RecordArgs, actor, non_empty};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_control::command::guard::{self, Snapshot};
-use cairn_control::command::{self, Change, Goal, Planner};
+use cairn_control::command::{self, Change, Goal, Planner, breaking};
 use cairn_types::channels::{Channel, Proposed};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -187,9 +187,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut operation = operation.bound_to(args.snapshot.as_ref())?;
     let client = operation.client.clone();
     let target = channel::find_published(&client, &operation.current.channel, requested).await?;
-    let status =
-        preflight::await_membership(&client, &mut operation.current, &target, args.node.timeout)
-            .await?;
+    let status = preflight::await_membership(&mut operation, &target, args.node.timeout).await?;
     let strategy =
         steps.map(|steps| Planner { strategy: steps, status: &status, seed: channel::seed() });
     let decide = |current: &Channel| {
@@ -200,17 +198,12 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     decide(&operation.current)?;
     let release = (&target, strategy.is_some());
     let options = (format, args.node.timeout);
-    let summary = preflight::check(
-        &client,
-        (&operation.current, &status),
-        release,
-        args.allow_breaking,
-        options,
-    )
-    .await?;
-    for warning in channel::earlier_rollbacks(&client, &operation.current.channel, &target).await {
-        output::note(&format!("warning: {warning}"));
-    }
+    let checked = operation.current.clone();
+    let is_guarded = !args.allow_breaking && breaking::is_guarded(&checked, &target, &status);
+    let check =
+        || Box::pin(preflight::check(&client, (&checked, &status), release, is_guarded, options));
+    // Only a check that can refuse the release may delay it.
+    let summary = if is_guarded { check().await? } else { None };
     let wait = operation.start_wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
@@ -230,7 +223,14 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
             false => wait.active(&goal).await,
         }
     };
-    let exit = tokio::join!(super::summary::print(summary, args.node.timeout), followed).1?;
+    let advice = async {
+        let summary = if is_guarded { summary } else { check().await.ok().flatten() };
+        for warning in channel::earlier_rollbacks(&client, &goal.channel, &target).await {
+            output::note(&format!("warning: {warning}"));
+        }
+        super::summary::print(summary, args.node.timeout).await;
+    };
+    let exit = tokio::join!(advice, followed).1?;
     kill::warn_unmatched(&client, &goal.channel).await;
     Ok(exit)
 }

@@ -1,5 +1,7 @@
 //! `cairn status`: shows live versions, members and problems.
 
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use cairn_cli::flags::NodeArgs;
@@ -17,10 +19,14 @@ use serde_json::Value;
 
 const EXAMPLES: &str = "Examples:
   cairn status          # show this agent's view of the fleet
+  cairn status --all    # list every node of a large fleet
   cairn status --check  # for monitoring: exit with 3 if there is a problem
   cairn status -o json  # for scripts";
 /// Maximum number of problems, and of warnings, printed above the tables.
 const PROBLEMS_SHOWN_MAX: usize = 10;
+/// Maximum number of members that a terminal shows without `--all`. A larger fleet is summarized.
+const ROWS_MAX: usize = 20;
+const MEMBER_HEAD: [&str; 5] = ["MEMBER", "NODE", "GOSSIP", "STATE", "ACTIVE"];
 
 /// Show desired and live versions, lagging nodes and problems
 #[derive(Debug, clap::Args)]
@@ -32,6 +38,9 @@ pub struct Args {
     /// With --check, also exit with 3 for hung or stuck games and for failure signals
     #[arg(long, requires = "check")]
     strict: bool,
+    /// List every member and game. Without it, a terminal shows a summary of more than 20 members
+    #[arg(long)]
+    all: bool,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -55,7 +64,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 true => client.read::<Channels>("/v1/channels").await?.channels,
                 false => Vec::new(),
             };
-            output::line(&render(&status, &fleet_channels));
+            let may_summarize = !args.all && io::stdout().is_terminal();
+            output::line(&render(&status, &fleet_channels, may_summarize));
         }
     }
     let has_any = |field: &str, flag: &str| match json[field].as_array() {
@@ -68,10 +78,14 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(if has_findings { Exit::Findings } else { Exit::Ok })
 }
 
-fn render(status: &Status, fleet_channels: &[Channel]) -> String {
+fn render(status: &Status, fleet_channels: &[Channel], may_summarize: bool) -> String {
+    let is_summary = may_summarize && status.members.len() > ROWS_MAX;
     let mut header = vec![summary(status)];
     header.extend(fleet(status));
     let mut parts = vec![header.join("\n")];
+    if is_summary {
+        parts.extend(overview(status));
+    }
     let warnings = [&status.warnings[..], &status.game_warnings].concat();
     for (prefix, all) in [("!", &status.problems), ("warning:", &warnings)] {
         let lines = all.iter().take(PROBLEMS_SHOWN_MAX);
@@ -117,15 +131,74 @@ fn render(status: &Status, fleet_channels: &[Channel]) -> String {
     };
     let fleet_channels: Vec<Vec<String>> = fleet_channels.iter().map(row).collect();
     parts.extend((!fleet_channels.is_empty()).then(|| output::table(&head[..3], &fleet_channels)));
+    if is_summary {
+        parts.push(format!(
+            "`cairn status --all` lists all {} members and their games",
+            status.members.len()
+        ));
+        return parts.join("\n\n");
+    }
     let members: Vec<Vec<String>> = status.members.iter().map(member_row).collect();
     if !members.is_empty() {
-        parts.push(output::table(&["MEMBER", "NODE", "GOSSIP", "STATE", "ACTIVE"], &members));
+        parts.push(output::table(&MEMBER_HEAD, &members));
     }
     let games = game_rows(status);
     if !games.is_empty() {
         parts.push(output::table(&["NODE", "CHANNEL", "GAMES", "PROGRAM", "SDK", "RULES"], &games));
     }
     parts.join("\n\n")
+}
+
+/// Returns the number of members in each state, of live nodes on each version, and the unhealthy members.
+fn overview(status: &Status) -> Vec<String> {
+    let mut counts: BTreeMap<MemberState, usize> = BTreeMap::new();
+    status.members.iter().for_each(|member| *counts.entry(state(member)).or_default() += 1);
+    let states =
+        counts.iter().map(|(state, count)| format!("{count} {}", state.name().replace('_', " ")));
+    let mut parts = vec![format!("members: {}", Vec::from_iter(states).join(", "))];
+
+    let own = status.channels.iter().map(|one| (&one.channel, one.active_generation, &one.active));
+    let others =
+        status.members.iter().filter(|member| member.alive).flat_map(|member| &member.channels);
+    let mut versions: BTreeMap<_, usize> = BTreeMap::new();
+    for served in own.chain(others.map(|one| (&one.channel, one.active_generation, &one.active))) {
+        *versions.entry(served).or_default() += 1;
+    }
+    let rows = versions.into_iter().map(|((channel, generation, version), count)| {
+        vec![
+            channel.clone(),
+            generation.to_string(),
+            or_dash(version.as_deref()),
+            count.to_string(),
+        ]
+    });
+    parts.push(output::table(
+        &["CHANNEL", "GENERATION", "ACTIVE", "LIVE NODES"],
+        &Vec::from_iter(rows),
+    ));
+
+    let is_unhealthy =
+        |member: &&MemberStatus| !matches!(state(member), MemberState::Up | MemberState::Stopped);
+    let mut unhealthy: Vec<&MemberStatus> = status.members.iter().filter(is_unhealthy).collect();
+    // The rarest state comes first, so that a lost zone does not hide the one node that rejects a version.
+    unhealthy.sort_by_cached_key(|member| (counts[&state(member)], state(member), member.label()));
+    if !unhealthy.is_empty() {
+        let rows = unhealthy.iter().take(ROWS_MAX).map(|member| member_row(member));
+        let mut table = output::table(&MEMBER_HEAD, &Vec::from_iter(rows));
+        if let more @ 1.. = unhealthy.len().saturating_sub(ROWS_MAX) {
+            table += &format!("\n… and {more} more that need attention");
+        }
+        parts.push(table);
+    }
+    parts
+}
+
+/// Returns a member's state. Agents that report none still report how long a member has been down.
+fn state(member: &MemberStatus) -> MemberState {
+    match member.state {
+        MemberState::Up if member.down_ms.is_some() => MemberState::Down,
+        state => state,
+    }
 }
 
 /// Returns a row for each game of every live node, stuck games first.
@@ -197,11 +270,7 @@ fn member_row(member: &MemberStatus) -> Vec<String> {
 
 /// Formats the first line: the node, its peers and the coordinator.
 fn summary(status: &Status) -> String {
-    // Agents that report no state still report how long a member has been down.
-    let states = status.members.iter().map(|member| match member.state {
-        MemberState::Up if member.down_ms.is_some() => MemberState::Down,
-        state => state,
-    });
+    let states = status.members.iter().map(state);
     let count = |target: MemberState| states.clone().filter(|state| *state == target).count();
     let down = count(MemberState::Down);
     let alive = status.members.len() - down - count(MemberState::Stopped);
@@ -251,4 +320,35 @@ fn short(id: &str) -> String {
 
 fn or_dash(text: Option<&str>) -> String {
     sanitize(text.unwrap_or("-")).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::status::MemberChannel;
+
+    use super::*;
+
+    #[test]
+    fn only_a_large_fleet_is_summarized_and_a_rare_fault_stays_visible() {
+        let member = |n: usize| MemberStatus {
+            name: Some(format!("game-{n:02}")),
+            alive: n >= 30,
+            down_ms: (n < 30).then_some(5_000),
+            state: if n == 99 { MemberState::Rejecting } else { MemberState::Up },
+            channels: vec![MemberChannel::idle("hunt/prod")],
+            ..MemberStatus::default()
+        };
+        let fleet =
+            |count| Status { members: (0..count).map(member).collect(), ..Status::default() };
+        assert_eq!(render(&fleet(20), &[], true), render(&fleet(20), &[], false));
+        assert_eq!(render(&fleet(100), &[], false).matches("game-").count(), 100);
+
+        let text = render(&fleet(100), &[], true);
+        let parts: Vec<&str> = text.split("\n\n").collect();
+        assert_eq!(parts[1], "members: 69 up, 1 rejecting, 30 down");
+        assert!(parts[2].ends_with(" 70"), "{text}");
+        assert!(parts[3].lines().nth(1).unwrap().starts_with("game-99"), "{text}");
+        assert!(parts[3].ends_with("11 more that need attention"), "{text}");
+        assert_eq!(text.matches("game-").count(), 20);
+    }
 }

@@ -17,9 +17,14 @@ use cairn_types::text::sanitize;
 use serde::Serialize;
 
 use super::durable;
+use super::stragglers::Stragglers;
 
-/// Returns the polling interval while nodes converge: 1 ms per node, because each response lists all nodes
-/// and is built on the event loop that also propagates the release.
+/// Minimum duration of a long poll. The agent ends it as soon as all nodes have activated the generation;
+/// partial progress and rejections are noticed when it expires. Agents before 0.6 respond at once.
+const LONG_POLL_MIN: Duration = Duration::from_millis(200);
+
+/// Returns the minimum polling interval while nodes converge: 1 ms per node, because each response lists
+/// all nodes and is built on the event loop that also propagates the release.
 fn poll_period(nodes: usize) -> Duration {
     Duration::from_millis(nodes.clamp(10, 500) as u64)
 }
@@ -125,8 +130,10 @@ impl Wait {
     ) -> Result<Report, Failure> {
         let mut done: BTreeMap<String, Node> = BTreeMap::new();
         let (mut has_explained, mut noted) = (!is_verbose, BTreeSet::new());
+        let (mut stragglers, mut period) = (Stragglers::default(), poll_period(0));
         loop {
-            let status: Status = self.client.read("/v1/status").await?;
+            let requested_at = Instant::now();
+            let status = self.long_poll(goal, period.max(LONG_POLL_MIN)).await?;
             let current = channel::read(&self.client, &goal.channel).await?;
             let elapsed = self.started.elapsed();
             let elapsed_ms = elapsed.as_secs_f64() * 1_000.0;
@@ -194,8 +201,22 @@ impl Wait {
                 return Err(Failure::new(Exit::Timeout, message)
                     .hint("the change continues to propagate; `cairn status` shows its progress"));
             }
-            tokio::time::sleep(poll_period(status.members.len())).await;
+            let counts = (tally.active_count(), tally.nodes.len());
+            if counts.0 < counts.1 {
+                stragglers.show(&format!("{version} is active"), counts, &pending, elapsed);
+            }
+            period = poll_period(status.members.len());
+            tokio::time::sleep(period.saturating_sub(requested_at.elapsed())).await;
         }
+    }
+
+    async fn long_poll(&self, goal: &Goal, wait: Duration) -> Result<Status, Failure> {
+        // The request has the same timeout as the command, and must not run into it.
+        let remaining = self.timeout.saturating_sub(self.started.elapsed());
+        let wait_ms = wait.min(remaining).min(self.timeout / 2).as_millis();
+        let Goal { channel, generation, .. } = goal;
+        let path = format!("/v1/status?channel={channel}&generation={generation}&wait={wait_ms}ms");
+        self.client.read(&path).await
     }
 
     fn report(&self, report: &Report) -> Result<Exit, Failure> {
