@@ -34,6 +34,7 @@ const RUNNING: &str = "running";
 /// STATE/restored                    empty; an operator creates it to declare a restore
 /// STATE/peers                       peers that a controller dials after a restart, a cache
 /// STATE/cairn.redb                  journal, cursors, directives
+/// STATE/cairn.wal                   events and cursors that are not in the database yet
 /// STATE/bundles/<digest>            signed envelopes
 /// STATE/fragments/<digest>          fragments, by the digest of their bytes
 /// STATE/images/<digest>.img         images that readers memory-map
@@ -270,7 +271,8 @@ pub(crate) fn check_modes_at_open(root: &Path) -> Result<(), StoreError> {
 fn check_modes_except(root: &Path, ignored: u32) -> Result<(), StoreError> {
     check_mode(root, DIR_MODE, ignored)?;
     let dirs = DIRS.iter().map(|name| (root.join(name), DIR_MODE));
-    let files = ["origin.key", "cairn.redb"].iter().map(|name| (root.join(name), FILE_MODE));
+    let files =
+        ["origin.key", "cairn.redb", "cairn.wal"].iter().map(|name| (root.join(name), FILE_MODE));
     dirs.chain(files)
         .filter(|(path, _)| path.exists())
         .try_for_each(|(path, mode)| check_mode(&path, mode, ignored))

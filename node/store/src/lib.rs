@@ -2,7 +2,7 @@
 //!
 //! A redb database holds small, ordered data (the event log, directives, heads, cursors, activations);
 //! envelopes and fragments are files named by digest. A single writer thread commits all queued writes in
-//! one transaction and one fsync. Reads never wait for it.
+//! one transaction and one fsync; frequent events go through a write-ahead log. Reads never wait for it.
 //!
 //! A bundle's *envelope* is its signed manifest, its *fragments* are its content, and its *head* is the
 //! signed announcement of its version. A *directive* is a channel's signed desired state. An *epoch* is a
@@ -159,6 +159,8 @@ impl Store {
             .or_else(|_| std::fs::copy(&path, &quarantine).map(drop))
             .map_err(StoreError::io("link", &path))?;
         std::fs::rename(new.join("cairn.redb"), &path).map_err(StoreError::io("replace", &path))?;
+        // There may be no write-ahead log, and the new database ignores one that remains.
+        let _ = std::fs::rename(dir.path(journal::wal::FILE), dir.path("cairn.wal.damaged"));
         sync_dir(dir.root())?;
         tracing::error!(
             %error, aside = %quarantine.display(),
@@ -212,7 +214,7 @@ impl Store {
 
     /// Reads the batch at an offset of the local log.
     pub fn batch(&self, position: u64) -> Result<Option<SignedBatch>, StoreError> {
-        self.inner.journal.batch(position)
+        Ok(self.batches(&[position])?.pop())
     }
 
     /// Reads the batches at these offsets in one transaction, omitting any that were evicted meanwhile.

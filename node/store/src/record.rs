@@ -9,6 +9,8 @@ use serde::de::DeserializeOwned;
 
 /// The format of a record whose type never changed.
 pub(super) const FORMAT_V1: u8 = 1;
+/// The format of batches and cursors.
+pub(super) const FORMAT_V2: u8 = 2;
 const CHECKSUM_BYTES: usize = 8;
 const HEADER_BYTES: usize = 1 + CHECKSUM_BYTES;
 
@@ -23,8 +25,7 @@ pub(super) enum DecodeError {
 
 /// Encodes a record. Fails only if memory runs out: no stored type has a map of unknown length.
 pub(super) fn encode<T: Serialize>(format: u8, record: &T) -> Result<Vec<u8>, String> {
-    let mut bytes =
-        postcard::to_extend(record, vec![0; HEADER_BYTES]).map_err(|e| e.to_string())?;
+    let mut bytes = postcard::to_io(record, vec![0; HEADER_BYTES]).map_err(|e| e.to_string())?;
     bytes[0] = format;
     let sum = checksum(&bytes[HEADER_BYTES..]);
     bytes[1..HEADER_BYTES].copy_from_slice(&sum);
@@ -47,7 +48,7 @@ where
 {
     match split_checked(bytes)? {
         (FORMAT_V1, body) => read::<Old>(body).map(T::from),
-        (2, body) => read(body),
+        (FORMAT_V2, body) => read(body),
         (format, _) => Err(DecodeError::Newer(format)),
     }
 }

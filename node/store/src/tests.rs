@@ -1,6 +1,7 @@
 //! Recovery from crashes, torn writes and flipped bits.
 
 mod golden;
+mod wal;
 
 use std::fs;
 use std::path::Path;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use cairn_merkle::Digest;
 use crate::Inner;
 use crate::content::{Kind, remove_if_exists};
 use crate::error::StoreError;
+use crate::journal::wal::Wal;
 use crate::write::{Persist, TicketId};
 
 /// Maximum number of requests per transaction, which bounds the memory of a commit.
@@ -45,34 +47,14 @@ impl Writer {
         mut done: impl FnMut(CommitResult) + Send + 'static,
     ) -> Result<Writer, StoreError> {
         let (queue, requests) = mpsc::channel();
-        let mut pending = Pending { requests, next: VecDeque::new() };
+        let pending = Pending { requests, next: VecDeque::new() };
         let closing = Arc::new(AtomicBool::new(false));
         let is_closing = closing.clone();
         let thread = std::thread::Builder::new()
             .name("store-writer".to_owned())
             .spawn(move || {
-                while let Some(group) = pending.next_group() {
-                    let mut is_reported = false;
-                    while let Err(full) = inner.check_free_space(&group) {
-                        if is_closing.load(Ordering::Relaxed) {
-                            return;
-                        }
-                        if !std::mem::replace(&mut is_reported, true) {
-                            done(CommitResult::Full(full));
-                        }
-                        std::thread::park_timeout(DISK_POLL_INTERVAL);
-                    }
-                    match inner.write_group(&group) {
-                        Ok(()) => {
-                            done(CommitResult::Durable(
-                                group.into_iter().map(|one| one.ticket).collect(),
-                            ));
-                        }
-                        Err(error) => {
-                            done(CommitResult::Failed(error));
-                            return;
-                        }
-                    }
+                if let Err(error) = inner.write_all(pending, &is_closing, &mut done) {
+                    done(CommitResult::Failed(error));
                 }
             })
             .map_err(|source| StoreError::Stopped { reason: source.to_string() })?;
@@ -122,10 +104,13 @@ struct Pending {
 }
 
 impl Pending {
-    /// Blocks until there is a group to commit. Returns `None` once the queue is closed and empty.
-    fn next_group(&mut self) -> Option<Vec<Persist>> {
+    /// Blocks until there is a group to commit. Fails after `timeout`, or once the queue is closed and empty.
+    fn next_group(&mut self, timeout: Option<Duration>) -> Result<Vec<Persist>, RecvTimeoutError> {
         while self.next.is_empty() {
-            self.next.extend(self.requests.recv().ok()?);
+            self.next.extend(match timeout {
+                Some(timeout) => self.requests.recv_timeout(timeout)?,
+                None => self.requests.recv()?,
+            });
         }
         let (mut group, mut bytes, mut removes) = (Vec::new(), 0, false);
         // Files are removed last, so a removal ends the group: a later write may add the same content again.
@@ -138,18 +123,55 @@ impl Pending {
             removes = next.removes_files();
             group.push(next);
         }
-        Some(group)
+        Ok(group)
     }
 }
 
 impl Inner {
+    /// Commits groups until the queue is closed or a write fails.
+    fn write_all(
+        &self,
+        mut pending: Pending,
+        is_closing: &AtomicBool,
+        done: &mut impl FnMut(CommitResult),
+    ) -> Result<(), StoreError> {
+        let mut wal = Wal::new(&self.journal, self.dir.root());
+        loop {
+            let timeout = wal.idle_in().map(|timeout| timeout.max(DISK_POLL_INTERVAL));
+            let group = match pending.next_group(timeout) {
+                Ok(group) => group,
+                Err(reason) => {
+                    if self.check_free_space(&[]).is_ok() {
+                        wal.deactivate()?;
+                    }
+                    match reason {
+                        RecvTimeoutError::Timeout => continue,
+                        RecvTimeoutError::Disconnected => return Ok(()),
+                    }
+                }
+            };
+            let mut is_reported = false;
+            while let Err(full) = self.check_free_space(&group) {
+                if is_closing.load(Ordering::Relaxed) {
+                    return Ok(());
+                }
+                if !std::mem::replace(&mut is_reported, true) {
+                    done(CommitResult::Full(full));
+                }
+                std::thread::park_timeout(DISK_POLL_INTERVAL);
+            }
+            self.write_group(&group, &mut wal)?;
+            done(CommitResult::Durable(group.into_iter().map(|one| one.ticket).collect()));
+        }
+    }
+
     fn check_free_space(&self, group: &[Persist]) -> Result<(), StoreError> {
         self.dir.check_write_space(group.iter().map(Persist::size_bytes).sum())
     }
 
     /// Fsyncs the new files and their directories, commits the transaction that refers to them, and then
     /// removes obsolete files. A crash at any point leaves at worst unreferenced files.
-    pub(super) fn write_group(&self, group: &[Persist]) -> Result<(), StoreError> {
+    fn write_group(&self, group: &[Persist], wal: &mut Wal<'_>) -> Result<(), StoreError> {
         use cairn_gossip::Write;
 
         let mut folders = BTreeSet::new();
@@ -175,7 +197,7 @@ impl Inner {
         let has_rows =
             group.iter().any(|one| !one.core.is_empty() || one.replica.iter().any(is_row));
         if has_rows {
-            self.commit_group(group)?;
+            Self::commit_group(group, wal)?;
         }
         for write in group.iter().flat_map(|one| &one.replica) {
             if let Write::RemoveBundle { digest, blobs } = write {
@@ -198,10 +220,10 @@ impl Inner {
         Ok(())
     }
 
-    fn commit_group(&self, group: &[Persist]) -> Result<(), StoreError> {
+    fn commit_group(group: &[Persist], wal: &mut Wal<'_>) -> Result<(), StoreError> {
         use cairn_gossip::Write;
 
-        self.journal.commit(|tx| {
+        wal.commit(group, |tx| {
             for persist in group {
                 for write in &persist.replica {
                     match write {

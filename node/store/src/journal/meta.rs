@@ -8,7 +8,8 @@ use redb::{ReadableTable, Table, TableDefinition, TableHandle as _, WriteTransac
 use serde::de::DeserializeOwned;
 
 use crate::error::StoreError;
-use crate::journal::{decode_row, encode_row};
+use crate::journal::wal::Salt;
+use crate::journal::{damaged, decode_row, encode_row};
 
 /// Format version of the directory and its tables.
 ///
@@ -17,11 +18,13 @@ use crate::journal::{decode_row, encode_row};
 /// | 1 | a `streams` table; a random node id beside the origin; the start count is named `incarnation` |
 /// | 2 | the node id derives from its key; notices; former ids; the log may start above offset 0 |
 /// | 3 | unexpired events were evicted from the log; tables record each stream's position |
+/// | 4 | the write-ahead log is active; the row `wal` holds its salt, and the format to restore afterwards |
 ///
 /// Format 1 is migrated at startup. Format 2 becomes 3 at the first eviction; until then, releases that
 /// support only format 2 can read the directory. Newer formats are rejected.
 pub(crate) const FORMAT: u16 = 2;
 const FORMAT_EVICTED: u16 = 3;
+const FORMAT_WAL: u16 = 4;
 
 pub(crate) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 
@@ -53,7 +56,7 @@ pub(crate) fn init(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Me
         None | Some(FORMAT | FORMAT_EVICTED) => {}
         Some(1) => migrate(tx, &mut rows)?,
         Some(actual) => {
-            let (dir, expected) = (dir.to_owned(), FORMAT_EVICTED);
+            let (dir, expected) = (dir.to_owned(), FORMAT_WAL);
             return Err(StoreError::Format { dir, actual, expected });
         }
     }
@@ -123,6 +126,27 @@ pub(crate) fn retire_node(
     put(&mut rows, "former", &former)?;
     rows.remove("node").map_err(StoreError::database("write meta"))?;
     Ok(())
+}
+
+/// Records that the write-ahead log's records with `salt` are part of the state.
+pub(crate) fn activate_wal(tx: &WriteTransaction, salt: Salt) -> Result<(), StoreError> {
+    let mut rows = tx.open_table(META).map_err(StoreError::database("open meta"))?;
+    let format = row(&rows, "format")?.unwrap_or(FORMAT);
+    put(&mut rows, "wal", &(salt, format))?;
+    put(&mut rows, "format", &FORMAT_WAL)
+}
+
+/// Undoes [`activate_wal`], and returns the salt if the write-ahead log was active.
+pub(crate) fn deactivate_wal(tx: &WriteTransaction) -> Result<Option<Salt>, StoreError> {
+    let mut rows = tx.open_table(META).map_err(StoreError::database("open meta"))?;
+    if row::<u16>(&rows, "format")? != Some(FORMAT_WAL) {
+        return Ok(None);
+    }
+    let (salt, format): (Salt, u16) =
+        row(&rows, "wal")?.ok_or_else(|| damaged("meta", "wal", "the record is missing"))?;
+    rows.remove("wal").map_err(StoreError::database("write meta"))?;
+    put(&mut rows, "format", &format)?;
+    Ok(Some(salt))
 }
 
 pub(crate) fn set_epoch_age(tx: &WriteTransaction, age: Duration) -> Result<(), StoreError> {

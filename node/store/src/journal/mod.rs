@@ -5,11 +5,13 @@ pub(crate) mod meta;
 mod overlay;
 pub(crate) mod retained;
 pub(crate) mod versions;
+pub(crate) mod wal;
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_core::{ActivationRecord, Owner};
@@ -65,6 +67,8 @@ struct OldCursor(OldVector);
 
 pub(crate) struct Journal {
     pub(crate) db: Database,
+    /// The rows that are durable only in the write-ahead log.
+    wal_rows: Mutex<Vec<wal::Row>>,
 }
 
 impl Journal {
@@ -93,7 +97,7 @@ impl Journal {
     pub(crate) fn open_overlay(path: &Path) -> Result<Journal, StoreError> {
         let overlay = overlay::Overlay::open(path).map_err(StoreError::io("open", path))?;
         let db = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(overlay);
-        Ok(Journal { db: db.map_err(StoreError::database("open"))? })
+        Ok(Journal { db: db.map_err(StoreError::database("open"))?, wal_rows: Mutex::default() })
     }
 
     /// Opens the database file without checking its owning node.
@@ -111,11 +115,12 @@ impl Journal {
             .set_cache_size(CACHE_BYTES)
             .create_file(file)
             .map_err(StoreError::database("open"))?;
-        Ok(Journal { db })
+        Ok(Journal { db, wal_rows: Mutex::default() })
     }
 
     fn init(&self, dir: &Path, node: NodeId) -> Result<Meta, StoreError> {
         let tx = self.db.begin_write().map_err(StoreError::database("begin a transaction"))?;
+        WriteTx { tx: &tx }.replay_wal(dir)?;
         let meta = meta::init(&tx, dir, node)?;
         // Create every table, so that readers can open it.
         tx.open_table(LOG).map_err(StoreError::database("open log"))?;
@@ -265,13 +270,6 @@ impl Journal {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         read_heads(&tx.open_table(HEADS).map_err(StoreError::database("open heads"))?)
     }
-
-    pub(crate) fn batch(&self, position: u64) -> Result<Option<SignedBatch>, StoreError> {
-        let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
-        let value = log.get(position).map_err(StoreError::database("read log"))?;
-        value.map(|value| decode_batch(position, value.value())).transpose()
-    }
 }
 
 /// An open write transaction.
@@ -285,7 +283,8 @@ impl WriteTx<'_> {
         position: u64,
         batch: &SignedBatch,
     ) -> Result<(), StoreError> {
-        let value = record::encode(2, batch).map_err(|reason| damaged("log", position, reason))?;
+        let value = record::encode(record::FORMAT_V2, batch)
+            .map_err(|reason| damaged("log", position, reason))?;
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         log.insert(position, value.as_slice()).map_err(StoreError::database("write log"))?;
         Ok(())
@@ -393,7 +392,8 @@ impl WriteTx<'_> {
     }
 
     pub(crate) fn put_cursor(&mut self, name: &str, row: &Cursor) -> Result<(), StoreError> {
-        let value = record::encode(2, row).map_err(|reason| damaged("cursors", name, reason))?;
+        let value = record::encode(record::FORMAT_V2, row)
+            .map_err(|reason| damaged("cursors", name, reason))?;
         let mut table =
             self.tx.open_table(CURSORS).map_err(StoreError::database("open cursors"))?;
         table.insert(name, value.as_slice()).map_err(StoreError::database("write cursors"))?;

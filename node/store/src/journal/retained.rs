@@ -51,12 +51,15 @@ impl Journal {
 
     /// Returns the batches at `offsets`, skipping any that are missing.
     pub(crate) fn batches(&self, offsets: &[u64]) -> Result<Vec<SignedBatch>, StoreError> {
+        let recent = self.wal_batches();
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let mut found = Vec::with_capacity(offsets.len());
         for offset in offsets {
             let row = log.get(*offset).map_err(StoreError::database("read log"))?;
-            found.extend(row.map(|row| decode_batch(*offset, row.value())).transpose()?);
+            let stored = row.as_ref().map(|row| row.value());
+            let value = recent.get(offset).map(|value| &value[..]).or(stored);
+            found.extend(value.map(|value| decode_batch(*offset, value)).transpose()?);
         }
         Ok(found)
     }
