@@ -1,11 +1,12 @@
 //! Benchmarks an agent's CPU time per acknowledged event, compared with `nats-server` with JetStream on files
 //! (`CAIRN_NATS`). The agent syncs each request to disk before it answers; JetStream does not.
 //!
-//! Both get the same payloads from one connection, in alternating rounds. `CAIRN_UNDER_TEST` names another build.
+//! All get the same payloads from one connection, in alternating rounds. `CAIRN_RIVAL` adds another `cairn` as a
+//! baseline, and `CAIRN_UNDER_TEST` replaces this build.
 
 #![allow(clippy::disallowed_methods, reason = "a bench starts real processes")]
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
@@ -27,12 +28,19 @@ async fn main() -> Result<()> {
     let binary = std::env::var_os("CAIRN_UNDER_TEST");
     let binary =
         PathBuf::from(binary.unwrap_or_else(|| env!("CARGO_BIN_EXE_cairn-under-test").into()));
-    let fleet = Fleet::builder(binary).quiet().start(1).await?;
-    let agent = fleet.agents.first().context("no agent")?;
-    let (mut cairn, mut nats) = (Connection::new(agent.api()?), Nats::start().await?);
-    let processes =
-        [agent.process().context("the agent ended")?, nats.process.id().context("NATS ended")?];
-    for (count, budget) in [(64, " | 2×"), (1, "")] {
+    let rival = std::env::var_os("CAIRN_RIVAL").map(PathBuf::from);
+    let (mut agents, mut processes) = (Vec::new(), Vec::new());
+    for binary in [binary].into_iter().chain(rival.clone()) {
+        let fleet = Fleet::builder(binary).quiet().start(1).await?;
+        let agent = fleet.agents.first().context("no agent")?;
+        processes.push(agent.process().context("the agent ended")?);
+        agents.push((Connection::new(agent.api()?), fleet));
+    }
+    let mut nats = Nats::start().await?;
+    processes.push(nats.process.id().context("NATS ended")?);
+    let rival = rival.as_deref().and_then(Path::file_name).map(|name| name.to_string_lossy());
+    let baselines: Vec<&str> = rival.as_deref().into_iter().chain(["JetStream"]).collect();
+    for (count, budget) in [(64, " | 2× JetStream"), (1, "")] {
         let event = format!(r#"{{"topic":"loot","payload":{PAYLOAD}}}"#);
         let (path, body) = match count {
             1 => ("/v1/events", event),
@@ -40,28 +48,29 @@ async fn main() -> Result<()> {
                 ("/v1/events/batch", format!(r#"{{"events":[{}]}}"#, vec![event; count].join(",")))
             }
         };
-        let mut rounds = [Vec::new(), Vec::new()];
+        let mut rounds = vec![Vec::new(); processes.len()];
         for _ in 0..ROUNDS {
             for (side, (process, micros)) in processes.iter().zip(&mut rounds).enumerate() {
                 let before = cpu_nanos(*process)?;
                 for _ in 0..REQUESTS {
-                    match side {
-                        0 => drop(cairn.send("POST", path, &[], body.clone()).await?.ok()?),
-                        _ => nats.request("loot", PAYLOAD, count).await?,
+                    match agents.get_mut(side) {
+                        Some((cairn, _)) => {
+                            drop(cairn.send("POST", path, &[], body.clone()).await?.ok()?)
+                        }
+                        None => nats.request("loot", PAYLOAD, count).await?,
                     }
                 }
                 micros.push((cpu_nanos(*process)? - before) / 1e3 / (REQUESTS * count) as f64);
             }
         }
-        let [ours, theirs] = rounds.map(|mut micros| {
-            micros.sort_by(f64::total_cmp);
-            micros[ROUNDS / 2]
-        });
-        println!(
-            "figure: agent CPU per acknowledged event, {count} per request | {ours:.1} µs; {:.2}× JetStream's \
-             {theirs:.1} µs{budget}",
-            ours / theirs
-        );
+        rounds.iter_mut().for_each(|micros| micros.sort_by(f64::total_cmp));
+        let ours = rounds[0][ROUNDS / 2];
+        print!("figure: agent CPU per acknowledged event, {count} per request | {ours:.1} µs");
+        for (name, micros) in baselines.iter().zip(&rounds[1..]) {
+            let theirs = micros[ROUNDS / 2];
+            print!("; {:.2}× {name}'s {theirs:.1} µs", ours / theirs);
+        }
+        println!("{budget}");
     }
     Ok(())
 }
