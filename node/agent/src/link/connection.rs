@@ -1,18 +1,20 @@
 //! One peer connection: forwards received frames to the event loop, and writes the peer's queue.
 
 use std::io::IoSlice;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use cairn_gossip::Peer;
-use cairn_gossip::frame::{KEEPALIVE, KEEPALIVE_ACK};
+use cairn_gossip::frame::KEEPALIVE_ACK;
 use cairn_trust::tls::SecureStream;
+use futures::FutureExt as _;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, mpsc};
-use tokio::time::timeout;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
+use super::keepalive::{Action, Keepalive, TIMEOUT_TICKS};
 use super::queue::Queue;
 use super::{LinkError, LinkEvent, LinkLimits, reader};
 
@@ -62,6 +64,17 @@ impl Connection {
         let _ = self.events.send(LinkEvent::Ended { peer, connection, reason }).await;
     }
 
+    /// Returns ticks that coincide for all connections, so that the process wakes once for all of them. A pause
+    /// of the process counts as one tick, and does not time the links out.
+    fn ticks(&self) -> Interval {
+        static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+        let period = (self.limits.idle_timeout / TIMEOUT_TICKS).max(Duration::from_millis(1));
+        let passed = ORIGIN.elapsed().div_duration_f64(period) as u32;
+        let mut ticks = interval_at(*ORIGIN + period * passed.saturating_add(1), period);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        ticks
+    }
+
     async fn read(
         &self,
         mut stream: ReadHalf<SecureStream>,
@@ -69,13 +82,23 @@ impl Connection {
     ) -> LinkError {
         let mut body = Vec::new();
         let idle = self.limits.idle_timeout;
+        let mut ticks = self.ticks();
         loop {
-            let next = reader::next(&mut stream, &mut body, idle / 3);
-            let frame = match timeout(idle, next).await {
-                Ok(Ok(frame)) => frame,
-                Ok(Err(error)) => return error,
-                Err(_) => return LinkError::Timeout { action: "send a frame", limit: idle },
+            let silence = async {
+                for _ in 0..TIMEOUT_TICKS {
+                    ticks.tick().await;
+                }
             };
+            let frame = tokio::select! {
+                biased;
+                next = reader::next(&mut stream, &mut body, idle / 3) => match next {
+                    Ok(frame) => frame,
+                    Err(error) => return error,
+                },
+                () = silence => return LinkError::Timeout { action: "send a frame", limit: idle },
+            };
+            // A tick that became due before this frame is not part of the next silence.
+            ticks.tick().now_or_never();
             // A keepalive acknowledgment does not mean that the peer needs the link.
             if body != KEEPALIVE_ACK[4..] {
                 peer_active.store(true, Ordering::Relaxed);
@@ -95,28 +118,22 @@ impl Connection {
         mut stream: WriteHalf<SecureStream>,
         peer_active: &AtomicBool,
     ) -> Result<(), LinkError> {
-        let (mut batch, mut was_idle) = (Vec::new(), false);
+        let (mut batch, mut ticks, mut keepalive) =
+            (Vec::new(), self.ticks(), Keepalive::default());
         loop {
-            let waited = tokio::select! {
-                // `take` is cancel-safe, so a timeout loses no frames.
-                waited = timeout(self.limits.idle_timeout / 4, self.queue.take(self.id, &mut batch)) => waited,
-                () = self.stop.notified() => break,
-            };
-            if waited.is_err() {
-                let was_active = peer_active.swap(false, Ordering::Relaxed);
-                // The side that needs the link sends keepalives, and the other side acknowledges them.
-                match self.keep_alive.load(Ordering::Relaxed) {
-                    true => batch.push(Bytes::from_static(&KEEPALIVE)),
-                    false if was_active => batch.push(Bytes::from_static(&KEEPALIVE_ACK)),
-                    // The peer uses the same period, so its keepalive may have just missed this interval.
-                    false if !was_idle => {
-                        was_idle = true;
-                        continue;
+            tokio::select! {
+                // `take` is cancel-safe, so a tick loses no frames.
+                () = self.queue.take(self.id, &mut batch) => keepalive.on_frames_sent(),
+                _ = ticks.tick() => {
+                    let is_needed = self.keep_alive.load(Ordering::Relaxed);
+                    match keepalive.on_tick(is_needed, peer_active.swap(false, Ordering::Relaxed)) {
+                        Action::Wait => continue,
+                        Action::Send(frame) => batch.push(Bytes::from_static(frame)),
+                        Action::Close => break,
                     }
-                    false => break,
                 }
+                () = self.stop.notified() => break,
             }
-            was_idle = false;
             let limit = self.limits.connect_timeout;
             write_all(&mut stream, &mut batch, limit).await?;
             batch.clear();

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `dial`, `accept` | outbound and inbound connections |
 //! | `handshake` | TLS, then a hello from each side that proves ownership of the node's key |
-//! | `connection`, `reader` | an established connection |
+//! | `connection`, `reader`, `keepalive` | an established connection |
 //! | `compression` | compressed frames, for content |
 //! | `fleet` | rejection of nodes from other fleets |
 //! | `queue` | the send queue of one peer |
@@ -27,6 +27,7 @@ mod dial;
 mod error;
 mod fleet;
 mod handshake;
+mod keepalive;
 mod lockouts;
 mod probe;
 mod queue;
