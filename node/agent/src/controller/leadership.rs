@@ -39,6 +39,12 @@ impl LeaderState {
         self.elected == Some(true)
     }
 
+    /// Returns whether another node is the elected leader.
+    #[must_use]
+    pub fn is_follower(&self) -> bool {
+        self.elected == Some(false)
+    }
+
     /// Returns whether there has been no leader for long enough that the lowest live node takes over.
     #[must_use]
     pub fn needs_fallback(&self, now_ms: i64) -> bool {

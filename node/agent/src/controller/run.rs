@@ -15,7 +15,7 @@ use super::checkpoints::Checkpoints;
 use super::host::{FireError, Host, Snapshot};
 use super::leadership::LeaderState;
 
-/// Maximum interval between clock reads, so that a clock step is noticed.
+/// Maximum interval between the leader's clock reads, so that a clock step is noticed.
 const POLL_PERIOD: Duration = Duration::from_millis(500);
 
 /// A larger wall-clock jump between two polls means that the clock was set or the host was suspended.
@@ -95,11 +95,12 @@ impl<H: Host> TimerLoop<H> {
                 self.poll().await
             }
             change = changes.next() => change.is_some() && self.poll().await,
-            () = sleep_until(wake) => {
+            // Only an election result gives a follower work.
+            () = sleep_until(wake), if !self.election.is_follower() => {
                 if busy {
                     return self.fire_next().await;
                 }
-                // A follower has no next instant to wake for, and must not busy-loop.
+                // A node that waits for a leader has no next instant to wake for, and must not busy-loop.
                 self.wake = Monotonic::now() + POLL_PERIOD;
                 // Polling is needed because `changes` covers only locally served channels.
                 self.update_leadership().await;
