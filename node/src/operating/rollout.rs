@@ -217,12 +217,6 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     if change.is_none() && goal.is_staged && !args.watch {
         goal.check_progress(&rollout_status::fetch(&client, &goal.channel).await?)?;
     }
-    let followed = async {
-        match args.watch && goal.is_staged {
-            true => rollout_status::follow(&client, &goal, args.node.timeout, format).await,
-            false => wait.active(&goal).await,
-        }
-    };
     let advice = async {
         let summary = if is_guarded { summary } else { check().await.ok().flatten() };
         for warning in channel::earlier_rollbacks(&client, &goal.channel, &target).await {
@@ -230,7 +224,11 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
         super::summary::print(summary, args.node.timeout).await;
     };
-    let exit = tokio::join!(advice, followed).1?;
+    let exit = if args.watch && goal.is_staged {
+        tokio::join!(advice, rollout_status::follow(&client, &goal, args.node.timeout, format)).1?
+    } else {
+        wait.active_with(&goal, advice).await?
+    };
     kill::warn_unmatched(&client, &goal.channel).await;
     Ok(exit)
 }

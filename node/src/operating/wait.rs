@@ -1,6 +1,7 @@
 //! Waits until a generation is active on every reachable node, and prints one line per node.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use cairn_cli::output::{self, Format};
@@ -22,6 +23,8 @@ use super::stragglers::Stragglers;
 /// Minimum duration of a long poll. The agent ends it as soon as all nodes have activated the generation;
 /// partial progress and rejections are noticed when it expires. Agents before 0.6 respond at once.
 const LONG_POLL_MIN: Duration = Duration::from_millis(200);
+/// Time that a release gets to propagate before the agent must also serve downloads for its warnings.
+const ADVICE_DELAY: Duration = Duration::from_millis(200);
 
 /// Returns the minimum polling interval while nodes converge: 1 ms per node, because each response lists
 /// all nodes and is built on the event loop that also propagates the release.
@@ -101,8 +104,25 @@ impl Wait {
     /// # Errors
     /// Exit code 4 if the version is rejected or rolled back, 5 on timeout, 7 if it is superseded.
     pub async fn active(self, goal: &Goal) -> Result<Exit, Failure> {
-        let report = self.poll(goal, self.format == Format::Table, None).await?;
-        self.report(&report)
+        self.active_with(goal, async {}).await
+    }
+
+    /// Like [`Wait::active`], but also runs `advice` before it prints the result.
+    pub(super) async fn active_with(
+        self,
+        goal: &Goal,
+        advice: impl Future<Output = ()>,
+    ) -> Result<Exit, Failure> {
+        let mut poll = pin!(self.poll(goal, self.format == Format::Table, None));
+        let early = tokio::time::timeout(ADVICE_DELAY, &mut poll).await;
+        let rest = async {
+            match early {
+                Ok(report) => report,
+                Err(_) => poll.await,
+            }
+        };
+        let (report, ()) = tokio::join!(rest, advice);
+        self.report(&report?)
     }
 
     /// Like [`Wait::active`], for a change that bypassed the coordinator. Also reports whether the

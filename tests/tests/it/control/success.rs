@@ -51,6 +51,28 @@ async fn nodes_and_failures_are_counted_on_all_of_64_channels() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waits_end_with_the_last_activation_and_name_a_dead_node() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::with_agents(2).await?;
+    cluster.publish(2).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    let (cli, next) = (cluster.cli(0)?, cluster.generation(PROD).await? + 1);
+    let path = |wait| format!("/v1/status?channel={PROD}&generation={next}&wait={wait}");
+    let active = async |wait| {
+        let status = cluster.get(0, &path(wait)).await?;
+        anyhow::Ok(status["members"][0]["channels"][0]["active"].clone())
+    };
+    ensure!(active("1ms").await? == "1.0.0");
+    let (served, _) = tokio::try_join!(active("60s"), cli.ok("rollout 2.0.0 --reason test"))?;
+    ensure!(served == "2.0.0", "the long poll ended at {served}");
+
+    cluster.agents[1].kill().await?;
+    let mut rollback = cli.spawn("rollback --reason test -o json")?;
+    rollback.until_stderr("1.0.0 is active on 1/2 nodes").await?;
+    rollback.until_stderr("waiting for node-1").await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_exits_with_a_conflict_when_another_rollout_replaces_its_own() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = cluster_with_baseline().await?;
