@@ -68,8 +68,9 @@ async fn waits_end_with_the_last_activation_and_name_a_dead_node() -> Result<()>
 
     cluster.agents[1].kill().await?;
     let mut rollback = cli.spawn("rollback --reason test -o json")?;
-    rollback.until_stderr("1.0.0 is active on 1/2 nodes").await?;
-    rollback.until_stderr("waiting for node-1").await.map(drop)
+    let line = rollback.until_stderr("1.0.0 is active on 1/2 nodes").await?;
+    ensure!(line.contains("waiting for node-1"), "{line}");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
