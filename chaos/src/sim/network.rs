@@ -117,22 +117,20 @@ impl Connection {
 pub(crate) struct Traffic {
     /// Frames and bytes by [`KIND_NAMES`].
     pub(crate) kinds: [(u64, u64); KIND_NAMES.len()],
-    /// Frames of at least this size count as carrying the measured payload.
-    pub(crate) payload_bytes: usize,
-    pub(crate) payloads: u64,
+}
+
+impl Default for Traffic {
+    fn default() -> Traffic {
+        Traffic { kinds: [(0, 0); KIND_NAMES.len()] }
+    }
 }
 
 impl Traffic {
-    pub(crate) fn from(payload_bytes: usize) -> Traffic {
-        Traffic { kinds: [(0, 0); KIND_NAMES.len()], payload_bytes, payloads: 0 }
-    }
-
     fn count(&mut self, packet: &Packet) {
         if let Some((frames, bytes)) = self.kinds.get_mut(usize::from(packet.kind)) {
             *frames += 1;
             *bytes += packet.bytes as u64;
         }
-        self.payloads += u64::from(packet.bytes >= self.payload_bytes);
     }
 }
 
@@ -149,7 +147,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn new(nodes: usize) -> Network {
-        let (side, traffic) = (vec![0; nodes], Traffic::from(0));
+        let (side, traffic) = (vec![0; nodes], Traffic::default());
         Network { connections: Vec::new(), side, one_way: false, traffic }
     }
 

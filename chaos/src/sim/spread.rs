@@ -26,8 +26,6 @@ const CONVERGE_TIMEOUT: Duration = Duration::from_secs(120);
 const LOST_ONE_IN: usize = 5;
 /// Number of fragments in the released version.
 const FRAGMENTS: usize = 6;
-/// Payload threshold for versions: they travel as deltas, so no frame carries a full payload.
-const NO_PAYLOAD: usize = usize::MAX;
 
 /// The results of a propagation benchmark.
 #[derive(Clone, Debug)]
@@ -50,7 +48,7 @@ pub struct Spread {
 pub struct Cost {
     /// Frames and bytes sent, by kind, in descending order of bytes.
     pub kinds: Vec<(&'static str, f64, f64)>,
-    /// Frames sent that carried the payload.
+    /// Frames sent that carried events, by push or by repair.
     pub payloads: f64,
 }
 
@@ -86,7 +84,7 @@ pub fn spread(seed: u64, nodes: u32) -> Spread {
         })
     });
     world.advance(IDLE_FOR);
-    world.reset_traffic(0);
+    world.reset_traffic();
     world.advance(IDLE_FOR);
     let idle = world.cost(IDLE_FOR.as_secs_f64());
     // Each node's first broadcast builds its tree.
@@ -97,9 +95,7 @@ pub fn spread(seed: u64, nodes: u32) -> Spread {
         ("next event, 500 B", 500),
         ("event of 16 KB", 16_000),
     ] {
-        waves.push(
-            world.wave(name, bytes, &idle, &origins, |world, node| world.time_event(node, bytes)),
-        );
+        waves.push(world.wave(name, &idle, &origins, |world, node| world.time_event(node, bytes)));
     }
     // Warm up: the first version has no base for a delta.
     let operator = [origins[0]; 3];
@@ -107,10 +103,10 @@ pub fn spread(seed: u64, nodes: u32) -> Spread {
         world.release_hotfix(operator[0], FRAGMENTS);
         world.advance(WAVE_DURATION);
     }
-    waves.push(world.wave("changed weight", NO_PAYLOAD, &idle, &operator, |world, node| {
+    waves.push(world.wave("changed weight", &idle, &operator, |world, node| {
         world.time_release(|world| world.release_hotfix(node, FRAGMENTS))
     }));
-    waves.push(world.wave("rollback", NO_PAYLOAD, &idle, &operator, |world, node| {
+    waves.push(world.wave("rollback", &idle, &operator, |world, node| {
         world.time_release(|world| world.roll_back(node))
     }));
     let recovery_time = world.time_recovery();
@@ -143,33 +139,33 @@ impl World {
         None
     }
 
-    fn reset_traffic(&mut self, payload_bytes: usize) {
-        self.network.traffic = Traffic::from(payload_bytes);
+    fn reset_traffic(&mut self) {
+        self.network.traffic = Traffic::default();
     }
 
     /// Returns the traffic per node, divided by `units` (updates or seconds).
     fn cost(&self, units: f64) -> Cost {
         let divisor = units * self.nodes.len() as f64;
-        let Traffic { kinds, payloads, .. } = &self.network.traffic;
+        let Traffic { kinds } = &self.network.traffic;
         let sent = KIND_NAMES.into_iter().zip(kinds).filter(|(_, (frames, _))| *frames > 0);
         let share = |(name, (frames, bytes)): (&'static str, &(u64, u64))| {
             (name, *frames as f64 / divisor, *bytes as f64 / divisor)
         };
         let mut kinds: Vec<_> = sent.map(share).collect();
         kinds.sort_by(|one, other| other.2.total_cmp(&one.2));
-        Cost { kinds, payloads: *payloads as f64 / divisor }
+        let payloads = kinds.iter().find(|kind| kind.0 == "events").map_or(0.0, |kind| kind.1);
+        Cost { kinds, payloads }
     }
 
     /// Broadcasts one update from each node of `from` in turn, and measures the propagation.
     fn wave(
         &mut self,
         name: &'static str,
-        payload_bytes: usize,
         idle: &Cost,
         from: &[usize],
         broadcast: impl Fn(&mut World, usize) -> Vec<Duration>,
     ) -> Wave {
-        self.reset_traffic(payload_bytes);
+        self.reset_traffic();
         let (mut all, mut missed) = (Vec::new(), 0);
         for node in from {
             let reached = broadcast(self, *node);

@@ -17,7 +17,7 @@ fn updates_reach_every_node_in_three_regions_about_once() {
     }
     let next = spread.waves.iter().find(|wave| wave.name.starts_with("next event"));
     let sends = next.expect("the `next event` wave").cost.payloads;
-    assert!(sends <= 1.5, "a node sent the payload {sends:.2} times");
+    assert!((0.98..=1.2).contains(&sends), "a node sent the payload {sends:.2} times");
     assert!(spread.idle.total().1 <= 300.0, "{}", spread.idle);
     let converged = spread.recovery_time.expect("the survivors converge");
     assert!(converged <= Duration::from_secs(30), "{converged:?}");
