@@ -193,8 +193,9 @@ impl AgentHandle {
         let space = self.store().check_space(events.iter().map(|event| event.payload.len()).sum());
         space.map_err(|full| PublishError::DiskFull { reason: full.to_string() })?;
         let timeout = first.timeout;
-        let span = tracing::info_span!("publish", topic = first.topic);
-        let trace = crate::telemetry::traceparent(&span);
+        let span = crate::telemetry::exports_spans()
+            .then(|| tracing::info_span!("publish", topic = first.topic));
+        let trace = span.as_ref().and_then(crate::telemetry::traceparent);
         let response = self.request(|reply| Request::Publish { events, trace, reply });
         tokio::time::timeout(timeout + PUBLISH_GRACE, response)
             .await
