@@ -126,15 +126,19 @@ impl Credentials {
     /// Returns whether a connected peer's certificate chain is still valid. If not, the caller should redial.
     #[must_use]
     pub fn still_accepts(&self, proof: &Proof, now: SystemTime) -> bool {
-        self.loaded.load().verifier.verify(proof.side, &proof.chain, unix_time(now)).is_ok()
+        let loaded = self.loaded.load();
+        // Certificates derived from a secret never expire, so only other credentials can reject them.
+        (self.files.pki.is_none() && proof.verified_by == loaded.digest)
+            || loaded.verifier.verify(proof.side, &proof.chain, unix_time(now)).is_ok()
     }
 
     /// Performs the server side of the TLS handshake. The caller must apply a timeout.
     pub async fn accept(&self, stream: TcpStream) -> Result<SecureStream, HandshakeError> {
-        let acceptor = TlsAcceptor::from(self.loaded.load().server.clone());
+        let loaded = self.loaded.load_full();
+        let acceptor = TlsAcceptor::from(loaded.server.clone());
         let tls = acceptor.accept(stream::buffered(stream)?).await?;
         let binding = tls.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None)?;
-        let mut stream = established(tls.into(), binding, Side::Client)?;
+        let mut stream = established(tls.into(), binding, Side::Client, &loaded)?;
         stream.write_all(&[WELCOME]).await?;
         stream.flush().await?;
         Ok(stream)
@@ -142,12 +146,13 @@ impl Credentials {
 
     /// Performs the client side of the TLS handshake. The caller must apply a timeout.
     pub async fn connect(&self, stream: TcpStream) -> Result<SecureStream, HandshakeError> {
-        let connector = TlsConnector::from(self.loaded.load().client.clone());
+        let loaded = self.loaded.load_full();
+        let connector = TlsConnector::from(loaded.client.clone());
         // rustls requires a server name, but it is neither sent nor checked.
         let name = ServerName::IpAddress(std::net::Ipv4Addr::LOCALHOST.into());
         let tls = connector.connect(name, stream::buffered(stream)?).await?;
         let binding = tls.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None)?;
-        let mut stream = established(tls.into(), binding, Side::Server)?;
+        let mut stream = established(tls.into(), binding, Side::Server, &loaded)?;
         match stream.read_u8().await? {
             WELCOME => Ok(stream),
             _ => Err(HandshakeError::NotAgent),
@@ -171,6 +176,7 @@ fn established(
     tls: TlsStream<BufReader<TcpStream>>,
     binding: [u8; 32],
     side: Side,
+    loaded: &Loaded,
 ) -> Result<SecureStream, HandshakeError> {
     let session = tls.get_ref().1;
     // rustls accepts a peer that offers no ALPN protocol.
@@ -178,7 +184,7 @@ fn established(
         return Err(HandshakeError::NotAgent);
     }
     let chain = session.peer_certificates().unwrap_or_default().to_vec();
-    Ok(SecureStream { tls, binding, proof: Proof { side, chain } })
+    Ok(SecureStream { tls, binding, proof: Proof { side, chain, verified_by: loaded.digest } })
 }
 
 impl std::fmt::Debug for Credentials {

@@ -27,6 +27,8 @@ pub(super) fn buffered(stream: TcpStream) -> io::Result<BufReader<TcpStream>> {
 pub struct Proof {
     pub(super) side: Side,
     pub(super) chain: Vec<CertificateDer<'static>>,
+    /// The digest of the credentials that the handshake used.
+    pub(super) verified_by: cairn_merkle::Digest,
 }
 
 /// A TLS stream over TCP. See [`super`] for how to write to it efficiently.
