@@ -6,3 +6,4 @@ pub mod output;
 pub mod recovered;
 pub(crate) mod send_queue;
 pub mod stats;
+pub(crate) mod tick;

@@ -84,6 +84,11 @@ impl Replica {
         self.core.handle(input, &mut fx);
     }
 
+    /// Returns the next time at which even an idle replica has a timer. Work that runs then needs no wake-up.
+    pub fn next_tick(&self, now: Time) -> Time {
+        self.pending.tick.after(now, self.config.membership.probe_period)
+    }
+
     pub fn config(&self) -> &Config {
         &self.config
     }

@@ -11,6 +11,7 @@ use crate::config::Config;
 use crate::interface::input::Token;
 use crate::interface::output::{Alarm, Class, Output, Write};
 use crate::interface::stats::Stats;
+use crate::interface::tick::Tick;
 use crate::types::fault::Fault;
 use crate::types::id::Peer;
 use crate::types::identity::Identity;
@@ -79,6 +80,7 @@ pub(crate) struct Pending {
     ticket: u64,
     timers: BTreeMap<u64, Due>,
     tickets: BTreeMap<u64, Done>,
+    pub(crate) tick: Tick,
 }
 
 impl Pending {
