@@ -15,7 +15,7 @@ const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// names it, because tools such as `promtool` read only the older format.
 pub async fn read(State(api): State<Api>, headers: HeaderMap) -> impl IntoResponse {
     let mut accepted = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    let text = api.agent.metrics().encode();
+    let text = api.agent.scrape().await;
     let (media, text) = match accepted.any(|value| value.contains("application/openmetrics-text")) {
         true => (OPENMETRICS, text),
         false => (PROMETHEUS, prometheus_text(&text)),

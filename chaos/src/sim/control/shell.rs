@@ -147,8 +147,8 @@ impl Cluster {
 
     /// Schedules a poll, unless an early enough one is scheduled.
     pub(super) fn arm_poll(&mut self, slot: usize) {
-        let Some(Node { process, now, .. }) = self.node(slot) else { return };
-        let due = process.control.next_poll().max(now);
+        let Some(Node { process, core, now }) = self.node(slot) else { return };
+        let due = process.control.next_poll(core).max(now);
         if process.poll_at.is_none_or(|armed| due < armed) {
             process.poll_at = Some(due);
             self.schedule_on(due.since(now), slot, ProcessEvent::Poll);

@@ -199,6 +199,9 @@ pub(crate) enum Request {
     Status {
         reply: oneshot::Sender<Status>,
     },
+    UpdateMetrics {
+        reply: oneshot::Sender<()>,
+    },
     Readiness {
         reply: oneshot::Sender<Readiness>,
     },

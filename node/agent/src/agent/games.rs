@@ -21,9 +21,11 @@ use cairn_sdk::kills::kills_path;
 use cairn_sdk::live::{LiveRecord, generation_path, image_path, record_paths};
 use cairn_store::StoreError;
 use cairn_types::text::with_sources;
+use tokio::time::Instant;
 
 use super::compare::is_copy;
 use super::error::StartError;
+use super::sleeper::Sleeper;
 
 /// World-readable modes for the shared directory.
 const DIR_MODE: u32 = 0o755;
@@ -81,13 +83,14 @@ impl Games {
     pub(super) async fn serve(self, live: Arc<LiveTable>) {
         let mut changes = live.changes();
         changes.mark_changed();
-        let mut heartbeats = tokio::time::interval(BEAT);
+        let (mut sleeper, mut beat_at) = (Sleeper::default(), Instant::now());
         let mut count = 0;
         let (mut was_ok, mut copied) = (true, true);
         let mut copies = Copies::default();
         loop {
             let result = tokio::select! {
-                _ = heartbeats.tick() => {
+                () = sleeper.until(beat_at) => {
+                    beat_at = Instant::now() + BEAT;
                     count += 1;
                     if !copied {
                         changes.mark_changed();

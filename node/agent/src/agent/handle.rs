@@ -43,6 +43,9 @@ use crate::telemetry::Metrics;
 /// Timeout for reading history from etcd, after which only the local history is used.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Time that a scrape waits for the event loop, after which it gets the previous values of the gauges.
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Extra wait after a publish times out, for the core's more specific error.
 const PUBLISH_GRACE: Duration = Duration::from_secs(1);
 
@@ -73,6 +76,8 @@ pub(crate) struct Shared {
     pub(crate) gates: cairn_outbound::gate::Gates,
     pub(crate) fleet_pin: cairn_control::archive::identity::Pin,
     pub(crate) candidacy: watch::Receiver<Candidacy>,
+    /// See [`cairn_control::Control::has_agenda`].
+    pub(crate) has_agenda: watch::Sender<bool>,
     pub(crate) stopped: watch::Receiver<Option<Ended>>,
     pub(crate) verifier: Arc<Verifier>,
     pub(crate) store: Store,
@@ -143,6 +148,14 @@ impl AgentHandle {
                 tracing::info!(channel, %error, "cannot read the channel history from etcd");
             }
         }
+    }
+
+    /// Updates the gauges, and returns all metrics as OpenMetrics text.
+    pub async fn scrape(&self) -> String {
+        let updated = self.request(|reply| Request::UpdateMetrics { reply });
+        // An agent that is stalled or stopping must still be observable.
+        let _ = tokio::time::timeout(SCRAPE_TIMEOUT, updated).await;
+        self.shared.metrics.encode()
     }
 
     pub fn metrics(&self) -> &Arc<Metrics> {

@@ -6,7 +6,7 @@
 //!
 //! | module | owns |
 //! |---|---|
-//! | `event_loop` | the two cores, the timers, and the routing |
+//! | `event_loop`, `deadlines`, `sleeper` | the two cores, the timers, and the routing |
 //! | `effects`, `event`, `completion` | messages from components, callers and tasks to the loop |
 //! | `disk` | writes in flight, and a full disk |
 //! | `peers`, `clock_skew`, `fleet_file` | links, credentials, peers' clocks, and the fleet's id |
@@ -67,6 +67,7 @@ mod reports;
 mod request;
 mod retention;
 mod retry;
+mod sleeper;
 mod survey_requests;
 mod surveys;
 #[cfg(test)]

@@ -156,7 +156,7 @@ impl Retention {
         status
     }
 
-    /// Logs each new problem once, updates the metrics, and republishes dead-lettered events if that is due.
+    /// Logs each new problem once, and republishes dead-lettered events if that is due.
     pub(super) fn poll(
         &mut self,
         core: &Agent,
@@ -171,8 +171,6 @@ impl Retention {
         {
             tracing::warn!("{problem}");
         }
-        self.metrics.set_event_log((status.bytes, status.bytes_max), status.age_ms);
-        self.metrics.set_event_counts(status.streams, status.consumers, status.set_aside);
         if disk.is_idle() && std::mem::take(&mut self.republish_due) {
             self.republish(core.replica().own().boot, publishers, fx);
         }

@@ -13,12 +13,13 @@ use super::evidence::EvidenceStore;
 use super::measurement::measure;
 use crate::agent::{AgentHandle, ProposeError};
 
+/// The period while some channel needs the leader. Otherwise the driver sleeps.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// The backoff after a directive could not be written.
 const BACKOFF: Duration = Duration::from_secs(2);
 
-/// Runs until the agent stops, or until `stop`. In that case it stores the latest evidence first: operators may
-/// already have seen a failure that no other node remembers.
+/// Runs until a request finds the agent stopped, or until `stop`. In that case it stores
+/// the latest evidence first: operators may already have seen a failure that no other node remembers.
 pub(super) async fn run(agent: AgentHandle, mut stop: oneshot::Receiver<()>) {
     if !agent.is_controller() {
         return;
@@ -27,11 +28,20 @@ pub(super) async fn run(agent: AgentHandle, mut stop: oneshot::Receiver<()>) {
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut logged, mut loaded, mut store) = (Vec::new(), Vec::new(), EvidenceStore::default());
     let mut measuring = JoinSet::new();
+    let mut has_agenda = agent.shared.has_agenda.subscribe();
     loop {
+        let is_waiting = loaded.is_empty() && measuring.is_empty();
+        let due = async {
+            if is_waiting {
+                // `agent` keeps the sender alive.
+                drop(has_agenda.wait_for(|has_agenda| *has_agenda).await);
+            }
+            polls.tick().await
+        };
         let is_last = tokio::select! {
             biased;
             _ = &mut stop => true,
-            _ = polls.tick() => false,
+            _ = due => false,
         };
         let readings = std::iter::from_fn(|| measuring.try_join_next()).flatten().collect();
         let Ok(agenda) = agent.decisions(std::mem::take(&mut loaded), readings).await else {

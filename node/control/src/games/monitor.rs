@@ -158,6 +158,11 @@ impl Monitor {
         }
     }
 
+    /// Returns whether no game runs or is expected back.
+    pub(crate) fn is_absent(&self) -> bool {
+        self.state == GameState::Absent
+    }
+
     fn is_looping(&self) -> bool {
         self.streak.as_ref().is_some_and(|streak| streak.is_loop)
     }

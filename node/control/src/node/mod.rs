@@ -32,7 +32,7 @@ use crate::supply::Supply;
 use crate::survey::{Respondents, SurveyRequest, Topic};
 use crate::{channel, durability, epoch};
 
-/// The period of [`Control::poll`] when nothing happens.
+/// The period of [`Control::poll`] outside rollouts. A node at [`Rest`] polls only at the replica's ticks.
 const IDLE_PERIOD: Duration = Duration::from_secs(1);
 /// The period during a rollout: a bad version must not wait long for its gates.
 const ROLLOUT_PERIOD: Duration = Duration::from_millis(200);
@@ -135,6 +135,15 @@ pub struct Control {
     /// The last [`Input::Hosts`].
     event_hosts: Option<Vec<Member>>,
     next_poll: Time,
+    rest: Option<Rest>,
+}
+
+/// A poll that is skipped, because the node has no coordinator and no games to observe.
+#[derive(Clone, Copy, Debug)]
+struct Rest {
+    /// The poll still runs at this time if this node or a member changes.
+    skipped: Time,
+    changes_count: u64,
 }
 
 impl Control {
@@ -166,6 +175,7 @@ impl Control {
             ahead_since: BTreeMap::new(),
             event_hosts: Some(Vec::new()),
             next_poll: now,
+            rest: None,
         }
     }
 
@@ -192,8 +202,10 @@ impl Control {
         &mut self.kills
     }
 
-    pub fn next_poll(&self) -> Time {
-        self.next_poll
+    /// Returns the time of the next poll. Any input to the core may move it.
+    pub fn next_poll(&self, core: &Agent) -> Time {
+        let ended = self.rest.filter(|rest| core.replica().changes(0).0 != rest.changes_count);
+        ended.map_or(self.next_poll, |rest| rest.skipped.min(self.next_poll))
     }
 
     /// Runs the periodic decisions: the election, gates, bake times, expiring kills and epochs.
@@ -263,18 +275,29 @@ impl Control {
             }
             () => IDLE_PERIOD,
         };
-        self.next_poll = self
-            .kills
-            .next_expiry(now)
-            .into_iter()
-            .chain(self.supply.next_round())
-            .fold(now.plus(period), Time::min);
+        let is_at_rest = period == IDLE_PERIOD
+            && self.profile.role == NodeRole::Agent
+            && !facts.kills_unwritten
+            && !facts.disk_low
+            && self.own.usage.is_empty()
+            && self.monitors.values().all(Monitor::is_absent);
+        let (periodic, changes_count) = (now.plus(period), self.fleet.changes_count());
+        self.rest = is_at_rest.then_some(Rest { skipped: periodic, changes_count });
+        let deadlines = [
+            self.kills.next_expiry(now),
+            self.supply.next_round(),
+            (!is_at_rest).then_some(periodic),
+        ];
+        self.next_poll = deadlines.into_iter().flatten().fold(replica.next_tick(now), Time::min);
         effects
     }
 
     /// Updates the report that this node gossips about itself. The core ignores an unchanged one.
     pub fn report(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
         let (replica, facts, selector) = (core.replica(), host.facts(), core.selector());
+        if let Some(rest) = self.rest.take() {
+            self.next_poll = self.next_poll.min(rest.skipped);
+        }
         for name in replica.channels() {
             self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
         }

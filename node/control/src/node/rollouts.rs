@@ -61,9 +61,17 @@ impl Control {
         }
     }
 
+    /// Returns whether [`Control::agenda`] needs to be polled. Otherwise it is empty until a record changes.
+    pub fn has_agenda(&self, core: &Agent) -> bool {
+        !self.rollouts.is_empty() || self.leader.has_work(core.replica())
+    }
+
     /// Like [`Control::decide`], and also returns the evidence to load and store. Until its stored evidence
     /// is loaded, a rollout cannot advance, and rolls back only on a failure that needs no baseline.
     pub fn agenda(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Agenda {
+        if !self.has_agenda(core) {
+            return Agenda::default();
+        }
         let mut agenda = Agenda { decisions: self.decide(core, host, now), ..Agenda::default() };
         if !self.election.is_leader() || !host.facts().has_controller_key {
             return agenda;

@@ -60,6 +60,18 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
+    /// Returns whether some channel may need a directive from a controller, now or after a delay.
+    pub(crate) fn has_work(&self, replica: &Replica) -> bool {
+        self.superseded_since.is_some()
+            || valid_directives(replica).any(|current| {
+                current.rollout.is_some()
+                    || replica.superseded(&current.channel).is_some()
+                    || replica
+                        .channel(&current.channel)
+                        .is_some_and(|one| one.unconfirmed().is_some())
+            })
+    }
+
     /// Returns the break-glass rollbacks that this node should reapply now.
     pub(crate) fn reapply(
         &mut self,

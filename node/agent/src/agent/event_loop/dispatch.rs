@@ -183,6 +183,10 @@ impl EventLoop {
                 self.activation_waits.push((channel, generation, reply))
             }
             Request::Status { reply } => drop(reply.send(self.status())),
+            Request::UpdateMetrics { reply } => {
+                self.update_metrics();
+                _ = reply.send(());
+            }
             Request::Readiness { reply } => drop(reply.send(self.readiness())),
         }
     }

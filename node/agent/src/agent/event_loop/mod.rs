@@ -27,6 +27,7 @@ use super::effects::Effects;
 use super::error::Ended;
 use super::event::Event;
 use super::handle::Shared;
+use super::sleeper::Sleeper;
 use crate::link::LinkEvent;
 
 /// Maximum number of link events or requests that are handled before timers and completions get a turn.
@@ -66,6 +67,7 @@ struct Queues {
 impl EventLoop {
     /// Runs until a shutdown request or a failed write, and returns the reason.
     async fn run(mut self, Queues { mut events, mut links, mut completions }: Queues) -> Ended {
+        let mut sleeper = Sleeper::default();
         while self.fx.ended().is_none() {
             let deadlines = [
                 self.timers.next(),
@@ -75,8 +77,9 @@ impl EventLoop {
                 self.io.surveys.next_poll(self.fx.now()),
                 self.drain.map(|drain| drain.deadline()),
             ];
-            let next = deadlines.into_iter().flatten().fold(self.control.next_poll(), Time::min);
-            let sleep = tokio::time::sleep_until(self.fx.instant(next));
+            let next =
+                deadlines.into_iter().flatten().fold(self.control.next_poll(&self.core), Time::min);
+            let sleep = sleeper.until(self.fx.instant(next));
             let (accepts, has_tasks) = (self.io.disk.accepts_input(), !self.fx.tasks().is_empty());
             tokio::select! {
                 Some(completion) = completions.recv() => self.on_completion(completion),
@@ -146,21 +149,28 @@ impl EventLoop {
         let (io, fx) = (&mut self.io, &mut self.fx);
         io.activator.retry(&self.core, self.control.kills(), fx);
         io.kill_switches.poll(self.control.kills(), fx);
-        io.peers.poll(self.core.replica(), fx);
-        io.keys.poll(fx);
         io.probes.poll(&io.live, &io.activator.files, now);
         io.surveys.poll(self.core.replica(), &mut io.peers, fx);
-        io.coordination.save_peers(self.core.replica());
-        io.disk.check_space(fx);
-        io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
-        if now >= self.control.next_poll() {
+        if now >= self.control.next_poll(&self.core) {
+            io.peers.poll(self.core.replica(), fx);
+            io.keys.poll(fx);
+            io.coordination.save_peers(self.core.replica());
+            io.disk.check_space(fx);
+            io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
             let effects = self.control.poll(&self.core, &self.io, now);
             effects.into_iter().for_each(|effect| self.apply(effect));
             self.poll_webhooks();
-            self.update_control_metrics();
+            self.update_agenda();
         }
         self.drive();
-        self.update_metrics();
+    }
+
+    /// Wakes the rollout driver if it has work, and lets it sleep otherwise.
+    fn update_agenda(&self) {
+        if self.shared.coordinator.is_some() {
+            let new = self.control.has_agenda(&self.core);
+            self.shared.has_agenda.send_if_modified(|old| std::mem::replace(old, new) != new);
+        }
     }
 
     /// Queues the notifications of changed records at once, because the next change may replace them.
@@ -206,6 +216,7 @@ impl EventLoop {
             if self.fx.take_report_due() {
                 let effects = self.control.report(&self.core, &self.io, self.fx.now());
                 effects.into_iter().for_each(|effect| self.apply(effect));
+                self.update_agenda();
             }
             let input = self.fx.next_input()?;
             match &input {

@@ -227,6 +227,7 @@ pub(in crate::agent) fn launch(
         metrics,
         coordinator,
         candidacy,
+        has_agenda: watch::Sender::new(false),
         stopped,
         verifier,
         store,

@@ -121,6 +121,7 @@ impl EventLoop {
         Readiness { ready: checks.iter().all(|check| check.ok || !check.required), checks }
     }
 
+    /// Sets the gauges. They are computed for each scrape, so they cost nothing in between.
     pub(super) fn update_metrics(&mut self) {
         let (replica, metrics) = (self.core.replica(), &self.shared.metrics);
         let stats = replica.stats();
@@ -129,10 +130,9 @@ impl EventLoop {
         metrics.set_live_peers(replica.others_count());
         metrics.set_divergence_age(replica.divergence_age(self.fx.now()));
         metrics.set_content_root(&replica.root());
-    }
-
-    pub(super) fn update_control_metrics(&self) {
-        let metrics = &self.shared.metrics;
+        let log = self.io.retention.status(&self.core, self.fx.now());
+        metrics.set_event_log((log.bytes, log.bytes_max), log.age_ms);
+        metrics.set_event_counts(log.streams, log.consumers, log.set_aside);
         metrics.set_coordinator_reachable(self.control.election().status().is_usable());
         metrics.set_durability(&self.control.durability());
         metrics.set_disabled_rules(self.control.kills().disabled_count());
