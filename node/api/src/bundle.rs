@@ -82,18 +82,15 @@ pub async fn read(
             if let Some(head) = head {
                 return Ok::<_, io::Error>(Some((head, (store, None, rest))));
             }
-            let Some(next) = rest.pop_front() else { return Ok(None) };
-            let reading = tokio::task::spawn_blocking({
-                let store = store.clone();
-                move || read_chunk(&store, next)
+            if rest.is_empty() {
+                return Ok(None);
+            }
+            let reading = tokio::task::spawn_blocking(move || {
+                Ok(Some((read_chunk(&store, &mut rest)?, (store, None, rest))))
             });
             // An error closes the connection before `Content-Length` is reached, so the client sees a
             // truncated bundle, never a wrong one.
-            let (bytes, remainder) = reading.await.map_err(io::Error::other)??;
-            if let Some(remainder) = remainder {
-                rest.push_front(remainder);
-            }
-            Ok(Some((bytes, (store, None, rest))))
+            reading.await.map_err(io::Error::other)?
         },
     ));
     let mut response = body.into_response();
@@ -147,17 +144,23 @@ fn open(
     Ok((Bytes::from(upload::head(&bytes)), rest.collect()))
 }
 
-fn read_chunk(store: &Store, next: Unsent) -> io::Result<(Bytes, Option<Unsent>)> {
-    let Unsent { digest, offset, length } = next;
-    let read = store.read_range(&digest, offset, CHUNK_BYTES).map_err(io::Error::other)?;
-    let Some((total, bytes)) = read.filter(|(total, _)| *total == length) else {
-        return Err(io::Error::other(format!("fragment {digest} is missing or corrupt")));
-    };
-    // An empty read also ends the fragment.
-    let offset = offset.saturating_add(bytes.len() as u32);
-    let remainder =
-        (offset < total && !bytes.is_empty()).then_some(Unsent { digest, offset, length });
-    Ok((bytes, remainder))
+/// Reads the next [`CHUNK_BYTES`]. They usually span many fragments, since most have a few hundred bytes.
+fn read_chunk(store: &Store, rest: &mut VecDeque<Unsent>) -> io::Result<Bytes> {
+    let mut chunk = Vec::new();
+    while let room @ 1.. = CHUNK_BYTES - chunk.len() as u32
+        && let Some(Unsent { digest, offset, length }) = rest.pop_front()
+    {
+        let read = store.read_range(&digest, offset, room).map_err(io::Error::other)?;
+        let Some((_, bytes)) = read.filter(|(total, _)| *total == length) else {
+            return Err(io::Error::other(format!("fragment {digest} is missing or corrupt")));
+        };
+        chunk.extend_from_slice(&bytes);
+        let offset = offset + bytes.len() as u32;
+        if offset < length {
+            rest.push_front(Unsent { digest, offset, length });
+        }
+    }
+    Ok(chunk.into())
 }
 
 fn bundle_lost(digest: Digest, reason: &str) -> Problem {

@@ -70,7 +70,9 @@ pub(crate) fn unknown_version(detail: String) -> Problem {
     )
 }
 
+/// Reads a manifest. It was validated before it was stored, so checking its digest suffices, which is much
+/// cheaper than recomputing its Merkle root.
 pub(crate) fn manifest(store: &Store, digest: Digest) -> Option<Manifest> {
     let envelope = Envelope::decode(&store.envelope(&digest).ok()??).ok()?;
-    Manifest::decode(&envelope.manifest).ok()
+    postcard::from_bytes(&envelope.manifest).ok().filter(|_| envelope.digest() == digest)
 }
