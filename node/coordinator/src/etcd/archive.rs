@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, GetOptions, GetResponse, KeyValue, Txn, TxnOp};
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::link::Link;
@@ -55,20 +55,43 @@ impl Archive {
         format!("{}{key}", self.root)
     }
 
-    async fn find(&self, key: &str) -> Result<Option<KeyValue>, CoordinatorError> {
-        let key = &self.key(key);
+    async fn read(
+        &self,
+        key: &[u8],
+        options: &GetOptions,
+    ) -> Result<GetResponse, CoordinatorError> {
         let response = self.link.request(READ, |client| async move {
-            client
-                .kv_client()
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .get(key.as_str(), None)
-                .await
+            let mut kv = client.kv_client().max_decoding_message_size(MESSAGE_BYTES_MAX);
+            kv.get(key, Some(options.clone())).await
         });
-        Ok(response.await?.take_kvs().pop())
+        response.await
+    }
+
+    async fn find(&self, key: &str) -> Result<Option<KeyValue>, CoordinatorError> {
+        Ok(self.read(self.key(key).as_bytes(), &GetOptions::new()).await?.take_kvs().pop())
     }
 
     pub async fn get(&self, key: &str) -> Result<Option<Bytes>, CoordinatorError> {
         Ok(self.find(key).await?.map(|kv| kv.into_key_value().1.into()))
+    }
+
+    /// Returns the entries that exist for two adjacent keys, in one request unless other keys lie between.
+    pub async fn get_pair(
+        &self,
+        keys @ [first, last]: [&str; 2],
+    ) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
+        // Not a transaction: etcd refuses even a read-only one while it is out of space.
+        let options = GetOptions::new().with_range(self.key(last) + "\0").with_limit(2);
+        let mut page = self.read(self.key(first).as_bytes(), &options).await?;
+        let mut found = page.take_kvs();
+        if page.more() {
+            found.extend(self.find(last).await?);
+        }
+        let entry = |key: &str| {
+            let kv = found.iter().find(|kv| kv.key() == self.key(key).as_bytes())?;
+            Some((key.to_owned(), Bytes::copy_from_slice(kv.value())))
+        };
+        Ok(keys.into_iter().filter_map(entry).collect())
     }
 
     /// Returns the entries under a prefix that ends in `/`, all at one revision.
@@ -126,17 +149,7 @@ impl Archive {
         let mut options = options.with_range(range_end(&prefix));
         let (mut start, mut found) = (prefix.into_bytes(), Vec::new());
         loop {
-            let page = self.link.request(READ, |client| {
-                let (start, options) = (start.clone(), options.clone());
-                async move {
-                    client
-                        .kv_client()
-                        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                        .get(start, Some(options))
-                        .await
-                }
-            });
-            let mut page = page.await?;
+            let mut page = self.read(&start, &options).await?;
             if found.is_empty() {
                 options =
                     options.with_revision(page.header().map_or(0, |header| header.revision()));

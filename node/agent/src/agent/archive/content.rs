@@ -87,6 +87,7 @@ impl Archiver {
         published: Option<(&BundleHead, &[BlobRef])>,
     ) -> Result<BTreeSet<Digest>, ArchiveError> {
         let mut state = self.content.lock().await;
+        self.work().stored_versions.clear();
         self.verify_fleet(false).await?;
         let mut stored = BTreeSet::new();
         let outcome = async {
@@ -158,6 +159,7 @@ impl Archiver {
             .retain(|blob, _| plan.uploads.iter().all(|upload| !upload.blobs.contains(blob)));
         state.is_settled = snapshot.may_evict && state.unretained.is_empty();
         self.send(Request::ArchiveResult(Event::Content(plan.usage))).await?;
+        self.work().stored_versions.clone_from(&plan.stored);
         *stored = plan.stored;
         Ok(Some(inventory.skipped.into_iter().chain(state.damaged.values().cloned()).collect()))
     }

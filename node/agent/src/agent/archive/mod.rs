@@ -12,6 +12,7 @@ mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use cairn_control::archive::identity::{self, Claim, FleetMismatch, Pin};
 use cairn_control::{Snapshot, durability};
@@ -26,6 +27,10 @@ use cairn_types::text::with_sources;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::event::{Event, Request};
+
+/// Delay of the passes that follow a directive, so that they do not compete with its propagation. Durability
+/// does not depend on them: the channel's record and its version are stored separately.
+const DIRECTIVE_DELAY: Duration = Duration::from_millis(250);
 
 /// A failed reconciliation pass.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +61,7 @@ pub(crate) struct Archiver {
     records_changed: Notify,
     content_changed: Notify,
     content_needed: Notify,
+    channels_changed: Notify,
     notices: tokio::sync::Mutex<Mirror>,
     /// Held during a pass over the content.
     content: tokio::sync::Mutex<content::PassState>,
@@ -68,6 +74,8 @@ struct Work {
     /// The census that etcd is known to have.
     census: Option<bytes::Bytes>,
     synced_histories: BTreeSet<String>,
+    /// The versions that the last pass over the content left in etcd.
+    stored_versions: BTreeSet<Digest>,
     /// The versions to read from etcd.
     restores: BTreeSet<Digest>,
     /// The last message logged for each part.
@@ -97,6 +105,7 @@ impl Archiver {
             records_changed: Notify::new(),
             content_changed: Notify::new(),
             content_needed: Notify::new(),
+            channels_changed: Notify::new(),
             notices: tokio::sync::Mutex::default(),
             content: tokio::sync::Mutex::default(),
         }))
@@ -128,10 +137,13 @@ impl Archiver {
         self.records_changed.notify_one();
     }
 
-    pub(super) fn channel_changed(&self, channel: &str) {
+    /// Schedules the passes for a new directive. A `target` that may be missing from etcd is stored at once.
+    pub(super) fn channel_changed(&self, channel: &str, target: &Digest, is_archiver: bool) {
         self.work().synced_histories.remove(channel);
-        self.records_changed.notify_one();
-        self.bundles_changed();
+        self.channels_changed.notify_one();
+        if is_archiver && !self.work().stored_versions.contains(target) {
+            self.bundles_changed();
+        }
     }
 
     pub(super) fn bundles_changed(&self) {
@@ -146,7 +158,16 @@ impl Archiver {
 
     /// Runs the background passes, until the prefix turns out to belong to another fleet.
     pub(super) async fn run(&self) -> FleetMismatch {
+        let deferred = async {
+            loop {
+                self.channels_changed.notified().await;
+                tokio::time::sleep(DIRECTIVE_DELAY).await;
+                self.records_changed.notify_one();
+                self.bundles_changed();
+            }
+        };
         tokio::select! {
+            never = deferred => never,
             foreign = self.maintain_records() => foreign,
             foreign = self.maintain_content() => foreign,
             foreign = self.restore_content() => foreign,
@@ -180,12 +201,7 @@ impl Archiver {
         let new_id =
             self.fleet_pin.initial_id(self.coordinator.new_fleet_id()).filter(|_| has_release);
         loop {
-            let values =
-                futures::future::try_join_all(identity::KEYS.map(|key| self.archive.get(key)))
-                    .await?;
-            let stored = identity::KEYS.into_iter().zip(values);
-            let stored: Vec<_> =
-                stored.filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
+            let stored = self.archive.get_pair(identity::KEYS).await?;
             let own = self.request(|reply| Request::JoinFleet { fleet: None, reply }).await??;
             let Claim { fleet, create, skipped } =
                 identity::claim(self.verifier.cluster(), own, new_id, &stored)?;

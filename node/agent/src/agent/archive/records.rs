@@ -54,22 +54,26 @@ impl Archiver {
             .await
     }
 
-    /// Applies the newest key list among `stored`.
-    async fn restore_keys(&self, stored: &[Entry]) -> Result<Snapshot, ArchiveError> {
+    /// Returns the key lists among `stored` that differ from this node's.
+    fn other_key_lists(&self, stored: &[Entry]) -> Vec<Notice> {
         let own = Notice { kind: Notice::KEYS, body: self.verifier.list_bytes() };
-        self.apply_records(notices::key_lists(stored, &own, &self.archive_verifier), Vec::new())
-            .await
+        notices::key_lists(stored, &own, &self.archive_verifier)
     }
 
     /// Ensures the preconditions of an operator's change: the prefix belongs to this fleet, and this node has
     /// the newest key list. A node that lost its disk may have neither the fleet id nor the list yet.
     pub(in crate::agent) async fn admit_change(&self) -> Result<(), ArchiveError> {
-        self.verify_fleet(false).await?;
-        match self.stored_notices(notices::KEYS_PREFIX).await {
+        let read = async { Ok(self.stored_notices(notices::KEYS_PREFIX).await) };
+        let ((), stored) = tokio::try_join!(self.verify_fleet(false), read)?;
+        let lists = match stored {
             // The periodic pass reports this error.
-            Err(CoordinatorError::Refused { .. }) => Ok(()),
-            lists => self.restore_keys(&lists?).await.map(drop),
+            Err(CoordinatorError::Refused { .. }) => return Ok(()),
+            stored => self.other_key_lists(&stored?),
+        };
+        if !lists.is_empty() {
+            self.apply_records(lists, Vec::new()).await?;
         }
+        Ok(())
     }
 
     /// Reconciles the key list, epoch, kill switches and receipts. Requires [`Archiver::verify_fleet`].
@@ -79,7 +83,7 @@ impl Archiver {
 
     async fn notices(&self) -> Outcome {
         let stored = self.stored_notices(notices::PREFIX).await?;
-        let own = self.restore_keys(&stored).await?.notices;
+        let own = self.apply_records(self.other_key_lists(&stored), Vec::new()).await?.notices;
         let plan = notices::plan(
             &own,
             &stored,

@@ -134,10 +134,10 @@ impl EventLoop {
                 io.proposals.answer(replica, &channel);
                 io.coordination.write_back(&channel, replica, control.election(), fx);
                 fx.schedule_report();
-                io.coordination
-                    .archiver()
-                    .into_iter()
-                    .for_each(|archiver| archiver.channel_changed(&channel));
+                if let Some(archiver) = io.coordination.archiver() {
+                    let is_archiver = control.election().is_archiver();
+                    archiver.channel_changed(&channel, &directive.target.digest, is_archiver);
+                }
                 self.notify();
             }
             // The directive already arrived by another route, or lost to another directive. The outcome is
