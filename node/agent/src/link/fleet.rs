@@ -4,6 +4,8 @@
 //! hello on each of them before any of that fleet's data, so a node without a fleet cannot connect two
 //! fleets.
 
+use std::sync::atomic::Ordering;
+
 use cairn_control::archive::identity::{self, FleetMismatch};
 use cairn_gossip::{Body, Class, FleetId, Frame, Input, Peer};
 use cairn_types::status::LockedOut;
@@ -45,10 +47,14 @@ impl Links {
         self.handshaker.lockouts.list()
     }
 
-    /// Sends this node's fleet id to a peer.
+    /// Sends this node's fleet id to a peer. On a link that is not kept alive, it waits for the next frame: a
+    /// new fleet has idle links between most pairs of nodes, which close unused.
     pub(super) fn announce(&mut self, peer: Peer, inputs: &mut Vec<Input>) {
         let hello = Frame::new(Body::Hello(self.handshaker.hello_for(self.fleet())));
-        if self.send(peer, None, Class::Directive, &hello).is_err() {
+        let idle = self.links.get(&peer).filter(|link| !link.keep_alive.load(Ordering::Relaxed));
+        if let Some((link, bytes)) = idle.zip(hello.encode().ok()) {
+            link.queue.set_preamble(bytes);
+        } else if self.send(peer, None, Class::Directive, &hello).is_err() {
             inputs.push(Input::Disconnected { peer });
         }
     }

@@ -16,6 +16,8 @@ const COALESCE_BYTES_MAX: usize = 128 << 10;
 /// The queue between the agent's loop and one peer's connections.
 pub(crate) struct Queue {
     backlog: Mutex<SendQueue<Bytes>>,
+    /// See [`Queue::set_preamble`].
+    preamble: Mutex<Option<Bytes>>,
     /// Id of the connection that writes. A single writer preserves frame order.
     writer: AtomicU64,
     filled: Notify,
@@ -41,7 +43,17 @@ impl Queue {
         metrics: Arc<Metrics>,
     ) -> Queue {
         let (backlog, writer, filled) = (Mutex::default(), AtomicU64::new(0), Notify::new());
-        Queue { backlog, writer, filled, bytes_max, total_bytes, total_bytes_max, metrics }
+        let preamble = Mutex::default();
+        Queue {
+            backlog,
+            preamble,
+            writer,
+            filled,
+            bytes_max,
+            total_bytes,
+            total_bytes_max,
+            metrics,
+        }
     }
 
     /// Makes connection `writer` the queue's only consumer.
@@ -49,6 +61,11 @@ impl Queue {
         if self.writer.swap(writer, Ordering::Relaxed) != writer {
             self.filled.notify_waiters();
         }
+    }
+
+    /// Sends `frame` before all other frames, but not until there is another frame to send.
+    pub(crate) fn set_preamble(&self, frame: Bytes) {
+        *self.preamble.lock().unwrap_or_else(PoisonError::into_inner) = Some(frame);
     }
 
     /// Adds an encoded frame as [`SendQueue::push`] does, also within the limit for all peers.
@@ -99,6 +116,11 @@ impl Queue {
             batch.push(frame);
         }
         self.total_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        let mut preamble = self.preamble.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(frame) = preamble.take_if(|_| !batch.is_empty()) {
+            self.metrics.frame_sent(&frame);
+            batch.insert(0, frame);
+        }
         !batch.is_empty()
     }
 
@@ -136,6 +158,18 @@ mod tests {
         queue.take(0, &mut batch).await;
         assert_eq!(batch, ["directive", "member", "event", "event 2", "bulk"]);
         assert_eq!(total.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn preamble_waits_for_the_next_frame_and_precedes_it() {
+        let ((queue, _), mut batch) = (queue(10), Vec::new());
+        queue.set_preamble(Bytes::from_static(b"hello"));
+        assert!(!queue.try_take(&mut batch));
+        for expected in [&["hello", "directive"][..], &["directive"]] {
+            queue.push(Class::Directive, Bytes::from_static(b"directive")).unwrap();
+            assert!(queue.try_take(&mut batch));
+            assert_eq!(batch, expected);
+        }
     }
 
     #[tokio::test]
