@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use cairn_agent::agent::Defects;
 use cairn_cli::executor::runtime;
 use cairn_cli::output::{self, Format};
+use cairn_runtime::stage::{COMPILE_COMMAND, compile_main};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::{ArgMatches, Subcommand};
@@ -33,13 +34,6 @@ pub(super) enum Cmd {
     Wait(wait::Args),
     #[command(name = "__host-directory", hide = true)]
     HostDirectory(host_directory::Args),
-    /// Compile fragments to machine code (used by the agent itself)
-    #[command(name = "__compile", hide = true)]
-    Compile {
-        /// Pairs of input and output files.
-        #[arg(required = true)]
-        files: Vec<PathBuf>,
-    },
 }
 
 pub fn main() -> ExitCode {
@@ -49,6 +43,11 @@ pub fn main() -> ExitCode {
 /// Runs the command line with seeded defects in the agents that it starts. Only tests do that.
 #[doc(hidden)]
 pub fn main_with(defects: Defects) -> ExitCode {
+    // The agent's compiler process skips the argument parser, which costs as much as a small fragment.
+    let mut arguments = std::env::args_os().skip(1);
+    if arguments.next().is_some_and(|first| first == COMPILE_COMMAND) {
+        return compile_main(&arguments.map(PathBuf::from).collect::<Vec<_>>());
+    }
     execute(parse, |cmd, settings, format| run(cmd, settings, format, defects))
 }
 
@@ -78,12 +77,5 @@ fn run(cmd: Cmd, settings: &Settings, format: Format, defects: Defects) -> Resul
         Cmd::Doctor(args) => runtime()?.block_on(doctor::run(&args, settings, format)),
         Cmd::Wait(args) => wait::run(&args, format),
         Cmd::HostDirectory(args) => host_directory::run(&args),
-        Cmd::Compile { files } => {
-            // The parent agent interprets the exit code, so pass it through.
-            let code = cairn_runtime::stage::compile_main(&files);
-            let all = [Exit::Ok, Exit::Usage, Exit::Findings];
-            let exit = all.into_iter().find(|exit| ExitCode::from(*exit) == code);
-            Ok(exit.unwrap_or(Exit::Internal))
-        }
     }
 }
