@@ -46,7 +46,7 @@ pub struct MembershipConfig {
     /// Time after which a suspected member is declared down.
     ///
     /// A longer timeout tolerates slow links; a shorter one detects failures sooner. Keep above three
-    /// `probe_period`s. The default, 7 s, is a guess until the chaos suite measures it.
+    /// `probe_period`s. The default is 7 s, counted from the end of the probe's period.
     pub suspect_timeout: Duration,
     /// Time for which a down member is remembered and redialed. The default is an hour; a node that is
     /// offline for longer rejoins through its seeds.
@@ -94,7 +94,7 @@ pub struct AntiEntropyConfig {
     pub repair_age_min: Duration,
     /// Maximum number of peers whose vectors are tracked. Further peers are left to other nodes to repair.
     pub peers_max: usize,
-    /// Maximum number of concurrent trie comparisons. Further ones wait for the next heartbeat.
+    /// Maximum number of concurrent trie comparisons; one under overload. Further ones wait for the next heartbeat.
     pub diffs_max: usize,
     /// Idle timeout of a trie comparison; the next heartbeat starts another.
     pub diff_timeout: Duration,
@@ -214,6 +214,8 @@ pub struct Defects {
     pub retry_keys_per_node: Defect,
     /// Forward the first events after a start without ordering them after earlier ones.
     pub forward_unordered: Defect,
+    /// Ignore late timers, so that a slow node declares live peers down.
+    pub ignore_local_health: Defect,
 }
 
 impl Config {

@@ -90,6 +90,7 @@ impl Core {
             Input::Content { digest, bytes } => self.records.transfer.cache.insert(digest, &bytes),
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
             Input::ExpediteStatus => self.statuses.expedite(fx),
+            Input::Stalled(lag) => fx.pending.health.record_lag(lag, fx.now),
             Input::Leaving => self.send_statuses(true, fx),
             Input::FlushStatuses => {
                 self.statuses.flush(&self.overlay.view.up().collect::<Vec<_>>(), fx)
@@ -162,18 +163,17 @@ impl Core {
     }
 
     fn on_timer(&mut self, token: Token, fx: &mut Effects<'_>) {
-        let Some(due) = fx.pending.take_timer(token) else { return };
+        let Some(due) = fx.take_timer(token) else { return };
         match due {
-            Due::Swim(timer, due) => {
-                // Connecting for a probe also measures the member's round-trip time.
-                let explores = !self.overlay.membership.is_starved(fx.now)
-                    && self
-                        .overlay
-                        .view
-                        .replacement_candidate(self.own.node, self.overlay.membership.others())
-                        .is_some();
-                let must_probe = explores.then_some(|peer: &Peer| !self.overlay.view.has_rtt(peer));
-                if self.overlay.membership.on_timer((&timer, due), must_probe, fx) {
+            Due::Swim(timer) => {
+                let (view, membership) = (&self.overlay.view, &mut self.overlay.membership);
+                let measure = |members: &_, random| view.to_measure(self.own.node, members, random);
+                if membership.on_timer(timer, measure, fx) {
+                    self.members_changed(fx);
+                }
+            }
+            Due::Probe(peer, started) => {
+                if self.overlay.membership.on_probe_timer(peer, started, fx) {
                     self.members_changed(fx);
                 }
             }
@@ -237,6 +237,9 @@ impl Core {
     fn on_frame(&mut self, peer: Peer, frame: Frame, fx: &mut Effects<'_>) {
         let Frame { trace, body } = frame;
         let trace = trace.as_deref();
+        if let Some(round_trip) = self.overlay.membership.on_frame(&peer, &body, fx.now) {
+            self.overlay.view.record_rtt(peer, round_trip);
+        }
         // A peer sends the epoch, if there is one, before its digests.
         if let Body::Heartbeat { .. } | Body::Summary { .. } = &body {
             self.events.publisher.resume();
@@ -374,7 +377,12 @@ impl Core {
             Body::StatusChecksum { sum, ranges } => {
                 self.statuses.on_checksum(peer, sum, &ranges, fx)
             }
-            Body::StatusVersions(versions) => self.statuses.on_versions(peer, &versions, fx),
+            Body::StatusVersions(versions) => {
+                if self.statuses.lists_down_node(&versions, fx.now) {
+                    self.overlay.membership.resync(peer, fx);
+                }
+                self.statuses.on_versions(peer, &versions, fx);
+            }
             Body::StatusRequest(boot_ids) => self.statuses.on_request(peer, &boot_ids, fx),
             Body::StatusBackup(status) => {
                 self.statuses.keep_backup(peer, status, fx);
@@ -534,7 +542,7 @@ impl Core {
         if !self.sync.heartbeat_armed {
             self.sync.heartbeat_armed = true;
             let factor = 2_u32.saturating_pow(self.sync.mismatches.min(16));
-            let after = match self.overlay.membership.is_starved(fx.now) {
+            let after = match fx.is_overloaded() {
                 // Under CPU starvation pushes are late rather than lost, and repair would duplicate them.
                 true => fx.config.anti_entropy.heartbeat_period,
                 false => fx.config.anti_entropy.heartbeat_delay.saturating_mul(factor),

@@ -148,6 +148,12 @@ impl Replica {
         self.core.overlay.membership.is_unresponsive(peer)
     }
 
+    /// Returns the local health score: 0 if timers fire on time, and up to 7 on an overloaded node, whose
+    /// timeouts are multiplied by the score plus one.
+    pub fn overload(&self, now: Time) -> u32 {
+        self.pending.health.score(now)
+    }
+
     /// Returns the count of membership and status changes, and the nodes that changed after count `since`.
     /// The nodes are `None` if the change log no longer reaches back that far.
     pub fn changes(&self, since: u64) -> (u64, Option<impl Iterator<Item = &NodeId>>) {

@@ -26,6 +26,7 @@ use crate::records::status::{
     DOWN_RETENTION, LEGACY_STATUS_BYTES_MAX, Missing, NodeStatus, STATUS_BYTES_MAX, STATUSES_MAX,
 };
 use crate::types::fault::Fault;
+use crate::types::health::Budget;
 use crate::types::id::{NodeId, Peer};
 use crate::types::member::Member;
 use crate::types::time::Time;
@@ -64,6 +65,8 @@ pub(crate) struct Statuses {
     last_batches: BTreeMap<NodeId, (u64, u64)>,
     /// Boot ids with an outstanding request, and the time of that request.
     requested: BTreeMap<u32, Time>,
+    /// Limits the version lists that an overloaded node sends.
+    comparisons: Budget,
     /// See [`backup`].
     backups: BTreeMap<NodeId, NodeStatus>,
 }
@@ -94,6 +97,7 @@ impl Statuses {
             batch_count: 0,
             last_batches: BTreeMap::new(),
             requested: BTreeMap::new(),
+            comparisons: Budget::default(),
             backups: BTreeMap::new(),
         }
     }

@@ -4,6 +4,7 @@ pub mod address;
 pub(crate) mod defect;
 pub(crate) mod element;
 pub(crate) mod fault;
+pub(crate) mod health;
 pub mod id;
 pub(crate) mod identity;
 pub(crate) mod member;

@@ -41,6 +41,8 @@ pub enum Bug {
     NoFencing,
     NoEras,
     ForwardUnordered,
+    /// Not in [`BUGS`]: only [`overload`](super::control::overload()) has the slow nodes that reveal it.
+    IgnoreLocalHealth,
 }
 
 /// The check that detects a defect.
@@ -343,6 +345,7 @@ impl Bug {
             forward_without_key: seeded(Bug::ForwardWithoutKey),
             gap_without_keys: seeded(Bug::GapWithoutKeys),
             retry_keys_per_node: seeded(Bug::RetryKeysPerNode),
+            ignore_local_health: seeded(Bug::IgnoreLocalHealth),
             forward_unordered: seeded(Bug::ForwardUnordered),
         }
     }

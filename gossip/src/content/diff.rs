@@ -38,8 +38,8 @@ impl Sessions {
         content: &Content,
         fx: &mut Effects<'_>,
     ) {
-        let busy = self.sessions.contains_key(&to)
-            || self.sessions.len() >= fx.config.anti_entropy.diffs_max;
+        let max = if fx.is_overloaded() { 1 } else { fx.config.anti_entropy.diffs_max };
+        let busy = self.sessions.contains_key(&to) || self.sessions.len() >= max;
         if busy || root == content.root() {
             return;
         }
@@ -94,13 +94,11 @@ impl Sessions {
     pub(crate) fn on_timer(&mut self, peer: Peer, nonce: u64, fx: &mut Effects<'_>) {
         let Some(session) = self.sessions.get(&peer).filter(|s| s.nonce == nonce) else { return };
         let idle = fx.now.since(session.last_progress);
-        if idle >= fx.config.anti_entropy.diff_timeout {
+        let timeout = fx.stretch_capped(fx.config.anti_entropy.diff_timeout);
+        if idle >= timeout {
             self.sessions.remove(&peer);
         } else {
-            fx.arm(
-                fx.config.anti_entropy.diff_timeout.saturating_sub(idle),
-                Due::Diff(peer, nonce),
-            );
+            fx.arm(timeout.saturating_sub(idle), Due::Diff(peer, nonce));
         }
     }
 

@@ -420,8 +420,8 @@ impl Transfer {
         let Some(fetch) = self.fetches.get(&digest).filter(|fetch| fetch.nonce == nonce) else {
             return;
         };
-        let after =
-            |since: Time, count| since.plus(fx.config.content.chunk_timeout.saturating_mul(count));
+        let timeout = fx.stretch(fx.config.content.chunk_timeout);
+        let after = |since: Time, count| since.plus(timeout.saturating_mul(count));
         let deadline = match bundles.retained.get(&fetch.bundle).filter(|bundle| bundle.is_large) {
             Some(bundle) => {
                 let delivered =

@@ -380,14 +380,15 @@ impl AntiEntropy {
             return false;
         }
         let idle = fx.now.since(peer.last_progress);
-        if idle >= fx.config.anti_entropy.repair_timeout {
+        let timeout = fx.stretch_capped(fx.config.anti_entropy.repair_timeout);
+        if idle >= timeout {
             peer.clear_in_flight();
             peer.backoff_until =
                 Some(fx.now.plus(UNREACHABLE_FACTOR * fx.config.retention.gap_wait));
             return true;
         }
         peer.timer_armed = true;
-        fx.arm(fx.config.anti_entropy.repair_timeout.saturating_sub(idle), Due::Repair(id));
+        fx.arm(timeout.saturating_sub(idle), Due::Repair(id));
         false
     }
 }

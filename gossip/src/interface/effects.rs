@@ -13,6 +13,7 @@ use crate::interface::output::{Alarm, Class, Output, Write};
 use crate::interface::stats::Stats;
 use crate::interface::tick::Tick;
 use crate::types::fault::Fault;
+use crate::types::health::Health;
 use crate::types::id::Peer;
 use crate::types::identity::Identity;
 use crate::types::time::Time;
@@ -21,8 +22,9 @@ use crate::wire::frame::{Body, Frame};
 /// The purpose of a timer. A timer that is obsolete when it fires has no effect.
 #[derive(Debug)]
 pub(crate) enum Due {
-    /// A foca timer and its deadline.
-    Swim(foca::Timer<Identity>, Time),
+    Swim(foca::Timer<Identity>),
+    /// The probe of this peer that began at this time may have timed out.
+    Probe(Peer, Time),
     /// Announce to the seeds that are not members.
     Announce,
     /// Gossip membership updates ahead of foca's next period.
@@ -78,16 +80,15 @@ pub(crate) enum Done {
 pub(crate) struct Pending {
     token: u64,
     ticket: u64,
-    timers: BTreeMap<u64, Due>,
+    /// Each timer with its deadline.
+    timers: BTreeMap<u64, (Due, Time)>,
+    /// How late the timers have fired.
+    pub(crate) health: Health,
     tickets: BTreeMap<u64, Done>,
     pub(crate) tick: Tick,
 }
 
 impl Pending {
-    pub(crate) fn take_timer(&mut self, token: Token) -> Option<Due> {
-        self.timers.remove(&token.0)
-    }
-
     pub(crate) fn take_ticket(&mut self, ticket: u64) -> Option<Done> {
         self.tickets.remove(&ticket)
     }
@@ -107,8 +108,37 @@ impl Effects<'_> {
     pub(crate) fn arm(&mut self, after: Duration, due: Due) {
         self.pending.token += 1;
         let token = Token(self.pending.token);
-        self.pending.timers.insert(token.0, due);
-        self.out.push(Output::Arm { token, at: self.now.plus(after) });
+        let at = self.now.plus(after);
+        self.pending.timers.insert(token.0, (due, at));
+        self.out.push(Output::Arm { token, at });
+    }
+
+    /// Returns the purpose of a timer that has fired, and records its lag.
+    pub(crate) fn take_timer(&mut self, token: Token) -> Option<Due> {
+        let (due, at) = self.pending.timers.remove(&token.0)?;
+        if !self.config.defects.ignore_local_health.is_on() {
+            self.pending.health.record_lag(self.now.since(at), self.now);
+        }
+        Some(due)
+    }
+
+    /// See [`Health::score`].
+    pub(crate) fn overload(&self) -> u32 {
+        self.pending.health.score(self.now)
+    }
+
+    pub(crate) fn is_overloaded(&self) -> bool {
+        self.overload() > 0
+    }
+
+    /// Stretches a timeout or an interval up to eightfold while this node is overloaded.
+    pub(crate) fn stretch(&self, base: Duration) -> Duration {
+        base.saturating_mul(1 + self.overload())
+    }
+
+    /// Like [`Self::stretch`], but at most threefold: for delays that a command may be waiting for.
+    pub(crate) fn stretch_capped(&self, base: Duration) -> Duration {
+        self.stretch(base).min(base.saturating_mul(3))
     }
 
     pub(crate) fn persist(&mut self, writes: Vec<Write>, done: Done) {

@@ -116,6 +116,8 @@ pub enum Input {
     },
     /// The node is about to stop: pending status updates are sent immediately.
     Leaving,
+    /// The shell has not read from its peers for this long, so their silence is no sign of failure.
+    Stalled(Duration),
     /// Sends the pending statuses now. Also backs up this node's status to every peer in the view, so that it
     /// survives if this node and the next hop crash together.
     FlushStatuses,

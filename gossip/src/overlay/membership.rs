@@ -7,6 +7,7 @@
 //! foca trusts every packet, so it receives only those whose sender is the connection's
 //! authenticated peer.
 
+mod dissemination;
 mod lists;
 mod probe;
 mod roster;
@@ -23,12 +24,15 @@ use foca::{
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use self::lists::JOIN_PERIOD;
+use self::probe::Probe;
 use self::roster::Roster;
 use crate::config::{Config, LEARNED_SEEDS_MAX, SWIM_PACKET_BYTES_MAX};
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::{Alarm, Class, Output};
 use crate::types::address::Address;
 use crate::types::fault::Fault;
+use crate::types::health::Budget;
 use crate::types::id::{NodeId, Peer};
 use crate::types::identity::Identity;
 use crate::types::member::Member;
@@ -49,9 +53,11 @@ const SYNC_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(600);
 const SYNC_INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// Initial sync interval, which doubles each time. A starting node is the most likely to miss updates.
 const SYNC_INTERVAL_INITIAL: Duration = Duration::from_secs(1);
+/// Minimum interval between the syncs that a disagreement about a member causes.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Above this many members, gossip uses only open links and probes bypass foca. In a smaller fleet, dialing
-/// random members and scanning the member list are cheap.
+/// Above this many members, gossip and probes use only open links. In a smaller fleet, dialing random members
+/// is cheap.
 const LARGE_FLEET: usize = 64;
 
 /// The local SWIM state.
@@ -62,29 +68,30 @@ pub(crate) struct Membership {
     roster: Roster,
     /// Time at which the first member was discovered.
     joined_at: Option<Time>,
-    /// Time of the last request for the paged member list.
-    paged_at: Option<Time>,
-    /// The member that foca probed last, until it responds.
-    probed: Option<Peer>,
-    /// Number of neighbor pings that bypassed foca.
-    pings_count: usize,
+    /// Limits on requests for the paged member list, on [`Self::resync`] and on [`Self::may_dial`].
+    pages: Budget,
+    resyncs: Budget,
+    dials: Budget,
+    probes: BTreeMap<Peer, Probe>,
+    /// The side of the ring that was probed last.
+    probes_forward: bool,
     /// The member limit alarm was raised.
     is_full: bool,
     has_learned_seeds: bool,
     announce_backoff: Duration,
     synced_at: Time,
     sync_interval: Duration,
-    gossip_armed: bool,
+    /// The times of the next and the last round of gossip about changes.
+    gossip_at: Option<Time>,
+    gossiped_at: Time,
     /// The seed addresses, each with the peer that last responded there.
     seeds: BTreeMap<Address, Option<Peer>>,
     /// The connected peers and their advertised addresses.
     open: BTreeMap<Peer, Address>,
     /// Members that were missing from a peer's last list and have not been probed since.
     unlisted: BTreeSet<Peer>,
-    /// The node considers itself CPU-starved until this time.
-    starved_until: Time,
-    /// Connected peers with unanswered probes, and the time of the first such probe.
-    unanswered: BTreeMap<Peer, Time>,
+    /// The members that joined a large fleet within [`JOIN_PERIOD`], and so may be missing from peers' lists.
+    arrivals: BTreeMap<Peer, Time>,
 }
 
 impl Membership {
@@ -97,20 +104,22 @@ impl Membership {
             own,
             roster: Roster::default(),
             joined_at: None,
-            paged_at: None,
-            probed: None,
-            pings_count: 0,
+            pages: Budget::default(),
+            resyncs: Budget::default(),
+            dials: Budget::default(),
+            probes: BTreeMap::new(),
+            probes_forward: false,
             is_full: false,
             has_learned_seeds: false,
             announce_backoff: config.membership.announce_period,
             synced_at: Time::ZERO,
             sync_interval: SYNC_INTERVAL_INITIAL,
-            gossip_armed: false,
+            gossip_at: None,
+            gossiped_at: Time::ZERO,
             seeds: config.seeds.iter().map(|seed| (seed.clone(), None)).collect(),
             open: BTreeMap::new(),
             unlisted: BTreeSet::new(),
-            starved_until: Time::ZERO,
-            unanswered: BTreeMap::new(),
+            arrivals: BTreeMap::new(),
         }
     }
 
@@ -137,8 +146,8 @@ impl Membership {
     /// seeds of its own, it would consider itself alone until that member is declared down.
     pub(crate) fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Effects<'_>) {
         self.open.insert(peer, addr.clone());
-        if !self.is_member(&peer) && self.roster.members.values().any(|member| member.addr == addr)
-        {
+        self.notify_suspect(peer, fx);
+        if !self.is_member(&peer) && self.roster.at(&addr).is_some() {
             self.announce_to(peer, addr);
             self.drain(fx);
         }
@@ -149,7 +158,10 @@ impl Membership {
         if let Some(responder) = self.seeds.get_mut(seed) {
             *responder = Some(peer);
         }
-        if let Some(addr) = self.open.get(&peer).cloned().filter(|_| !self.is_member(&peer)) {
+        if self.is_member(&peer) {
+            // Seeds are usually controllers, whose commands must count this node before gossip reports it.
+            self.send_message(peer, foca::Message::Gossip, &[0, 0], fx);
+        } else if let Some(addr) = self.open.get(&peer).cloned() {
             self.announce_to(peer, addr);
             self.drain(fx);
         }
@@ -157,7 +169,6 @@ impl Membership {
 
     pub(crate) fn disconnected(&mut self, peer: &Peer) {
         self.open.remove(peer);
-        self.unanswered.remove(peer);
     }
 
     /// Contacts a few of the seeds that are not members, and rearms the timer.
@@ -169,8 +180,9 @@ impl Membership {
         if !self.contact_seeds(fx) {
             self.announce_backoff = ANNOUNCE_BACKOFF_MAX;
         }
+        self.arrivals.retain(|_, at| fx.now.since(*at) < JOIN_PERIOD);
         self.sync_members(fx);
-        let after = fx.jitter(self.announce_backoff, 4);
+        let after = fx.jitter(fx.stretch(self.announce_backoff).min(ANNOUNCE_BACKOFF_MAX), 4);
         fx.arm(after, Due::Announce);
         self.announce_backoff = self.announce_backoff.saturating_mul(2).min(ANNOUNCE_BACKOFF_MAX);
         self.drain(fx);
@@ -180,7 +192,7 @@ impl Membership {
     fn sync_members(&mut self, fx: &mut Effects<'_>) {
         let count = u32::try_from(self.roster.members.len()).unwrap_or(u32::MAX);
         let interval_max = SYNC_INTERVAL_PER_MEMBER.saturating_mul(count).max(SYNC_INTERVAL_MIN);
-        if fx.now.since(self.synced_at) < self.sync_interval.min(interval_max) {
+        if fx.now.since(self.synced_at) < fx.stretch_capped(self.sync_interval.min(interval_max)) {
             return;
         }
         let open = self.open.iter().filter(|(peer, _)| self.is_member(peer));
@@ -191,8 +203,26 @@ impl Membership {
         }
     }
 
+    /// Requests the member list of a peer that knows a live node which is no member here.
+    pub(crate) fn resync(&mut self, peer: Peer, fx: &mut Effects<'_>) {
+        if let Some(addr) = self.open.get(&peer).cloned()
+            && self.resyncs.spend(fx.stretch_capped(RESYNC_INTERVAL), fx.now)
+        {
+            self.announce_to(peer, addr);
+            self.drain(fx);
+        }
+    }
+
     /// Announces to or dials some of the missing seeds. Returns whether any seed was missing.
     fn contact_seeds(&mut self, fx: &mut Effects<'_>) -> bool {
+        if self.is_large() {
+            // A restarted node would otherwise dial all its former peers, only to find that they are members.
+            for (seed, responder) in &mut self.seeds {
+                if responder.is_none() && !fx.config.seeds.contains(seed) {
+                    *responder = self.roster.at(seed);
+                }
+            }
+        }
         let missing = self.missing_seeds(fx);
         let mut missing: Vec<_> = missing.map(|(seed, by)| (seed.clone(), *by)).collect();
         let is_complete = missing.is_empty();
@@ -213,6 +243,10 @@ impl Membership {
         }
     }
 
+    fn is_large(&self) -> bool {
+        self.roster.members.len() > LARGE_FLEET
+    }
+
     /// Returns whether this exact boot of a node is alive.
     pub(crate) fn is_member(&self, peer: &Peer) -> bool {
         self.roster.contains(peer)
@@ -225,30 +259,24 @@ impl Membership {
             && members.any(|one| one.id().peer == *peer && one.state() == foca::State::Suspect)
     }
 
-    /// Handles a foca timer. Members that match `must_probe` are probed even in steady state. Returns whether
-    /// the membership changed.
+    /// Handles a foca timer. Given the members and a random one, `measure` names further members to probe.
+    /// Returns whether the membership changed.
     pub(crate) fn on_timer(
         &mut self,
-        (timer, due): (&Timer<Identity>, Time),
-        must_probe: Option<impl Fn(&Peer) -> bool>,
+        timer: Timer<Identity>,
+        measure: impl Fn(&BTreeMap<NodeId, Member>, Peer) -> Vec<Peer>,
         fx: &mut Effects<'_>,
     ) -> bool {
-        self.record_timer_lag(due, fx);
-        if self.is_refuted(timer) || self.suppresses_suspicion(timer, fx) {
-            return false;
+        match self.foca.handle_timer(timer.clone(), &mut self.runtime) {
+            Ok(()) | Err(foca::Error::IncompleteProbeCycle) => {}
+            Err(error) => tracing::debug!(%error, "membership timer"),
         }
-        if must_probe.is_none() && self.ping_neighbour(timer, fx) {
-            return false;
-        }
-        if let Err(error) = self.foca.handle_timer(timer.clone(), &mut self.runtime) {
-            tracing::debug!(%error, "membership timer");
-        }
-        if matches!(timer, Timer::ProbeRandomMember(_)) {
-            self.skip_probes(
-                timer,
-                |peer| must_probe.as_ref().is_some_and(|must_probe| must_probe(peer)),
-                fx.now,
-            );
+        if matches!(timer, Timer::PeriodicAnnounceDown(_)) {
+            self.redial_down(fx);
+        } else if matches!(timer, Timer::ProbeRandomMember(_))
+            && let Some((_, ping)) = self.runtime.to_send()
+        {
+            self.probe(&ping, measure, fx);
         }
         self.drain(fx)
     }
@@ -263,8 +291,9 @@ impl Membership {
                 fx.fault(peer, Fault::malformed("membership packet", &claimed));
             }
             Ok(header) => {
-                self.unanswered.remove(&peer);
-                self.probed.take_if(|probed| *probed == peer);
+                if let foca::Message::ForwardedAck { origin, .. } = &header.message {
+                    self.end_probe(&origin.peer);
+                }
                 self.handle_packet(peer, packet, (&header.message, reader), fx);
             }
         }
@@ -272,27 +301,17 @@ impl Membership {
     }
 
     fn drain(&mut self, fx: &mut Effects<'_>) -> bool {
-        while let Some((to, packet)) = self.runtime.to_send() {
-            // Drop empty gossip: foca sends it to random members, each of which may need a new connection.
-            if bare_message(&packet) == Some(foca::Message::Gossip) {
-                continue;
-            }
-            let (to, packet) = self.reroute_gossip(&packet, fx).unwrap_or((to, packet));
-            send(to, packet, fx);
-        }
+        self.send_packets(None, fx);
         while let Some((after, timer)) = self.runtime.to_schedule() {
-            fx.arm(after, Due::Swim(timer, fx.now.plus(after)));
+            // Without this timer, foca abandons each of its probes and suspects nobody. See `probe`.
+            if !matches!(timer, Timer::SendIndirectProbe { .. }) {
+                fx.arm(after, Due::Swim(timer));
+            }
         }
         while let Some(notification) = self.runtime.to_notify() {
             self.on_notification(notification, fx);
         }
-        let changed = !self.roster.changed.is_empty();
-        if changed && !self.gossip_armed {
-            self.gossip_armed = true;
-            let after = fx.jitter(fx.config.membership.swim_update_delay, 1);
-            fx.arm(after, Due::SwimGossip);
-        }
-        changed
+        !self.roster.changed.is_empty()
     }
 
     fn on_notification(&mut self, notification: OwnedNotification<Identity>, fx: &mut Effects<'_>) {
@@ -300,46 +319,28 @@ impl Membership {
         match notification {
             OwnedNotification::MemberUp(identity) => {
                 self.joined_at.get_or_insert(fx.now);
+                self.probes.remove(&identity.peer);
+                self.schedule_gossip(identity.rejoins == 0, fx);
+                if self.is_large() && self.arrivals.len() < members_max {
+                    self.arrivals.insert(identity.peer, fx.now);
+                }
                 let is_full = !self.roster.mark_up(identity, own, members_max);
                 if is_full && !std::mem::replace(&mut self.is_full, true) {
                     fx.out.push(Output::Alarm(Alarm::MemberLimit { members_max }));
                 }
             }
             OwnedNotification::MemberDown(Identity { peer, .. }) => {
-                self.roster.mark_down(peer, own);
-                self.unanswered.remove(&peer);
-                self.unlisted.remove(&peer);
+                self.on_declared_down(peer, fx);
+                self.schedule_gossip(false, fx);
             }
-            OwnedNotification::Rename(_, identity) => self.roster.on_rejoined(&identity),
+            OwnedNotification::Rename(_, identity) => {
+                self.roster.on_rejoined(&identity);
+                self.end_probe(&identity.peer);
+                self.schedule_gossip(false, fx);
+            }
+            OwnedNotification::Rejoin(_) => self.abandon_probes(),
             _ => {}
         }
-    }
-
-    /// Redirects gossip to a connected member. foca picks a random member, so in a large fleet with churn
-    /// every update would cost each node several TLS handshakes.
-    fn reroute_gossip(&self, mut packet: &[u8], fx: &mut Effects<'_>) -> Option<(Identity, Bytes)> {
-        let header: foca::Header<Identity> = (self.roster.members.len() > LARGE_FLEET)
-            .then(|| PostcardCodec.decode_header(&mut packet).ok())??;
-        if header.message != foca::Message::Gossip {
-            return None;
-        }
-        let linked: Vec<Peer> = self
-            .open_peers()
-            .filter(|peer| self.is_member(peer) && !self.unanswered.contains_key(peer))
-            .collect();
-        let dst = self.roster.identity(linked.get(fx.pick(linked.len()))?)?;
-        let packet = encode(&foca::Header { dst: dst.clone(), ..header }, packet)?;
-        (packet.len() <= SWIM_PACKET_BYTES_MAX).then_some((dst, packet))
-    }
-
-    /// Gossips a membership change immediately. foca would wait for its period, and a starting cluster would
-    /// need several periods to converge.
-    pub(crate) fn gossip(&mut self, fx: &mut Effects<'_>) {
-        self.gossip_armed = false;
-        if let Err(error) = self.foca.gossip(&mut self.runtime) {
-            tracing::debug!(%error, "membership update");
-        }
-        self.drain(fx);
     }
 
     /// Returns the members with this node's id and a lower boot number: previous boots that are not yet
@@ -398,19 +399,18 @@ fn send(to: Identity, packet: Bytes, fx: &mut Effects<'_>) {
     fx.out.push(Output::Send { to: to.peer, at: Some(to.addr), frame, class: Class::Member });
 }
 
+/// Returns `None` if the packet would be too large.
 fn encode(header: &foca::Header<Identity>, rest: &[u8]) -> Option<Bytes> {
     let mut packet = Vec::new();
     PostcardCodec.encode_header(header, &mut packet).ok()?;
     packet.extend(rest);
-    Some(packet.into())
+    (packet.len() <= SWIM_PACKET_BYTES_MAX).then(|| packet.into())
 }
 
-/// Returns the message of a packet that piggybacks no membership updates.
-fn bare_message(packet: &Bytes) -> Option<foca::Message<Identity>> {
-    let mut updates = packet.as_ref();
-    let header: foca::Header<Identity> = PostcardCodec.decode_header(&mut updates).ok()?;
-    // The header is followed by the number of updates.
-    (updates == [0, 0]).then_some(header.message)
+/// Splits a packet into its header and the rest: a 16-bit count and the membership updates.
+fn decode(mut packet: &[u8]) -> Option<(foca::Header<Identity>, &[u8])> {
+    let header = PostcardCodec.decode_header(&mut packet).ok()?;
+    Some((header, packet))
 }
 
 /// Derives foca's seed from the replica's, so that both draw independently.

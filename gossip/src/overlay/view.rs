@@ -22,6 +22,8 @@ const DISTANT_PEERS: usize = 2;
 const OPTIMIZE_INTERVAL: Duration = Duration::from_secs(5);
 /// Round-trip time below which a peer is not replaced. It also exceeds a busy machine's response delay.
 const NEAR_RTT: Duration = Duration::from_millis(20);
+/// Number of measured members at which the search for nearer ones ends. Each costs a handshake.
+const MEASURED_MAX: usize = 64;
 
 #[derive(Debug)]
 struct Link {
@@ -31,6 +33,8 @@ struct Link {
     since: Time,
     failures: u32,
     redialling: bool,
+    /// Whether the round-trip time was measured more than once. Load inflates a single sample.
+    is_remeasured: bool,
 }
 
 /// The active view and all open connections.
@@ -39,7 +43,7 @@ pub(crate) struct View {
     peers: BTreeMap<Peer, Link>,
     /// All connected peers, including peers outside the view.
     open: BTreeSet<Peer>,
-    /// Round-trip times, measured on connect.
+    /// The shortest round-trip times, measured on connect and by probes.
     round_trips: BTreeMap<Peer, Duration>,
     /// Time at which a distant peer was last replaced.
     optimized_at: Time,
@@ -90,7 +94,11 @@ impl View {
     }
 
     pub(crate) fn record_rtt(&mut self, peer: Peer, round_trip: Duration) {
-        self.round_trips.insert(peer, round_trip);
+        if let Some(link) = self.peers.get_mut(&peer) {
+            link.is_remeasured = self.round_trips.contains_key(&peer);
+        }
+        let shortest = self.round_trips.entry(peer).or_insert(round_trip);
+        *shortest = round_trip.min(*shortest);
     }
 
     /// Replaces a distant peer with a nearer member, if any. Returns the new peer if it is already connected.
@@ -100,10 +108,12 @@ impl View {
         members: &BTreeMap<NodeId, Member>,
         fx: &mut Effects<'_>,
     ) -> Option<Peer> {
-        if fx.now.since(self.optimized_at) < OPTIMIZE_INTERVAL {
+        if fx.now.since(self.optimized_at) < OPTIMIZE_INTERVAL || fx.is_overloaded() {
             return None;
         }
-        let (current_rtt, farthest) = self.replacement_candidate(own, members)?;
+        let (current_rtt, farthest) = self
+            .replacement_candidate(own, members)
+            .filter(|(_, peer)| self.is_remeasured(peer))?;
         let member = |peer: &Peer| members.get(&peer.node).filter(|member| member.peer == *peer);
         let others = self
             .round_trips
@@ -117,7 +127,7 @@ impl View {
     }
 
     /// Returns the peer that a nearer member would replace, and its round-trip time.
-    pub(crate) fn replacement_candidate(
+    fn replacement_candidate(
         &self,
         own: NodeId,
         members: &BTreeMap<NodeId, Member>,
@@ -130,8 +140,31 @@ impl View {
         far.get(DISTANT_PEERS).copied().filter(|(round_trip, _)| *round_trip >= NEAR_RTT)
     }
 
-    pub(crate) fn has_rtt(&self, peer: &Peer) -> bool {
-        self.round_trips.contains_key(peer)
+    fn is_remeasured(&self, peer: &Peer) -> bool {
+        self.peers.get(peer).is_some_and(|link| link.is_remeasured)
+    }
+
+    /// Returns the members to probe for their round-trip times: a peer that seems distant, and once that is
+    /// confirmed, also a `random` member that might replace it.
+    pub(crate) fn to_measure(
+        &self,
+        own: NodeId,
+        members: &BTreeMap<NodeId, Member>,
+        random: Peer,
+    ) -> Vec<Peer> {
+        let Some((_, distant)) = self.replacement_candidate(own, members) else {
+            return Vec::new();
+        };
+        let mut measured = self.round_trips.keys().filter(|peer| members.contains_key(&peer.node));
+        if !self.is_remeasured(&distant) {
+            vec![distant]
+        } else if !self.round_trips.contains_key(&random)
+            && measured.nth(MEASURED_MAX - 1).is_none()
+        {
+            vec![distant, random]
+        } else {
+            Vec::new()
+        }
     }
 
     fn add(&mut self, member: &Member, fx: &mut Effects<'_>) -> Option<Peer> {
@@ -141,7 +174,8 @@ impl View {
         }
         let up = self.open.contains(&peer);
         fx.out.push(Output::Connect { peer, addr: addr.clone() });
-        let link = Link { addr, up, since: fx.now, failures: 0, redialling: false };
+        let link =
+            Link { addr, up, since: fx.now, failures: 0, redialling: false, is_remeasured: false };
         self.peers.insert(peer, link);
         up.then_some(peer)
     }
@@ -179,7 +213,7 @@ impl View {
                 .redial_min
                 .saturating_mul(factor)
                 .min(fx.config.membership.redial_max);
-            let after = fx.jitter(after, 2);
+            let after = fx.jitter(fx.stretch(after), 2);
             fx.arm(after, Due::Redial(peer));
         }
     }
@@ -245,8 +279,9 @@ impl View {
 mod tests {
     use super::*;
 
-    #[test]
-    fn near_members_replace_all_but_two_distant_peers() {
+    /// Optimizes a view in which two thirds of the members first respond in 130 ms, and later in `later_ms`.
+    /// Returns the number of peers from the other third, and the number of replacements.
+    fn optimized(later_ms: u64) -> (usize, usize) {
         let member = |n: u8| {
             let addr = std::net::SocketAddr::from(([127, 0, 0, n], 7_601)).into();
             (NodeId([n; 16]), Member { peer: Peer { node: NodeId([n; 16]), boot: 1 }, addr })
@@ -260,10 +295,24 @@ mod tests {
             view.record_rtt(member.peer, rtt);
         }
         for seconds in 0..100 {
+            for peer in view.to_measure(own, &members, member(2).1.peer) {
+                view.record_rtt(peer, Duration::from_millis(later_ms));
+            }
             view.optimize(own, &members, &mut env.fx(Time::from_millis(seconds * 1_000)));
         }
         let near = view.peers.keys().filter(|peer| peer.node.0[0] % 3 == 0).count();
-        assert_eq!((view.peers.len(), near), (8, 4), "2 ring, 2 distant and 4 near peers");
+        assert_eq!(view.peers.len(), 8);
+        (near, env.out.iter().filter(|output| matches!(output, Output::Disconnect { .. })).count())
+    }
+
+    #[test]
+    fn near_members_replace_all_but_two_distant_peers() {
+        assert_eq!(optimized(130).0, 4, "2 ring, 2 distant and 4 near peers");
+    }
+
+    #[test]
+    fn peers_that_were_only_busy_are_not_replaced() {
+        assert_eq!(optimized(10).1, 0);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::table::{Checksums, RANGES, range_of};
+use super::table::{Checksums, JOIN_GRACE, RANGES, range_of};
 use super::{Statuses, frames};
 use crate::interface::effects::Effects;
 use crate::interface::output::Class;
@@ -59,9 +59,17 @@ impl Statuses {
     }
 
     /// Handles a peer's checksum. On a mismatch, responds with the versions in the differing ranges.
-    pub(crate) fn on_checksum(&self, peer: Peer, sum: u64, ranges: &[u8], fx: &mut Effects<'_>) {
+    pub(crate) fn on_checksum(
+        &mut self,
+        peer: Peer,
+        sum: u64,
+        ranges: &[u8],
+        fx: &mut Effects<'_>,
+    ) {
         let ((own_sum, ours), (theirs, _)) = (self.checksums(), ranges.as_chunks());
-        if sum == own_sum {
+        // Under overload, most mismatches are updates that are still in a queue.
+        let interval = fx.config.anti_entropy.heartbeat_period * fx.overload();
+        if sum == own_sum || !self.comparisons.spend(interval, fx.now) {
             return;
         }
         let differing = (0..RANGES).filter(|range| theirs.get(*range) != ours.get(*range));
@@ -76,6 +84,16 @@ impl Statuses {
         for part in versions.chunks(VERSIONS_MAX).chain(versions.is_empty().then_some(&[][..])) {
             fx.send(peer, Body::StatusVersions(part.to_vec()), Class::Bulk);
         }
+    }
+
+    /// Returns whether a peer's sorted list of live nodes has one that has been down here for a while. The
+    /// checksums then differ until the member lists agree.
+    pub(crate) fn lists_down_node(&self, versions: &[(u32, u64)], now: Time) -> bool {
+        self.table.down().any(|(status, down)| {
+            let id = boot_id(&status.node, status.boot);
+            now.since(down.since) >= JOIN_GRACE
+                && versions.binary_search_by_key(&id, |(id, _)| *id).is_ok()
+        })
     }
 
     /// Requests the missing or outdated records in a peer's version list. Also pushes this node's status if
@@ -105,7 +123,8 @@ impl Statuses {
     /// Requests full records from `peer`, except those with an outstanding request.
     pub(super) fn request(&mut self, peer: Peer, ids: Vec<u32>, fx: &mut Effects<'_>) {
         let (now, requested_max) = (fx.now, fx.config.membership.members_max);
-        self.requested.retain(|_, at| now.since(*at) < REQUEST_TIMEOUT);
+        let timeout = fx.stretch(REQUEST_TIMEOUT);
+        self.requested.retain(|_, at| now.since(*at) < timeout);
         let is_new = |id: &u32| {
             self.requested.len() < requested_max
                 && !self.requested.contains_key(id)

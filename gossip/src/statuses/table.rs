@@ -14,7 +14,7 @@ use crate::wire::changes::boot_id;
 
 /// Grace period before a non-member with a status counts as down. Statuses propagate faster than membership,
 /// so the node may have just joined.
-const JOIN_GRACE: Duration = Duration::from_secs(5);
+pub(super) const JOIN_GRACE: Duration = Duration::from_secs(5);
 /// Number of boot id ranges, each with its own checksum.
 pub(super) const RANGES: usize = 64;
 const RANGE_BITS: u32 = u32::BITS - RANGES.ilog2();

@@ -6,28 +6,30 @@
 //! fetches the rest of the list in pages.
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::{Bound, RangeBounds as _};
 use std::time::Duration;
 
 use bytes::Bytes;
 use foca::{Codec as _, Message, PostcardCodec, State};
 
-use super::Membership;
+use super::{LARGE_FLEET, Membership};
+use crate::config::SWIM_PACKET_BYTES_MAX;
 use crate::interface::effects::Effects;
 use crate::interface::output::Class;
 use crate::types::id::{NodeId, Peer};
 use crate::types::identity::Identity;
 use crate::wire::frame::Body;
 
-/// A list of this size (a few hundred members) may have been truncated to fit its packet.
-const LONG_LIST_BYTES: usize = 16 * 1024;
+/// A list that needs this much of its packet may have been truncated.
+const FULL_BYTES: usize = SWIM_PACKET_BYTES_MAX * 9 / 10;
 /// Minimum list size at which redundant updates are filtered out.
 const FILTERED_BYTES: usize = 512;
 /// Target size of a page.
 const PAGE_BYTES: usize = 48 * 1024;
 /// Period after joining in which received lists are not gossiped again, since they are new only to this node.
-const JOIN_PERIOD: Duration = Duration::from_secs(30);
+pub(super) const JOIN_PERIOD: Duration = Duration::from_secs(30);
 
-type Entry = foca::Member<Identity>;
+pub(super) type Entry = foca::Member<Identity>;
 
 /// Decodes a member list, yielding each entry with its encoded bytes.
 fn entries(mut list: &[u8]) -> impl Iterator<Item = (Entry, &[u8])> {
@@ -49,7 +51,10 @@ impl Membership {
     ) {
         let (header, list) =
             (&packet[..packet.len() - rest.len()], rest.get(2..).unwrap_or_default());
-        let is_truncated = *message == Message::Feed && list.len() >= LONG_LIST_BYTES;
+        let count = rest.first_chunk().map_or(0, |count| usize::from(u16::from_be_bytes(*count)));
+        let is_long = *message == Message::Feed && count > LARGE_FLEET;
+        // foca reserves half of the header's size for each entry.
+        let is_truncated = is_long && list.len().max(count * (header.len() / 2 + 1)) >= FULL_BYTES;
         if *message == Message::Feed && !is_truncated {
             self.compare_lists(
                 peer,
@@ -58,9 +63,8 @@ impl Membership {
             );
         }
         let filtered = (list.len() >= FILTERED_BYTES).then(|| {
-            let updates = entries(list)
-                .take_while(|_| !is_truncated)
-                .filter(|(entry, _)| self.is_update(entry));
+            let updates =
+                entries(list).take_while(|_| !is_long).filter(|(entry, _)| self.is_update(entry));
             let updates: Vec<&[u8]> = updates.map(|(_, bytes)| bytes).collect();
             [header, &(updates.len() as u16).to_be_bytes(), &updates.concat()].concat()
         });
@@ -70,17 +74,28 @@ impl Membership {
         {
             tracing::debug!(from = %peer, %error, "membership packet");
         }
-        if is_truncated {
-            // The peer may run a release without pages.
+        if is_long {
             self.apply(list, fx);
-            if self
-                .paged_at
-                .is_none_or(|at| fx.now.since(at) >= fx.config.membership.suspect_timeout)
-            {
-                self.paged_at = Some(fx.now);
-                fx.send(peer, Body::MembersRequest, Class::Member);
-            }
         }
+        if is_truncated
+            && self.pages.spend(fx.stretch(fx.config.membership.suspect_timeout), fx.now)
+        {
+            fx.send(peer, Body::MembersRequest, Class::Member);
+        }
+    }
+
+    /// Compares the members in `range` with a peer's list, and marks unlisted members for probing. This node
+    /// may have missed their failure, which is not gossiped again.
+    fn compare_lists(
+        &mut self,
+        peer: Peer,
+        range: (Bound<NodeId>, Bound<NodeId>),
+        listed: impl Iterator<Item = Peer>,
+    ) {
+        self.unlisted.retain(|earlier| !range.contains(&earlier.node));
+        self.unlisted.extend(self.roster.members.range(range).map(|(_, one)| one.peer));
+        let recent = self.arrivals.keys().copied();
+        listed.chain([peer]).chain(recent).for_each(|peer| _ = self.unlisted.remove(&peer));
     }
 
     /// Returns `false` for an entry that only reports a known member as alive at incarnation 0.
@@ -94,8 +109,11 @@ impl Membership {
             entries(list).map(|(entry, _)| entry).filter(|entry| self.is_update(entry)).collect();
         let has_joined =
             self.joined_at.is_some_and(|joined_at| fx.now.since(joined_at) >= JOIN_PERIOD);
-        if let Err(error) = self.foca.apply_many(updates.into_iter(), has_joined, &mut self.runtime)
-        {
+        self.apply_entries(updates, has_joined);
+    }
+
+    pub(super) fn apply_entries(&mut self, updates: Vec<Entry>, gossips: bool) {
+        if let Err(error) = self.foca.apply_many(updates.into_iter(), gossips, &mut self.runtime) {
             tracing::debug!(%error, "list of members");
         }
     }

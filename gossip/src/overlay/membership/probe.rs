@@ -1,145 +1,286 @@
-//! Selection of SWIM probe targets and suspects.
+//! SWIM's failure detector. foca keeps and disseminates the results.
 //!
-//! foca probes all members in turn. In a large fleet nearly every probe would then need a TLS handshake, ten
-//! times the rest of an idle node's traffic. While membership is stable, a node therefore probes only its two
-//! ring neighbors, to which it is already connected. Every member has two such observers. Their first
-//! suspicion is a membership update, which makes all nodes resume round-robin probing.
+//! foca would probe all members in turn. In a large fleet nearly every probe would then need a TLS handshake,
+//! and a slow handshake would start more of them. A node therefore probes its two ring neighbors, to which it
+//! is already connected, and continues along the ring past those that do not respond.
 //!
-//! A node whose own timers are late suspects only neighbors that are disconnected or silent for 14 s, and
-//! sends heartbeats less often, so overload does not look like failure.
+//! As in Lifeguard, a suspect is notified directly, and an overloaded node stretches every timeout.
 
-use std::ops::{Bound, RangeBounds as _};
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::time::Duration;
 
-use foca::{Header, Message, State, Timer};
+use foca::{Codec as _, Header, Message, PostcardCodec, State};
 
-use super::{LARGE_FLEET, Membership, bare_message, encode, ring, send};
+use super::lists::Entry;
+use super::{Membership, decode, encode, send};
 use crate::interface::effects::{Due, Effects};
 use crate::types::id::{NodeId, Peer};
 use crate::types::identity::Identity;
+use crate::types::member::Member;
 use crate::types::time::Time;
+use crate::wire::frame::Body;
+
+/// Number of peers that relay an indirect probe; one under overload.
+const RELAYS: usize = 3;
+
+/// An unanswered probe. There is at most one per member.
+#[derive(Clone, Copy)]
+pub(super) struct Probe {
+    stage: Stage,
+    started: Time,
+    /// The start of the stage.
+    since: Time,
+    /// The part of the time until the verdict that earlier stages have used, before stretching.
+    spent: Duration,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// Pinged over an open link. The next protocol period checks the result, so an idle node needs no timer.
+    Pinged,
+    /// The ping needs a new connection.
+    Dialed,
+    Indirect,
+    /// Suspected at this rejoin count and incarnation.
+    Suspected(u32, foca::Incarnation),
+    /// Declared down, but still a member, because a live node rejoins as soon as it learns of that.
+    Declared,
+}
+
+impl Stage {
+    fn timeout(self, spent: Duration, fx: &Effects<'_>) -> Duration {
+        let config = &fx.config.membership;
+        match self {
+            Stage::Pinged => config.probe_period,
+            Stage::Dialed => config.probe_rtt,
+            Stage::Indirect => config.probe_period.saturating_sub(config.probe_rtt),
+            Stage::Suspected(..) => {
+                (config.probe_period + config.suspect_timeout).saturating_sub(spent)
+            }
+            Stage::Declared => config.probe_period / 2,
+        }
+    }
+}
 
 impl Membership {
-    /// Pings the next ring neighbor instead of running foca's probe, if the fleet is large and stable.
-    /// Selecting a neighbor through foca is O(members). After an unanswered ping, foca resumes probing.
-    pub(super) fn ping_neighbour(&mut self, timer: &Timer<Identity>, fx: &mut Effects<'_>) -> bool {
-        let is_large = self.roster.members.len() > LARGE_FLEET;
-        if !is_large || !matches!(timer, Timer::ProbeRandomMember(_)) {
-            return false;
-        }
-        let neighbours = ring(self.own.node, &self.roster.members);
-        let is_responsive = |peer: &Peer| self.is_open(peer) && !self.unanswered.contains_key(peer);
-        let is_stable = self.foca.updates_backlog() == 0
-            && self.probed.is_none()
-            && self.unlisted.is_empty()
-            && self.roster.spare.is_empty()
-            && neighbours.iter().all(|neighbour| is_responsive(&neighbour.peer));
-        let next = neighbours.get(self.pings_count % 2).filter(|_| is_stable);
-        let Some(dst) = next.and_then(|next| self.roster.identity(&next.peer)) else {
-            return false;
-        };
-        // The lowest incarnation has no effect at the receiver, and foca ignores the ack.
-        let (src, message) = (self.foca.identity().clone(), Message::Ping(0));
-        let header = Header { src, src_incarnation: 0, dst: dst.clone(), message };
-        let Some(ping) = encode(&header, &[0, 0]) else { return false };
-        self.pings_count += 1;
-        self.unanswered.insert(dst.peer, fx.now);
-        send(dst, ping, fx);
-        let period = fx.config.membership.probe_period;
-        fx.arm(period, Due::Swim(timer.clone(), fx.now.plus(period)));
-        true
-    }
-
-    /// Skips foca's probe targets until one needs probing. foca has no hook for target selection, but an
-    /// early probe timer makes it abandon the current probe without a suspicion and pick the next member.
-    pub(super) fn skip_probes(
+    /// Runs one protocol period, in place of foca's `ping` to a random member.
+    pub(super) fn probe(
         &mut self,
-        timer: &Timer<Identity>,
-        must_probe: impl Fn(&Peer) -> bool,
-        now: Time,
+        ping: &[u8],
+        measure: impl Fn(&BTreeMap<NodeId, Member>, Peer) -> Vec<Peer>,
+        fx: &mut Effects<'_>,
     ) {
-        use foca::Runtime as _;
-
-        let neighbours: Vec<Peer> =
-            ring(self.own.node, &self.roster.members).iter().map(|member| member.peer).collect();
-        // Neighbors that missed a ping have priority.
-        let is_silent = |peer: &Peer| !self.is_open(peer) || self.unanswered.contains_key(peer);
-        let silent: Vec<Peer> = neighbours.iter().copied().filter(is_silent).collect();
-        let neighbours = if self.roster.members.len() > LARGE_FLEET && !silent.is_empty() {
-            silent
-        } else {
-            neighbours
-        };
-        // The rest of this round and the next round cover every member.
-        for _ in 0..2 * self.foca.num_members() {
-            let Some((to, ping)) = self.runtime.to_send() else { return };
-            let is_needed = self.unlisted.remove(&to.peer)
-                || neighbours.contains(&to.peer)
-                // Earlier boots of a node are not on the ring.
-                || !self.is_member(&to.peer)
-                || must_probe(&to.peer)
-                || bare_message(&ping).is_none();
-            if is_needed {
-                self.probed = Some(to.peer);
-                if self.open.contains_key(&to.peer) {
-                    self.unanswered.entry(to.peer).or_insert(now);
-                }
-                return self.runtime.send_to(to, &ping);
+        let Some((header, mut updates)) = decode(ping) else { return };
+        let overdue = self.probes.iter().filter(|(_, probe)| probe.stage == Stage::Pinged);
+        for (peer, probe) in overdue.map(|(peer, probe)| (*peer, *probe)).collect::<Vec<_>>() {
+            // A healthy node does not wait for another period just because this one began early.
+            if !fx.is_overloaded() || probe.remaining(fx).is_zero() {
+                self.escalate(peer, probe, fx);
             }
-            let timers: Vec<_> = std::iter::from_fn(|| self.runtime.to_schedule()).collect();
-            for (after, timer) in timers {
-                if !matches!(timer, Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. }) {
-                    self.runtime.submit_after(timer, after);
-                }
+        }
+        let random = header.dst.peer;
+        let mut targets = self.optional_targets(random, updates != [0, 0], fx);
+        targets.extend(self.ring_targets());
+        if !fx.is_overloaded() {
+            targets.extend(measure(&self.roster.members, random));
+        }
+        for peer in targets {
+            let is_due = self.probes.get(&peer).is_none_or(|probe| probe.started < fx.now);
+            let Some(dst) = self.roster.identity(&peer).filter(|_| is_due) else { continue };
+            let header = Header { dst: dst.clone(), ..header.clone() };
+            // The first ping carries the updates, if they fit.
+            let ping = encode(&header, std::mem::replace(&mut updates, &[0, 0]));
+            let Some(ping) = ping.or_else(|| encode(&header, updates)) else { continue };
+            send(dst, ping, fx);
+            if !self.probes.contains_key(&peer) {
+                let stage = if self.is_open(&peer) { Stage::Pinged } else { Stage::Dialed };
+                self.track(peer, Probe::new(stage, fx.now), fx);
             }
-            let skipped = self.foca.handle_timer(timer.clone(), &mut self.runtime);
-            debug_assert!(matches!(skipped, Err(foca::Error::IncompleteProbeCycle)));
         }
     }
 
-    /// Compares the members in `range` with a peer's list, and marks unlisted members for probing. This node
-    /// may have missed their failure, which is not gossiped again.
-    pub(super) fn compare_lists(
+    /// Returns the nearest member on one side of the ring, alternately, that has not missed a ping. A side
+    /// with a sign of failure is probed in every period.
+    fn ring_targets(&mut self) -> Vec<Peer> {
+        self.probes_forward = !self.probes_forward;
+        let (own, members) = (self.own.node, &self.roster.members);
+        let ring = members.range((Excluded(own), Unbounded)).chain(members.range(..own));
+        let ring = ring.map(|(_, member)| member.peer);
+        let may_be_alive = |(_, peer): &(usize, Peer)| {
+            self.probes
+                .get(peer)
+                .is_none_or(|probe| matches!(probe.stage, Stage::Pinged | Stage::Dialed))
+        };
+        let sides = [
+            (self.probes_forward, ring.clone().enumerate().find(may_be_alive)),
+            (!self.probes_forward, ring.rev().enumerate().find(may_be_alive)),
+        ];
+        let mut targets = Vec::new();
+        for (has_turn, nearest) in sides {
+            let Some((skipped, peer)) = nearest else { continue };
+            if has_turn || skipped > 0 || !self.is_open(&peer) {
+                targets.push(peer);
+            }
+            // Earlier boots of a node are not on the ring.
+            let earlier = self.roster.spare.range(Peer { boot: 0, ..peer }..peer);
+            targets.extend(
+                earlier.map(|(peer, _)| *peer).find(|peer| !self.probes.contains_key(peer)),
+            );
+        }
+        targets
+    }
+
+    /// Returns the other members to probe. Each may need a handshake.
+    fn optional_targets(&mut self, random: Peer, has_updates: bool, fx: &Effects<'_>) -> Vec<Peer> {
+        let needs_random = !self.is_member(&random) || has_updates && !self.is_large();
+        let random = needs_random.then_some(random);
+        if random.is_none() && self.unlisted.is_empty() || !self.may_dial(fx) {
+            return Vec::new();
+        }
+        random.into_iter().chain(self.unlisted.pop_first()).collect()
+    }
+
+    fn track(&mut self, peer: Peer, probe: Probe, fx: &mut Effects<'_>) {
+        self.probes.insert(peer, probe);
+        if probe.stage != Stage::Pinged {
+            // Check once per period, because the timeout shrinks when this node recovers.
+            let after = probe.remaining(fx).min(fx.config.membership.probe_period);
+            fx.arm(after, Due::Probe(peer, probe.started));
+        }
+    }
+
+    /// Handles [`Due::Probe`]. Returns whether the membership changed.
+    pub(crate) fn on_probe_timer(
         &mut self,
         peer: Peer,
-        range: (Bound<NodeId>, Bound<NodeId>),
-        listed: impl Iterator<Item = Peer>,
-    ) {
-        self.unlisted.retain(|earlier| !range.contains(&earlier.node));
-        self.unlisted.extend(self.roster.members.range(range).map(|(_, one)| one.peer));
-        listed.chain([peer]).for_each(|listed| _ = self.unlisted.remove(&listed));
+        started: Time,
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        match self.probes.get(&peer).copied().filter(|probe| probe.started == started) {
+            Some(probe) if probe.remaining(fx).is_zero() => self.escalate(peer, probe, fx),
+            Some(probe) => {
+                self.track(peer, probe, fx);
+                if !self.is_open(&peer) && !fx.is_overloaded() {
+                    self.notify_suspect(peer, fx);
+                }
+            }
+            None => {}
+        }
+        self.drain(fx)
     }
 
-    /// Marks this node as CPU-starved if a timer is late by a significant fraction of the probe timeout
-    /// (local health, as in Dadgar, Phillips, Currey: *Lifeguard*, 2018).
-    pub(super) fn record_timer_lag(&mut self, due: Time, fx: &Effects<'_>) {
-        if fx.now.since(due) > fx.config.membership.probe_rtt / 8 {
-            self.starved_until = fx.now.plus(fx.config.membership.suspect_timeout);
+    /// Moves a probe that has timed out to its next stage.
+    fn escalate(&mut self, peer: Peer, probe: Probe, fx: &mut Effects<'_>) {
+        self.probes.remove(&peer);
+        let entry = self.foca.iter_members().find(|entry| entry.id().peer == peer);
+        let Some((id, incarnation)) = entry.map(|entry| (entry.id().clone(), entry.incarnation()))
+        else {
+            return self.roster.mark_down(peer, self.own.node);
+        };
+        let suspected = Stage::Suspected(id.rejoins, incarnation);
+        let stage = match probe.stage {
+            Stage::Pinged | Stage::Dialed => {
+                let mut relays: Vec<Peer> = self.responsive().filter(|one| *one != peer).collect();
+                for _ in 0..relays.len().min(if fx.is_overloaded() { 1 } else { RELAYS }) {
+                    let relay = relays.swap_remove(fx.pick(relays.len()));
+                    let request = Message::PingReq { target: id.clone(), probe_number: 0 };
+                    self.send_message(relay, request, &[0, 0], fx);
+                }
+                Stage::Indirect
+            }
+            Stage::Indirect => {
+                self.apply_entries(vec![Entry::new(id, incarnation, State::Suspect)], true);
+                suspected
+            }
+            stage if stage == suspected => {
+                self.send_message(peer, Message::TurnUndead, &[], fx);
+                return self.apply_entries(vec![Entry::new(id, incarnation, State::Down)], true);
+            }
+            // The member has refuted the suspicion, or has rejoined.
+            Stage::Suspected(..) | Stage::Declared => return,
+        };
+        let spent = probe.spent + probe.stage.timeout(probe.spent, fx);
+        self.track(peer, Probe { stage, since: fx.now, spent, ..probe }, fx);
+        self.notify_suspect(peer, fx);
+    }
+
+    /// Sends a member this node's suspicion of it, if any. Gossip alone might not reach it in time.
+    pub(super) fn notify_suspect(&self, peer: Peer, fx: &mut Effects<'_>) {
+        let mut updates = vec![0, 1];
+        if let Some(Probe { stage: Stage::Suspected(rejoins, incarnation), .. }) =
+            self.probes.get(&peer)
+            && let Some(id) = self.roster.identity(&peer).filter(|id| id.rejoins == *rejoins)
+            && PostcardCodec
+                .encode_member(&Entry::new(id, *incarnation, State::Suspect), &mut updates)
+                .is_ok()
+        {
+            self.send_message(peer, Message::Ping(0), &updates, fx);
         }
     }
 
-    /// Returns whether this node was recently CPU-starved.
-    pub(crate) fn is_starved(&self, now: Time) -> bool {
-        now < self.starved_until
+    /// Removes a member that any node has declared down. Where mistakes are likely, it first gets time to
+    /// rejoin, so that commands keep waiting for it and the views stay as they are.
+    pub(super) fn on_declared_down(&mut self, peer: Peer, fx: &mut Effects<'_>) {
+        self.probes.remove(&peer);
+        self.unlisted.remove(&peer);
+        if self.is_member(&peer) && (self.is_large() || fx.is_overloaded()) {
+            self.track(peer, Probe::new(Stage::Declared, fx.now), fx);
+        } else {
+            self.roster.mark_down(peer, self.own.node);
+        }
     }
 
-    /// Returns whether to drop `timer`, so that foca ends the probe without a suspicion. A starved node may
-    /// not have read the ack yet, and a false suspicion causes handshakes that starve more nodes. It
-    /// therefore suspects only neighbors that are disconnected, or silent for two suspicion timeouts.
-    pub(super) fn suppresses_suspicion(&self, timer: &Timer<Identity>, fx: &Effects<'_>) -> bool {
-        let Timer::SendIndirectProbe { probed_id: Identity { peer, .. }, .. } = timer else {
-            return false;
-        };
-        let is_neighbour =
-            || ring(self.own.node, &self.roster.members).iter().any(|n| n.peer == *peer);
-        let timeout = fx.config.membership.suspect_timeout.saturating_mul(2);
-        let is_hung = self.unanswered.get(peer).is_some_and(|since| fx.now.since(*since) > timeout);
-        self.is_starved(fx.now) && (self.open.contains_key(peer) && !is_hung || !is_neighbour())
+    /// Ends the probe of a peer, because any frame proves that it is alive. Returns the round-trip time if
+    /// the frame acknowledges a ping.
+    pub(crate) fn on_frame(&mut self, peer: &Peer, body: &Body, now: Time) -> Option<Duration> {
+        let probe = self.end_probe(peer).filter(|probe| probe.stage == Stage::Pinged)?;
+        let Body::Swim(packet) = body else { return None };
+        matches!(decode(packet)?.0.message, Message::Ack(_)).then(|| now.since(probe.started))
     }
 
-    /// Returns whether `timer` belongs to a refuted suspicion. foca would still notify the member that it is
-    /// down, causing it to leave and rejoin.
-    pub(super) fn is_refuted(&self, timer: &Timer<Identity>) -> bool {
-        let Timer::ChangeSuspectToDown { member_id, .. } = timer else { return false };
-        self.foca.iter_members().any(|one| one.id() == member_id && one.state() == State::Alive)
+    pub(super) fn end_probe(&mut self, peer: &Peer) -> Option<Probe> {
+        self.probes.get(peer).filter(|probe| probe.stage != Stage::Declared)?;
+        self.probes.remove(peer)
+    }
+
+    /// Drops this node's suspicions after it was itself declared down, and so was probably the isolated one.
+    pub(super) fn abandon_probes(&mut self) {
+        self.probes.retain(|_, probe| probe.stage == Stage::Declared);
+    }
+
+    /// Returns the connected members that have not missed a ping.
+    pub(super) fn responsive(&self) -> impl Iterator<Item = Peer> {
+        self.open_peers().filter(|peer| {
+            self.is_member(peer)
+                && self.probes.get(peer).is_none_or(|probe| probe.stage == Stage::Pinged)
+        })
+    }
+
+    /// Sends a message past foca. The lowest incarnation has no effect on a receiver that knows this node.
+    pub(super) fn send_message(
+        &self,
+        to: Peer,
+        message: Message<Identity>,
+        updates: &[u8],
+        fx: &mut Effects<'_>,
+    ) {
+        let Some(dst) = self.roster.identity(&to) else { return };
+        let header = Header { src: self.foca.identity().clone(), src_incarnation: 0, dst, message };
+        if let Some(packet) = encode(&header, updates) {
+            send(header.dst, packet, fx);
+        }
+    }
+}
+
+impl Probe {
+    fn new(stage: Stage, now: Time) -> Probe {
+        Probe { stage, started: now, since: now, spent: Duration::ZERO }
+    }
+
+    /// Returns the time until the stage times out. A pause of this process restarts it.
+    fn remaining(&self, fx: &Effects<'_>) -> Duration {
+        let since = self.since.max(fx.pending.health.resumed_at);
+        since.plus(fx.stretch(self.stage.timeout(self.spent, fx))).since(fx.now)
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Member;
+use crate::types::address::Address;
 use crate::types::id::{NodeId, Peer};
 use crate::types::identity::Identity;
 
@@ -69,12 +70,18 @@ impl Roster {
         }
     }
 
+    /// Returns the member that advertises `addr`. O(members).
+    pub(super) fn at(&self, addr: &Address) -> Option<Peer> {
+        self.members.values().find(|member| member.addr == *addr).map(|member| member.peer)
+    }
+
     pub(super) fn contains(&self, peer: &Peer) -> bool {
         self.members.get(&peer.node).is_some_and(|member| member.peer == *peer)
     }
 
     pub(super) fn identity(&self, peer: &Peer) -> Option<Identity> {
-        let addr = self.members.get(&peer.node).filter(|member| member.peer == *peer)?.addr.clone();
+        let member = self.members.get(&peer.node).filter(|member| member.peer == *peer);
+        let addr = member.or_else(|| self.spare.get(peer))?.addr.clone();
         Some(Identity { peer: *peer, rejoins: self.rejoins.get(peer).copied().unwrap_or(0), addr })
     }
 }
