@@ -117,6 +117,18 @@ impl Watched {
 }
 
 impl Tracker {
+    /// Returns whether `event` only repeats what an earlier pass over the archive found.
+    pub(crate) fn is_repeat(&self, event: &Event) -> bool {
+        let Watched { digests, findings, .. } = &self.watched;
+        match event {
+            Event::Notices(new) => *digests == StateDigests { channels: digests.channels, ..*new },
+            Event::Checked { part, result } => {
+                result == findings.get(part).unwrap_or(&Ok(Vec::new()))
+            }
+            Event::Record { .. } | Event::Content(_) => false,
+        }
+    }
+
     pub(crate) fn handle(&mut self, event: Event) {
         let Watched { records, digests, content, findings } = &mut self.watched;
         match event {

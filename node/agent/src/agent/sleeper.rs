@@ -49,7 +49,9 @@ mod linux {
                 Some(fd) => fd,
                 empty => {
                     let fd = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?;
-                    empty.insert(AsyncFd::with_interest(fd, Interest::READABLE)?)
+                    #[expect(deprecated, reason = "sound for an `OwnedFd` that is never replaced")]
+                    let fd = AsyncFd::with_interest(fd, Interest::READABLE)?;
+                    empty.insert(fd)
                 }
             };
             loop {

@@ -40,10 +40,12 @@ pub struct Snapshot {
 }
 
 impl Control {
-    /// Records what this node's watch has found in the coordinator. The next poll is due at once.
+    /// Records what this node's watch has found in the coordinator. A change makes a poll due at once.
     pub fn on_storage_event(&mut self, event: durability::Event) {
-        self.durability.handle(event);
-        self.next_poll = Time::ZERO;
+        if !self.durability.is_repeat(&event) {
+            self.durability.handle(event);
+            self.next_poll = Time::ZERO;
+        }
     }
 
     /// Returns the coordinator's stored state, as of the last report.
