@@ -50,7 +50,7 @@ const WEIGHT_ROUNDS: usize = 30;
 const COOLDOWN: Duration = Duration::from_millis(800);
 
 /// The rows for `docs/benchmarks.md`, with their budgets.
-const BUDGETS: [(&str, &str); 7] = [
+const BUDGETS: [(&str, &str); 8] = [
     ("idle, traffic per node", "2 KB/s"),
     ("idle, private dirty memory", "8 MB"),
     ("event of 500 B, median", "25 ms"),
@@ -58,6 +58,7 @@ const BUDGETS: [(&str, &str); 7] = [
     ("one changed weight, live everywhere, median", "60 ms"),
     ("rollback, live everywhere, median", "40 ms"),
     ("one changed weight, published and live, traffic per node", "4 KB"),
+    ("rollback, live everywhere, traffic per node", "4 KB"),
 ];
 
 struct Contender {

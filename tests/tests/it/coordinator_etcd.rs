@@ -71,6 +71,26 @@ async fn passes_conformance_suite() -> Result<()> {
     Ok(())
 }
 
+/// The fleet's identity is read as a pair, so a stray key must not hide either half.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn pair_of_keys_is_read_whatever_lies_between() -> Result<()> {
+    let server = EtcdServer::start().await?;
+    let archive = connect(server.endpoint(), "/pair").archive().expect("etcd has an archive");
+    let (all, pair) = (["a", "b", "c", "d", "d/"], ["a", "d"]);
+    for subset in 0..1_u32 << all.len() {
+        let write = |(bit, key): (usize, &'static str)| {
+            (key.to_owned(), (subset >> bit & 1 == 1).then(|| key.into()))
+        };
+        let writes: Vec<_> = all.into_iter().enumerate().map(write).collect();
+        archive.write(&writes).await?;
+        let stored = writes.into_iter().filter_map(|(key, value)| Some((key, value?)));
+        let expected: Vec<_> = stored.filter(|(key, _)| pair.contains(&key.as_str())).collect();
+        assert_eq!(archive.get_pair(pair).await?, expected);
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn watch_survives_etcd_restart() -> Result<()> {
