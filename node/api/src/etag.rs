@@ -29,12 +29,18 @@ pub enum Read {
     Unchanged(String),
 }
 
+impl Read {
+    fn of(live: Arc<Live>, tag: String, headers: &HeaderMap) -> Read {
+        if matches(headers, &tag) { Read::Unchanged(tag) } else { Read::Changed(live, tag) }
+    }
+}
+
 /// Adds the `ETag` and `Cache-Control` headers to a response.
 pub fn with_tag(mut response: Response, tag: &str) -> Response {
-    if let Ok(tag) = HeaderValue::from_str(&format!("\"{tag}\"")) {
+    if let Ok(tag) = HeaderValue::try_from(["\"", tag, "\""].concat()) {
         response.headers_mut().insert(ETAG, tag);
     }
-    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    response.headers_mut().insert(CACHE_CONTROL, const { HeaderValue::from_static("no-cache") });
     response
 }
 
@@ -56,7 +62,13 @@ pub async fn poll(
     wait: Duration,
     tag: impl Fn(&Live) -> Result<String, Problem>,
 ) -> Result<Read, Problem> {
-    poll_async(api, channel, headers, wait, move |live| std::future::ready(tag(&live))).await
+    if wait.is_zero() {
+        let live = api.live(channel)?;
+        return tag(&live).map(|tag| Read::of(live, tag, headers));
+    }
+    // Boxed, so that plain reads do not pay for the size of this future.
+    Box::pin(poll_async(api, channel, headers, wait, move |live| std::future::ready(tag(&live))))
+        .await
 }
 
 /// [`poll`] for a tag that is computed asynchronously.
@@ -73,10 +85,7 @@ pub async fn poll_async<F: Future<Output = Result<String, Problem>>>(
         // Mark before reading, so that a concurrent activation is not missed.
         changes.mark_unchanged();
         let outcome = match api.live(channel) {
-            Ok(live) => tag(live.clone()).await.map(|tag| match matches(headers, &tag) {
-                true => Read::Unchanged(tag),
-                false => Read::Changed(live, tag),
-            }),
+            Ok(live) => tag(live.clone()).await.map(|tag| Read::of(live, tag, headers)),
             Err(problem) => Err(problem),
         };
         match outcome {

@@ -33,6 +33,7 @@ mod idle;
 mod key_access;
 pub mod keys;
 pub mod kills;
+mod limits;
 pub mod metrics;
 pub mod ofrep;
 pub mod openapi;
@@ -69,9 +70,20 @@ use tokio::sync::watch;
 pub use routes::{probes, router};
 pub use server::{ApiConfig, ApiError, ApiServer};
 
-/// The state shared by all handlers.
+/// A handle to the [`ApiState`]. The router clones it several times for each request.
 #[derive(Clone)]
-pub struct Api {
+pub struct Api(Arc<ApiState>);
+
+impl std::ops::Deref for Api {
+    type Target = ApiState;
+
+    fn deref(&self) -> &ApiState {
+        &self.0
+    }
+}
+
+/// The state shared by all handlers.
+pub struct ApiState {
     pub agent: AgentHandle,
     /// Becomes true at shutdown, so that long polls respond immediately.
     pub stopping: watch::Receiver<bool>,

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use axum::Json;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::HeaderMap;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::Response;
 use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{Live, Location, ParamInfo};
 use cairn_sdk::report;
@@ -18,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::etag::{self, Read};
 use crate::served::Scope;
-use crate::{Api, wait};
+use crate::{Api, body, wait};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -97,15 +96,15 @@ impl Param {
 pub async fn list(
     State(api): State<Api>,
     Query(query): Query<ParamsQuery>,
-    headers: HeaderMap,
+    request: Request,
 ) -> Result<Response, Problem> {
     let render = |live: &Live, resolved: &cairn_sdk::Scope| {
         let params = live.params(resolved).into_iter();
         let params = params.map(|info| (info.name.clone(), Param::of(info))).collect();
         let (served, scope) = (live.served(), Scope::of(resolved));
-        Ok(Json(List { served, scope, params }).into_response())
+        Ok(body::json_response(&List { served, scope, params }))
     };
-    respond(&api, &query, &headers, render).await
+    respond(&api, query, request.into_parts().0.headers, render).await
 }
 
 /// Returns one parameter.
@@ -116,7 +115,7 @@ pub async fn read(
     State(api): State<Api>,
     Path(name): Path<String>,
     Query(query): Query<ParamsQuery>,
-    headers: HeaderMap,
+    request: Request,
 ) -> Result<Response, Problem> {
     let render = |live: &Live, resolved: &cairn_sdk::Scope| {
         let Some(info) = live.count_read(report::Read::Param, &name, live.param(&name, resolved))
@@ -130,20 +129,20 @@ pub async fn read(
         };
         let (served, scope) = (live.served(), Scope::of(resolved));
         let body = ParamResponse { served, scope, name: info.name.clone(), param: Param::of(info) };
-        Ok(Json(body).into_response())
+        Ok(body::json_response(&body))
     };
-    respond(&api, &query, &headers, render).await
+    respond(&api, query, request.into_parts().0.headers, render).await
 }
 
 async fn respond(
     api: &Api,
-    query: &ParamsQuery,
-    headers: &HeaderMap,
+    query: ParamsQuery,
+    headers: HeaderMap,
     render: impl Fn(&Live, &cairn_sdk::Scope) -> Result<Response, Problem>,
 ) -> Result<Response, Problem> {
     let max_wait = wait::parse(query.wait.as_deref())?;
     let channel = query.channel.as_deref();
-    let location = Location { zone: query.zone.clone(), shard: query.shard.clone() };
+    let location = Location { zone: query.zone, shard: query.shard };
     let scope = |live: &Live| match live.scope(&location) {
         Ok(scope) => Ok(scope.into_owned()),
         Err(error) => {
@@ -155,7 +154,7 @@ async fn respond(
     };
     // The tag includes the scope, so that caches and clients never confuse two zones.
     let tag = |live: &Live| Ok(live.etag_at(&scope(live)?));
-    Ok(match etag::poll(api, channel, headers, max_wait, tag).await? {
+    Ok(match etag::poll(api, channel, &headers, max_wait, tag).await? {
         Read::Changed(live, tag) => etag::with_tag(render(&live, &scope(&live)?)?, &tag),
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })

@@ -1,4 +1,4 @@
-//! Remote connections: TLS, authentication and a connection limit.
+//! Remote connections: TLS and authentication.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,16 +9,11 @@ use cairn_trust::key_auth::{self, ServerKey};
 use cairn_trust::tls::HttpsServer;
 use cairn_types::problem::Problem;
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
-use crate::connections::{self, Limits};
+use crate::connections::{self, Hosts};
 use crate::idle::CONNECTION_STATE;
 use crate::key_access::ClientKeys;
-
-/// Maximum number of remote connections. The rest of [`Limits`] is reserved for local clients.
-const COUNT_MAX: usize = 896;
-/// Number of open streams and long polls on the listener above which remote ones are rejected.
-const STREAMS_MAX: usize = 768;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -27,65 +22,43 @@ const TLS_HANDSHAKE: u8 = 22;
 
 /// Serves the connections of a listener that has a certificate.
 pub(super) struct Remote {
-    tls: HttpsServer,
-    listen: SocketAddr,
-    routes: Router,
-    permits: Semaphore,
-    agent: AgentHandle,
+    pub(super) tls: HttpsServer,
+    pub(super) routes: Router,
+    pub(super) agent: AgentHandle,
 }
 
 impl Remote {
-    pub(super) fn new(
-        tls: HttpsServer,
-        listen: SocketAddr,
-        routes: Router,
-        agent: AgentHandle,
-    ) -> Remote {
-        Remote { tls, listen, routes, permits: Semaphore::new(COUNT_MAX), agent }
-    }
-
-    /// Serves a connection. A loopback peer gets the `local` routes, unless it starts TLS.
+    /// Serves a connection. A peer that needs no authentication gets its `local` routes, unless it starts TLS.
     pub(super) async fn serve(
         &self,
         io: TcpStream,
-        peer: SocketAddr,
-        local: Router,
+        local: Option<Router>,
         mut stopping: watch::Receiver<bool>,
-        limits: Limits,
     ) {
-        if !requires_auth(self.listen, peer) {
-            let state = CONNECTION_STATE.get();
-            let first = tokio::select! {
-                biased;
-                first = first_byte(&io, limits.header_timeout) => first,
-                _ = stopping.wait_for(|stopping| *stopping) => None,
-                () = state.closed() => None,
-            };
-            match first {
-                Some(TLS_HANDSHAKE) => {}
-                Some(_) => return connections::serve_connection(io, local, stopping, limits).await,
-                None => return,
+        let (state, mut first) = (CONNECTION_STATE.get(), [0]);
+        let has_byte = tokio::select! {
+            biased;
+            peeked = io.peek(&mut first) => matches!(peeked, Ok(1)),
+            _ = stopping.wait_for(|stopping| *stopping) => return,
+            () = state.evicted() => false,
+            () = state.timed_out() => false,
+            () = tokio::time::sleep(HANDSHAKE_TIMEOUT), if local.is_none() => false,
+        };
+        let (routes, hosts) = match (has_byte.then_some(first[0]), local) {
+            (None, Some(_)) => return,
+            (Some(first), Some(local)) if first != TLS_HANDSHAKE => (local, Hosts::Loopback),
+            (Some(b'A'..=b'Z'), None) => {
+                self.agent.metrics().api_refused("no-tls");
+                (Router::new().fallback(async || tls_required()), Hosts::Any)
             }
-        }
-        // Boxed, so that local connections do not pay for the size of the TLS state.
-        Box::pin(self.serve_tls(io, stopping, limits)).await;
+            // Boxed, so that local connections do not pay for the size of the TLS state.
+            _ => return Box::pin(self.serve_tls(io, stopping)).await,
+        };
+        connections::serve_connection(io, routes, hosts, stopping).await;
     }
 
     /// Performs the TLS handshake and serves the connection.
-    async fn serve_tls(&self, io: TcpStream, stopping: watch::Receiver<bool>, limits: Limits) {
-        let Ok(_permit) = self.permits.try_acquire() else {
-            return self.agent.metrics().api_refused("connections-too-many");
-        };
-        let limits = Limits {
-            count_max: limits.count_max.min(COUNT_MAX),
-            streams_max: limits.streams_max.min(STREAMS_MAX),
-            ..limits
-        };
-        if let Some(b'A'..=b'Z') = first_byte(&io, HANDSHAKE_TIMEOUT).await {
-            self.agent.metrics().api_refused("no-tls");
-            let routes = Router::new().fallback(async || tls_required());
-            return connections::serve_connection(io, routes, stopping, limits).await;
-        }
+    async fn serve_tls(&self, io: TcpStream, stopping: watch::Receiver<bool>) {
         let handshake = async {
             let mut tls = self.tls.accept(io).await.map_err(|error| error.to_string())?;
             let mut routes = self.routes.clone();
@@ -97,9 +70,15 @@ impl Remote {
             }
             Ok::<_, String>((tls, routes))
         };
-        let reason = match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
+        let state = CONNECTION_STATE.get();
+        let result = tokio::select! {
+            biased;
+            result = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake) => result,
+            () = state.evicted() => return self.agent.metrics().api_refused("connections-too-many"),
+        };
+        let reason = match result {
             Ok(Ok((tls, routes))) => {
-                return connections::serve_connection(tls, routes, stopping, limits).await;
+                return connections::serve_connection(tls, routes, Hosts::Any, stopping).await;
             }
             Ok(Err(reason)) => reason,
             Err(_) => format!("TLS handshake timed out after {HANDSHAKE_TIMEOUT:?}"),
@@ -117,20 +96,13 @@ impl Remote {
     }
 }
 
-/// Waits for the client's first byte without consuming it.
-async fn first_byte(io: &TcpStream, timeout: Duration) -> Option<u8> {
-    let mut first = [0];
-    let peeked = tokio::time::timeout(timeout, io.peek(&mut first)).await;
-    matches!(peeked, Ok(Ok(1))).then_some(first[0])
-}
-
 fn tls_required() -> Problem {
     Problem::bad("no-tls", "this address requires HTTPS", "the request used plain HTTP")
         .hint("use https:// in the address; `cairn` also needs #FINGERPRINT after it, or --token and --trust")
 }
 
 /// Loopback peers need no authentication, unless TLS was configured on a loopback-only listener.
-fn requires_auth(listen: SocketAddr, peer: SocketAddr) -> bool {
+pub(super) fn requires_auth(listen: SocketAddr, peer: SocketAddr) -> bool {
     listen.ip().is_loopback() || !peer.ip().to_canonical().is_loopback()
 }
 

@@ -2,12 +2,10 @@
 //! follow from it; a test compares `openapi.json` with it.
 
 use axum::Router;
-use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
 use axum::routing::{MethodFilter, MethodRouter, get, on};
 use cairn_bundle::trust::Role;
 use cairn_trust::token::TokenRole;
-use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
 
@@ -181,11 +179,7 @@ pub fn router(api: Api) -> Router {
     if cairn_agent::telemetry::exports_spans() {
         routes = routes.layer(axum::middleware::from_fn(trace::continue_trace));
     }
-    routes
-        .fallback(unknown_path)
-        .method_not_allowed_fallback(unknown_method)
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .with_state(api)
+    routes.fallback(unknown_path).method_not_allowed_fallback(unknown_method).with_state(api)
 }
 
 /// The routes of the unauthenticated listener: health and metrics. Read-only, and without rule content.

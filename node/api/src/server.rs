@@ -10,19 +10,22 @@ use std::time::Duration;
 
 use axum::Router;
 use cairn_agent::agent::AgentHandle;
+use cairn_agent::descriptors;
 use cairn_trust::tls::HttpsServer;
-use cairn_types::host;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::connections::{self, Limits};
-use crate::remote::Remote;
-use crate::{Api, access, probes, router};
+use crate::connections::{Hosts, serve, serve_connection};
+use crate::limits::Limits;
+use crate::remote::{Remote, requires_auth};
+use crate::{Api, ApiState, access, probes, router};
 
 /// Grace period for open requests at shutdown, after which they are aborted.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Maximum number of connections on the TCP address, and on the Unix socket; see [`Limits`].
+const COUNT_MAX: usize = 1_280;
 /// Maximum number of connections for [`probes`]. They are unauthenticated, and must not starve games.
 const PROBES_COUNT_MAX: usize = 64;
 
@@ -135,54 +138,39 @@ impl ApiServer {
     /// Serves the API on the bound sockets, and additionally serves `pages` to local browsers.
     pub fn start(agent: AgentHandle, bound: Listeners, pages: fn(Api) -> Router) -> ApiServer {
         let (stop, stopping) = watch::channel(false);
-        let api = Api { agent, stopping: stopping.clone(), rule_names: Default::default() };
-        let local = router(api.clone())
-            .merge(pages(api.clone()))
-            .layer(axum::middleware::from_fn(host::guard));
-        // Web pages cannot reach the Unix socket, so it needs no `Host` check.
-        let unix_routes = router(api.clone());
-        let probe_routes = probes(api.clone());
-        let limits = Limits::default();
-        let url = url(bound.addr, bound.https.is_some());
+        let state = ApiState { agent, stopping: stopping.clone(), rule_names: Default::default() };
+        let api = Api(Arc::new(state));
+        let routes = router(api.clone());
+        let limits = Limits::new(descriptors::share(COUNT_MAX));
+        let (addr, is_secure) = (bound.addr, bound.https.is_some());
+        let url = url(addr, is_secure);
         let remote = bound.https.map(|tls| {
             let guard = axum::middleware::from_fn_with_state(api.clone(), access::guard);
-            Arc::new(Remote::new(
-                tls,
-                bound.addr,
-                router(api.clone()).layer(guard),
-                api.agent.clone(),
-            ))
+            Arc::new(Remote { tls, routes: routes.clone().layer(guard), agent: api.agent.clone() })
         });
-        let mut tasks = Vec::new();
-        let (routes, shutdown) = (local, stopping.clone());
-        let handler = move |io, peer| {
-            let (routes, shutdown) = (routes.clone(), shutdown.clone());
-            let remote = remote.clone();
+        let (local, shutdown) = (routes.clone().merge(pages(api.clone())), stopping.clone());
+        let handler = move |io, is_remote: bool| {
+            let (local, remote, shutdown) = (local.clone(), remote.clone(), shutdown.clone());
             async move {
                 match remote {
-                    Some(remote) => remote.serve(io, peer, routes, shutdown, limits).await,
-                    None => connections::serve_connection(io, routes, shutdown, limits).await,
+                    Some(remote) => remote.serve(io, (!is_remote).then_some(local), shutdown).await,
+                    None => serve_connection(io, local, Hosts::Loopback, shutdown).await,
                 }
             }
         };
-        let serving = connections::serve(NoDelay(bound.tcp), stopping.clone(), limits, handler);
-        tasks.push(tokio::spawn(serving));
+        let is_remote = move |peer| is_secure && requires_auth(addr, peer);
+        let serving = serve(NoDelay(bound.tcp), stopping.clone(), limits, is_remote, handler);
+        let mut tasks = vec![tokio::spawn(serving)];
         let metrics = bound.metrics.map(|listener| {
-            let (addr, shutdown) = (listener.local_addr().ok(), stopping.clone());
-            let handler = move |io, _| {
-                connections::serve_connection(io, probe_routes.clone(), shutdown.clone(), limits)
-            };
-            let limits = Limits { count_max: PROBES_COUNT_MAX, ..limits };
-            let stopping = stopping.clone();
-            tasks.push(tokio::spawn(connections::serve(listener, stopping, limits, handler)));
+            let addr = listener.local_addr().ok();
+            // These descriptors come out of the agent's reserve, which is one share.
+            let limits = Limits::new(descriptors::share(2 * PROBES_COUNT_MAX).div_ceil(2));
+            tasks.push(spawn_unguarded(listener, probes(api), limits, &stopping));
             addr
         });
         let socket = bound.unix.map(|(listener, path)| {
-            let shutdown = stopping.clone();
-            let handler = move |io, _| {
-                connections::serve_connection(io, unix_routes.clone(), shutdown.clone(), limits)
-            };
-            tasks.push(tokio::spawn(connections::serve(listener, stopping, limits, handler)));
+            // Web pages cannot reach the Unix socket, so it needs no `Host` check.
+            tasks.push(spawn_unguarded(listener, routes, limits, &stopping));
             path
         });
         ApiServer { url, socket, metrics: metrics.flatten(), stop, tasks }
@@ -216,6 +204,18 @@ impl ApiServer {
             let _ = fs::remove_file(path);
         }
     }
+}
+
+/// Serves `routes` to every client of a listener.
+fn spawn_unguarded(
+    listener: impl axum::serve::Listener,
+    routes: Router,
+    limits: Limits,
+    stopping: &watch::Receiver<bool>,
+) -> JoinHandle<()> {
+    let shutdown = stopping.clone();
+    let handler = move |io, _| serve_connection(io, routes.clone(), Hosts::Any, shutdown.clone());
+    tokio::spawn(serve(listener, stopping.clone(), limits, |_| false, handler))
 }
 
 /// Formats a dialable URL, replacing a wildcard address with loopback.

@@ -13,17 +13,20 @@ use crate::problem::Problem;
 
 /// Accepts a request only if its `Host` and any `Origin` header name a loopback host.
 pub async fn guard(request: Request, next: Next) -> Response {
-    match foreign_header(request.headers()) {
-        Some((name, value)) => Problem::of(
-            StatusCode::FORBIDDEN,
-            "foreign-host",
-            "this API accepts only requests for localhost",
-        )
-        .detail(format!("the request's {name} is `{}`", truncate(&value)))
-        .hint("use http://127.0.0.1:PORT, http://localhost:PORT or the Unix socket")
-        .into_response(),
+    match rejection(request.headers()) {
+        Some(response) => response,
         None => next.run(request).await,
     }
+}
+
+/// Returns the response to a request that [`guard`] does not accept.
+pub fn rejection(headers: &HeaderMap) -> Option<Response> {
+    let (name, value) = foreign_header(headers)?;
+    let title = "this API accepts only requests for localhost";
+    let problem = Problem::of(StatusCode::FORBIDDEN, "foreign-host", title)
+        .detail(format!("the request's {name} is `{}`", truncate(&value)))
+        .hint("use http://127.0.0.1:PORT, http://localhost:PORT or the Unix socket");
+    Some(problem.into_response())
 }
 
 /// Returns the first header that identifies a request as non-local or cross-site.
@@ -39,7 +42,7 @@ fn foreign_header(headers: &HeaderMap) -> Option<(HeaderName, String)> {
     };
     refused(HOST, is_local)
         .or_else(|| refused(ORIGIN, is_local))
-        .or_else(|| refused(HeaderName::from_static("sec-fetch-site"), is_same_origin))
+        .or_else(|| refused(const { HeaderName::from_static("sec-fetch-site") }, is_same_origin))
 }
 
 fn is_same_origin(text: &str) -> bool {
@@ -52,7 +55,7 @@ fn is_local(text: &str) -> bool {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => text.split(':').next().unwrap_or_default(),
     };
-    if host.eq_ignore_ascii_case("localhost") {
+    if host == "127.0.0.1" || host.eq_ignore_ascii_case("localhost") {
         return true;
     }
     host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())

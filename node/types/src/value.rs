@@ -19,6 +19,10 @@ impl Serialize for JsonValue {
             Value::Int(value) | Value::Duration(value) | Value::Instant(value) => {
                 serializer.serialize_i64(*value)
             }
+            // The same text as below, but cheaper: a double preserves 15 digits, and these need no exponent.
+            Value::Decimal(raw) if matches!(raw.unsigned_abs(), 0 | 100..1_000_000_000_000_000) => {
+                serializer.serialize_f64(*raw as f64 / 1e6)
+            }
             // Always include a decimal point, so that clients that infer types from syntax see one type.
             Value::Decimal(_) => RawValue::from_string(self.0.written())
                 .map_err(serde::ser::Error::custom)?
@@ -147,6 +151,17 @@ pub use self::{JsonCell as ShownCell, JsonType as ShownType, JsonValue as Shown}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn decimals_of_every_magnitude_keep_their_source_text() {
+        for power in (0..19).map(|exponent| 10_i64.pow(exponent)) {
+            let spread = (1..900).map(|step| power / 997 * step + step);
+            for raw in (power - 2..power + 3).chain(spread).flat_map(|raw| [raw, -raw]) {
+                let json = serde_json::to_string(&JsonValue(Value::Decimal(raw))).unwrap();
+                assert_eq!(json, Value::Decimal(raw).written());
+            }
+        }
+    }
 
     #[test]
     fn decimals_are_exact_and_always_look_like_decimals() {

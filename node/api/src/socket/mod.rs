@@ -29,7 +29,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use crate::Api;
-use crate::idle::{Busy, CONNECTION_STATE, ConnectionState};
+use crate::idle::{CONNECTION_STATE, ConnectionState};
 use catalog::Listing;
 use feed::Feed;
 use frame::{ClientFrame, Writer};
@@ -77,7 +77,7 @@ pub async fn open(
     let feed = Feed::from_headers(request.headers());
     let (presence, game) =
         (live.channel_usage().map(ChannelUsage::connect), game(request.headers()));
-    let connection =
+    let mut connection =
         Connection { api, location, live, session: None, feed, presence, outbox: Vec::new() };
     let shared = state.clone();
     let upgraded = hyper::upgrade::on(request);
@@ -86,9 +86,14 @@ pub async fn open(
         if let Some(presence) = &connection.presence {
             presence.describe(game);
         }
-        // Connection errors are caused by clients, so log them at debug level only.
-        if let Err(error) = connection.run(TokioIo::new(io), &shared).await {
-            tracing::debug!(%error, "socket protocol connection closed with an error");
+        match shared.finish(connection.run(TokioIo::new(io), &shared)).await {
+            Some(Ok(())) => {}
+            // Connection errors are caused by clients, so log them at debug level only.
+            Some(Err(error)) => {
+                tracing::debug!(%error, "socket protocol connection closed with an error");
+            }
+            // An eviction is no crash of the game.
+            None => connection.presence.iter().for_each(Presence::close),
         }
     });
     let mut response = Response::new(axum::body::Body::empty());
@@ -140,7 +145,7 @@ struct Connection {
 
 impl Connection {
     /// Serves requests until the client disconnects, a framing error occurs, or the server stops.
-    async fn run<S>(mut self, mut io: S, state: &Arc<ConnectionState>) -> std::io::Result<()>
+    async fn run<S>(&mut self, mut io: S, state: &Arc<ConnectionState>) -> std::io::Result<()>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -149,7 +154,7 @@ impl Connection {
         let mut changes = api.agent.live_changes();
         let mut shutdown = pin!(async {
             tokio::select! {
-                () = state.closed() => {}
+                () = state.evicted() => {}
                 () = api.stopped() => {}
             }
         });
@@ -158,11 +163,11 @@ impl Connection {
             self.sync_version();
             let next = self.process(&mut inbox, state);
             if !self.outbox.is_empty() {
-                let _busy = Busy::new(state.clone());
                 if let Err(error) = io.write_all(&self.outbox).await {
                     self.drain(io, inbox).await;
                     return Err(error);
                 }
+                state.touch();
                 self.outbox.clear();
                 self.outbox.shrink_to(OUTBOX_KEPT_BYTES);
             }
@@ -229,7 +234,7 @@ impl Connection {
             match frame::split(inbox) {
                 Ok(None) => return Next::Read,
                 Ok(Some((kind, body))) => {
-                    let _busy = Busy::new(state.clone());
+                    state.touch();
                     if let Err(problem) =
                         handle_frame(session, self.presence.as_ref(), &mut self.outbox, kind, &body)
                     {

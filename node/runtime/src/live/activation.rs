@@ -46,6 +46,7 @@ impl LiveTable {
             metrics: Arc::new(metrics),
             kills: disabled.kills.clone(),
             loaded: staged.loaded.clone(),
+            etags: Default::default(),
             digests: Arc::default(),
             traffic: self
                 .usage

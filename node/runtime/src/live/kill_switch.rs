@@ -30,6 +30,7 @@ impl Live {
             metrics: self.metrics.clone(),
             kills: kills.clone(),
             loaded: self.loaded.clone(),
+            etags: Default::default(),
             digests: self.digests.clone(),
             traffic: self.traffic.clone(),
         }

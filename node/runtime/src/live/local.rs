@@ -79,6 +79,7 @@ impl Live {
             kills: Kills::default(),
             loaded,
             traffic: None,
+            etags: Default::default(),
             digests: Arc::default(),
         }
     }

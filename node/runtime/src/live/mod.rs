@@ -27,8 +27,8 @@ mod traffic;
 mod usage;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use arc_swap::ArcSwapOption;
@@ -67,6 +67,8 @@ pub struct Live {
     kills: Kills,
     loaded: Arc<Loaded>,
     digests: Arc<parts::Digests>,
+    /// The results of [`Live::etag`], and of [`Live::etag_at`] for the default scope.
+    etags: [OnceLock<String>; 2],
     /// Absent for a version that is live on no channel.
     traffic: Option<Arc<traffic::Traffic>>,
 }
@@ -114,21 +116,26 @@ impl Live {
 
     /// Returns the unquoted entity tag. It depends on the content and kill switches, not the generation.
     pub fn etag(&self) -> String {
-        let (digest, disabled) = (self.digest(), self.kills_digest());
-        let mut parts = vec![self.channel.as_bytes(), &digest.0];
-        parts.extend(disabled.as_ref().map(|disabled| &disabled.0[..]));
-        Digest::derive("cairn 2026 etag v1", &parts).to_string()
+        self.etags[0].get_or_init(|| self.derive_etag("cairn 2026 etag v1", &[])).clone()
     }
 
     /// Like [`Live::etag`], for responses that differ by zone and shard.
     pub fn etag_at(&self, scope: &Scope) -> String {
         // Names are never empty, so the empty string unambiguously encodes `None`.
-        let name = |name: &Option<String>| name.clone().unwrap_or_default();
-        let (digest, zone, shard) = (self.digest(), name(&scope.zone), name(&scope.shard));
-        let disabled = self.kills_digest();
-        let mut parts = vec![self.channel.as_bytes(), &digest.0, zone.as_bytes(), shard.as_bytes()];
+        let names = [&scope.zone, &scope.shard].map(|name| name.as_deref().unwrap_or_default());
+        let derive = || self.derive_etag("cairn 2026 etag of a scope v1", &names);
+        match scope == self.default_scope() {
+            true => self.etags[1].get_or_init(derive).clone(),
+            false => derive(),
+        }
+    }
+
+    fn derive_etag(&self, domain: &'static str, names: &[&str]) -> String {
+        let (digest, disabled) = (self.digest(), self.kills_digest());
+        let mut parts = vec![self.channel.as_bytes(), &digest.0];
+        parts.extend(names.iter().map(|name| name.as_bytes()));
         parts.extend(disabled.as_ref().map(|disabled| &disabled.0[..]));
-        Digest::derive("cairn 2026 etag of a scope v1", &parts).to_string()
+        Digest::derive(domain, &parts).to_string()
     }
 
     /// Descriptions of the code fragments, by index.
