@@ -74,7 +74,7 @@ pub struct MembershipConfig {
 #[derive(Clone, Debug)]
 pub struct AntiEntropyConfig {
     /// Steady-state interval between heartbeats (two digests, about 80 bytes), each sent to one peer of the
-    /// view, with up to 25% jitter. The default, 2 s, costs 40 B/s.
+    /// view, at the nearest probe. The default, 2 s, costs 40 B/s.
     pub heartbeat_period: Duration,
     /// Delay between a change and the heartbeat to `heartbeat_fanout` peers; changes in between are
     /// coalesced. This heartbeat repairs lost eager pushes, so the delay bounds the latency that a lost frame

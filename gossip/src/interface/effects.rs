@@ -108,9 +108,23 @@ impl Effects<'_> {
     pub(crate) fn arm(&mut self, after: Duration, due: Due) {
         self.pending.token += 1;
         let token = Token(self.pending.token);
-        let at = self.now.plus(after);
+        let at = self.deadline(after, &due);
         self.pending.timers.insert(token.0, (due, at));
         self.out.push(Output::Arm { token, at });
+    }
+
+    /// Moves the timers that never stop to a [`Tick`]. Timeouts and short delays stay exact.
+    fn deadline(&mut self, after: Duration, due: &Due) -> Time {
+        use foca::Timer::{PeriodicAnnounceDown, PeriodicGossip, ProbeRandomMember};
+        let (at, period) = (self.now.plus(after), self.config.membership.probe_period);
+        match due {
+            _ if after < period => at,
+            Due::Swim(ProbeRandomMember(_)) => self.pending.tick.follow(at, period),
+            Due::Swim(PeriodicGossip(_) | PeriodicAnnounceDown(_))
+            | Due::Heartbeat
+            | Due::Announce => self.pending.tick.round(at, period),
+            _ => at,
+        }
     }
 
     /// Returns the purpose of a timer that has fired, and records its lag.

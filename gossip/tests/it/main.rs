@@ -5,6 +5,7 @@ mod bundles;
 mod catch_up;
 mod delegation;
 mod golden_files;
+mod idle;
 mod large;
 mod limits;
 mod members;

@@ -37,6 +37,8 @@ pub(crate) struct Node {
     pub(crate) refused: Vec<String>,
     pub(crate) duplicate: Option<DuplicateIdentity>,
     pub(crate) gaps: Vec<Dropped>,
+    /// The distinct deadlines of timers: each is a wake-up.
+    pub(crate) deadlines: BTreeSet<Time>,
     pub(crate) chunk_requests: u64,
     pub(crate) served_bytes: usize,
     /// Time at which the uplink becomes idle.
@@ -142,6 +144,7 @@ impl Net {
             refused: Vec::new(),
             duplicate: None,
             gaps: Vec::new(),
+            deadlines: BTreeSet::new(),
             chunk_requests: 0,
             served_bytes: 0,
             uplink_free: Time::ZERO,
@@ -362,6 +365,7 @@ impl Net {
     }
 
     fn arm(&mut self, n: u8, token: Token, at: Time) {
+        self.nodes.get_mut(&n).unwrap().deadlines.insert(at);
         let micros = u64::try_from(at.since(self.now).as_micros()).unwrap() + 1 + self.lag.0;
         self.schedule(n, micros, SimEvent::Input(Box::new(Input::Timer(token))));
     }
