@@ -12,6 +12,8 @@ pub(super) enum Tapped {
     Link(Peer),
     /// A peer sent a digest heartbeat, so its kill switches have already arrived.
     Heartbeat(Peer),
+    /// Any other frame arrived, which may have moved the next poll.
+    Frame,
 }
 
 impl Tapped {
@@ -44,6 +46,7 @@ impl Tapped {
             Input::Received { from, frame } if matches!(frame.body, Body::Heartbeat { .. }) => {
                 Some(Tapped::Heartbeat(*from))
             }
+            Input::Received { .. } => Some(Tapped::Frame),
             _ => None,
         }
     }

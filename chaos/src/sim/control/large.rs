@@ -161,3 +161,42 @@ impl Cluster {
         Ok(Stage { name, elapsed: self.world.now.since(started), sent_bytes })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Runs for 20 s, and counts the polls of the node in `slot` that need a wake-up of their own.
+    fn polls_between_ticks(cluster: &mut Cluster, slot: usize) -> usize {
+        let (end, mut polls) = (cluster.world.now.plus(Duration::from_secs(20)), BTreeSet::new());
+        while cluster.world.now < end && cluster.step() {
+            let node = cluster.node(slot).unwrap();
+            let is_between = |at: &Time| node.core.replica().next_tick(Time(at.0 - 1)) != *at;
+            polls.extend(node.process.poll_at.filter(is_between));
+        }
+        polls.len()
+    }
+
+    #[test]
+    fn control_plane_adds_no_wakeups_until_a_member_changes() {
+        let config = Config { nodes_max: CONTROLLERS as u32 + 2, ..Config::default() };
+        let mut cluster = Cluster::vacant(1, &config, Faults::regions(), Rng::new(1, 31));
+        cluster.slots().for_each(|slot| cluster.add_machine(slot));
+        cluster.start(CONTROLLERS);
+        let target = cluster.versions.build(CHANNEL, None, &mut cluster.rng);
+        let release = Intent::Release { target: target.clone(), strategy: None, watch: false };
+        cluster.run_until("start", |cluster| cluster.world.now.as_millis() > 5_000).unwrap();
+        cluster.command("release", release, &target).unwrap();
+        cluster.run_until("rest", |cluster| cluster.world.now.as_millis() > 60_000).unwrap();
+
+        assert_eq!(polls_between_ticks(&mut cluster, CONTROLLERS), 0);
+        for slot in 0..CONTROLLERS {
+            let node = cluster.node(slot).unwrap();
+            assert!(!node.process.control.has_agenda(node.core));
+        }
+        cluster.start(CONTROLLERS + 1);
+        assert_ne!(polls_between_ticks(&mut cluster, CONTROLLERS), 0);
+    }
+}

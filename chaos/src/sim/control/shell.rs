@@ -39,6 +39,7 @@ impl Cluster {
                     .into_iter()
                     .for_each(|held| self.world.handle(slot, held));
             }
+            Tapped::Frame => {}
             Tapped::Output(output) => self.output(slot, *output),
         }
         self.arm_poll(slot);
