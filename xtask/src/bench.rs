@@ -45,6 +45,10 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
         Some((first, sections)) if first == BASELINES => return baselines(sections),
         Some((first, parts)) if first == SPREAD => return spread(parts),
         Some((first, arguments)) if first == SCALE => return scale(arguments),
+        // Not recorded, because it would replace the benchmark's other rows.
+        Some((first, part)) if first == "api" && part == ["reads"] => {
+            return run(first, bench_command(first, "cairn-tests")?.arg("--").args(part));
+        }
         _ => {}
     }
     let known: Vec<_> = BENCHES.iter().chain(&LONG_RUNS).map(|(name, _)| *name).collect();
@@ -57,11 +61,7 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     let is_named = |name: &str| names.iter().any(|arg| arg == name);
     for (name, package) in BENCHES {
         if names.is_empty() || is_named(name) {
-            let mut bench = cargo();
-            if name == "events" {
-                bench.env("CAIRN_NATS", tools::nats()?);
-            }
-            record(name, bench.args(["bench", "--locked", "-p", package, "--bench", name]))?;
+            record(name, &mut bench_command(name, package)?)?;
         }
     }
     for (name, command) in LONG_RUNS {
@@ -70,6 +70,18 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Returns the command for one of [`BENCHES`], after fetching the programs that it needs.
+fn bench_command(name: &str, package: &str) -> Result<Command, String> {
+    let mut bench = cargo();
+    bench.args(["bench", "--locked", "-p", package, "--bench", name]);
+    if name == "events" {
+        bench.env("CAIRN_NATS", tools::nats()?);
+    } else if name == "api" {
+        bench.env("CAIRN_NGINX", tools::nginx()?).env("CAIRN_WRK", tools::wrk()?);
+    }
+    Ok(bench)
 }
 
 /// Runs a benchmark and, if it succeeds, records its results.

@@ -160,6 +160,17 @@ pub(crate) fn nginx() -> Result<PathBuf, String> {
     Ok(nginx)
 }
 
+/// Finds `wrk`, the load generator of the API benchmark.
+pub(crate) fn wrk() -> Result<PathBuf, String> {
+    let [wrk] = resolve("wrk", "wrk", &[], [("CAIRN_WRK", "wrk")], |into| {
+        let at = into.display();
+        Ok([format!(
+            "LD_LIBRARY_PATH=\"$(echo '{at}'/usr/lib/*-linux-gnu)\" exec '{at}/usr/bin/wrk' \"$@\""
+        )])
+    })?;
+    Ok(wrk)
+}
+
 /// Returns `CAIRN_MINETEST`, or unpacks the server. It ignores `PATH`, where Debian has a wrapper that adds
 /// the system's configuration.
 pub(crate) fn minetest() -> Result<PathBuf, String> {

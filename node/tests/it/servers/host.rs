@@ -1,15 +1,19 @@
 //! An agent under host faults: a replaced binary, SIGHUP, descriptor limits, a full disk and DNS failure.
 
 use std::fs;
+use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use cairn_harness::blocking::{Cli, until};
+use cairn_harness::http::Request;
 use cairn_harness::signal::Signal;
 use cairn_harness::{Args, Output, deadline};
 
 use super::launch::{self, Server};
+use super::socket::Frames;
 use crate::{CAIRN, cairn};
 
 /// Copies the binary in a child process. A file that this process wrote could not be executed while
@@ -129,12 +133,51 @@ fn startup_removes_only_a_stale_ready_file() {
     assert!(!ready.exists());
 }
 
+/// Runs the binary with descriptors for 33 connections on each listener.
+pub(super) fn with_few_descriptors() -> Cli {
+    Cli::new("sh").args(&["-c", "ulimit -n 200 && exec \"$0\" \"$@\"", CAIRN])
+}
+
+#[test]
+fn probes_are_answered_while_clients_stall_on_every_listener() {
+    let _serial = deadline::lock();
+    let home = tempfile::tempdir().unwrap();
+    let socket = home.path().join("api.sock");
+    let limited =
+        with_few_descriptors().env("CAIRN_SOCKET", &socket).env("CAIRN_METRICS", "127.0.0.1:0");
+    let agent = Agent::start(home.path(), &home.path().join("state"), limited);
+    agent.publish(1).ok();
+    agent.roll_out(1, "30s").ok();
+    let ready = agent.server.process.ready_file();
+    let [api, metrics, gossip] = ["api", "metrics", "gossip"]
+        .map(|key| ready[key].as_str().unwrap().trim_end_matches("/metrics"));
+
+    let (mut held, mut games) = (Vec::new(), Vec::new());
+    for _ in 0..40 {
+        let upload = "POST /v1/evaluate HTTP/1.1\r\ncontent-length: 2\r\n\r\n{";
+        for (addr, sent) in [(api, upload), (metrics, "GET /met"), (gossip, "")] {
+            let mut stream = TcpStream::connect(addr.trim_start_matches("http://")).unwrap();
+            stream.write_all(sent.as_bytes()).unwrap();
+            held.push(stream);
+        }
+        let mut game = UnixStream::connect(&socket).unwrap();
+        game.set_read_timeout(Some(cairn_harness::TIMEOUT)).unwrap();
+        Frames::open(&game, "");
+        // Frames of an unknown kind. The game does not read the errors, which fill the socket's buffer.
+        game.write_all(&[0; 16 << 10]).unwrap();
+        games.push(game);
+    }
+    for addr in [api, metrics, &format!("unix:{}", socket.display())] {
+        Request::new(addr, "GET /livez").returns(200);
+        Request::new(addr, "GET /readyz").returns(200);
+    }
+}
+
 #[test]
 fn idle_connections_do_not_exhaust_file_descriptors() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let limited = Cli::new("sh").args(&["-c", "ulimit -n 200 && exec \"$0\" \"$@\"", CAIRN]);
-    let agent = Agent::start(home.path(), &home.path().join("state"), limited);
+    let agent = Agent::start(home.path(), &home.path().join("state"), with_few_descriptors());
     let addr = agent.server.api.trim_start_matches("http://");
     let idle: Vec<_> = (0..400).map(|_| TcpStream::connect(addr).unwrap()).collect();
     agent.publish(1).ok();

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "shell code runs on the real clock")]
 
 use std::fs;
+use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -18,6 +19,7 @@ use cairn_harness::http::Request;
 use cairn_ruleset::trust::Role;
 use tokio::net::TcpStream;
 
+use super::host::{command, with_few_descriptors};
 use super::launch::{Server, solo};
 use crate::{HUNT, cairn};
 
@@ -156,6 +158,32 @@ fn write_self_signed_cert(dir: &Path) {
     let pair = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     write(&dir.join("api.crt"), &pair.cert.pem());
     write(&dir.join("api.key"), &pair.signing_key.serialize_pem());
+}
+
+#[test]
+fn probe_evicts_stalled_tls_handshakes() {
+    let _serial = deadline::lock();
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    write_self_signed_cert(home);
+    let limited = command(home, &home.join("state"), &with_few_descriptors()).dir(home);
+    let flags = "--embedded --gossip 127.0.0.1:0 --api-cert api.crt --api-key api.key";
+    let agent = Server::agent(home, &limited.args(flags));
+    let host = agent.api.strip_prefix("https://").unwrap();
+    let stalled = Vec::from_iter((0..40).map(|_| std::net::TcpStream::connect(host).unwrap()));
+    stalled.iter().step_by(2).for_each(|mut stream| stream.write_all(&[22]).unwrap());
+
+    let client = HttpsClient::of_authority(&home.join("api.crt")).unwrap();
+    let send = async |request: Request| {
+        let stream = TcpStream::connect(host).await.unwrap();
+        request.send_over(client.connect("127.0.0.1", stream).await.unwrap()).await.unwrap()
+    };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    assert_eq!(runtime.block_on(send(agent.request("GET /livez"))).status, 200);
+    let reader = token(&home.join("keys"), TokenRole::Reader, SystemTime::now());
+    let scrape = agent.request("GET /metrics").header("authorization", &format!("Bearer {reader}"));
+    let metrics = runtime.block_on(send(scrape)).text();
+    assert!(metrics.contains("connections-too-many"), "the probe waited for a timeout");
 }
 
 #[test]

@@ -1,10 +1,13 @@
 //! Benchmarks an agent's CPU time per evaluation, by interface: batched socket, batched HTTP and single HTTP
 //! requests. `CAIRN_RIVAL=path/to/another/cairn` names a baseline, which is measured in alternation on the
 //! interfaces that it has. `CAIRN_UNDER_TEST` names another build of this version.
+//! [`reads`] follows; the argument `reads` runs only that.
 //!
 //! CPU time is that of the whole agent, as the kernel reports it. On a virtual machine the same work can
 //! take twice as long from one second to the next, so the fastest round is reported with the median.
 #![allow(clippy::disallowed_methods, reason = "a bench starts real processes")]
+
+mod reads;
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -43,6 +46,7 @@ const RAW: [i64; 9] = [50, 3, 3, 2, 2, 90_000, 0, 1, 0];
 struct Agent {
     name: String,
     dev: Process,
+    api: String,
     http: Vec<TcpStream>,
     frames: Option<SocketClient>,
     /// Nanoseconds per evaluation, by interface and round.
@@ -67,8 +71,15 @@ fn main() -> Result<()> {
     let baseline = std::env::var_os("CAIRN_RIVAL").map(PathBuf::from);
     let agents = [Some(ours), baseline].into_iter().flatten().map(|binary| Agent::start(&binary));
     let mut agents = agents.collect::<Result<Vec<_>>>()?;
+    if !std::env::args().any(|argument| argument == "reads") {
+        evaluations(&mut agents)?;
+    }
+    reads::run(&agents)
+}
+
+fn evaluations(agents: &mut [Agent]) -> Result<()> {
     for round in 0..=ROUNDS {
-        for agent in &mut agents {
+        for agent in &mut *agents {
             let samples = agent.round(round)?;
             // The first round is a warm-up.
             if round > 0 {
@@ -129,7 +140,15 @@ impl Agent {
         let frames = SocketClient::open(dial()?)?;
         let name = binary.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let http = (0..CONNECTIONS).map(|_| dial()).collect::<Result<_>>()?;
-        Ok(Agent { name, dev, http, frames, samples: Default::default(), _home: home })
+        Ok(Agent {
+            name,
+            dev,
+            api: api.to_owned(),
+            http,
+            frames,
+            samples: Default::default(),
+            _home: home,
+        })
     }
 
     fn round(&mut self, round: usize) -> Result<[Option<f64>; 3]> {
