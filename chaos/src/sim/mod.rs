@@ -38,6 +38,7 @@ mod shell;
 mod shrink;
 mod size;
 mod spread;
+mod stall;
 mod tap;
 mod timers;
 mod trace;

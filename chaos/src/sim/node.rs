@@ -38,6 +38,7 @@ pub(crate) struct Node {
     /// Inputs queued while the process is busy.
     pub(crate) inbox: VecDeque<Inbound>,
     pub(crate) busy_until: Time,
+    pub(crate) paused_until: Time,
     /// Time at which the last outgoing byte will have been transmitted.
     pub(crate) sent_until: Time,
     /// Peak outbox size in bytes since the last measurement.
@@ -99,6 +100,7 @@ impl Node {
             links: BTreeMap::new(),
             inbox: VecDeque::new(),
             busy_until: Time::ZERO,
+            paused_until: Time::ZERO,
             sent_until: Time::ZERO,
             outbox_peak: 0,
             disk: Disk::new(key),

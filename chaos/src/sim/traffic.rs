@@ -20,6 +20,9 @@ const DECODED_EVERY: u64 = 32;
 pub(super) const RESET_DELAY: (Duration, Duration) =
     (Duration::from_micros(10), Duration::from_millis(30));
 
+/// A dial fails if the other process stays paused for this long.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Idle time after which a connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -85,6 +88,7 @@ impl World {
         }
         self.trace.fold(self.now, 8, node as u64, to as u64);
         let accepts = self.nodes[to].is_up()
+            && self.nodes[to].paused_until.since(self.now) < HANDSHAKE_TIMEOUT
             && !self.network.is_separated(node, to)
             && self.handshake(node, to);
         if accepts && node != to {

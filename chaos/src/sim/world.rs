@@ -132,6 +132,11 @@ pub(super) enum SimEvent {
         position: usize,
     },
     Heal,
+    /// A slow process has used its time slice.
+    Slow {
+        node: usize,
+        until: Time,
+    },
     ZoneFails(ZoneFailure),
     SidecarFails {
         node: usize,
@@ -351,7 +356,10 @@ impl World {
         };
         self.now = at;
         self.events += 1;
-        self.dispatch(event);
+        match self.postponed(&event) {
+            Some(at) => self.queue.add(at, event),
+            None => self.dispatch(event),
+        }
         true
     }
 
@@ -426,6 +434,7 @@ impl World {
             }
             SimEvent::Restart { node } => self.start(node),
             SimEvent::Inject { position } => self.inject(position),
+            SimEvent::Slow { node, until } => self.slow_down(node, until),
             SimEvent::Heal => self.heal(),
             SimEvent::ZoneFails(failure) => self.continue_zone_failure(failure),
             SimEvent::SidecarFails { node, loses_disk } => self.fail_sidecar(node, loses_disk),

@@ -9,6 +9,7 @@ mod elastic;
 mod invariants;
 mod month;
 mod node_hours;
+mod overload;
 mod same_trace;
 mod seeds;
 mod spread;

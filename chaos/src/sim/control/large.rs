@@ -22,6 +22,7 @@ const CHANNEL: &str = CHANNELS[1];
 const RAMP: Duration = Duration::from_secs(20);
 const STAGE_MAX: Duration = Duration::from_secs(180);
 const BAKE: Duration = Duration::from_secs(5);
+pub(super) const ROLLBACK: Intent = Intent::Rollback { from: None, to: None, break_glass: false };
 
 /// A completed stage of [`large`].
 #[derive(Clone, Debug)]
@@ -51,9 +52,22 @@ impl fmt::Display for Stage {
 /// # Errors
 /// A stage failed or timed out, or a command reported a success that was false.
 pub fn large(seed: u64, nodes: u32, completed: &mut dyn FnMut(Stage)) -> Result<(), String> {
+    let (mut cluster, first) = rolled_out(seed, nodes, None, completed)?;
+    completed(cluster.command("rollback", ROLLBACK, &first)?);
+    Ok(())
+}
+
+/// Runs the stages of [`large`] before the rollback. Also returns the first version.
+pub(super) fn rolled_out(
+    seed: u64,
+    nodes: u32,
+    bug: Option<crate::sim::Bug>,
+    completed: &mut dyn FnMut(Stage),
+) -> Result<(Cluster, BundleRef), String> {
     let config = Config { nodes_max: nodes.max(CONTROLLERS as u32 + 1), ..Config::default() };
     let environment = Faults { ephemeral_from: CONTROLLERS, ..Faults::regions() };
     let mut cluster = Cluster::vacant(seed, &config, environment, Rng::new(seed, 31));
+    cluster.world.config.bug = bug;
     (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
     cluster.slots().for_each(|slot| cluster.add_machine(slot));
     let strategy = plan::strategy(vec![Step::BasisPoints(100), Step::BasisPoints(2_500)], BAKE)
@@ -74,12 +88,7 @@ pub fn large(seed: u64, nodes: u32, completed: &mut dyn FnMut(Stage)) -> Result<
     );
     let rollout = Intent::Release { target: second.clone(), strategy: Some(strategy), watch: true };
     completed(cluster.command("staged rollout", rollout, &second)?);
-    completed(cluster.command(
-        "rollback",
-        Intent::Rollback { from: None, to: None, break_glass: false },
-        &first,
-    )?);
-    Ok(())
+    Ok((cluster, first))
 }
 
 impl Cluster {
@@ -113,7 +122,7 @@ impl Cluster {
     }
 
     /// Runs a command at a controller. When it exits, every node must serve `expected`.
-    fn command(
+    pub(super) fn command(
         &mut self,
         name: &'static str,
         intent: Intent,
@@ -132,7 +141,7 @@ impl Cluster {
         }
     }
 
-    fn run_until(
+    pub(super) fn run_until(
         &mut self,
         name: &'static str,
         is_done: impl Fn(&mut Cluster) -> bool,

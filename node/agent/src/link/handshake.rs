@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::budget::Budget;
 use super::lockouts::Lockouts;
 use super::{LinkError, reader};
 
@@ -30,6 +31,7 @@ pub(super) struct Handshaker {
     pub(super) etcd_first_until: watch::Sender<Option<Instant>>,
     pub(super) pin: Pin,
     pub(super) lockouts: Lockouts,
+    pub(super) budget: Budget,
     pub(super) identity: Identity,
     pub(super) credentials: Arc<Credentials>,
     /// Timeout for TLS and the hello exchange together.
@@ -121,7 +123,7 @@ impl Handshaker {
         };
         let timed_out =
             |_| LinkError::Timeout { action: "complete the handshake", limit: self.timeout };
-        timeout(self.timeout, exchange).await.map_err(timed_out)?
+        self.budget.timeout(self.timeout, exchange).await.map_err(timed_out)?
     }
 }
 

@@ -2,12 +2,12 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `dial`, `accept` | outbound and inbound connections |
+//! | `dial`, `accept`, `budget` | outbound and inbound connections, and their limits under overload |
 //! | `handshake` | TLS, then a hello from each side that proves ownership of the node's key |
 //! | `connection`, `reader`, `keepalive` | an established connection |
 //! | `compression` | compressed frames, for content |
 //! | `fleet` | rejection of nodes from other fleets |
-//! | `queue` | the send queue of one peer |
+//! | `queue`, `inbox` | the send queue of one peer, and the receive queue of all |
 //! | `refusals` | counting and rate-limited logging of refused connections |
 //!
 //! Two nodes may dial each other simultaneously. Both connections are then read. The node with the smaller
@@ -21,12 +21,14 @@
 //! Links are bidirectional, so a node that can only dial out is a full member.
 
 mod accept;
+mod budget;
 mod compression;
 mod connection;
 mod dial;
 mod error;
 mod fleet;
 mod handshake;
+mod inbox;
 mod keepalive;
 mod lockouts;
 mod probe;
@@ -58,6 +60,7 @@ use refusals::Refusals;
 
 pub use error::LinkError;
 pub use handshake::Authenticated;
+pub(crate) use inbox::Inbox;
 pub use probe::probe;
 
 /// An event from a link task to the event loop. [`Links::handle_event`] translates it into inputs for the core.
@@ -178,6 +181,7 @@ impl Links {
             fleet,
             pin: limits.fleet_pin.clone(),
             lockouts: lockouts::Lockouts::default(),
+            budget: budget::Budget::default(),
             etcd_first_until,
             identity,
             credentials,
@@ -212,6 +216,11 @@ impl Links {
         if let Some(link) = self.links.get(peer) {
             link.keep_alive.store(false, Ordering::Relaxed);
         }
+    }
+
+    /// Applies [`cairn_gossip::Replica::overload`] to handshakes.
+    pub fn set_overload(&self, score: u32) {
+        self.handshaker.budget.overload.store(score, Ordering::Relaxed);
     }
 
     pub fn dial_seed(&mut self, addr: Address) {
@@ -463,14 +472,13 @@ impl Links {
             (self.handshaker.clone(), self.events.clone(), self.own.node);
         let key = target.clone();
         let task = tokio::spawn(async move {
-            let result = match &target {
-                Target::Peer(peer) => {
-                    dial::dial(&handshaker, &addr, |node| *node == peer.node).await
-                }
+            let is_target = |node: &cairn_gossip::NodeId| match &target {
+                Target::Peer(peer) => *node == peer.node,
                 // A DNS name may resolve to the whole fleet, including this node.
-                Target::Seed(_) => dial::dial(&handshaker, &addr, |node| *node != own).await,
+                Target::Seed(_) => *node != own,
             };
-            let result = result.map(Box::new);
+            let dial = dial::dial(&handshaker, &addr, is_target);
+            let result = handshaker.budget.admit(dial).await.map(Box::new);
             // Sending fails only while the agent is stopping.
             let _ = events.send(LinkEvent::Dialled { target, attempt, result }).await;
         });

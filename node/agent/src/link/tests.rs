@@ -274,6 +274,7 @@ async fn send_dials_and_reports_failure() {
 async fn remote_host_is_not_dialed_without_cluster_key() {
     let handshaker = Handshaker {
         pin: Default::default(),
+        budget: Default::default(),
         lockouts: Default::default(),
         fleet: tokio::sync::watch::Sender::new(None),
         etcd_first_until: tokio::sync::watch::Sender::new(None),

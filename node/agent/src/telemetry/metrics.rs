@@ -49,6 +49,7 @@ pub struct Metrics {
     consumers: Gauge,
     dead_letters: Gauge,
     members: Gauge,
+    overload: Gauge,
     divergence_seconds: Gauge<f64, AtomicU64>,
     coordinator_reachable: Gauge,
     disabled_rules: Gauge,
@@ -124,6 +125,7 @@ impl Metrics {
             consumers: Gauge::default(),
             dead_letters: Gauge::default(),
             members: Gauge::default(),
+            overload: Gauge::default(),
             divergence_seconds: Gauge::default(),
             coordinator_reachable: Gauge::default(),
             disabled_rules: Gauge::default(),
@@ -231,6 +233,11 @@ impl Metrics {
             "events_set_aside",
             "Dead-lettered events that await an operator's decision",
             m.dead_letters.clone(),
+        );
+        registry.register(
+            "overload_score",
+            "0 while timers fire on time, up to 7",
+            m.overload.clone(),
         );
         registry.register("members", "Live peers", m.members.clone());
         registry.register(
@@ -408,6 +415,10 @@ impl Metrics {
         self.consumers.set(gauge(consumers as u64));
         self.event_streams.set(gauge(streams as u64));
         self.dead_letters.set(gauge(dead_letters));
+    }
+
+    pub fn set_overload(&self, score: u32) {
+        self.overload.set(score.into());
     }
 
     pub fn set_live_peers(&self, count: usize) {

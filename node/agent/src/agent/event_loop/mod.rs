@@ -28,7 +28,7 @@ use super::error::Ended;
 use super::event::Event;
 use super::handle::Shared;
 use super::sleeper::Sleeper;
-use crate::link::LinkEvent;
+use crate::link::{Inbox, LinkEvent};
 
 /// Maximum number of link events or requests that are handled before timers and completions get a turn.
 const BURST_MAX: usize = 64;
@@ -60,7 +60,7 @@ struct EventLoop {
 
 struct Queues {
     events: mpsc::Receiver<Event>,
-    links: mpsc::Receiver<LinkEvent>,
+    links: Inbox,
     completions: mpsc::UnboundedReceiver<Completion>,
 }
 
@@ -68,6 +68,8 @@ impl EventLoop {
     /// Runs until a shutdown request or a failed write, and returns the reason.
     async fn run(mut self, Queues { mut events, mut links, mut completions }: Queues) -> Ended {
         let mut sleeper = Sleeper::default();
+        // The time since which a slow disk has kept this loop from reading its links.
+        let mut stalled_at = None;
         while self.fx.ended().is_none() {
             let deadlines = [
                 self.timers.next(),
@@ -81,9 +83,15 @@ impl EventLoop {
                 deadlines.into_iter().flatten().fold(self.control.next_poll(&self.core), Time::min);
             let sleep = sleeper.until(self.fx.instant(next));
             let (accepts, has_tasks) = (self.io.disk.accepts_input(), !self.fx.tasks().is_empty());
+            stalled_at = (!accepts).then(|| stalled_at.unwrap_or_else(|| self.fx.now()));
             tokio::select! {
                 Some(completion) = completions.recv() => self.on_completion(completion),
-                () = sleep => self.poll(),
+                () = sleep => {
+                    if let Some(at) = stalled_at {
+                        self.input(cairn_gossip::Input::Stalled(self.fx.now().since(at)));
+                    }
+                    self.poll();
+                }
                 Some(outcome) = self.io.probes.next() => self.io.probes.record(outcome, &self.io.live),
                 Some(event) = links.recv(), if accepts => {
                     self.on_link_event(event);
@@ -147,6 +155,7 @@ impl EventLoop {
         }
         self.barrier.expire(now).into_iter().for_each(|staged| self.handle(staged));
         let (io, fx) = (&mut self.io, &mut self.fx);
+        io.peers.links().set_overload(self.core.replica().overload(fx.now()));
         io.activator.retry(&self.core, self.control.kills(), fx);
         io.kill_switches.poll(self.control.kills(), fx);
         io.probes.poll(&io.live, &io.activator.files, now);

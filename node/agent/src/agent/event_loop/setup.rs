@@ -259,7 +259,11 @@ pub(in crate::agent) fn launch(
     tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
     tokio::spawn(async move {
         let ended = event_loop
-            .run(Queues { events: events_rx, links: links_rx, completions: completions_rx })
+            .run(Queues {
+                events: events_rx,
+                links: crate::link::Inbox::new(links_rx),
+                completions: completions_rx,
+            })
             .await;
         tracing::info!(%node, reason = ended.reason, "agent stopped");
         drop(dir);

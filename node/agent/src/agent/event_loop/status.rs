@@ -127,6 +127,7 @@ impl EventLoop {
         let stats = replica.stats();
         metrics.duplicates_total(stats.duplicates + stats.suppressed);
         metrics.set_queue_bytes(self.io.peers.links().queued_bytes());
+        metrics.set_overload(replica.overload(self.fx.now()));
         metrics.set_live_peers(replica.others_count());
         metrics.set_divergence_age(replica.divergence_age(self.fx.now()));
         metrics.set_content_root(&replica.root());

@@ -1,0 +1,35 @@
+//! Paused and slow nodes stay members, send no more than at rest, and roll back.
+
+use std::time::Duration;
+
+use cairn_chaos::sim::Bug;
+use cairn_chaos::sim::control::{Stage, overload};
+
+fn check(nodes: u32) {
+    let stages = overload(1, nodes, None).unwrap();
+    stages.iter().for_each(|stage| println!("{stage}"));
+    let [before, _, slow, _, _, after, loss] = stages;
+    let rate = |stage: &Stage| stage.sent_bytes as f64 / stage.elapsed.as_secs_f64();
+    for stage in [slow, after] {
+        assert!(rate(&stage) <= rate(&before) * 1.2, "{stage}, against {before}");
+    }
+    // Two probe periods, 9 s of silence, and gossip that this fleet delays by 2 to 4 s per hop.
+    assert!(loss.elapsed <= Duration::from_secs(25), "{loss}");
+}
+
+#[test]
+fn a_slow_fleet_keeps_its_members_and_rolls_back() {
+    check(12);
+}
+
+#[test]
+#[ignore = "slow: a large fleet"]
+fn a_large_slow_fleet_keeps_its_members_and_rolls_back() {
+    check(100);
+}
+
+#[test]
+fn without_local_health_live_nodes_are_declared_down() {
+    let error = overload(1, 12, Some(Bug::IgnoreLocalHealth)).unwrap_err();
+    assert_eq!(error, "slow: a live node was declared down");
+}
