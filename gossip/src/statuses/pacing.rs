@@ -65,7 +65,7 @@ impl Pacing {
             Update::Relayed => RELAY_DELAY,
             Update::Own | Update::Awaited => BATCH_DELAY,
         };
-        let deadline = self.deadline.get_or_insert(fx.now.plus(delay));
+        let deadline = self.deadline.get_or_insert(fx.now.plus(fx.stretch_capped(delay)));
         if update == Update::Awaited {
             // If this node was slow to activate, the others probably are too.
             self.expedited_until = fx.now.plus(EXPEDITE_WINDOW);
