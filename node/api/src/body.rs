@@ -59,11 +59,16 @@ async fn read_within(
 
 /// Encodes a JSON response on a latency-sensitive route.
 pub fn json_response(value: &impl Serialize) -> Response {
+    json_text(value).map(Body::from)
+}
+
+/// [`json_response`] with a readable body.
+pub(crate) fn json_text(value: &impl Serialize) -> Response<String> {
     // Large enough for most responses, and small enough to allocate cheaply.
     let mut text = Vec::with_capacity(1_000);
     // This cannot fail: all map keys are strings, and the writer is a `Vec`.
     let _ = serde_json::to_writer(&mut text, value);
-    let mut response = Response::new(Body::from(text));
+    let mut response = Response::new(String::from_utf8(text).unwrap_or_default());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
 }

@@ -2,6 +2,7 @@
 
 use axum::Router;
 use axum::http::Request;
+use axum::response::Response;
 use axum::serve::Listener;
 use cairn_types::host;
 use futures::TryFutureExt as _;
@@ -14,15 +15,31 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use crate::Api;
 use crate::idle::{Busy, CONNECTION_STATE, Connections, GuardedBody};
 use crate::limits::{Class, Limits};
 
-/// The hosts that a connection's requests may name.
-#[derive(Clone, Copy)]
-pub(super) enum Hosts {
-    /// See [`host`]. This is no layer of the router, which would cost each request a dozen allocations.
-    Loopback,
-    Any,
+/// What a connection's requests pass before the router. As a layer of the router, it would cost each request
+/// several allocations.
+#[derive(Clone)]
+pub(super) enum Front {
+    /// The [`host`] check, then the response cache.
+    Loopback(Api),
+    /// Only the cache, because web pages cannot reach a Unix socket.
+    Unix(Api),
+    /// Nothing, because the router decides what the client may read.
+    None,
+}
+
+impl Front {
+    fn respond<B>(&self, request: &mut Request<B>) -> Option<Response> {
+        match self {
+            Front::Loopback(api) => host::rejection(request.headers())
+                .or_else(|| api.cache.respond(&api.agent, request)),
+            Front::Unix(api) => api.cache.respond(&api.agent, request),
+            Front::None => None,
+        }
+    }
 }
 
 /// Runs the handler on each connection until `stopping` is true, then waits for open requests. The handler
@@ -66,20 +83,19 @@ pub(super) async fn serve<L, C>(
 pub(super) async fn serve_connection(
     io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     routes: Router,
-    hosts: Hosts,
+    front: Front,
     mut stopping: watch::Receiver<bool>,
 ) {
     let state = CONNECTION_STATE.get();
     let (routes, shared) = (TowerToHyperService::new(routes), state.clone());
-    let service = service_fn(move |request: Request<_>| {
+    let service = service_fn(move |mut request: Request<_>| {
         let class = Class::of(&request);
         let busy = Busy::acquire(&shared, class);
-        let rejection = match (&busy, hosts) {
-            (Err(limit), _) if class != Class::Probe => Some(class.overloaded(*limit)),
-            (_, Hosts::Loopback) => host::rejection(request.headers()),
-            (_, Hosts::Any) => None,
+        let immediate = match &busy {
+            Err(limit) if class != Class::Probe => Some(class.overloaded(*limit)),
+            _ => front.respond(&mut request),
         };
-        let response = match rejection {
+        let response = match immediate {
             Some(response) => Either::Left(future::ok(response)),
             None => Either::Right(routes.call(request)),
         };

@@ -36,7 +36,7 @@ impl Read {
 }
 
 /// Adds the `ETag` and `Cache-Control` headers to a response.
-pub fn with_tag(mut response: Response, tag: &str) -> Response {
+pub fn with_tag<B>(mut response: Response<B>, tag: &str) -> Response<B> {
     if let Ok(tag) = HeaderValue::try_from(["\"", tag, "\""].concat()) {
         response.headers_mut().insert(ETAG, tag);
     }

@@ -17,6 +17,7 @@ pub mod access;
 pub mod body;
 pub mod bundle;
 pub mod bundles;
+mod cache;
 pub mod channels;
 mod connections;
 pub mod consumers;
@@ -88,6 +89,7 @@ pub struct ApiState {
     /// Becomes true at shutdown, so that long polls respond immediately.
     pub stopping: watch::Receiver<bool>,
     rule_names: Arc<stored::RuleNames>,
+    cache: cache::ResponseCache,
 }
 
 impl Api {

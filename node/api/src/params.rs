@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::HeaderMap;
+use axum::http::request::Parts;
 use axum::response::Response;
 use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{Live, Location, ParamInfo};
@@ -102,9 +103,9 @@ pub async fn list(
         let params = live.params(resolved).into_iter();
         let params = params.map(|info| (info.name.clone(), Param::of(info))).collect();
         let (served, scope) = (live.served(), Scope::of(resolved));
-        Ok(body::json_response(&List { served, scope, params }))
+        Ok(body::json_text(&List { served, scope, params }))
     };
-    respond(&api, query, request.into_parts().0.headers, render).await
+    respond(&api, query, request.into_parts().0, None, render).await
 }
 
 /// Returns one parameter.
@@ -129,16 +130,17 @@ pub async fn read(
         };
         let (served, scope) = (live.served(), Scope::of(resolved));
         let body = ParamResponse { served, scope, name: info.name.clone(), param: Param::of(info) };
-        Ok(body::json_response(&body))
+        Ok(body::json_text(&body))
     };
-    respond(&api, query, request.into_parts().0.headers, render).await
+    respond(&api, query, request.into_parts().0, Some(report::Read::Param), render).await
 }
 
 async fn respond(
     api: &Api,
     query: ParamsQuery,
-    headers: HeaderMap,
-    render: impl Fn(&Live, &cairn_sdk::Scope) -> Result<Response, Problem>,
+    request: Parts,
+    counted: Option<report::Read>,
+    render: impl Fn(&Live, &cairn_sdk::Scope) -> Result<Response<String>, Problem>,
 ) -> Result<Response, Problem> {
     let max_wait = wait::parse(query.wait.as_deref())?;
     let channel = query.channel.as_deref();
@@ -154,8 +156,12 @@ async fn respond(
     };
     // The tag includes the scope, so that caches and clients never confuse two zones.
     let tag = |live: &Live| Ok(live.etag_at(&scope(live)?));
-    Ok(match etag::poll(api, channel, &headers, max_wait, tag).await? {
-        Read::Changed(live, tag) => etag::with_tag(render(&live, &scope(&live)?)?, &tag),
+    Ok(match etag::poll(api, channel, &request.headers, max_wait, tag).await? {
+        Read::Changed(live, tag) => {
+            let response = etag::with_tag(render(&live, &scope(&live)?)?, &tag);
+            api.cache.store(&request.uri, &live, counted, &response);
+            response.map(Body::from)
+        }
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }

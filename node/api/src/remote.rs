@@ -11,7 +11,7 @@ use cairn_types::problem::Problem;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-use crate::connections::{self, Hosts};
+use crate::connections::{self, Front};
 use crate::idle::CONNECTION_STATE;
 use crate::key_access::ClientKeys;
 
@@ -32,7 +32,7 @@ impl Remote {
     pub(super) async fn serve(
         &self,
         io: TcpStream,
-        local: Option<Router>,
+        local: Option<(Router, Front)>,
         mut stopping: watch::Receiver<bool>,
     ) {
         let (state, mut first) = (CONNECTION_STATE.get(), [0]);
@@ -44,17 +44,17 @@ impl Remote {
             () = state.timed_out() => false,
             () = tokio::time::sleep(HANDSHAKE_TIMEOUT), if local.is_none() => false,
         };
-        let (routes, hosts) = match (has_byte.then_some(first[0]), local) {
+        let (routes, front) = match (has_byte.then_some(first[0]), local) {
             (None, Some(_)) => return,
-            (Some(first), Some(local)) if first != TLS_HANDSHAKE => (local, Hosts::Loopback),
+            (Some(first), Some(local)) if first != TLS_HANDSHAKE => local,
             (Some(b'A'..=b'Z'), None) => {
                 self.agent.metrics().api_refused("no-tls");
-                (Router::new().fallback(async || tls_required()), Hosts::Any)
+                (Router::new().fallback(async || tls_required()), Front::None)
             }
             // Boxed, so that local connections do not pay for the size of the TLS state.
             _ => return Box::pin(self.serve_tls(io, stopping)).await,
         };
-        connections::serve_connection(io, routes, hosts, stopping).await;
+        connections::serve_connection(io, routes, front, stopping).await;
     }
 
     /// Performs the TLS handshake and serves the connection.
@@ -78,7 +78,7 @@ impl Remote {
         };
         let reason = match result {
             Ok(Ok((tls, routes))) => {
-                return connections::serve_connection(tls, routes, Hosts::Any, stopping).await;
+                return connections::serve_connection(tls, routes, Front::None, stopping).await;
             }
             Ok(Err(reason)) => reason,
             Err(_) => format!("TLS handshake timed out after {HANDSHAKE_TIMEOUT:?}"),

@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::connections::{Hosts, serve, serve_connection};
+use crate::connections::{Front, serve, serve_connection};
 use crate::limits::Limits;
 use crate::remote::{Remote, requires_auth};
 use crate::{Api, ApiState, access, probes, router};
@@ -138,7 +138,12 @@ impl ApiServer {
     /// Serves the API on the bound sockets, and additionally serves `pages` to local browsers.
     pub fn start(agent: AgentHandle, bound: Listeners, pages: fn(Api) -> Router) -> ApiServer {
         let (stop, stopping) = watch::channel(false);
-        let state = ApiState { agent, stopping: stopping.clone(), rule_names: Default::default() };
+        let state = ApiState {
+            agent,
+            stopping: stopping.clone(),
+            rule_names: Default::default(),
+            cache: Default::default(),
+        };
         let api = Api(Arc::new(state));
         let routes = router(api.clone());
         let limits = Limits::new(descriptors::share(COUNT_MAX));
@@ -148,13 +153,14 @@ impl ApiServer {
             let guard = axum::middleware::from_fn_with_state(api.clone(), access::guard);
             Arc::new(Remote { tls, routes: routes.clone().layer(guard), agent: api.agent.clone() })
         });
-        let (local, shutdown) = (routes.clone().merge(pages(api.clone())), stopping.clone());
+        let local = (routes.clone().merge(pages(api.clone())), Front::Loopback(api.clone()));
+        let shutdown = stopping.clone();
         let handler = move |io, is_remote: bool| {
             let (local, remote, shutdown) = (local.clone(), remote.clone(), shutdown.clone());
             async move {
                 match remote {
                     Some(remote) => remote.serve(io, (!is_remote).then_some(local), shutdown).await,
-                    None => serve_connection(io, local, Hosts::Loopback, shutdown).await,
+                    None => serve_connection(io, local.0, local.1, shutdown).await,
                 }
             }
         };
@@ -165,12 +171,17 @@ impl ApiServer {
             let addr = listener.local_addr().ok();
             // These descriptors come out of the agent's reserve, which is one share.
             let limits = Limits::new(descriptors::share(2 * PROBES_COUNT_MAX).div_ceil(2));
-            tasks.push(spawn_unguarded(listener, probes(api), limits, &stopping));
+            tasks.push(spawn_unguarded(
+                listener,
+                probes(api.clone()),
+                Front::None,
+                limits,
+                &stopping,
+            ));
             addr
         });
         let socket = bound.unix.map(|(listener, path)| {
-            // Web pages cannot reach the Unix socket, so it needs no `Host` check.
-            tasks.push(spawn_unguarded(listener, routes, limits, &stopping));
+            tasks.push(spawn_unguarded(listener, routes, Front::Unix(api), limits, &stopping));
             path
         });
         ApiServer { url, socket, metrics: metrics.flatten(), stop, tasks }
@@ -210,11 +221,13 @@ impl ApiServer {
 fn spawn_unguarded(
     listener: impl axum::serve::Listener,
     routes: Router,
+    front: Front,
     limits: Limits,
     stopping: &watch::Receiver<bool>,
 ) -> JoinHandle<()> {
     let shutdown = stopping.clone();
-    let handler = move |io, _| serve_connection(io, routes.clone(), Hosts::Any, shutdown.clone());
+    let handler =
+        move |io, _| serve_connection(io, routes.clone(), front.clone(), shutdown.clone());
     tokio::spawn(serve(listener, stopping.clone(), limits, |_| false, handler))
 }
 

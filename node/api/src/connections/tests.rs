@@ -21,7 +21,7 @@ async fn server(limits: Limits) -> (SocketAddr, watch::Sender<bool>) {
         .route("/long", get(std::future::pending::<&str>))
         .route("/large", get(async || &LARGE[..]));
     let shutdown = stopping.clone();
-    let handler = move |io, _| serve_connection(io, routes.clone(), Hosts::Any, shutdown.clone());
+    let handler = move |io, _| serve_connection(io, routes.clone(), Front::None, shutdown.clone());
     tokio::spawn(serve(listener, stopping, limits, |_| false, handler));
     (addr, stop)
 }
