@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
@@ -94,11 +94,8 @@ impl Settings {
 ///
 /// # Errors
 /// 503 if the event was not stored and may be retried, 504 if the outcome is unknown.
-pub async fn single(
-    State(api): State<Api>,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
+pub async fn single(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+    let (Parts { headers, .. }, body) = request.into_parts();
     let Publish { topic, channel, payload, key, level, timeout_ms, cursor } =
         from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
     let settings = Settings::parse(&headers, level.as_deref(), timeout_ms, cursor.as_deref())?;
@@ -120,11 +117,8 @@ pub async fn single(
 ///
 /// # Errors
 /// As [`single`]. After a 504 some events may be stored, and a retry with the same key stores the rest.
-pub async fn batch(
-    State(api): State<Api>,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
+pub async fn batch(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+    let (Parts { headers, .. }, body) = request.into_parts();
     let PublishBatch { events, level, timeout_ms, cursor } =
         from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
     let settings = Settings::parse(&headers, level.as_deref(), timeout_ms, cursor.as_deref())?;
@@ -136,8 +130,9 @@ pub async fn batch(
             BATCH_KEY_BYTES_MAX as u64,
         ));
     }
-    let (events, mut all) = (events.items("events")?, Vec::new());
+    let events = events.items("events")?;
     let count = events.len();
+    let mut all = Vec::with_capacity(count);
     for (index, event) in events.into_iter().enumerate() {
         // Headers cannot contain NUL, so this key cannot collide with a single event's. Without the count, a
         // longer batch under a used key would be rejected for its first events and still publish the others.
