@@ -41,7 +41,10 @@ pub async fn download(
         Failure::internal(format!("cannot read version {}: {error}", version.version))
     };
     let upload = Upload::decode(&response.success()?.body).map_err(|error| unreadable(&error))?;
-    Contents::of_bundle(&upload.manifest, &upload.blobs).map_err(|error| unreadable(&error))
+    // On its own thread, so that two versions are validated in parallel.
+    let contents =
+        tokio::task::spawn_blocking(move || Contents::of_bundle(&upload.manifest, &upload.blobs));
+    contents.await.map_err(|error| unreadable(&error))?.map_err(|error| unreadable(&error))
 }
 
 /// Fails if an image is invalid, which [`download`] rules out.

@@ -16,12 +16,14 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use cairn_cli::context::selection;
-use cairn_cli::executor::runtime;
+use cairn_cli::executor::{runtime, single_threaded};
 use cairn_cli::output::{Format, Output};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{
+    Arg, ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
+};
 
 use crate::operating::{channels, context, preview};
 
@@ -123,7 +125,7 @@ enum Cmd {
 
 /// Parses the command line and runs it. `serve` runs the subcommands that depend on the platform, with the
 /// settings that `parse` has read. `parse` reports its own errors.
-fn execute<S>(
+fn execute<S: Default>(
     parse: impl FnOnce(&[OsString]) -> Result<(ArgMatches, S), Exit>,
     serve: impl FnOnce(platform::Cmd, &S, Format) -> Result<Exit, Failure>,
 ) -> ExitCode {
@@ -132,7 +134,11 @@ fn execute<S>(
         output::line(command().render_help().to_string().trim_end());
         return output::exit_code(Exit::Ok).into();
     }
-    let parsed = parse(&arguments).and_then(|(matches, settings)| {
+    // Help and errors always come from the full tree.
+    let change = change_command(&arguments)
+        .and_then(|command| command.try_get_matches_from(&arguments).ok());
+    let parsed = change.map_or_else(|| parse(&arguments), |matches| Ok((matches, S::default())));
+    let parsed = parsed.and_then(|(matches, settings)| {
         let mut matches = with_context(matches, &arguments)?;
         let cli = Cli::from_arg_matches_mut(&mut matches);
         Ok((cli.map_err(|error| report_parse_error(&error, &arguments))?, settings))
@@ -151,7 +157,7 @@ fn execute<S>(
 
 /// Parses the command line again with the values of its context, if it has one. Reports its own errors.
 fn with_context(matches: ArgMatches, arguments: &[OsString]) -> Result<ArgMatches, Exit> {
-    match selection::apply(command, &matches, is_local) {
+    match selection::apply(change_command(arguments).unwrap_or_else(command), &matches, is_local) {
         Ok(None) => Ok(matches),
         Ok(Some(command)) => command
             .try_get_matches_from(arguments)
@@ -204,14 +210,14 @@ fn run(
         Cmd::Lsp(args) => lsp::run(&args),
         Cmd::Completions(args) => completions::run(&args, command()),
         Cmd::Man(args) => completions::man(&args, command()),
+        Cmd::Rollout(args) => single_threaded()?.block_on(rollout::run(&args, format)),
+        Cmd::Rollback(args) => single_threaded()?.block_on(rollback::run(&args, format)),
+        Cmd::Kill(args) => single_threaded()?.block_on(kill::run(&args, format)),
         cmd => runtime()?.block_on(async {
             match cmd {
                 Cmd::Plan(args) => plan::run(&args, format).await,
                 Cmd::Publish(args) => publish::run(&args, format).await,
                 Cmd::Preview(args) => preview::run(&args, format).await,
-                Cmd::Rollout(args) => rollout::run(&args, format).await,
-                Cmd::Rollback(args) => rollback::run(&args, format).await,
-                Cmd::Kill(args) => kill::run(&args, format).await,
                 Cmd::Unkill(args) => kill::unkill(&args, format).await,
                 Cmd::History(args) => history::run(&args, format).await,
                 Cmd::Channels(args) => channels::run(&args, format).await,
@@ -236,6 +242,20 @@ fn needs_linux(name: &str) -> Failure {
 
 fn command() -> clap::Command {
     help::with_layout(Cli::command())
+}
+
+/// Returns a tree with only the requested subcommand, if that changes what is live. Building the full tree
+/// would take a third of the time until the change is submitted.
+fn change_command(arguments: &[OsString]) -> Option<clap::Command> {
+    let subcommand = match arguments.get(1)?.to_str()? {
+        "rollout" => rollout::Args::augment_args(clap::Command::new("rollout")),
+        "rollback" => rollback::Args::augment_args(clap::Command::new("rollback")),
+        "kill" => kill::Args::augment_args(clap::Command::new("kill")),
+        _ => return None,
+    };
+    let output = Arg::new("output").short('o').long("output").global(true).default_value("table");
+    let output = output.value_parser(clap::value_parser!(Output));
+    Some(clap::Command::new("cairn").arg(output).subcommand(subcommand))
 }
 
 /// Prints a clap error. Help and version requests succeed; anything else is a usage error.
@@ -284,6 +304,23 @@ mod tests {
     #[test]
     fn clap_definition_is_valid() {
         command().debug_assert();
+    }
+
+    #[test]
+    fn changes_parse_alike_without_the_full_tree() {
+        for line in [
+            "cairn rollout 1.0.0 --reason x --steps 1%,100% -o json",
+            "cairn rollout promote --all --reason x --output=json",
+            "cairn rollback --plan",
+            "cairn kill drop --reason x --for 2h",
+        ] {
+            let arguments: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            let [short, full] = [change_command(&arguments).unwrap(), command()].map(|command| {
+                let matches = command.try_get_matches_from(&arguments).unwrap();
+                format!("{:?}", Cli::from_arg_matches(&matches).unwrap())
+            });
+            assert_eq!(short, full);
+        }
     }
 
     #[test]

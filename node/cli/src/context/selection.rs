@@ -16,7 +16,7 @@ const CONTEXT: &str = "named_context";
 ///
 /// `is_local` gets the subcommand's path and arguments. If it returns true, only `--in` selects a context.
 pub fn apply(
-    command: fn() -> Command,
+    command: Command,
     matches: &ArgMatches,
     is_local: fn(&[&str], &ArgMatches) -> bool,
 ) -> Result<Option<Command>, Failure> {
@@ -25,12 +25,6 @@ pub fn apply(
         path.push(name);
         args = nested;
     }
-    // Building the command tree is a large part of a command's start-up time.
-    let is_given = |name: &str| args.ids().any(|id| id.as_str() == name);
-    if !is_given(CONTEXT) && (is_given("addr") || is_given("socket")) {
-        return Ok(None);
-    }
-    let command = command();
     let leaf = path.iter().try_fold(&command, |parent, name| parent.find_subcommand(*name));
     if !leaf.is_some_and(|leaf| has_argument(leaf, CONTEXT)) {
         return Ok(None);
