@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::launch::{Server, apis, solo};
 use crate::cairn;
 
-const RULES: &str = r#"ruleset "places" {
+pub(super) const RULES: &str = r#"ruleset "places" {
   dialect = 1
   context = "hunt@1"
 }
@@ -160,6 +160,7 @@ fn agent_resolves_overrides_for_its_own_and_requested_scopes() {
     tags.sort();
     tags.dedup();
     assert_eq!(tags.len(), 5, "{tags:?}");
+    params("").header("origin", "null").returns(403);
     let conditional = |query: &str| params(query).header("if-none-match", &own);
     assert_eq!(etag(conditional("").returns(304)), own);
     assert_eq!(etag(conditional("?zone=eu-west").returns(304)), own);

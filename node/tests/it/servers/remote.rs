@@ -42,11 +42,9 @@ fn token(dir: &Path, role: TokenRole, issued: SystemTime) -> String {
     token::issue(&trust::secret(dir, Role::Operator).unwrap(), &cluster, role, HOUR, issued)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_role_is_authorized_only_for_its_routes() {
-    let _serial = deadline::lock();
-    let home = tempfile::tempdir().unwrap();
-    let dir = home.path().join("keys");
+/// Starts an agent with TLS, a Unix socket and a metrics address, and with its keys in `home/keys`.
+async fn start(home: &Path, channel: &str) -> (Node, HttpsClient) {
+    let dir = home.join("keys");
     keys(&dir, "1f");
     let trusted = trust::open_with(&dir, None).unwrap();
     let secret = dir.join("cluster.key");
@@ -54,17 +52,68 @@ async fn each_role_is_authorized_only_for_its_routes() {
     let credentials = Credentials::open(files).unwrap();
     let client = HttpsClient::of_cluster(&credentials).unwrap();
     let mut config = AgentConfig::new(
-        home.path().join("state"),
+        home.join("state"),
         "solo".to_owned(),
         trusted,
         Embedded::in_memory(),
-        vec!["hunt/prod".to_owned()],
+        vec![channel.to_owned()],
     );
     config.compile = Compile::InProcess;
     let https = Some(HttpsServer::Cluster(credentials));
-    let api =
-        ApiConfig { listen: "127.0.0.1:0".parse().unwrap(), https, socket: None, metrics: None };
-    let node = Node::start(config, api).await.unwrap();
+    let (listen, socket) = ("127.0.0.1:0".parse().unwrap(), Some(home.join("api.sock")));
+    let api = ApiConfig { listen, https, socket, metrics: Some(listen) };
+    (Node::start(config, api).await.unwrap(), client)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cached_reads_are_current_counted_and_local() {
+    const READ: &str = "GET /v1/params/drop_bonus";
+    let _serial = deadline::lock();
+    let home = tempfile::tempdir().unwrap();
+    let (node, client) = start(home.path(), "places/prod").await;
+    let (info, rules) = (node.info(), home.path().join("rules"));
+    let local = format!("unix:{}", info.socket.unwrap());
+    let cli = cairn().dir(home.path()).agent(&local).keys("keys");
+    fs::create_dir(&rules).unwrap();
+    write(&rules.join("places.rules.hcl"), super::overrides::RULES);
+    cli.ok("publish rules --version 1.0.0");
+
+    let mut tags = Vec::new();
+    for change in ["rollout 1.0.0 --reason r", "kill drop --reason r"] {
+        cli.ok(change);
+        let [rendered, cached] = [(); 2].map(|()| {
+            let mut response = Request::new(&local, READ).header("x-game", "a").returns(200);
+            response.headers.remove("date");
+            (response.headers, response.body)
+        });
+        assert_eq!(rendered, cached);
+        tags.push(cached.0["etag"].clone());
+    }
+    assert_ne!(tags[0], tags[1]);
+
+    // Six errors after four reads are 60%.
+    for _ in 0..6 {
+        Request::new(&local, "GET /v1/params/missing").returns(404);
+    }
+    let live = node.agent().live("places/prod").unwrap();
+    for (error_rate_max, fails) in [(5_900, true), (6_100, false)] {
+        let gates = cairn_gossip::Gates { failing_max: 0, error_rate_max, p99_us_max: None };
+        assert_eq!(live.gate_metrics().check(&gates, live.digest()).is_some(), fails);
+    }
+
+    Request::new(info.metrics.unwrap().trim_end_matches("/metrics"), READ).returns(404);
+    let stream = TcpStream::connect(info.api.trim_start_matches("https://")).await.unwrap();
+    let stream = client.connect("127.0.0.1", stream).await.unwrap();
+    assert_eq!(Request::new(&info.api, READ).send_over(stream).await.unwrap().status, 401);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_role_is_authorized_only_for_its_routes() {
+    let _serial = deadline::lock();
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path().join("keys");
+    let (node, client) = start(home.path(), "hunt/prod").await;
     let api = node.info().api;
     let host = api.strip_prefix("https://").unwrap();
 
