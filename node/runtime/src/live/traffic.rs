@@ -183,7 +183,7 @@ impl Live {
         let mut state = usage.state();
         // Expire the usage of changed triggers, so that games failing on them cannot block the fix.
         state.used_triggers.retain(|name, _| fields(self, name) == fields(before, name));
-        let rules: BTreeSet<&str> = self.kill_targets().collect();
+        let rules = std::cell::LazyCell::new(|| self.kill_targets().collect::<BTreeSet<&str>>());
         let Counts { evaluations, errors, fires, drops } = &mut state.totals;
         for tally in [evaluations, errors] {
             tally.retain(|name, _| name == OTHER || self.find_trigger(name).is_some());

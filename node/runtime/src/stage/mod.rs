@@ -230,6 +230,8 @@ impl Stager {
         let staged = self.load(digest, OnMissingCode::Fail)?;
         staged.loaded.smoke_test(self.last().as_ref().map(|last| &*last.loaded))?;
         staged.loaded.unload();
+        // Cached now, because every reader that waits for the activation needs it.
+        let _ = staged.loaded.version().schema_hash();
         self.recent().record_validated(&staged);
         Ok(staged)
     }
