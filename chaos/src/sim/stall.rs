@@ -14,7 +14,7 @@ const SLICE: Duration = Duration::from_millis(20);
 const USUAL_PAUSE: (Duration, Duration) =
     (Duration::from_millis(400), Duration::from_millis(1_500));
 /// Longer than a healthy node waits for a response.
-const RARE_PAUSE: (Duration, Duration) = (Duration::from_secs(14), Duration::from_secs(18));
+const RARE_PAUSE: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(25));
 
 impl World {
     pub(super) fn pause(&mut self, index: usize, duration: Duration) {
