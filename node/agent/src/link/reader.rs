@@ -9,6 +9,9 @@ use tokio::time::timeout;
 
 use super::{LinkError, compression};
 
+/// Maximum size of the buffer that a link keeps between frames. A large fleet's member list is much longer.
+const IDLE_BYTES_MAX: usize = 1 << 10;
+
 /// Reads one frame. Returns `None` for a frame kind from a later release.
 ///
 /// The time limit starts at the frame's first byte, so a peer cannot hold resources by trickling data. `body`
@@ -22,6 +25,9 @@ pub(super) async fn next(
         std::io::ErrorKind::UnexpectedEof => LinkError::Closed,
         _ => LinkError::Io { action: "read", source },
     };
+    if body.capacity() > IDLE_BYTES_MAX {
+        *body = Vec::new();
+    }
     let mut field = [0; 4];
     stream.read_exact(&mut field[..1]).await.map_err(failed)?;
     let rest = async {
