@@ -181,7 +181,7 @@ impl Agents {
     async fn kill_a_tenth(&mut self, meter: &mut Meter<'_>) -> Result<Cost> {
         let tenth = self.fleet.agents.len() / 10;
         try_join_all(self.fleet.agents.iter_mut().rev().take(tenth).map(Agent::kill)).await?;
-        meter.machine.set_nodes(self.processes());
+        meter.shrink(self.processes());
         meter.cost()
     }
 

@@ -79,6 +79,13 @@ impl<'a> Meter<'a> {
         }
     }
 
+    /// Continues with the processes that survived a loss. They keep dialing the dead, so the earlier
+    /// traffic at rest no longer applies.
+    pub(crate) fn shrink(&mut self, survivors: impl Iterator<Item = u32>) {
+        self.machine.set_nodes(survivors);
+        self.resting_traffic = None;
+    }
+
     /// Records the time since `before`.
     pub(crate) fn put_time(&mut self, label: &str, before: Cost) {
         self.put(label, "s", (self.started.elapsed() - before.time).as_secs_f64());

@@ -38,7 +38,7 @@ pub(crate) async fn run(
             Phase::Rest => meter.rest().await,
             Phase::Loss => {
                 processes.truncate(size - size / 10);
-                meter.machine.set_nodes(processes.iter().map(|process| process.id()));
+                meter.shrink(processes.iter().map(|process| process.id()));
                 meter.converge("loss of a tenth", meter.cost()?, sample(), &count).await
             }
             _ => continue,
