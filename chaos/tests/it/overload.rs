@@ -1,4 +1,4 @@
-//! Paused and slow nodes stay members, send no more than at rest, and roll back.
+//! Paused and slow nodes stay members, send about as much as at rest, and roll back.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ fn check(nodes: u32) {
     for stage in [slow, after] {
         assert!(rate(&stage) <= rate(&before) * 1.2, "{stage}, against {before}");
     }
-    // Two probe periods, 9 s of silence, and gossip that this fleet delays by 2 to 4 s per hop.
-    assert!(loss.elapsed <= Duration::from_secs(25), "{loss}");
+    // Up to 4 s until the ping, 9 s of silence, 1 s to rejoin, and 2 s if both neighbors are lost too.
+    assert!(loss.elapsed <= Duration::from_secs(16), "{loss}");
 }
 
 #[test]

@@ -99,6 +99,7 @@ impl Cluster {
         let has_bridge = self.has_bridge(slot);
         let (now, name) = (self.world.now, self.name(slot));
         let mut gossip = cairn_gossip::Config::new(address(slot));
+        gossip.defects = crate::sim::Bug::gossip_defects(self.world.config.bug);
         if self.world.is_ephemeral(slot) {
             gossip = gossip.ephemeral();
         }
