@@ -422,20 +422,4 @@ pub(crate) fn seed(replica_seed: u64) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use foca::Identity as _;
-
-    use super::*;
-
-    #[test]
-    fn renewed_identity_always_wins() {
-        let peer = Peer { node: NodeId([1; 16]), boot: 1 };
-        let mut id = Identity { peer, rejoins: 0, addr: "localhost:1".parse().unwrap() };
-        for rejoins in 1..=10_000 {
-            let next = id.renew().unwrap();
-            assert!(next.rejoins == rejoins && next.win_addr_conflict(&id));
-            assert!(!id.win_addr_conflict(&next));
-            id = next;
-        }
-    }
-}
+mod tests;
