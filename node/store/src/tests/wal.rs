@@ -157,7 +157,7 @@ fn records_may_span_blocks_and_groups_may_exceed_the_file() {
 #[test]
 fn events_are_stored_if_the_file_cannot_be_created() {
     let dir = private_dir();
-    fs::create_dir(dir.path().join(FILE)).unwrap();
+    create_dir(&dir.path().join(FILE)).unwrap();
     let fixture = open(dir.path()).unwrap();
     (0..2 * ACTIVE_AFTER).for_each(|position| fixture.append(position));
     assert_eq!(meta_row::<u16>(&fixture.store.inner.journal, "format"), 2);
