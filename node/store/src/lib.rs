@@ -187,7 +187,7 @@ impl Store {
         &self,
         done: impl FnMut(CommitResult) + Send + 'static,
     ) -> Result<Writer, StoreError> {
-        Writer::start(self.inner.clone(), done)
+        Writer::start(self.inner.clone(), journal::wal::IDLE_AFTER, done)
     }
 
     /// Retires a key that another node also uses, so that the next start generates a new one. The former node

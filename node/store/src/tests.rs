@@ -38,7 +38,9 @@ fn open(state: &Path) -> Result<Fixture, StoreError> {
     let identity = node_key::load_or_create(&dir).unwrap();
     let (store, recovered) = Store::open(dir, identity.node(), &decode_envelope)?;
     let (tx, done) = mpsc::channel();
-    let writer = store.writer(move |group| drop(tx.send(group)))?;
+    // A slow machine must not deactivate the write-ahead log.
+    let idle_after = std::time::Duration::from_secs(3_600);
+    let writer = Writer::start(store.inner.clone(), idle_after, move |group| drop(tx.send(group)))?;
     Ok(Fixture { store, writer, done, recovered, identity })
 }
 

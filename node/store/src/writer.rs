@@ -44,6 +44,7 @@ pub struct Writer {
 impl Writer {
     pub(super) fn start(
         inner: Arc<Inner>,
+        wal_idle_after: Duration,
         mut done: impl FnMut(CommitResult) + Send + 'static,
     ) -> Result<Writer, StoreError> {
         let (queue, requests) = mpsc::channel();
@@ -53,7 +54,8 @@ impl Writer {
         let thread = std::thread::Builder::new()
             .name("store-writer".to_owned())
             .spawn(move || {
-                if let Err(error) = inner.write_all(pending, &is_closing, &mut done) {
+                let wal = Wal::new(&inner.journal, inner.dir.root(), wal_idle_after);
+                if let Err(error) = inner.write_all(pending, wal, &is_closing, &mut done) {
                     done(CommitResult::Failed(error));
                 }
             })
@@ -132,10 +134,10 @@ impl Inner {
     fn write_all(
         &self,
         mut pending: Pending,
+        mut wal: Wal<'_>,
         is_closing: &AtomicBool,
         done: &mut impl FnMut(CommitResult),
     ) -> Result<(), StoreError> {
-        let mut wal = Wal::new(&self.journal, self.dir.root());
         loop {
             let timeout = wal.idle_in().map(|timeout| timeout.max(DISK_POLL_INTERVAL));
             let group = match pending.next_group(timeout) {

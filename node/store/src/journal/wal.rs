@@ -41,7 +41,7 @@ pub(crate) const FILE_BYTES: usize = 64 * BLOCK_BYTES;
 /// Number of commits of events or cursors, without a pause of [`IDLE_AFTER`], that activates the WAL.
 pub(crate) const ACTIVE_AFTER: u64 = 8;
 /// Time without events or cursors after which the WAL is deactivated.
-const IDLE_AFTER: Duration = Duration::from_secs(5);
+pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(1);
 
 pub(crate) type Salt = [u8; 16];
 
@@ -86,12 +86,21 @@ pub(crate) struct Wal<'a> {
     active: Option<(Salt, usize)>,
     /// The number of commits of events or cursors since the last pause.
     streak: u64,
+    idle_after: Duration,
     idle_at: Instant,
 }
 
 impl<'a> Wal<'a> {
-    pub(crate) fn new(journal: &'a Journal, dir: &'a Path) -> Wal<'a> {
-        Wal { journal, dir, file: None, active: None, streak: 0, idle_at: Instant::now() }
+    pub(crate) fn new(journal: &'a Journal, dir: &'a Path, idle_after: Duration) -> Wal<'a> {
+        Wal {
+            journal,
+            dir,
+            file: None,
+            active: None,
+            streak: 0,
+            idle_after,
+            idle_at: Instant::now(),
+        }
     }
 
     /// Makes `group` durable: in the WAL if possible, and otherwise by running `write` in a checkpoint.
@@ -105,7 +114,7 @@ impl<'a> Wal<'a> {
             self.streak = 0;
         }
         if let Some(rows) = rows_of(group) {
-            (self.streak, self.idle_at) = (self.streak + 1, now + IDLE_AFTER);
+            (self.streak, self.idle_at) = (self.streak + 1, now + self.idle_after);
             if self.append(rows)? {
                 return Ok(());
             }

@@ -117,6 +117,21 @@ fn a_stop_or_a_start_restores_the_format_of_older_releases() {
 }
 
 #[test]
+fn a_pause_restores_the_format_of_older_releases() {
+    let dir = private_dir();
+    let mut fixture = open(dir.path()).unwrap();
+    let (tx, done) = mpsc::channel();
+    fixture.writer = fixture.store.writer(move |result| drop(tx.send(result))).unwrap();
+    fixture.done = done;
+    let is_active = || meta_row::<u16>(&fixture.store.inner.journal, "format") == 4;
+    let last = (0..1_000).inspect(|at| fixture.append(*at)).find(|_| is_active()).unwrap();
+    fixture.append(last + 1);
+    let mut polls = (0..1_200).map(|_| std::thread::sleep(std::time::Duration::from_millis(50)));
+    assert!(polls.any(|()| !is_active()));
+    check(&fixture.crash(), last + 2);
+}
+
+#[test]
 fn a_torn_last_record_is_dropped_and_other_damage_is_quarantined() {
     let (_dir, fixture) = active(3);
     let damage = |change: &dyn Fn(&mut Vec<u8>)| {
