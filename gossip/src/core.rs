@@ -91,6 +91,11 @@ impl Core {
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
             Input::ExpediteStatus => self.statuses.expedite(fx),
             Input::Stalled(lag) => fx.pending.health.record_lag(lag, fx.now),
+            Input::QueryStatus(node) => {
+                if let Some(member) = self.overlay.membership.others().get(&node) {
+                    self.statuses.query(member, fx);
+                }
+            }
             Input::Leaving => self.send_statuses(true, fx),
             Input::FlushStatuses => {
                 self.statuses.flush(&self.overlay.view.up().collect::<Vec<_>>(), fx)

@@ -7,12 +7,13 @@ use bytes::Bytes;
 use super::table::{Checksums, JOIN_GRACE, RANGES, range_of};
 use super::{Statuses, frames};
 use crate::interface::effects::Effects;
-use crate::interface::output::Class;
+use crate::interface::output::{Class, Output};
 use crate::records::status::NodeStatus;
 use crate::types::id::Peer;
+use crate::types::member::Member;
 use crate::types::time::Time;
 use crate::wire::changes::boot_id;
-use crate::wire::frame::Body;
+use crate::wire::frame::{Body, Frame};
 
 /// Timeout for a status request, after which another peer may be tried.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
@@ -134,6 +135,14 @@ impl Statuses {
         if !ids.is_empty() {
             fx.send(peer, Body::StatusRequest(ids), Class::Bulk);
         }
+    }
+
+    /// See [`crate::Input::QueryStatus`].
+    pub(crate) fn query(&self, Member { peer, addr }: &Member, fx: &mut Effects<'_>) {
+        // A refutation may have raised the status's boot number.
+        let boot = self.get(&peer.node).map_or(peer.boot, |known| known.boot.max(peer.boot));
+        let frame = Frame::new(Body::StatusRequest(vec![boot_id(&peer.node, boot)]));
+        fx.out.push(Output::Send { to: *peer, at: Some(addr.clone()), frame, class: Class::Bulk });
     }
 
     pub(crate) fn on_request(&self, peer: Peer, ids: &[u32], fx: &mut Effects<'_>) {

@@ -203,6 +203,21 @@ fn confirmations_of_a_directive_return_early_in_little_more_traffic() {
 }
 
 #[test]
+fn queried_status_arrives_without_the_tree() {
+    let mut net = Net::new(8, |config| config.membership.active_view_max = 2);
+    net.until(20_000, "all join", Net::joined);
+    net.run(10_000);
+    for n in 2..=8 {
+        let node = net.peer(n).node;
+        net.input(n, Input::SetStatus(state(n, 1)));
+        net.input(1, Input::QueryStatus(node));
+        net.until(50, "before the batching delay ends", |net| {
+            net.nodes[&1].replica.status(&node).is_some()
+        });
+    }
+}
+
+#[test]
 fn status_flush_does_not_delay_later_updates() {
     let (mut net, _) = prepare_rollback();
     for generation in [4, 6, 8, 10] {

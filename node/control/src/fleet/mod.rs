@@ -3,6 +3,7 @@
 mod discovery;
 mod lag;
 pub(crate) mod members;
+mod queries;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,7 @@ use cairn_merkle::Digest;
 pub(crate) use self::discovery::Discovery;
 pub use self::discovery::REDIAL_PERIOD;
 pub(crate) use self::lag::Lag;
+pub(crate) use self::queries::Queries;
 use crate::games::{History, Tally};
 use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, Report};
 

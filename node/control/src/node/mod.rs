@@ -21,7 +21,7 @@ pub use self::storage::Snapshot;
 use crate::defects::Defects;
 use crate::deviation::Deviation;
 use crate::election::{self, Candidacy, Election};
-use crate::fleet::{Discovery, Fleet, Lag};
+use crate::fleet::{Discovery, Fleet, Lag, Queries};
 use crate::games::Monitor;
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
@@ -125,6 +125,8 @@ pub struct Control {
     candidacy: Candidacy,
     kills: Kills,
     lag: Lag,
+    /// The direct status requests for a generation, and for the kill switches.
+    queries: (Queries, Queries),
     supply: Supply,
     recovery: Recovery,
     durability: durability::Tracker,
@@ -168,6 +170,7 @@ impl Control {
             candidacy: Candidacy::Follower(None),
             kills,
             lag: Lag::default(),
+            queries: Default::default(),
             supply: Supply::default(),
             durability: durability::Tracker::default(),
             games_due: Time::ZERO,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_core::Agent;
-use cairn_gossip::{BundleProgress, Time};
+use cairn_gossip::{BundleProgress, Input, Time};
 use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
 use cairn_types::channels::Progress;
@@ -90,6 +90,34 @@ impl Control {
         let others = self.fleet.serving(channel).map(|one| one.report.as_ref()?.channel(channel));
         let mut all = self.own.channel(channel).map(Some).into_iter().chain(others);
         all.all(|served| served.is_some_and(|served| served.active_generation >= generation))
+    }
+
+    /// For a command that waits: returns requests to the nodes that have not reported receiving `generation`,
+    /// or without one, the current kill switches. An overloaded node sends none.
+    pub fn query_silent(
+        &mut self,
+        core: &Agent,
+        channel: &str,
+        generation: Option<u64>,
+        now: Time,
+    ) -> Vec<Input> {
+        let (replica, kills) = (core.replica(), self.kills.digest());
+        if replica.overload(now) > 0 || generation > Some(replica.generation(channel)) {
+            return Vec::new();
+        }
+        self.fleet.refresh(replica);
+        let is_behind = |report: &Report| match generation {
+            Some(generation) => {
+                report.channel(channel).is_some_and(|one| one.generation < generation)
+            }
+            None => report.kills != kills,
+        };
+        let silent =
+            self.fleet.serving(channel).filter(|one| one.report.as_deref().is_some_and(is_behind));
+        let silent = silent.map(|member| member.node).collect();
+        let queries = if generation.is_some() { &mut self.queries.0 } else { &mut self.queries.1 };
+        let due = queries.select(generation.unwrap_or(kills), silent, replica.others_count(), now);
+        due.into_iter().map(Input::QueryStatus).collect()
     }
 
     /// Returns the conditions that block a release or a rollback, as of the last poll.

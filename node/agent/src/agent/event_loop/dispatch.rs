@@ -162,6 +162,9 @@ impl EventLoop {
                 io.kill_switches.submit(*record, reply, control.kills(), fx)
             }
             Request::Kills { channel, reply } => {
+                let queries =
+                    channel.iter().flat_map(|name| control.query_silent(core, name, None, now));
+                queries.for_each(|query| fx.input(query));
                 drop(reply.send(control.kill_statuses(core, io, channel.as_deref())))
             }
             Request::RenewKeys { list, reply } => {
@@ -180,6 +183,8 @@ impl EventLoop {
                 )));
             }
             Request::Activated { channel, generation, reply } => {
+                let queries = control.query_silent(core, &channel, Some(generation), now);
+                queries.into_iter().for_each(|query| fx.input(query));
                 self.activation_waits.push((channel, generation, reply))
             }
             Request::Status { reply } => drop(reply.send(self.status())),

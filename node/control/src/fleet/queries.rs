@@ -1,0 +1,73 @@
+//! Direct status requests to the members that a command is waiting for.
+//!
+//! A hung host swallows the reports that are routed through it, until it is declared down. Without these
+//! requests, a command would name all the nodes behind that host as lagging.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::{NodeId, Time};
+
+/// Time that a report gets to arrive by gossip, plus [`GRACE_PER_NODE`] for each member.
+const GRACE: Duration = Duration::from_millis(400);
+const GRACE_PER_NODE: Duration = Duration::from_millis(4);
+/// Interval between requests to one member.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// Maximum number of requests in a round, because each may need a handshake. The rest wait for their turn.
+const ROUND_MAX: usize = 16;
+const ROUND_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The requests for one change. A command that waits for another change starts over.
+#[derive(Debug, Default)]
+pub(crate) struct Queries {
+    /// A generation, or a digest of the kill switches.
+    change: u64,
+    next_round: Time,
+    /// The last request to each member that is still silent.
+    sent_at: BTreeMap<NodeId, Time>,
+}
+
+impl Queries {
+    /// Returns the `silent` members to query now. `others` is the number of members.
+    pub(crate) fn select(
+        &mut self,
+        change: u64,
+        mut silent: Vec<NodeId>,
+        others: usize,
+        now: Time,
+    ) -> Vec<NodeId> {
+        if self.change != change && !silent.is_empty() {
+            let grace = GRACE + GRACE_PER_NODE * u32::try_from(others).unwrap_or(u32::MAX);
+            *self = Queries { change, next_round: now.plus(grace), sent_at: BTreeMap::new() };
+        }
+        if now < self.next_round || silent.is_empty() {
+            return Vec::new();
+        }
+        self.next_round = now.plus(ROUND_INTERVAL);
+        self.sent_at = silent.iter().filter_map(|node| self.sent_at.remove_entry(node)).collect();
+        silent.retain(|node| {
+            self.sent_at.get(node).is_none_or(|at| now.since(*at) >= RETRY_INTERVAL)
+        });
+        silent.sort_by_key(|node| self.sent_at.get(node).copied());
+        silent.truncate(ROUND_MAX);
+        self.sent_at.extend(silent.iter().map(|node| (*node, now)));
+        silent
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silent_members_are_queried_in_turn_after_a_grace_period() {
+        let mut queries = Queries::default();
+        let mut count = |change, ms| {
+            let silent = (0..20).map(|n| NodeId([n; 16])).collect();
+            queries.select(change, silent, 50, Time::from_millis(ms)).len()
+        };
+        let counts = [0, 599, 600, 700, 800, 1_000, 2_600].map(|ms| count(7, ms));
+        assert_eq!(counts, [0, 0, 16, 0, 4, 0, 16]);
+        assert_eq!([9_000, 9_600].map(|ms| count(8, ms)), [0, 16]);
+    }
+}
