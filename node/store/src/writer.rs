@@ -139,8 +139,7 @@ impl Inner {
         done: &mut impl FnMut(CommitResult),
     ) -> Result<(), StoreError> {
         loop {
-            let timeout = wal.idle_in().map(|timeout| timeout.max(DISK_POLL_INTERVAL));
-            let group = match pending.next_group(timeout) {
+            let group = match pending.next_group(wal.idle_timeout()) {
                 Ok(group) => group,
                 Err(reason) => {
                     if self.check_free_space(&[]).is_ok() {

@@ -40,8 +40,9 @@ pub(crate) const BLOCK_BYTES: usize = 4_096;
 pub(crate) const FILE_BYTES: usize = 64 * BLOCK_BYTES;
 /// Number of commits of events or cursors, without a pause of [`IDLE_AFTER`], that activates the WAL.
 pub(crate) const ACTIVE_AFTER: u64 = 8;
-/// Time without events or cursors after which the WAL is deactivated.
-pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(1);
+/// Time without events or cursors after which the WAL is deactivated. A timer that fires every second does not
+/// keep it active.
+pub(crate) const IDLE_AFTER: Duration = Duration::from_millis(500);
 
 pub(crate) type Salt = [u8; 16];
 
@@ -129,9 +130,9 @@ impl<'a> Wal<'a> {
         self.checkpoint(is_active.then(rand::random), write)
     }
 
-    /// Returns the time until [`Wal::deactivate`] is due, if the WAL is active.
-    pub(crate) fn idle_in(&self) -> Option<Duration> {
-        self.active.map(|_| self.idle_at.saturating_duration_since(Instant::now()))
+    /// Returns the time without writes after which [`Wal::deactivate`] is due, if the WAL is active.
+    pub(crate) fn idle_timeout(&self) -> Option<Duration> {
+        self.active.map(|_| self.idle_after)
     }
 
     /// Moves all rows to the database, and restores the format that older releases can open.
