@@ -75,6 +75,17 @@ impl Core {
         }
     }
 
+    /// Makes `from` the parent for `origin`. If the first parent is in another region, a near peer is grafted to
+    /// compete with it: views are not symmetric, so there may be no near node that pushes to this one.
+    pub(crate) fn on_first_delivery(&mut self, origin: NodeId, from: Peer) {
+        if self.overlay.trees.parent(&origin).is_none()
+            && let Some(near) = self.overlay.view.near_alternative(&from)
+        {
+            self.overlay.trees.graft(origin, near);
+        }
+        self.overlay.trees.on_first_delivery(origin, from);
+    }
+
     /// Pushes a new record to the eager peers of `origin`, except `from`.
     pub(crate) fn broadcast(
         &mut self,
@@ -86,7 +97,7 @@ impl Core {
     ) {
         self.overlay.recent_origins.insert(digest, origin);
         if let Some(from) = from {
-            self.overlay.trees.on_first_delivery(origin, from);
+            self.on_first_delivery(origin, from);
         }
         let delta = match record {
             Record::Head(head) => self

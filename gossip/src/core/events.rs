@@ -52,7 +52,7 @@ impl Core {
                     }
                     self.overlay.trees.graft(origin, peer);
                 }
-                ReceiveOutcome::Accepted => self.overlay.trees.on_first_delivery(origin, peer),
+                ReceiveOutcome::Accepted => self.on_first_delivery(origin, peer),
                 ReceiveOutcome::Duplicate if !repair => {
                     self.overlay.trees.on_duplicate(origin, peer)
                 }

@@ -140,6 +140,12 @@ impl View {
         far.get(DISTANT_PEERS).copied().filter(|(round_trip, _)| *round_trip >= NEAR_RTT)
     }
 
+    /// Returns a near, connected peer in the view, if `peer` is distant.
+    pub(crate) fn near_alternative(&self, peer: &Peer) -> Option<Peer> {
+        self.round_trips.get(peer).filter(|rtt| **rtt >= 2 * NEAR_RTT)?;
+        self.up().find(|near| self.round_trips.get(near).is_some_and(|rtt| *rtt < NEAR_RTT))
+    }
+
     fn is_remeasured(&self, peer: &Peer) -> bool {
         self.peers.get(peer).is_some_and(|link| link.is_remeasured)
     }
