@@ -26,7 +26,9 @@ const FULL_BYTES: usize = SWIM_PACKET_BYTES_MAX * 9 / 10;
 const FILTERED_BYTES: usize = 512;
 /// Target size of a page.
 const PAGE_BYTES: usize = 48 * 1024;
-/// Period after joining in which received lists are not gossiped again, since they are new only to this node.
+/// Maximum number of new entries in a list that a joining node gossips.
+const MERGED_MAX: usize = 512;
+/// Period after joining in which a first or a longer list is not gossiped, since it is new only to this node.
 pub(super) const JOIN_PERIOD: Duration = Duration::from_secs(30);
 
 pub(super) type Entry = foca::Member<Identity>;
@@ -109,7 +111,9 @@ impl Membership {
             entries(list).map(|(entry, _)| entry).filter(|entry| self.is_update(entry)).collect();
         let has_joined =
             self.joined_at.is_some_and(|joined_at| fx.now.since(joined_at) >= JOIN_PERIOD);
-        self.apply_entries(updates, has_joined);
+        // Nodes that start together form groups, and the rest of this node's group needs the entries too.
+        let is_merge = !self.roster.members.is_empty() && updates.len() <= MERGED_MAX;
+        self.apply_entries(updates, has_joined || is_merge);
     }
 
     pub(super) fn apply_entries(&mut self, updates: Vec<Entry>, gossips: bool) {
