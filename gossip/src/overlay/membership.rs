@@ -168,7 +168,10 @@ impl Membership {
     }
 
     pub(crate) fn disconnected(&mut self, peer: &Peer) {
-        self.open.remove(peer);
+        if self.open.remove(peer).is_none() {
+            // The dial failed, so a seed's name may now lead to another node.
+            self.seeds.values_mut().for_each(|responder| _ = responder.take_if(|one| one == peer));
+        }
     }
 
     /// Contacts a few of the seeds that are not members, and rearms the timer.
@@ -215,6 +218,12 @@ impl Membership {
 
     /// Announces to or dials some of the missing seeds. Returns whether any seed was missing.
     fn contact_seeds(&mut self, fx: &mut Effects<'_>) -> bool {
+        // A replaced controller waits only briefly for its agents, so overload must not delay this.
+        let timeout = fx.config.membership.probe_period * 2;
+        let is_overdue = |probe: &Probe| fx.now.since(probe.started) >= timeout;
+        for responder in self.seeds.values_mut() {
+            responder.take_if(|peer| self.probes.get(peer).is_some_and(is_overdue));
+        }
         if self.is_large() {
             // A restarted node would otherwise dial all its former peers, only to find that they are members.
             for (seed, responder) in &mut self.seeds {
@@ -376,7 +385,6 @@ impl Membership {
     /// Returns the seeds that are neither members nor this node, each with its last responder.
     fn missing_seeds(&self, fx: &Effects<'_>) -> impl Iterator<Item = (&Address, &Option<Peer>)> {
         self.seeds.iter().filter(|(seed, responder)| {
-            // A new node at this address is discovered once the known peer is down.
             let is_known = responder.is_some_and(|peer| peer == self.own || self.is_member(&peer));
             **seed != fx.config.addr && !is_known
         })

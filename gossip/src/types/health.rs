@@ -21,8 +21,9 @@ const PAUSE_MIN: Duration = Duration::from_secs(2);
 pub(crate) struct Health {
     /// The time at which the score reaches 0.
     recovers_at: Time,
-    /// The end of the last pause. A peer's silence before that proves nothing.
+    /// The end of the last pause, and the total length of all pauses.
     pub(crate) resumed_at: Time,
+    pub(crate) paused: Duration,
 }
 
 impl Health {
@@ -32,6 +33,8 @@ impl Health {
         };
         self.recovers_at = self.recovers_at.max(now.plus(DECAY * (doublings + 1).min(SCORE_MAX)));
         if lag >= PAUSE_MIN {
+            // Every overdue timer reports the same pause.
+            self.paused += lag.min(now.since(self.resumed_at));
             self.resumed_at = now;
         }
     }

@@ -28,9 +28,9 @@ const RELAYS: usize = 3;
 #[derive(Clone, Copy)]
 pub(super) struct Probe {
     stage: Stage,
-    started: Time,
-    /// The start of the stage.
-    since: Time,
+    pub(super) started: Time,
+    /// The start of the stage, and the total length of this process's pauses until then.
+    since: (Time, Duration),
     /// The part of the time until the verdict that earlier stages have used, before stretching.
     spent: Duration,
 }
@@ -95,7 +95,7 @@ impl Membership {
             send(dst, ping, fx);
             if !self.probes.contains_key(&peer) {
                 let stage = if self.is_open(&peer) { Stage::Pinged } else { Stage::Dialed };
-                self.track(peer, Probe::new(stage, fx.now), fx);
+                self.track(peer, Probe::new(stage, fx), fx);
             }
         }
     }
@@ -201,7 +201,11 @@ impl Membership {
             Stage::Suspected(..) | Stage::Declared => return,
         };
         let spent = probe.spent + probe.stage.timeout(probe.spent, fx);
-        self.track(peer, Probe { stage, since: fx.now, spent, ..probe }, fx);
+        self.track(
+            peer,
+            Probe { stage, since: (fx.now, fx.pending.health.paused), spent, ..probe },
+            fx,
+        );
         self.notify_suspect(peer, fx);
     }
 
@@ -225,18 +229,19 @@ impl Membership {
         self.probes.remove(&peer);
         self.unlisted.remove(&peer);
         if self.is_member(&peer) && (self.is_large() || fx.is_overloaded()) {
-            self.track(peer, Probe::new(Stage::Declared, fx.now), fx);
+            self.track(peer, Probe::new(Stage::Declared, fx), fx);
         } else {
             self.roster.mark_down(peer, self.own.node);
         }
     }
 
-    /// Ends the probe of a peer, because any frame proves that it is alive. Returns the round-trip time if
-    /// the frame acknowledges a ping.
+    /// Ends the probe of a peer if the frame acknowledges a ping, and returns the round-trip time. Other frames
+    /// do not count, because a node with a hung disk still sends but no longer reads.
     pub(crate) fn on_frame(&mut self, peer: &Peer, body: &Body, now: Time) -> Option<Duration> {
-        let probe = self.end_probe(peer).filter(|probe| probe.stage == Stage::Pinged)?;
         let Body::Swim(packet) = body else { return None };
-        matches!(decode(packet)?.0.message, Message::Ack(_)).then(|| now.since(probe.started))
+        let Message::Ack(_) = decode(packet)?.0.message else { return None };
+        let probe = self.end_probe(peer).filter(|probe| probe.stage == Stage::Pinged)?;
+        Some(now.since(probe.started))
     }
 
     pub(super) fn end_probe(&mut self, peer: &Peer) -> Option<Probe> {
@@ -274,13 +279,17 @@ impl Membership {
 }
 
 impl Probe {
-    fn new(stage: Stage, now: Time) -> Probe {
-        Probe { stage, started: now, since: now, spent: Duration::ZERO }
+    fn new(stage: Stage, fx: &Effects<'_>) -> Probe {
+        let since = (fx.now, fx.pending.health.paused);
+        Probe { stage, started: fx.now, since, spent: Duration::ZERO }
     }
 
-    /// Returns the time until the stage times out. A pause of this process restarts it.
+    /// Returns the time until the stage times out. Pauses of this process do not count.
     fn remaining(&self, fx: &Effects<'_>) -> Duration {
-        let since = self.since.max(fx.pending.health.resumed_at);
+        let (health, (since, paused)) = (&fx.pending.health, self.since);
+        // A pause is recorded after its end, so it may have preceded the stage.
+        let since =
+            since.plus(health.paused.saturating_sub(paused).min(health.resumed_at.since(since)));
         since.plus(fx.stretch(self.stage.timeout(self.spent, fx))).since(fx.now)
     }
 }

@@ -36,16 +36,32 @@ impl Node {
         self.membership.drain(&mut self.env.fx(self.now));
     }
 
-    /// Runs until `millis`. All peers but `silent` respond.
+    /// Runs until `millis`. The `silent` peers send frames, but no acknowledgments.
     fn run(&mut self, millis: u64, silent: &[u8]) {
         while self.now < Time::from_millis(millis) {
             self.now = self.now.plus(Duration::from_millis(10));
             for output in std::mem::take(&mut self.env.out) {
                 let (membership, fx) = (&mut self.membership, &mut self.env.fx(self.now));
                 match output {
-                    Output::Send { to, .. } if !silent.contains(&to.node.0[0]) => {
-                        self.contacted.insert(to.node.0[0]);
-                        membership.on_frame(&to, &Body::RemovedFromView, fx.now);
+                    Output::Send { to, .. } => {
+                        let n = to.node.0[0];
+                        self.contacted.insert(n);
+                        let message = if silent.contains(&n) {
+                            foca::Message::Ping(0)
+                        } else {
+                            foca::Message::Ack(0)
+                        };
+                        let header = foca::Header {
+                            src: identity(n),
+                            src_incarnation: 0,
+                            dst: identity(1),
+                            message,
+                        };
+                        membership.on_frame(
+                            &to,
+                            &Body::Swim(encode(&header, &[0, 0]).unwrap()),
+                            fx.now,
+                        );
                     }
                     Output::Arm { at, .. } if at > fx.now => fx.out.push(output),
                     Output::Arm { token, .. } => match fx.take_timer(token) {
@@ -75,6 +91,21 @@ fn consecutive_failures_are_detected_one_period_apart() {
         node.run(millis, &[2, 3]);
         assert_eq!([node.has(2), node.has(3)], expected, "at {millis} ms");
     }
+}
+
+#[test]
+fn often_paused_node_redials_a_silent_seed_early_and_declares_it_down_late() {
+    let (mut node, seed) = (Node::new(8), identity(2));
+    node.membership.seeds.insert(seed.addr, Some(seed.peer));
+    for round in 1..=12 {
+        node.now = node.now.plus(Duration::from_secs(3));
+        node.env.fx(node.now).pending.health.record_lag(Duration::from_secs(3), node.now);
+        node.run(round * 10_000, &[2]);
+        node.membership.contact_seeds(&mut node.env.fx(node.now));
+        assert!(matches!(node.env.out.last(), Some(Output::DialSeed { .. })));
+        assert!(round > 4 || node.has(2));
+    }
+    assert!(!node.has(2));
 }
 
 #[test]

@@ -471,6 +471,9 @@ impl Links {
         let (handshaker, events, own) =
             (self.handshaker.clone(), self.events.clone(), self.own.node);
         let key = target.clone();
+        // Directives arrive over open links, so a node that has hardly any must not wait for the budget.
+        let mut open = self.links.values().filter(|link| !link.connections.is_empty());
+        let is_urgent = matches!(target, Target::Seed(_)) || open.nth(1).is_none();
         let task = tokio::spawn(async move {
             let is_target = |node: &cairn_gossip::NodeId| match &target {
                 Target::Peer(peer) => *node == peer.node,
@@ -478,7 +481,8 @@ impl Links {
                 Target::Seed(_) => *node != own,
             };
             let dial = dial::dial(&handshaker, &addr, is_target);
-            let result = handshaker.budget.admit(dial).await.map(Box::new);
+            let result = if is_urgent { dial.await } else { handshaker.budget.admit(dial).await };
+            let result = result.map(Box::new);
             // Sending fails only while the agent is stopping.
             let _ = events.send(LinkEvent::Dialled { target, attempt, result }).await;
         });
