@@ -115,14 +115,18 @@ impl Machine {
 
     /// Returns the mean private dirty memory per node, in bytes.
     pub(crate) fn private_dirty_bytes(&self) -> Result<f64> {
-        let mut kib = 0.0;
+        Ok(self.private_dirty_by_node()?.iter().sum::<f64>() / self.nodes.len() as f64)
+    }
+
+    pub(crate) fn private_dirty_by_node(&self) -> Result<Vec<f64>> {
+        let mut bytes = Vec::new();
         for id in &self.nodes {
             let rollup = std::fs::read_to_string(format!("/proc/{id}/smaps_rollup"))?;
             let lines = rollup.lines().filter_map(|line| line.strip_prefix("Private_Dirty:"));
             let read = lines.filter_map(|rest| rest.split_whitespace().next()?.parse::<f64>().ok());
-            kib += read.sum::<f64>();
+            bytes.push(read.sum::<f64>() * 1024.0);
         }
-        Ok(kib * 1024.0 / self.nodes.len() as f64)
+        Ok(bytes)
     }
 }
 

@@ -142,8 +142,9 @@ impl Agents {
         put_commands("rollback", &rollbacks, meter)
     }
 
-    /// Releases a version and injects a fault, which returns the resource use at its end. The fleet must
-    /// then come to rest, roll back and deliver events.
+    /// Releases two versions and injects a fault, which returns the baseline for the recovery's cost. An
+    /// immediate rollback may time out, but must not succeed falsely. The fleet must then come to rest, roll
+    /// back again and deliver events.
     async fn recover(
         &mut self,
         label: &str,
@@ -152,10 +153,20 @@ impl Agents {
     ) -> Result<()> {
         let previous = self.current_version()?;
         self.operator.release(&self.fleet, "").await?;
+        let middle = self.current_version()?;
+        self.operator.release(&self.fleet, "").await?;
         sleep(COOLDOWN).await;
         let before = fault(self, meter).await?;
-        self.converge(label, before, meter).await?;
-        let timing = self.operator.change(&self.fleet, "rollback", &previous).await?;
+        let immediate = self.operator.change(&self.fleet, "rollback", &middle);
+        let (immediate, converged) = tokio::join!(immediate, self.converge(label, before, meter));
+        let row = format!("{label}, immediate rollback");
+        match immediate {
+            Err(error) if error.is::<TimedOut>() => meter.log(format!("  {row}: {error:#}")),
+            other => meter.put(&row, "ms", other?.exited.as_secs_f64() * 1e3),
+        }
+        converged?;
+        let command = format!("rollback --to {previous}");
+        let timing = self.operator.change(&self.fleet, &command, &previous).await?;
         meter.put(&format!("{label}, then rollback"), "ms", timing.exited.as_secs_f64() * 1e3);
         self.events.deliver(&self.fleet, meter.timeout).await
     }

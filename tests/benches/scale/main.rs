@@ -27,7 +27,7 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 const RECOVERY_SIZE: usize = 200;
 
 /// The rows for `docs/benchmarks.md`, with their budgets.
-const DOC_ROWS: [(&str, &str); 15] = [
+const DOC_ROWS: [(&str, &str); 16] = [
     ("join, time", ""),
     ("join, CPU per node", ""),
     ("first release, command", ""),
@@ -40,6 +40,7 @@ const DOC_ROWS: [(&str, &str); 15] = [
     ("rest, CPU per node", ""),
     ("rest, traffic per node", "2 KB/s"),
     ("rest, private dirty memory", "8 MB"),
+    ("rest, highest private dirty memory", ""),
     ("pause, until at rest", ""),
     ("restart, until at rest", ""),
     ("loss of a tenth, time", ""),

@@ -1,6 +1,6 @@
 //! Measures the phases of one fleet, whatever program it runs.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::time::{Duration, Instant};
 
@@ -18,9 +18,14 @@ const WINDOW_SECONDS: usize = 4;
 const IDLE_BUDGET: f64 = 2_000.0;
 /// A fleet has recovered when its traffic is at most this multiple of its traffic at rest.
 const RECOVERED: f64 = 1.5;
-const REST: Duration = Duration::from_secs(10);
+/// Tokio ends a thread after 10 s without work, so samples at this interval see the work of every thread.
+const REST_INTERVAL: Duration = Duration::from_secs(8);
+/// Covers one keepalive period of the links.
+const REST_SAMPLES: usize = 3;
+/// A larger fleet may saturate the machine, so its timeouts are results instead of failures.
+const TIMELY_NODES_MAX: usize = 200;
 
-/// The error of a phase that was too slow. Every other error is a failure.
+/// The error of a phase that was too slow.
 #[derive(Debug)]
 pub(crate) struct TimedOut;
 
@@ -57,13 +62,13 @@ impl<'a> Meter<'a> {
         self.table.put(self.column, label, unit, value);
     }
 
-    /// Records a phase's timeout or failure. A fleet that does not recover in time has failed.
+    /// Records a phase's timeout or failure.
     pub(crate) fn conclude(&mut self, phase: Phase, result: Result<()>) {
         let Err(error) = result else { return };
         let is_slow = error.is::<TimedOut>();
         let label = format!("{phase:?}").to_lowercase();
         self.table.put_problem(self.column, &label, if is_slow { "timed out" } else { "failed" });
-        if is_slow && !matches!(phase, Phase::Pause | Phase::Restart) {
+        if is_slow && self.machine.node_count() > TIMELY_NODES_MAX {
             self.log(format!("  {label}: {error:#}"));
         } else {
             self.log(format!("  FAILED {label}: {error:#}"));
@@ -162,11 +167,15 @@ impl<'a> Meter<'a> {
         let mut state = String::new();
         let settled = tokio::time::timeout(self.timeout / 2, self.settle(&mut state)).await;
         let (before, threads) = (self.cost()?, self.machine.threads()?);
-        sleep(REST).await;
+        let mut latest = BTreeMap::new();
+        for _ in 0..REST_SAMPLES {
+            sleep(REST_INTERVAL).await;
+            latest.extend(self.machine.threads()?);
+        }
         let cost = self.cost()?.since(before);
         // An idle process uses less than one clock tick, so this needs the scheduler's counters.
         let (mut nanos, mut wakeups) = (0.0, 0.0);
-        for (id, after) in self.machine.threads()? {
+        for (id, after) in latest {
             let before = threads.get(&id).copied().unwrap_or_default();
             nanos += after.nanos - before.nanos;
             wakeups += after.wakeups - before.wakeups;
@@ -176,6 +185,8 @@ impl<'a> Meter<'a> {
         self.put("rest, wake-ups per node", "/s", wakeups / divisor);
         self.put("rest, traffic per node", "B/s", cost.wire_bytes / divisor);
         self.put_memory("rest")?;
+        let highest = self.machine.private_dirty_by_node()?.into_iter().fold(0.0, f64::max);
+        self.put("rest, highest private dirty memory", "MB", highest / 1e6);
         settled.map_err(|_| anyhow!(state).context(TimedOut))??;
         self.resting_traffic = Some(IDLE_BUDGET.min(cost.wire_bytes / divisor));
         Ok(())
