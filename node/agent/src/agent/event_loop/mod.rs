@@ -91,6 +91,10 @@ impl EventLoop {
                         self.input(cairn_gossip::Input::Stalled(self.fx.now().since(at)));
                     }
                     self.poll();
+                    // Scrapes cannot reach the loop while it reads no requests.
+                    if !accepts || self.drain.is_some() {
+                        self.update_metrics();
+                    }
                 }
                 Some(outcome) = self.io.probes.next() => self.io.probes.record(outcome, &self.io.live),
                 Some(event) = links.recv(), if accepts => {
