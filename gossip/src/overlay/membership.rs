@@ -51,7 +51,7 @@ const SEED_FANOUT: usize = 3;
 const SYNC_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(600);
 /// Minimum steady-state sync interval.
 const SYNC_INTERVAL_MIN: Duration = Duration::from_secs(30);
-/// Initial sync interval, which doubles each time. A starting node is the most likely to miss updates.
+/// Initial sync interval, which grows each time. A starting node is the most likely to miss updates.
 const SYNC_INTERVAL_INITIAL: Duration = Duration::from_secs(1);
 /// Minimum interval between the syncs that a disagreement about a member causes.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(10);
@@ -201,7 +201,10 @@ impl Membership {
         let open = self.open.iter().filter(|(peer, _)| self.is_member(peer));
         let open: Vec<_> = open.map(|(peer, addr)| (*peer, addr.clone())).collect();
         if let Some((peer, addr)) = open.get(fx.pick(open.len())).cloned() {
-            (self.synced_at, self.sync_interval) = (fx.now, self.sync_interval.saturating_mul(2));
+            // A long list would otherwise dominate idle traffic.
+            let factor = if self.is_large() && self.sync_interval.as_secs() >= 8 { 4 } else { 2 };
+            (self.synced_at, self.sync_interval) =
+                (fx.now, self.sync_interval.saturating_mul(factor));
             self.announce_to(peer, addr);
         }
     }

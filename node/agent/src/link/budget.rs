@@ -3,7 +3,7 @@
 //! A handshake that times out is wasted work for both sides, and is then repeated. An overloaded node
 //! therefore runs few dials at a time, and gives each handshake longer.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
@@ -14,20 +14,38 @@ use tokio::time::timeout;
 const DIALS_MAX: usize = 4;
 /// Time after which a dial frees its slot, so that dead hosts do not block dials to live ones.
 const SLOT_TIME_MAX: Duration = Duration::from_secs(1);
+/// The score that is logged: a lag of 800 ms.
+const WARNING_SCORE: u32 = 4;
 
 pub(super) struct Budget {
     /// See [`cairn_gossip::Replica::overload`].
-    pub(super) overload: AtomicU32,
+    overload: AtomicU32,
+    has_warned: AtomicBool,
     dials: Semaphore,
 }
 
 impl Default for Budget {
     fn default() -> Budget {
-        Budget { overload: AtomicU32::new(0), dials: Semaphore::new(DIALS_MAX) }
+        Budget {
+            overload: AtomicU32::new(0),
+            has_warned: AtomicBool::new(false),
+            dials: Semaphore::new(DIALS_MAX),
+        }
     }
 }
 
 impl Budget {
+    /// Sets the score, and logs the start and the end of a serious overload.
+    pub(super) fn set_overload(&self, score: u32) {
+        self.overload.store(score, Ordering::Relaxed);
+        if score >= WARNING_SCORE && !self.has_warned.swap(true, Ordering::Relaxed) {
+            let hint = "check CPU throttling, host load and disk latency";
+            tracing::warn!(score, hint, "agent is overloaded; failure detection is slower");
+        } else if score == 0 && self.has_warned.swap(false, Ordering::Relaxed) {
+            tracing::info!("agent is no longer overloaded");
+        }
+    }
+
     /// Runs a dial when it is its turn.
     pub(super) async fn admit<T>(&self, dial: impl Future<Output = T>) -> T {
         let mut dial = Box::pin(dial);

@@ -220,7 +220,7 @@ impl Links {
 
     /// Applies [`cairn_gossip::Replica::overload`] to handshakes.
     pub fn set_overload(&self, score: u32) {
-        self.handshaker.budget.overload.store(score, Ordering::Relaxed);
+        self.handshaker.budget.set_overload(score);
     }
 
     pub fn dial_seed(&mut self, addr: Address) {
