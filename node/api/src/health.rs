@@ -1,5 +1,7 @@
 //! `/livez` and `/readyz`: liveness and readiness probes, with optional details for operators.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -9,6 +11,9 @@ use cairn_types::query::Query;
 use serde::Deserialize;
 
 use crate::Api;
+
+/// Time for the event loop to report readiness. The chart's probes wait five seconds.
+const READY_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Deserialize)]
 pub struct Verbosity {
@@ -24,7 +29,7 @@ pub async fn live() -> &'static str {
 /// appears only with `?verbose`.
 ///
 /// # Errors
-/// 503 if the agent is not ready, with the same body format.
+/// 503 if the agent is not ready, with the same body format; a problem document if its event loop stalls.
 pub async fn ready(
     State(api): State<Api>,
     Query(query): Query<Verbosity>,
@@ -38,7 +43,16 @@ pub async fn ready_plain(State(api): State<Api>) -> Result<Response, Problem> {
 }
 
 async fn respond(api: &Api, is_verbose: bool) -> Result<Response, Problem> {
-    let readiness = api.agent.readiness().await.map_err(Problem::stopped)?;
+    let Ok(readiness) = tokio::time::timeout(READY_TIMEOUT, api.agent.readiness()).await else {
+        return Err(Problem::of(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            "the agent is stalled",
+        )
+        .detail(format!("its event loop did not respond within {READY_TIMEOUT:?}"))
+        .hint("check the host's disk and CPU"));
+    };
+    let readiness = readiness.map_err(Problem::stopped)?;
     let status = match readiness.ready {
         true => StatusCode::OK,
         false => StatusCode::SERVICE_UNAVAILABLE,

@@ -24,6 +24,8 @@ use crate::limits::{Class, Limits};
 /// Time for a new connection to send a request before it can be evicted, so that the connections of a burst
 /// do not evict each other.
 const GRACE: Duration = Duration::from_millis(100);
+/// Shortens [`GRACE`] if few connections are idle, so that a backlog of silent clients drains at 250 a second.
+const GRACE_PER_IDLE: Duration = Duration::from_millis(4);
 /// Time for an evicted connection to finish sending, after which it is closed.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -109,6 +111,10 @@ impl ConnectionState {
             if self.is_evicted.load(Relaxed) { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
+        if self.is_new() {
+            // Lets the runtime poll for I/O, so that a request that has already arrived is still answered.
+            tokio::task::yield_now().await;
+        }
     }
 
     /// Completes once the connection has been idle for [`Limits::header_timeout`].
@@ -191,9 +197,10 @@ impl Connections {
         }
         let pool = open().filter(|state| state.is_remote || !is_remote_full);
         let idle = pool.filter_map(|state| Some((state.idle_since()?, state)));
+        let grace = GRACE.min(GRACE_PER_IDLE * idle.clone().count() as u32);
         if let Some((since, oldest)) = idle.min_by_key(|(since, _)| *since) {
-            if oldest.is_new() && since.elapsed() < GRACE {
-                return Some(since + GRACE);
+            if oldest.is_new() && since.elapsed() < grace {
+                return Some(since + grace);
             }
             oldest.is_evicted.store(true, Relaxed);
             oldest.task.wake();
@@ -263,6 +270,14 @@ mod tests {
     use futures::FutureExt as _;
 
     use super::*;
+
+    #[tokio::test]
+    async fn grace_shrinks_with_few_idle_connections() {
+        let mut connections = Connections::new(Limits::new(1));
+        let silent = connections.admit(false).await;
+        let retry = connections.evict(false).unwrap();
+        assert!(retry == silent.accepted + GRACE_PER_IDLE || silent.is_evicted.load(Relaxed));
+    }
 
     #[tokio::test]
     async fn remote_clients_displace_only_each_other() {

@@ -30,8 +30,8 @@ impl Limits {
     /// The part that remote clients may use. The rest is reserved for local ones.
     pub(super) fn remote(self) -> Limits {
         Limits {
-            count_max: self.count_max.min(896),
-            streams_max: self.streams_max.min(768),
+            count_max: (self.count_max * 7).div_ceil(10),
+            streams_max: self.streams_max * 3 / 4,
             ..self
         }
     }
@@ -65,6 +65,8 @@ impl Class {
         match request.uri().path() {
             // These answer at once, whatever the client accepts.
             "/livez" | "/readyz" | "/metrics" => Class::Probe,
+            // Its long polls have their own limit, and a rollback must not fail because of streams.
+            "/v1/status" => Class::Short,
             _ if is_long_lived(request) => Class::Stream,
             path if path.starts_with("/v1/events") => Class::Publish,
             _ => Class::Short,
@@ -104,8 +106,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn health_probes_never_count_as_streams() {
-        for (path, expected) in [("/livez", Probe), ("/readyz", Probe), ("/v1/events", Stream)] {
+    fn probes_and_status_never_count_as_streams() {
+        for (path, expected) in [
+            ("/livez", Probe),
+            ("/readyz", Probe),
+            ("/v1/status?wait=1s", Short),
+            ("/v1/events", Stream),
+        ] {
             let request = Request::get(path).header(ACCEPT, "text/event-stream").body(()).unwrap();
             assert_eq!(Class::of(&request), expected, "{path}");
         }
@@ -116,6 +123,7 @@ mod tests {
         let all = |limits: Limits| [Stream, Publish, Short, Probe].map(|one| limits.busy_max(one));
         assert_eq!(all(Limits::new(1_280)), [1_024, 1_216, 1_248, 1_264]);
         assert_eq!(all(Limits::new(1_280).remote()), [768, 864, 880, 888]);
+        assert_eq!(all(Limits::new(682).remote()), [408, 460, 469, 473]);
         for limits in (1..=1_280).map(Limits::new).flat_map(|limits| [limits, limits.remote()]) {
             assert!(all(limits).iter().all(|max| *max < limits.count_max), "{limits:?}");
         }
