@@ -10,7 +10,7 @@ use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, SkippedRecord};
 use cairn_types::status::{
     CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, NodeRollout, Rejection, TEMPLATE_CODE,
-    is_reload_fault,
+    is_reload_fault, is_transient,
 };
 use cairn_types::traffic::{ANY_TRIGGER, Usage};
 use serde::de::DeserializeOwned;
@@ -224,6 +224,14 @@ impl From<&Participation> for NodeRollout {
 }
 
 impl Report {
+    /// Returns whether the report has a failed gate, a rejected version or a relayed failure.
+    pub(crate) fn has_failure(&self) -> bool {
+        let mut rejections = self.channels.iter().filter_map(|served| served.rejected.as_ref());
+        !self.relayed.is_empty()
+            || self.rollouts.iter().any(|part| part.failed.is_some())
+            || rejections.any(|rejected| !is_transient(&rejected.code))
+    }
+
     pub(crate) fn channel(&self, channel: &str) -> Option<&ChannelReport> {
         self.channels.iter().find(|served| served.channel == channel)
     }

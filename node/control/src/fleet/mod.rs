@@ -91,6 +91,10 @@ impl Member {
         self.report.as_ref().is_some_and(|report| report.knows_members)
     }
 
+    fn has_failure(&self) -> bool {
+        self.report.as_deref().is_some_and(Report::has_failure)
+    }
+
     /// Returns whether the member has announced its shutdown.
     pub(crate) fn is_leaving(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.is_leaving)
@@ -110,6 +114,7 @@ pub(crate) struct Fleet {
     departed: BTreeMap<String, History>,
     /// Number of the replica's changes that have been applied.
     changes_count: u64,
+    failure_changes: u64,
     /// Whether ephemeral members are omitted: see [`Fleet::lazy`].
     is_partial: bool,
 }
@@ -123,6 +128,11 @@ impl Fleet {
 
     pub(crate) fn changes_count(&self) -> u64 {
         self.changes_count
+    }
+
+    /// Returns a count that grows with each change to a member that has a failure before or after it.
+    pub(crate) fn failure_changes(&self) -> u64 {
+        self.failure_changes
     }
 
     pub(crate) fn is_partial(&self) -> bool {
@@ -176,6 +186,7 @@ impl Fleet {
         };
         let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
         let member = Member { node, live, down, report, is_ephemeral, version };
+        self.failure_changes += u64::from(member.has_failure());
         self.priority.extend(member.is_priority().then_some(node));
         self.before_0_5.extend(
             member.report.as_ref().filter(|report| report.level < LEVEL_CONTENT).map(|_| node),
@@ -212,6 +223,7 @@ impl Fleet {
 
     fn remove(&mut self, node: &NodeId) -> Option<Member> {
         let member = self.members.remove(node)?;
+        self.failure_changes += u64::from(member.has_failure());
         self.priority.remove(node);
         self.before_0_5.remove(node);
         for (channel, generation) in member.used_generations() {

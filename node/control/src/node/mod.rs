@@ -3,6 +3,7 @@
 mod membership;
 mod messages;
 mod rollouts;
+mod scans;
 mod status;
 mod storage;
 
@@ -120,6 +121,7 @@ pub struct Control {
     monitors: BTreeMap<String, Monitor>,
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
+    last_scan: scans::Scan,
     leader: Leader,
     election: Election,
     candidacy: Candidacy,
@@ -166,6 +168,7 @@ impl Control {
             monitors: BTreeMap::new(),
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
+            last_scan: scans::Scan::default(),
             leader: Leader::default(),
             candidacy: Candidacy::Follower(None),
             kills,
@@ -240,7 +243,7 @@ impl Control {
             effects.push(Effect::Gossip(Input::Hosts(hosts)));
         }
         if !self.fleet.is_partial() {
-            self.observe(core, now);
+            self.observe_if_due(core, now);
         }
         self.track_generations(core, now);
         if self.profile.role != NodeRole::Agent {

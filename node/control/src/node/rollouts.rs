@@ -4,6 +4,7 @@ use cairn_core::Agent;
 use cairn_gossip::Time;
 
 use super::Control;
+use super::scans::{self, Scan};
 use crate::host::Host;
 use crate::report::Participation;
 use crate::rollout::{
@@ -118,6 +119,19 @@ impl Control {
         decisions
     }
 
+    /// Like [`Control::observe`], but at the rate that [`scans`] allows. The fleet must be up to date.
+    pub(super) fn observe_if_due(&mut self, core: &Agent, now: Time) {
+        let replica = core.replica();
+        let generations =
+            replica.channels().map(|name| replica.generation(name)).fold(0, u64::wrapping_add);
+        let scan = Scan { at: now, generations, failure_changes: self.fleet.failure_changes() };
+        let period = scans::period(self.profile.role, replica.others_count());
+        if self.own.has_failure() || scan.is_due(self.last_scan, period) {
+            self.last_scan = scan;
+            self.observe(core, now);
+        }
+    }
+
     /// Brings the fleet and the rollouts up to date with the replica.
     pub(super) fn observe(&mut self, core: &Agent, now: Time) {
         self.fleet.refresh(core.replica());
@@ -128,6 +142,7 @@ impl Control {
             is_leader: self.election.is_leader(),
             metric_gates: &self.profile.metric_gates,
             defects: self.profile.defects,
+            scan_period: scans::period(self.profile.role, core.replica().others_count()),
             now,
         };
         self.rollouts.observe(core.replica(), &view);

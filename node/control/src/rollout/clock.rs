@@ -17,6 +17,8 @@ pub(super) struct StepClock {
     pub(super) index: u8,
     pub(super) started_at: Time,
     observed_at: Time,
+    /// The intended gap between observations, which extends [`OBSERVATION_MAX`]. Zero on controllers.
+    pub(super) scan_period: Duration,
     /// Set once all canaries have been active together, so that a slow one also gets the full bake time.
     has_started: bool,
     /// Whether a canary served at the last observation.
@@ -37,6 +39,7 @@ impl StepClock {
             index,
             started_at: now,
             observed_at: now,
+            scan_period: Duration::ZERO,
             has_started: false,
             is_baking: false,
             baked: Duration::ZERO,
@@ -56,7 +59,8 @@ impl StepClock {
         nodes: &[Participant],
         now: Time,
     ) {
-        let elapsed = now.since(std::mem::replace(&mut self.observed_at, now)).min(OBSERVATION_MAX);
+        let elapsed = now.since(std::mem::replace(&mut self.observed_at, now));
+        let elapsed = elapsed.min(OBSERVATION_MAX + self.scan_period);
         self.has_started |= health == Health::Healthy;
         self.canaries_peak = self.canaries_peak.max(canaries_count(nodes));
         let is_served = is_served(nodes) && !is_held(nodes) && !has_gate_hold;

@@ -35,6 +35,8 @@ pub(crate) struct View<'a> {
     pub(crate) is_leader: bool,
     pub(crate) metric_gates: &'a BTreeMap<String, MetricGate>,
     pub(crate) defects: Defects,
+    /// The time for which this node may skip observations.
+    pub(crate) scan_period: Duration,
     pub(crate) now: Time,
 }
 

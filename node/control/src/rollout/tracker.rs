@@ -269,6 +269,7 @@ impl RolloutState {
             None => assess(rollout, directive.freeze, nodes),
         };
         let is_paused = rollout.paused || directive.freeze;
+        self.step.scan_period = view.scan_period;
         self.step.advance(rollout, is_paused, !self.gate_holds.is_empty(), self.health, nodes, now);
         if let Some(cause) = restart_cause.filter(|_| !defects.bake_not_restarted.is_on()) {
             self.step.restart(cause);
