@@ -218,7 +218,11 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         goal.check_progress(&rollout_status::fetch(&client, &goal.channel).await?)?;
     }
     let advice = async {
-        let summary = if is_guarded { summary } else { check().await.ok().flatten() };
+        let summary = if is_guarded { Ok(summary) } else { check().await };
+        let summary = summary.unwrap_or_else(|failure: Failure| {
+            output::note(&format!("warning: cannot compare the versions: {}", failure.message));
+            None
+        });
         for warning in channel::earlier_rollbacks(&client, &goal.channel, &target).await {
             output::note(&format!("warning: {warning}"));
         }

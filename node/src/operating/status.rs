@@ -155,7 +155,7 @@ fn overview(status: &Status) -> Vec<String> {
     status.members.iter().for_each(|member| *counts.entry(state(member)).or_default() += 1);
     let states =
         counts.iter().map(|(state, count)| format!("{count} {}", state.name().replace('_', " ")));
-    let mut parts = vec![format!("members: {}", Vec::from_iter(states).join(", "))];
+    let mut parts = vec![format!("other nodes: {}", Vec::from_iter(states).join(", "))];
 
     let own = status.channels.iter().map(|one| (&one.channel, one.active_generation, &one.active));
     let others =
@@ -164,6 +164,9 @@ fn overview(status: &Status) -> Vec<String> {
     for served in own.chain(others.map(|one| (&one.channel, one.active_generation, &one.active))) {
         *versions.entry(served).or_default() += 1;
     }
+    // The keys are sorted, so each channel's highest generation comes last.
+    let newest: BTreeMap<&String, u64> =
+        versions.keys().map(|(channel, generation, _)| (*channel, *generation)).collect();
     let rows = versions.into_iter().map(|((channel, generation, version), count)| {
         vec![
             channel.clone(),
@@ -177,8 +180,12 @@ fn overview(status: &Status) -> Vec<String> {
         &Vec::from_iter(rows),
     ));
 
-    let is_unhealthy =
-        |member: &&MemberStatus| !matches!(state(member), MemberState::Up | MemberState::Stopped);
+    let is_unhealthy = |member: &&MemberStatus| match state(member) {
+        MemberState::Up => member.channels.iter().any(|one| {
+            newest.get(&one.channel).is_some_and(|newest| one.active_generation < *newest)
+        }),
+        other => other != MemberState::Stopped,
+    };
     let mut unhealthy: Vec<&MemberStatus> = status.members.iter().filter(is_unhealthy).collect();
     // The rarest state comes first, so that a lost zone does not hide the one node that rejects a version.
     unhealthy.sort_by_cached_key(|member| (counts[&state(member)], state(member), member.label()));
@@ -345,10 +352,15 @@ mod tests {
 
         let text = render(&fleet(100), &[], true);
         let parts: Vec<&str> = text.split("\n\n").collect();
-        assert_eq!(parts[1], "members: 69 up, 1 rejecting, 30 down");
+        assert_eq!(parts[1], "other nodes: 69 up, 1 rejecting, 30 down");
         assert!(parts[2].ends_with(" 70"), "{text}");
         assert!(parts[3].lines().nth(1).unwrap().starts_with("game-99"), "{text}");
         assert!(parts[3].ends_with("11 more that need attention"), "{text}");
         assert_eq!(text.matches("game-").count(), 20);
+
+        let mut status = Status { members: (30..60).map(member).collect(), ..Status::default() };
+        status.members[1..].iter_mut().for_each(|one| one.channels[0].active_generation = 1);
+        let text = render(&status, &[], true);
+        assert!(text.contains("game-30") && !text.contains("game-31"), "{text}");
     }
 }

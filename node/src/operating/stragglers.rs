@@ -49,7 +49,9 @@ fn line(
     behind: &[String],
     elapsed: Duration,
 ) -> String {
-    let named = &behind[..behind.len().min(NAMED_MAX)];
+    let mut named = behind.to_vec();
+    named.sort();
+    named.truncate(NAMED_MAX);
     let more = match nodes.saturating_sub(done + named.len()) {
         0 => String::new(),
         more => format!(" and {more} more"),

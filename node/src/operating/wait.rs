@@ -15,6 +15,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{MemberState, MemberStatus, Pins, Status};
 use cairn_types::text::sanitize;
+use hyper::{Method, StatusCode};
 use serde::Serialize;
 
 use super::durable;
@@ -236,7 +237,12 @@ impl Wait {
         let wait_ms = wait.min(remaining).min(self.timeout / 2).as_millis();
         let Goal { channel, generation, .. } = goal;
         let path = format!("/v1/status?channel={channel}&generation={generation}&wait={wait_ms}ms");
-        self.client.read(&path).await
+        let response = self.client.send(Method::GET, &path, &[], Default::default()).await?;
+        // An agent before 0.6 refuses any request with `wait` while it is at its limit of streams.
+        if response.status == StatusCode::SERVICE_UNAVAILABLE {
+            return self.client.read("/v1/status").await;
+        }
+        response.decode()
     }
 
     fn report(&self, report: &Report) -> Result<Exit, Failure> {

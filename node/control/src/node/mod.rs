@@ -127,8 +127,8 @@ pub struct Control {
     candidacy: Candidacy,
     kills: Kills,
     lag: Lag,
-    /// The direct status requests for a generation, and for the kill switches.
-    queries: (Queries, Queries),
+    /// The direct status requests for each recorded channel's generation, and for its kill switches.
+    queries: BTreeMap<String, (Queries, Queries)>,
     supply: Supply,
     recovery: Recovery,
     durability: durability::Tracker,

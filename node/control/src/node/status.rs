@@ -115,7 +115,9 @@ impl Control {
         let silent =
             self.fleet.serving(channel).filter(|one| one.report.as_deref().is_some_and(is_behind));
         let silent = silent.map(|member| member.node).collect();
-        let queries = if generation.is_some() { &mut self.queries.0 } else { &mut self.queries.1 };
+        self.queries.retain(|name, _| replica.channel(name).is_some());
+        let both = self.queries.entry(channel.to_owned()).or_default();
+        let queries = if generation.is_some() { &mut both.0 } else { &mut both.1 };
         let due = queries.select(generation.unwrap_or(kills), silent, replica.others_count(), now);
         due.into_iter().map(Input::QueryStatus).collect()
     }
