@@ -128,6 +128,11 @@ impl StoreError {
                  unaffected"
                     .to_owned(),
             ),
+            StoreError::Io { action: "replay", .. } => Some(
+                "restore that file: it holds the last events and cursors from before a crash; to \
+                 start without them, replace it with an empty file of mode 0600"
+                    .to_owned(),
+            ),
             StoreError::Io { .. }
             | StoreError::Database { .. }
             | StoreError::BlobDamaged { .. } => None,

@@ -18,7 +18,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, Read as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{CURSORS, Journal, LOG, WriteTx, damaged, decode_row, encode_row, meta};
+use super::{CURSORS, Journal, LOG, WriteTx, decode_row, encode_row, meta};
 use crate::dir::sync_dir;
 use crate::error::StoreError;
 use crate::record;
@@ -185,7 +185,11 @@ fn create(dir: &Path) -> Result<File, StoreError> {
     let file = file.map_err(StoreError::io("create", &path))?;
     // Direct I/O saves the CPU time of write-back. Not every file system supports it.
     #[cfg(target_os = "linux")]
-    let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT);
+    if rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT).is_ok()
+        && write_blocks(&file, 0, &[0]).is_err()
+    {
+        let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::empty());
+    }
     write_blocks(&file, 0, &vec![0; FILE_BYTES]).map_err(StoreError::io("write", &path))?;
     sync_dir(dir)?;
     Ok(file)
@@ -204,12 +208,13 @@ fn write_blocks(file: &File, offset: usize, bytes: &[u8]) -> io::Result<usize> {
 }
 
 /// Decodes the records with `salt`. The last one may be torn, in which case it was never acknowledged.
-fn decode(file: &[u8], salt: &Salt) -> Result<Vec<Row>, StoreError> {
+/// Any other corrupt record is skipped, and recovery truncates the event log at the gap that it leaves.
+fn decode(file: &[u8], salt: &Salt) -> Vec<Row> {
     let (mut rows, mut next) = (Vec::new(), 0);
     for offset in (0..file.len()).step_by(BLOCK_BYTES) {
         let Some(record) = file[offset..].strip_prefix(salt) else { continue };
         if offset != next {
-            return Err(damaged("wal", next, "it is unreadable, and later records follow"));
+            tracing::error!(offset = next, "corrupt record of the write-ahead log skipped");
         }
         let Some((length, rest)) = record.split_first_chunk() else { continue };
         let Some((body, rest)) = rest.split_at_checked(u32::from_le_bytes(*length) as usize) else {
@@ -220,22 +225,22 @@ fn decode(file: &[u8], salt: &Salt) -> Result<Vec<Row>, StoreError> {
             next = (file.len() - rest.len()).next_multiple_of(BLOCK_BYTES);
         }
     }
-    Ok(rows)
+    rows
 }
 
 impl WriteTx<'_> {
     /// Replays and deactivates the WAL, if the last run left it active.
     pub(super) fn replay_wal(&mut self, dir: &Path) -> Result<(), StoreError> {
         let Some(salt) = meta::deactivate_wal(self.tx)? else { return Ok(()) };
-        let (path, mut bytes) = (dir.join(FILE), vec![0; FILE_BYTES]);
-        let read = File::open(&path).and_then(|mut file| file.read_exact(&mut bytes));
-        read.map_err(|error| match error.kind() {
-            ErrorKind::NotFound | ErrorKind::UnexpectedEof => {
-                damaged("wal", 0, format!("{} is missing or truncated", path.display()))
-            }
-            _ => StoreError::io("read", &path)(error),
-        })?;
-        self.put_rows(&decode(&bytes, &salt)?)
+        let (path, mut bytes) = (dir.join(FILE), Vec::new());
+        let read =
+            File::open(&path).and_then(|file| file.take(FILE_BYTES as u64).read_to_end(&mut bytes));
+        if read.map_err(StoreError::io("replay", path))? < FILE_BYTES {
+            tracing::error!(
+                "write-ahead log is truncated; the last events and cursors may be lost"
+            );
+        }
+        self.put_rows(&decode(&bytes, &salt))
     }
 
     fn put_rows(&mut self, rows: &[Row]) -> Result<(), StoreError> {

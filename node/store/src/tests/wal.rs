@@ -132,7 +132,7 @@ fn a_pause_restores_the_format_of_older_releases() {
 }
 
 #[test]
-fn a_torn_last_record_is_dropped_and_other_damage_is_quarantined() {
+fn a_torn_last_record_is_dropped_and_other_damage_truncates_the_log() {
     let (_dir, fixture) = active(3);
     let damage = |change: &dyn Fn(&mut Vec<u8>)| {
         let state = fixture.crash();
@@ -141,19 +141,27 @@ fn a_torn_last_record_is_dropped_and_other_damage_is_quarantined() {
         fs::write(state.path().join(FILE), bytes).unwrap();
         state
     };
-    let check_quarantine = |state: TempDir| {
-        let error = open(state.path()).err().unwrap();
-        Store::reinitialize(error, &StateDir::open(state.path()).unwrap(), fixture.identity.node())
-            .unwrap();
-        assert!(state.path().join("cairn.wal.damaged").exists());
-        assert!(open(state.path()).unwrap().recovered.replica.log.is_empty());
-    };
     // The salt, the length and the rows.
     for at in [0, 19, 100] {
         check(&damage(&|bytes| bytes[2 * BLOCK_BYTES + at] ^= 1), ACTIVE_AFTER + 2);
-        check_quarantine(damage(&|bytes| bytes[BLOCK_BYTES + at] ^= 1));
+        let state = damage(&|bytes| bytes[BLOCK_BYTES + at] ^= 1);
+        let reopened = open(state.path()).unwrap();
+        assert_eq!(reopened.recovered.replica.log.len() as u64, ACTIVE_AFTER + 1);
+        assert_eq!(reopened.recovered.cursors["game"], cursor(ACTIVE_AFTER + 3));
+        assert_eq!(reopened.store.dead_letters().unwrap().len(), 1);
     }
-    check_quarantine(damage(&|bytes| bytes.truncate(BLOCK_BYTES)));
+    check(&damage(&|bytes| bytes.truncate(BLOCK_BYTES)), ACTIVE_AFTER + 1);
+}
+
+#[test]
+fn a_missing_file_is_refused_until_it_is_replaced() {
+    let (_dir, fixture) = active(3);
+    let state = fixture.crash();
+    fs::remove_file(state.path().join(FILE)).unwrap();
+    let error = open(state.path()).err().unwrap();
+    assert!(!error.is_corruption() && error.hint().unwrap().contains("empty file"));
+    write_file(&state.path().join(FILE), b"").unwrap();
+    check(&state, ACTIVE_AFTER);
 }
 
 #[test]
