@@ -84,6 +84,8 @@ impl Membership {
         targets.extend(self.ring_targets());
         if !fx.is_overloaded() {
             targets.extend(measure(&self.roster.members, random));
+        } else if self.probes_forward {
+            targets.extend(self.shared_seed_target(fx));
         }
         for peer in targets {
             let is_due = self.probes.get(&peer).is_none_or(|probe| probe.started < fx.now);
@@ -129,6 +131,15 @@ impl Membership {
             );
         }
         targets
+    }
+
+    /// Returns a connected member that was reached through a shared seed name. An overloaded fleet would report
+    /// its failure too late for a replaced controller, and its ring neighbors may have reached another member.
+    fn shared_seed_target(&self, fx: &Effects<'_>) -> Option<Peer> {
+        fx.config.seeds.iter().find_map(|seed| {
+            let peer = (*self.seeds.get(seed)?)?;
+            (self.open.get(&peer)? != seed).then_some(peer)
+        })
     }
 
     /// Returns the other members to probe. Each may need a handshake.

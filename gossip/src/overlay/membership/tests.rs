@@ -109,6 +109,18 @@ fn often_paused_node_redials_a_silent_seed_early_and_declares_it_down_late() {
 }
 
 #[test]
+fn overloaded_node_redials_a_shared_seed_whose_responder_is_no_ring_neighbor() {
+    for (silent, is_redialed) in [(&[][..], false), (&[3], true)] {
+        let (mut node, seed) = (Node::new(100), identity(200).addr);
+        node.env.config.seeds.push(seed.clone());
+        node.membership.seeds.insert(seed, Some(identity(3).peer));
+        node.env.fx(node.now).pending.health.record_lag(Duration::from_secs(1), node.now);
+        node.run(9_000, silent);
+        assert_eq!(node.membership.contact_seeds(&mut node.env.fx(node.now)), is_redialed);
+    }
+}
+
+#[test]
 fn joins_and_restarts_in_a_large_fleet_need_no_new_connections() {
     let mut node = Node::new(100);
     let earlier_boot = |id: Identity| Identity { peer: Peer { boot: 0, ..id.peer }, ..id };
