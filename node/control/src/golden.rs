@@ -57,6 +57,7 @@ fn report(flags: u16) -> Report {
         challenges: Vec::new(),
         floor: Floor::Unknown,
         knows_members: false,
+        misses_members: false,
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -164,6 +165,9 @@ fn status_report_with_game_health() {
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     (report.deviations, report.secrets) = (Vec::new(), vec!["7c1e09b2f4a8".into()]);
     let bytes = golden("report-secrets.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    report.misses_members = true;
+    let bytes = golden("report-misses-members.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

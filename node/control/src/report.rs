@@ -97,6 +97,8 @@ pub(crate) struct Report {
     pub(crate) gate_holds: Vec<(String, u64, String)>,
     /// The names of the cluster secrets, the presented one first.
     pub(crate) secrets: Vec<String>,
+    /// The node is a controller that is waiting for the members of its census.
+    pub(crate) misses_members: bool,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -347,11 +349,10 @@ impl Report {
         }
         let measured: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.measured).collect();
         let fields = (measured, &self.games, &self.challenges, self.floor, self.knows_members);
+        let all = (&fields, &self.deviations, &self.gate_holds, &self.secrets);
         match (self.deviations.is_empty(), self.gate_holds.is_empty()) {
-            _ if !self.secrets.is_empty() => postcard::to_extend(
-                &(fields, &self.deviations, &self.gate_holds, &self.secrets),
-                bytes,
-            ),
+            _ if self.misses_members => postcard::to_extend(&(all, true), bytes),
+            _ if !self.secrets.is_empty() => postcard::to_extend(&all, bytes),
             (true, true) => postcard::to_extend(&fields, bytes),
             (false, true) => postcard::to_extend(&(fields, &self.deviations), bytes),
             (_, false) => postcard::to_extend(&(fields, &self.deviations, &self.gate_holds), bytes),
@@ -411,6 +412,7 @@ impl Report {
             deviations: take_or_default(rest),
             gate_holds: take_or_default(rest),
             secrets: take_or_default(rest),
+            misses_members: take_or_default(rest),
         };
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -478,6 +480,7 @@ mod tests {
             gate_holds: Vec::new(),
             floor: Floor::Unknown,
             knows_members: true,
+            misses_members: true,
             secrets: vec!["7c1e09b2f4a8".to_owned()],
             deviations: vec![crate::deviation::tests::deviation(
                 &rollouts[channels_count - 1].channel,

@@ -71,6 +71,11 @@ impl Discovery {
         !self.knows_members && may_have_members && !self.is_overdue(now)
     }
 
+    /// Returns whether this node is waiting for members that its own census lists.
+    pub(crate) fn misses_members(&self, now: Time) -> bool {
+        self.had_members && self.is_waiting(now)
+    }
+
     /// Updates an agent's state. An agent receives the member list when it joins.
     pub(crate) fn follow_controllers(&mut self, fleet: &Fleet) {
         self.knows_members =
@@ -96,6 +101,8 @@ impl Discovery {
                 *absent = Census::default();
             }
         }
+        // Another controller may have read the census before etcd lost it.
+        self.may_be_lost |= fleet.live().flat_map(|one| &one.report).any(|one| one.misses_members);
         let has_source = fleet.live().any(Member::knows_members);
         self.supplied_since = has_source.then(|| self.supplied_since.unwrap_or(now));
         let is_supplied = self.supplied_since.is_some_and(|at| now.since(at) >= REPORTS_GRACE);
@@ -266,6 +273,16 @@ mod tests {
         let mut new = successor(&[agent(1), agent(2), controller(3)]);
         assert!(waits(&mut new, &[agent(1)], 1));
         assert!(!waits(&mut new, &[agent(1), Report { addr: agent(2).addr, ..agent(4) }], 2));
+    }
+
+    #[test]
+    fn an_empty_census_proves_nothing_while_a_peer_misses_members() {
+        let misses_members = successor(&[agent(1)]).misses_members(at(0));
+        let peers = [Report { misses_members, ..controller(2) }];
+        let mut new = successor(&[]);
+        assert!(waits(&mut new, &peers, 1) && !new.knows_members() && !new.misses_members(at(1)));
+        assert!(!waits(&mut new, &peers, 20));
+        assert!(!waits(&mut successor(&[]), &[controller(2)], 1));
     }
 
     #[test]

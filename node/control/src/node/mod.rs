@@ -348,6 +348,7 @@ impl Control {
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
             knows_members: self.supplies_members(now),
+            misses_members: self.discovery.misses_members(now),
             floor: self.recovery.report(),
             truncated: false,
             no_games: !selector.has_games,
