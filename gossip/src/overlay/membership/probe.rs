@@ -21,7 +21,7 @@ use crate::types::member::Member;
 use crate::types::time::Time;
 use crate::wire::frame::Body;
 
-/// Number of peers that relay an indirect probe; one under overload.
+/// Number of peers that relay an indirect probe; at first one under overload.
 const RELAYS: usize = 3;
 
 /// An unanswered probe. There is at most one per member.
@@ -190,15 +190,17 @@ impl Membership {
             return self.roster.mark_down(peer, self.own.node);
         };
         let suspected = Stage::Suspected(id.rejoins, incarnation);
+        // Such a peer is probably slow too. A suspicion and its refutation would each be gossiped to every node.
+        let is_doubtful = fx.is_overloaded() && self.is_open(&peer);
         let stage = match probe.stage {
             Stage::Pinged | Stage::Dialed => {
-                let mut relays: Vec<Peer> = self.responsive().filter(|one| *one != peer).collect();
-                for _ in 0..relays.len().min(if fx.is_overloaded() { 1 } else { RELAYS }) {
-                    let relay = relays.swap_remove(fx.pick(relays.len()));
-                    let request = Message::PingReq { target: id.clone(), probe_number: 0 };
-                    self.send_message(relay, request, &[0, 0], fx);
-                }
+                self.ping_indirectly(&id, if fx.is_overloaded() { 1 } else { RELAYS }, fx);
                 Stage::Indirect
+            }
+            Stage::Indirect if is_doubtful => {
+                self.send_message(peer, Message::Ping(0), &[0, 0], fx);
+                self.ping_indirectly(&id, RELAYS, fx);
+                suspected
             }
             Stage::Indirect => {
                 self.apply_entries(vec![Entry::new(id, incarnation, State::Suspect)], true);
@@ -217,7 +219,18 @@ impl Membership {
             Probe { stage, since: (fx.now, fx.pending.health.paused), spent, ..probe },
             fx,
         );
-        self.notify_suspect(peer, fx);
+        if !is_doubtful {
+            self.notify_suspect(peer, fx);
+        }
+    }
+
+    fn ping_indirectly(&self, target: &Identity, relays_max: usize, fx: &mut Effects<'_>) {
+        let mut relays: Vec<Peer> = self.responsive().filter(|one| *one != target.peer).collect();
+        for _ in 0..relays.len().min(relays_max) {
+            let relay = relays.swap_remove(fx.pick(relays.len()));
+            let request = Message::PingReq { target: target.clone(), probe_number: 0 };
+            self.send_message(relay, request, &[0, 0], fx);
+        }
     }
 
     /// Sends a member this node's suspicion of it, if any. Gossip alone might not reach it in time.
