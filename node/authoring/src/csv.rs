@@ -26,7 +26,7 @@ pub(super) fn number(value: f64) -> String {
 }
 
 fn escape_formula(cell: &str) -> String {
-    if cell.parse::<f64>().is_ok() { cell.to_owned() } else { guarded(cell) }
+    if cell.parse::<f64>().is_ok_and(f64::is_finite) { cell.to_owned() } else { guarded(cell) }
 }
 
 #[cfg(test)]

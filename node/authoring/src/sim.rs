@@ -1,5 +1,6 @@
 //! `cairn sim`: Monte Carlo simulation of a loot table.
 
+pub(crate) mod conditions;
 mod page;
 mod rate;
 mod text;
@@ -22,22 +23,18 @@ use cairn_ruleset::sim::odds::{self, Declared};
 use cairn_ruleset::sim::plot::{self, Bar};
 use cairn_ruleset::sim::{self, Plan, ROLLS_PER_PLAYER, ROLLS_PER_PLAYER_MAX, RUNS_MAX, Tally};
 use cairn_ruleset::{rng, value};
-use cairn_runtime::live::json::eval_problem;
-use cairn_runtime::live::{EvalRequest, Exclusion};
+use cairn_runtime::live::Exclusion;
 use cairn_sdk::ImageBytes;
-use cairn_types::body::from_json;
-use cairn_types::evaluate::Request;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::{bits, suggest};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use self::conditions::ConditionArgs;
 use self::text::{exclusion_notes, sheet, show};
-use super::eval::{CONTEXT_EXAMPLE, decode_text, object, request_json, usage_error};
-use super::roll::needs_trigger;
-use super::scope_args::ScopeArgs;
-use super::state_args::StateArgs;
+use super::eval::decode_text;
+use super::export::odds::Terms;
 use super::version::Version;
 
 const EXAMPLES: &str = "Examples:
@@ -93,20 +90,8 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = ROLLS_PER_PLAYER)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(ROLLS_PER_PLAYER_MAX)))]
     rolls_per_player: u32,
-    /// Trigger for which conditional entries are evaluated; without it they are left out
-    #[arg(long, value_name = "TRIGGER")]
-    trigger: Option<String>,
-    /// Fields of the trigger: inline JSON, a file, or - for stdin. Sources need only the fields that the
-    /// table's conditions read; a bundle needs all
-    #[arg(long, value_name = "JSON|FILE")]
-    context: Option<String>,
     #[command(flatten)]
-    scope: ScopeArgs,
-    /// Evaluation time for conditions: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
-    #[arg(long, value_name = "TIME", value_parser = super::eval::instant)]
-    at: Option<i64>,
-    #[command(flatten)]
-    state: StateArgs,
+    conditions: ConditionArgs,
     /// JSON file of item values, as {"ITEM": VALUE} with up to six decimals
     #[arg(long, value_name = "FILE")]
     values: Option<PathBuf>,
@@ -198,16 +183,12 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         return rate::run(args, format, is_csv).await;
     };
     let runs = args.runs.unwrap_or(DEFAULT_RUNS);
-    let (context, at) = (args.context.is_some(), args.at.is_some());
-    let [counter, active] = args.state.options();
-    let [zone, shard] = args.scope.options();
-    let options = [("--context", context), ("--at", at), counter, active, zone, shard];
-    needs_trigger(args.trigger.as_deref(), &options)?;
+    args.conditions.check()?;
     let version = match &args.rules {
         Some(path) => Version::open(path)?,
         None => Version::live(&args.node, &args.channel).await.map_err(suggest_rules)?,
     };
-    let live = version.evaluator(args.trigger.is_some())?;
+    let live = version.evaluator(args.conditions.trigger.is_some())?;
     let image = live.image();
     let Some(table) = image.table_named(table_name) else {
         let names = || (0..image.table_count() as u16).filter_map(|at| image.table(at));
@@ -215,17 +196,9 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         return Err(Failure::usage(format!("there is no loot table `{table_name}`"))
             .hint(suggest::hint(table_name, known.iter().copied())));
     };
-    // Read the clock once, so that the evaluation and the report use the same time.
-    let evaluated_at_ms = match &args.trigger {
-        Some(_) => Some(args.at.map_or_else(|| super::plan::instant(None), Ok)?),
-        None => None,
-    };
-    // Only the fields that the entries' conditions read are required.
-    let trigger = args.trigger.as_deref();
-    let read = trigger.and_then(|trigger| version.reads_of_table(trigger, table.name));
-    let reads = |field| read.as_ref().is_none_or(|read| read.fields.contains(&field));
-    let eligible = live.eligible_partial(&request(args, evaluated_at_ms)?, &reads);
-    let eligible = eligible.map_err(|error| usage_error(eval_problem(&error)))?;
+    let trigger = args.conditions.trigger.as_deref();
+    let (eligible, evaluated_at_ms) =
+        args.conditions.eligible((&version, &live), &[table.name], args.seed)?;
     let excluded = |out: Exclusion| Excluded {
         when: version.condition(&out.table, &out.entry).map(str::to_owned),
         reads: trigger.and_then(|trigger| version.reads(trigger, &out.table, &out.entry)),
@@ -297,7 +270,7 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         confidence: 0.999,
         complete: tally.rolls == runs,
         left_out,
-        trigger: args.trigger.clone(),
+        trigger: args.conditions.trigger.clone(),
         evaluated_at_ms,
         entries: entry_stats(image, &plan, &rows, &tally, declared.as_deref()),
         value_per_roll: values.as_ref().map(|values| {
@@ -321,7 +294,9 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
             }),
             None => None,
         };
-        page::write(path, &report, &exclusion_notes(&report, &version), changes.as_ref())?;
+        let base = odds::base(image, &plan, &rows).map_err(invalid)?;
+        let terms = Terms::of(&version.contents.tables, &plan);
+        page::write(path, &report, &version, (base.as_deref(), &terms), changes.as_ref())?;
     }
     match format {
         Format::Json => output::json(&report)?,
@@ -332,33 +307,6 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         Format::Table => output::line(&show(&report, &version, took, threads)),
     }
     Ok(Exit::Ok)
-}
-
-/// Builds the request for evaluating entry conditions. Without a trigger, conditional entries are excluded.
-fn request(args: &Args, at_ms: Option<i64>) -> Result<EvalRequest, Failure> {
-    let context = object("context", args.context.as_deref().unwrap_or("{}"), CONTEXT_EXAMPLE)?;
-    match &args.trigger {
-        Some(trigger) => trigger_request(args, trigger, &context, at_ms),
-        None => Ok(EvalRequest::default()),
-    }
-}
-
-fn trigger_request(
-    args: &Args,
-    trigger: &str,
-    context: &RawValue,
-    at_ms: Option<i64>,
-) -> Result<EvalRequest, Failure> {
-    let mut fields = serde_json::Map::new();
-    fields.insert("trigger".to_owned(), trigger.into());
-    fields.insert("seed".to_owned(), args.seed.into());
-    fields.insert("now_ms".to_owned(), at_ms.into());
-    args.scope.add_to(&mut fields);
-    args.state.add_to(&mut fields);
-    let text = request_json(&fields, &[("context", context)])?;
-    let request: Request = from_json(text.as_bytes()).map_err(usage_error)?;
-    EvalRequest::try_from(request)
-        .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))
 }
 
 /// Simulates all players in parallel. All sums are integers, so the result is independent of scheduling.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::odds::{Eligible, Odds, STATES_MAX, p_zero, uniform};
+use super::stationary;
 use crate::loot::{Gives, LootError, Pity, Tables};
 
 /// Maximum total number of states in a set of distributions. Beyond it, the odds are omitted.
@@ -13,6 +14,7 @@ const TOTAL_STATES_MAX: usize = 64 * STATES_MAX;
 pub(super) type Distribution = BTreeMap<Vec<u32>, f64>;
 
 /// The pities that the plan's table can reach and whose entries are eligible.
+#[derive(Default)]
 pub(super) struct Chain {
     /// Each pity and its table, in the order of the miss count vector.
     pities: Vec<(u16, Pity)>,
@@ -45,7 +47,7 @@ impl From<LootError> for Stopped {
 
 impl Chain {
     pub(super) fn new<T: Tables + ?Sized>(odds: &Odds<'_, T>) -> Result<Chain, LootError> {
-        let mut chain = Chain { pities: Vec::new(), stateful: Vec::new(), has_unique: false };
+        let mut chain = Chain::default();
         chain.reach(odds, odds.plan.table, 0, &mut Vec::new())?;
         Ok(chain)
     }
@@ -125,6 +127,35 @@ impl Chain {
             }
         }
         Ok(occupied)
+    }
+
+    /// Returns the limit of [`Chain::occupancy`] for a player who never stops rolling, in parts that are small
+    /// enough for [`Chain::row_odds`].
+    pub(super) fn long_run<T: Tables + ?Sized>(
+        &self,
+        odds: &mut Odds<'_, T>,
+    ) -> Result<Vec<Distribution>, Stopped> {
+        let mut states = vec![vec![0; self.pities.len()]];
+        let mut numbers = BTreeMap::from([(states[0].clone(), 0)]);
+        let mut walk = Walk { row: None, expected: (0.0, 0.0) };
+        let (table, mut rows, mut held) = (odds.plan.table, Vec::new(), 0);
+        while let Some(misses) = states.get(rows.len()) {
+            let start = Distribution::from([(misses.clone(), 1.0)]);
+            let next = self.request(odds, &mut walk, start, table, 1, 0)?;
+            count_states(&mut held, next.len())?;
+            let mut row = BTreeMap::new();
+            for (misses, probability) in next {
+                let number = numbers.entry(misses).or_insert_with_key(|misses| {
+                    states.push(misses.clone());
+                    states.len() - 1
+                });
+                row.insert(*number, probability);
+            }
+            rows.push(row);
+        }
+        let shares = stationary::solve(rows, |steps| odds.spend(steps))?;
+        let all: Vec<_> = states.into_iter().zip(shares).collect();
+        Ok(all.chunks(STATES_MAX / 4).map(|part| part.iter().cloned().collect()).collect())
     }
 
     /// Returns the probability that a roll from `start` misses `row`, and the expected drops and items.
@@ -346,7 +377,7 @@ impl Chain {
         match entry.gives {
             Gives::Item(_) => {
                 if let Some((row, removes)) = walk.row
-                    && row == (table, index as u16)
+                    && odds.counts_for(row, table, index)
                 {
                     let mass: f64 = state.values().sum();
                     let nothing = p_zero(entry.count);

@@ -13,6 +13,7 @@ pub mod interval;
 mod kernel;
 pub mod odds;
 pub mod plot;
+mod stationary;
 mod tally;
 #[cfg(test)]
 mod tests;

@@ -53,16 +53,92 @@ pub fn declared_within<T: Tables + ?Sized>(
     rows: &[(u16, u16)],
     steps: &mut u64,
 ) -> Result<Option<Vec<Declared>>, SimError> {
+    compute(tables, plan, rows, (Basis::Plan, false), steps)
+}
+
+/// Like [`declared`], as if no table had a pity.
+///
+/// # Errors
+/// As [`declared`].
+pub fn base<T: Tables + ?Sized>(
+    tables: &T,
+    plan: &Plan,
+    rows: &[(u16, u16)],
+) -> Result<Option<Vec<Declared>>, SimError> {
+    compute(tables, plan, rows, (Basis::NoPity, false), &mut { STEPS_MAX })
+}
+
+/// The odds of an item, from all entries that give it. A figure is `None` if computing it exceeds a limit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct ItemOdds<'a> {
+    /// The item's name.
+    pub item: &'a str,
+    /// The odds as if no table had a pity.
+    pub base: Option<Declared>,
+    /// The long-run average for a player who keeps rolling this table.
+    pub with_pity: Option<Declared>,
+}
+
+/// Computes the odds of every item that can drop. Only the plan's table and masks matter.
+///
+/// # Errors
+/// As [`declared`] and [`Plan::rows`].
+pub fn items<'a, T: Tables + ?Sized>(
+    tables: &'a T,
+    plan: &Plan,
+) -> Result<Vec<ItemOdds<'a>>, SimError> {
+    let (mut names, mut rows) = (Vec::new(), Vec::new());
+    for row in plan.rows(tables)? {
+        if let Some(Gives::Item(item)) = tables.entry(row.0, row.1.into()).map(|entry| entry.gives)
+            && !names.contains(&item)
+        {
+            names.push(item);
+            rows.push(row);
+        }
+    }
+    let on = |basis| compute(tables, plan, &rows, (basis, true), &mut { STEPS_MAX });
+    let (base, with_pity) = (on(Basis::NoPity)?, on(Basis::LongRun)?);
+    let odds = names.into_iter().enumerate().map(|(at, item)| ItemOdds {
+        item,
+        base: base.as_ref().map(|all| all[at]),
+        with_pity: with_pity.as_ref().map(|all| all[at]),
+    });
+    Ok(odds.collect())
+}
+
+/// The miss counts over which odds are averaged.
+#[derive(Clone, Copy, PartialEq)]
+enum Basis {
+    NoPity,
+    /// Those of the plan's players, who start at 0.
+    Plan,
+    LongRun,
+}
+
+fn compute<T: Tables + ?Sized>(
+    tables: &T,
+    plan: &Plan,
+    rows: &[(u16, u16)],
+    (basis, by_item): (Basis, bool),
+    steps: &mut u64,
+) -> Result<Option<Vec<Declared>>, SimError> {
     let (missed, expected) = (BTreeMap::new(), BTreeMap::new());
-    let mut odds = Odds { tables, plan, missed, expected, steps: *steps };
-    let chain = Chain::new(&odds)?;
-    let mut all = vec![Declared::default(); rows.len()];
+    let mut odds = Odds { tables, plan, by_item, missed, expected, steps: *steps };
+    let chain = if basis == Basis::NoPity { Chain::default() } else { Chain::new(&odds)? };
+    let mut all = vec![Declared { share: 1.0, drops: 0.0, items: 0.0 }; rows.len()];
     let mut computed = || {
-        let occupancy = chain.occupancy(&mut odds)?;
+        let parts = match basis {
+            Basis::LongRun => chain.long_run(&mut odds)?,
+            Basis::NoPity | Basis::Plan => vec![chain.occupancy(&mut odds)?],
+        };
         for (declared, row) in all.iter_mut().zip(rows) {
-            let (missed, expected) = chain.row_odds(&mut odds, &occupancy, *row)?;
-            declared.share = 1.0 - missed;
-            (declared.drops, declared.items) = expected;
+            for part in &parts {
+                let (missed, (drops, items)) = chain.row_odds(&mut odds, part, *row)?;
+                declared.share -= missed;
+                declared.drops += drops;
+                declared.items += items;
+            }
             odds.missed.clear();
             odds.expected.clear();
         }
@@ -95,6 +171,8 @@ impl Expected {
 pub(super) struct Odds<'a, T: ?Sized> {
     pub(super) tables: &'a T,
     pub(super) plan: &'a Plan,
+    /// Whether a row stands for every entry that gives its item.
+    by_item: bool,
     /// Per table, the probability of missing the current row with the guaranteed entries, and with one roll.
     missed: BTreeMap<u16, (f64, f64)>,
     expected: BTreeMap<u16, Expected>,
@@ -121,6 +199,13 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     pub(super) fn spend(&mut self, steps: usize) -> Result<(), Stopped> {
         self.steps = self.steps.checked_sub(steps as u64).ok_or(Stopped::TooMany)?;
         Ok(())
+    }
+
+    /// Whether a drop of this entry is a drop of the row.
+    pub(super) fn counts_for(&self, row: (u16, u16), table: u16, index: usize) -> bool {
+        let gives = |table, index| self.tables.entry(table, index).map(|entry| entry.gives);
+        row == (table, index as u16)
+            || self.by_item && gives(row.0, usize::from(row.1)) == gives(table, index)
     }
 
     pub(super) fn head(&self, table: u16, depth: u32) -> Result<Head, LootError> {
@@ -231,7 +316,7 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     ) -> Result<f64, Stopped> {
         let Some(entry) = self.tables.entry(table, index) else { return Ok(1.0) };
         match entry.gives {
-            Gives::Item(_) if row == (table, index as u16) => Ok(p_zero(entry.count)),
+            Gives::Item(_) if self.counts_for(row, table, index) => Ok(p_zero(entry.count)),
             Gives::Item(_) => Ok(1.0),
             Gives::Table(inner) => {
                 let count = entry.count;
@@ -297,7 +382,7 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     ) -> Result<(f64, f64), Stopped> {
         let Some(entry) = self.tables.entry(table, index) else { return Ok((0.0, 0.0)) };
         match entry.gives {
-            Gives::Item(_) if row == (table, index as u16) => {
+            Gives::Item(_) if self.counts_for(row, table, index) => {
                 Ok((1.0 - p_zero(entry.count), mean(entry.count)))
             }
             Gives::Item(_) => Ok((0.0, 0.0)),

@@ -1,5 +1,6 @@
 //! `cairn export`: writes rules in formats that other tools read.
 
+pub(crate) mod odds;
 mod params;
 
 use std::io::IsTerminal as _;
@@ -23,9 +24,10 @@ const EXAMPLES: &str = "Examples:
   cairn export table --rules rules/ --out loot.csv  # export all loot tables for a spreadsheet
   cairn export table crypt_rare                     # export one table of the agent's live version
   cairn import table loot.csv --out rules/          # import the edited sheet into the rules
-  cairn export params --out params.csv              # export every parameter with its overrides";
+  cairn export params --out params.csv              # export every parameter with its overrides
+  cairn export odds banner --page odds.html         # publish the live version's drop chances";
 
-/// Export loot tables or parameters to a spreadsheet
+/// Export loot tables, parameters or drop chances
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -41,6 +43,9 @@ enum Target {
     /// Export parameters as CSV: defaults and overrides
     #[command(before_help = EXAMPLES)]
     Params(SheetArgs),
+    /// Export each item's base chance and its chance with pity, as CSV, JSON or a page
+    #[command(before_help = EXAMPLES, after_help = "Exit codes: 0 exported, 3 a chance could not be computed and is left empty")]
+    Odds(Box<odds::OddsArgs>),
 }
 
 #[derive(Debug, clap::Args)]
@@ -118,6 +123,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             let rows = entries.iter().map(row).collect();
             sheet.write(&HEAD, rows, &Document { ruleset: &contents.ruleset, entries }, format)
         }
+        Target::Odds(args) => odds::run(args, format).await,
         Target::Params(sheet) => {
             let live = sheet.open().await?.evaluator(false)?;
             let params = params::lines(&live);

@@ -15,7 +15,7 @@ use cairn_types::suggest;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::{Args, trigger_request};
+use super::Args;
 use crate::eval::{CONTEXT_EXAMPLE, object, usage_error};
 use crate::version::Version;
 use crate::{csv, plan};
@@ -72,9 +72,10 @@ pub(super) async fn run(args: &Args, format: Format, is_csv: bool) -> Result<Exi
         None => Version::live(&args.node, &args.channel).await.map_err(suggest_rules)?,
     };
     let live = version.evaluator(true)?;
-    let evaluated_at_ms = args.at.map_or_else(|| plan::instant(None), Ok)?;
+    let evaluated_at_ms = args.conditions.at.map_or_else(|| plan::instant(None), Ok)?;
     let runs = args.runs.unwrap_or(RUNS);
-    let context = object("context", args.context.as_deref().unwrap_or("{}"), CONTEXT_EXAMPLE)?;
+    let context =
+        object("context", args.conditions.context.as_deref().unwrap_or("{}"), CONTEXT_EXAMPLE)?;
     let values: BTreeMap<String, Box<RawValue>> = serde_json::from_str(context.get())
         .map_err(|error| Failure::internal(format!("the context changed: {error}")))?;
     let fields_of = |trigger: &str| version.fields(trigger).unwrap_or_default();
@@ -97,7 +98,8 @@ pub(super) async fn run(args: &Args, format: Format, is_csv: bool) -> Result<Exi
             values.iter().filter(|(name, _)| own(name)).collect();
         let context =
             serde_json::value::to_raw_value(&own).map_err(|e| Failure::internal(e.to_string()))?;
-        let request = trigger_request(args, trigger, &context, Some(evaluated_at_ms))?;
+        let request =
+            args.conditions.request(trigger, &context, Some(evaluated_at_ms), args.seed)?;
         let sums = tokio::task::block_in_place(|| evaluate(args, &live, request, runs))?;
         let runs = runs as f64;
         for (item, Sums { items, squares }) in sums {

@@ -1,0 +1,73 @@
+//! The odds as a page for players.
+
+use std::path::Path;
+
+use cairn_console::parts;
+use maud::{Markup, html};
+
+use super::{Failure, Table, Terms, Version};
+
+pub(super) fn write(path: &Path, version: &Version, tables: &[Table<'_>]) -> Result<(), Failure> {
+    let body = html! {
+        h1 { "Drop chances" }
+        (provenance(version))
+        p class="soft" {
+            "Each figure is the chance that one roll gives the item at least once. The base chance ignores pity. "
+            "The chance with pity is the long-run average for a player who keeps rolling the same table. "
+            "Figures are computed to ten decimal places; ≈ marks those that are shown with fewer."
+        }
+        @for table in tables {
+            h2 { (table.table) }
+            div class="scroll" { table {
+                tr { th { "Item" } th class="number" { "Base chance" } th class="number" { "With pity" } }
+                @for item in &table.items { tr {
+                    td { (item.item) }
+                    td class="number" { (percent(item.base_chance)) }
+                    td class="number" { (percent(item.chance_with_pity)) }
+                } }
+            } }
+            (pities(&table.terms))
+            p { (table.note()) }
+        }
+    };
+    parts::write(path, &format!("Drop chances of {}", version.contents.ruleset), &body)
+}
+
+/// Names the version that a page describes.
+pub(crate) fn provenance(version: &Version) -> Markup {
+    let contents = &version.contents;
+    html! { p {
+        (contents.ruleset) ", "
+        @if contents.source.is_some() { "unpublished sources" }
+        @else { "version " (contents.version) ", digest " code { (version.digest) } }
+    } }
+}
+
+pub(crate) fn pities(terms: &Terms<'_>) -> Markup {
+    html! {
+        @for pity in &terms.pities { p {
+            "Pity: " (pity.entry) @for better in &pity.or_better { " or " (better) }
+            " is due after " (pity.after) " misses in a row."
+            @if let Some(from) = pity.soft_from { " Its chance rises from " (from) " misses on." }
+        } }
+    }
+}
+
+/// Formats a chance with four decimals, or with all ten if it is close to impossible or to certain.
+fn percent(chance: Option<f64>) -> String {
+    let Some(chance) = chance else { return "not computed".to_owned() };
+    let text = |places: usize| {
+        format!("{:.places$}", chance * 100.0)
+            .trim_end_matches('0')
+            .trim_end_matches('.')
+            .to_owned()
+    };
+    let (short, full) = (text(4), text(10));
+    if chance == 0.0 {
+        "< 0.0000000001 %".to_owned()
+    } else if short == full || !(0.0001..0.9999).contains(&chance) {
+        format!("{full} %")
+    } else {
+        format!("≈ {short} %")
+    }
+}
