@@ -16,6 +16,7 @@ pub mod calendar;
 pub mod check;
 pub mod codegen;
 pub mod compile;
+mod condition_args;
 pub mod cost;
 pub mod csv;
 pub mod diagnostics;

@@ -1,6 +1,5 @@
 //! `cairn sim`: Monte Carlo simulation of a loot table.
 
-pub(crate) mod conditions;
 mod page;
 mod rate;
 mod text;
@@ -31,8 +30,8 @@ use cairn_types::{bits, suggest};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use self::conditions::ConditionArgs;
 use self::text::{exclusion_notes, sheet, show};
+use super::condition_args::ConditionArgs;
 use super::eval::decode_text;
 use super::export::odds::Terms;
 use super::version::Version;

@@ -13,7 +13,7 @@ use cairn_types::failure::Failure;
 use serde::Serialize;
 
 use super::{TableArgs, select_tables};
-use crate::sim::conditions::ConditionArgs;
+use crate::condition_args::ConditionArgs;
 use crate::version::Version;
 
 const HEAD: [&str; 7] =

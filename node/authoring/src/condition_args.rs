@@ -21,12 +21,12 @@ pub(crate) struct ConditionArgs {
     /// Fields of the trigger: inline JSON, a file, or - for stdin. Sources need only the fields that the
     /// table's conditions read; a bundle needs all
     #[arg(long, value_name = "JSON|FILE")]
-    pub(super) context: Option<String>,
+    pub(crate) context: Option<String>,
     #[command(flatten)]
     scope: ScopeArgs,
     /// Evaluation time for conditions: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME", value_parser = crate::eval::instant)]
-    pub(super) at: Option<i64>,
+    pub(crate) at: Option<i64>,
     #[command(flatten)]
     state: StateArgs,
 }
@@ -64,7 +64,7 @@ impl ConditionArgs {
         Ok((eligible.map_err(|error| usage_error(eval_problem(&error)))?, at_ms))
     }
 
-    pub(super) fn request(
+    pub(crate) fn request(
         &self,
         trigger: &str,
         context: &RawValue,
