@@ -12,6 +12,7 @@ mod eval_inputs;
 mod files;
 mod fmt;
 mod import;
+mod odds;
 mod packaged;
 mod parity;
 mod plan;
