@@ -69,6 +69,14 @@ struct Value {
     std::string_view text;
 };
 
+/// A parameter's value for one player and time.
+template <typename Type>
+struct Resolved {
+    Type value;
+    /// The override that supplied the value, or "default". Valid as long as the value's text.
+    std::string_view variant;
+};
+
 /// An item dropped by a loot table.
 struct Drop {
     explicit Drop(const cairn_drop& drop) : item(Text(drop.item)), count(drop.count) {}
@@ -370,6 +378,15 @@ public:
         if (cairn_content_param(pin_.get(), name, type, &found) != CAIRN_OK) return std::nullopt;
         return Cell(found);
     }
+    /// The same for a player and a time; see `Rules::param_for`.
+    std::optional<Resolved<Cell>> param_for(const char* name, std::uint64_t player, std::int64_t now_ms,
+                                            const char* type = nullptr) const {
+        cairn_cell found;
+        cairn_text variant;
+        const cairn_status status = cairn_content_param_for(pin_.get(), name, type, player, now_ms, &found, &variant);
+        if (status != CAIRN_OK) return std::nullopt;
+        return Resolved<Cell>{Cell(found), Text(variant)};
+    }
     /// The bytes of a plain file, by a path such as "config/server.yaml".
     std::optional<std::string_view> file(const char* path) const {
         cairn_file found;
@@ -443,7 +460,8 @@ public:
     }
 
     /// Polls for a new version; call it about once a frame. Returns true if the version or the kill switches
-    /// changed. If a version cannot be read, `status` reports it and the old one stays in effect.
+    /// changed, or a scheduled override may have begun or ended. If a version cannot be read, `status` reports
+    /// it and the old one stays in effect.
     bool tick(cairn_status* status = nullptr) {
         bool changed = false;
         const cairn_status ended = cairn_tick(rules_, &changed);
@@ -474,18 +492,36 @@ public:
         return content;
     }
 
-    /// A parameter by name. For text and lists, see `pin`.
+    /// A parameter's current value, without a player. For text and lists, see `pin`.
     std::optional<Value> param(const char* name) const {
         cairn_value value;
         return cairn_param(rules_, name, &value) == CAIRN_OK ? std::optional<Value>(Value(value)) : std::nullopt;
     }
+    /// A parameter for a player (0 for none), at milliseconds since 1970 (0 for the system clock).
+    std::optional<Resolved<Value>> param_for(const char* name, std::uint64_t player, std::int64_t now_ms) const {
+        cairn_value value;
+        cairn_text variant;
+        if (cairn_param_for(rules_, name, player, now_ms, &value, &variant) != CAIRN_OK) return std::nullopt;
+        return Resolved<Value>{Value(value), Text(variant)};
+    }
     /// For generated code: `hunt::Params(rules.params(hunt::typed_params))`.
     template <typename Names>
     auto params(const Names& names) const {
-        return [this, &names](std::uint16_t index) -> std::optional<std::int64_t> {
-            const std::optional<Value> value = param(names[index].data());
-            return value ? std::optional<std::int64_t>(value->raw) : std::nullopt;
+        return params_for(names, 0, 0);
+    }
+    /// The same for a player and a time.
+    template <typename Names>
+    auto params_for(const Names& names, std::uint64_t player, std::int64_t now_ms) const {
+        return [this, &names, player, now_ms](std::uint16_t index) -> std::optional<std::int64_t> {
+            const auto found = param_for(names[index].data(), player, now_ms);
+            return found ? std::optional<std::int64_t>(found->value.raw) : std::nullopt;
         };
+    }
+    /// The player id of a number, a UUID or a name; nothing if the text is not UTF-8. See `cairn_player_id`.
+    static std::optional<std::uint64_t> player_id(std::string_view text) {
+        std::uint64_t player;
+        if (cairn_player_id(text.data(), text.size(), &player) != CAIRN_OK) return std::nullopt;
+        return player;
     }
 
     /// Evaluates the rules on a context of generated code, for a player.

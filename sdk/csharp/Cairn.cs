@@ -83,6 +83,20 @@ namespace Cairn
         public string Text { get; }
     }
 
+    /// <summary>A parameter's value for one player and time.</summary>
+    public struct Resolved<T>
+    {
+        internal Resolved(T value, string variant)
+        {
+            Value = value;
+            Variant = variant;
+        }
+        /// <summary>The value.</summary>
+        public T Value { get; }
+        /// <summary>The override that supplied the value, or "default".</summary>
+        public string Variant { get; }
+    }
+
     /// <summary>An item dropped by a loot table.</summary>
     public struct Drop
     {
@@ -215,7 +229,7 @@ namespace Cairn
         public void Idle() { Check(Native.cairn_idle(handle)); }
 
         /// <summary>Polls for a new version; call it about once a frame. Returns true if the version or the
-        /// kill switches changed.</summary>
+        /// kill switches changed, or a scheduled override may have begun or ended.</summary>
         public bool Tick()
         {
             Check(Native.cairn_tick(handle, out bool changed));
@@ -275,30 +289,55 @@ namespace Cairn
             return new Content(pin);
         }
 
-        /// <summary>Reads a parameter's value in the game's zone and shard. For text and lists, see Pin.</summary>
+        /// <summary>Reads a parameter's current value in the game's zone and shard, without a player. For text
+        /// and lists, see Pin.</summary>
         public Value Param(string name)
         {
             Check(Native.cairn_param(handle, Name(name), out NativeValue value));
             return new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text));
         }
 
+        /// <summary>Reads a parameter for a player (0 for none), at milliseconds since 1970 (0 for the system
+        /// clock).</summary>
+        public Resolved<Value> ParamFor(string name, ulong player, long nowMs)
+        {
+            Check(Native.cairn_param_for(handle, Name(name), player, nowMs, out NativeValue value, out NativeText variant));
+            return new Resolved<Value>(new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text)), Known(variant));
+        }
+
+        /// <summary>The player id of a number, a UUID or a name, as audiences and the HTTP API derive it.</summary>
+        public static ulong PlayerId(string player)
+        {
+            byte[] bytes = Content.Encode(player, out int length);
+            Check(Native.cairn_player_id(bytes, (UIntPtr)length, out ulong id));
+            return id;
+        }
+        /// <summary>The player id of a Guid's text, whose byte order differs from ToByteArray.</summary>
+        public static ulong PlayerId(Guid player) { return PlayerId(player.ToString()); }
+
         /// <summary>For generated code: new Params(rules.Params(Params.TypedNames).Read).</summary>
-        public ParamReader Params(IReadOnlyList<string> names) { return new ParamReader(this, names); }
+        public ParamReader Params(IReadOnlyList<string> names) { return ParamsFor(names, 0, 0); }
+        /// <summary>The same for a player and a time; see ParamFor.</summary>
+        public ParamReader ParamsFor(IReadOnlyList<string> names, ulong player, long nowMs) { return new ParamReader(this, names, player, nowMs); }
 
         /// <summary>Parameters by their index in generated code.</summary>
         public sealed class ParamReader
         {
             private readonly Rules rules;
             private readonly IReadOnlyList<string> names;
-            internal ParamReader(Rules rules, IReadOnlyList<string> names)
+            private readonly ulong player;
+            private readonly long nowMs;
+            internal ParamReader(Rules rules, IReadOnlyList<string> names, ulong player, long nowMs)
             {
                 this.rules = rules;
                 this.names = names;
+                this.player = player;
+                this.nowMs = nowMs;
             }
             /// <summary>False when the live version has no such parameter.</summary>
             public bool Read(ushort index, out long raw)
             {
-                Status status = (Status)Native.cairn_param(rules.handle, rules.Name(names[index]), out NativeValue value);
+                Status status = (Status)Native.cairn_param_for(rules.handle, rules.Name(names[index]), player, nowMs, out NativeValue value, out _);
                 raw = value.Raw;
                 return status == Status.Ok;
             }
@@ -590,6 +629,8 @@ namespace Cairn
             [DllImport(Library)] internal static extern int cairn_rules_backend(Handle rules, out NativeBackend backend);
             [DllImport(Library)] internal static extern int cairn_pin(Handle rules, out Content.Pin content);
             [DllImport(Library)] internal static extern int cairn_param(Handle rules, byte[] name, out NativeValue value);
+            [DllImport(Library)] internal static extern int cairn_param_for(Handle rules, byte[] name, ulong player, long nowMs, out NativeValue value, out NativeText variant);
+            [DllImport(Library)] internal static extern int cairn_player_id(byte[] text, UIntPtr length, out ulong player);
             [DllImport(Library)] internal static extern int cairn_eval(Handle rules, byte[] context, UIntPtr bytes, IntPtr misses, UIntPtr count, out NativeAnswer answer);
             [DllImport(Library)] internal static extern int cairn_begin(Handle rules, byte[] on, long nowMs, ulong seed, ulong player);
             [DllImport(Library)] internal static extern int cairn_set(Handle rules, byte[] field, long raw);
@@ -620,6 +661,13 @@ namespace Cairn
         {
             Rules.Check(Native.cairn_content_param(pin, Rules.Bytes(name), Rules.Bytes(type), out NativeCell cell));
             return new ContentCell(pin, cell);
+        }
+
+        /// <summary>The same for a player and a time; see Rules.ParamFor.</summary>
+        public Resolved<ContentCell> ParamFor(string name, ulong player, long nowMs, string type = null)
+        {
+            Rules.Check(Native.cairn_content_param_for(pin, Rules.Bytes(name), Rules.Bytes(type), player, nowMs, out NativeCell cell, out Rules.NativeText variant));
+            return new Resolved<ContentCell>(new ContentCell(pin, cell), new ContentBytes(pin, variant).ToString());
         }
 
         /// <summary>The bytes of a plain file, by a path such as "config/server.yaml".</summary>
@@ -723,6 +771,7 @@ namespace Cairn
             private const string Library = "cairn";
             [DllImport(Library)] internal static extern void cairn_unpin(IntPtr content);
             [DllImport(Library)] internal static extern int cairn_content_param(Pin content, byte[] name, byte[] type, out NativeCell cell);
+            [DllImport(Library)] internal static extern int cairn_content_param_for(Pin content, byte[] name, byte[] type, ulong player, long nowMs, out NativeCell cell, out Rules.NativeText variant);
             [DllImport(Library)] internal static extern int cairn_content_file(Pin content, byte[] path, out NativeFile file);
             [DllImport(Library)] [return: MarshalAs(UnmanagedType.I1)] internal static extern bool cairn_content_file_at(Pin content, UIntPtr position, out NativeFile file);
             [DllImport(Library)] internal static extern int cairn_content_table(Pin content, byte[] name, byte[] key, out NativeTable table);

@@ -293,7 +293,12 @@ fn params(params: &[Value]) -> String {
 
             /** Reads from whichever version is in effect. The SDK rejects a value that this code would misread. */
             public static Params typed(cairn.game.Rules rules) {{
-                return new Params(rules::rawParam, true);
+                return typed(rules::rawParam);
+            }}
+
+            /** The same for a player and a time: pass {{@code rules.paramsFor(player, nowMs)}}. */
+            public static Params typed(java.util.function.Function<String, OptionalLong> read) {{
+                return new Params(read, true);
             }}{methods}
         }}"
     )

@@ -11,10 +11,11 @@ use super::text::{comment, indented, quoted};
 use crate::contents::Contents;
 use crate::context::MadeFor;
 use crate::image::Image;
-use crate::ir::{Slot, TriggerDef, Type};
+use crate::ir::{ParamDef, Slot, TriggerDef, Type};
 use crate::layout::{SET_AT, SET_TIMERS_MAX, context_bytes, slot_at};
 use crate::meta::Schema;
 use crate::schema_hash::{Label, labels, shape};
+use crate::targeting::is_synthetic;
 
 pub(super) fn file(contents: &Contents, backend: &Backend) -> String {
     file_in(contents, backend, "", "")
@@ -43,7 +44,7 @@ pub(super) fn file_in(
         parts.push((backend.context)(&context, &mut types));
     }
     // Strict compilers reject an empty `Params`, and rule sets with content often have no other parameters.
-    if !(has_content && schema.params.is_empty()) {
+    if !(has_content && declared_params(schema).next().is_none()) {
         parts.push((backend.params)(&generator.params()));
     }
     for label in labels(fragments) {
@@ -168,7 +169,7 @@ impl Generator<'_> {
 
     fn params(&self) -> Vec<Value> {
         let mut methods = Scope::of(self.backend.reserved_params);
-        let params = self.contents.schema.params.iter().enumerate().map(|(index, param)| {
+        let params = declared_params(&self.contents.schema).enumerate().map(|(index, param)| {
             let notes = [&self.doc(&param.slot), param.unit.as_deref().unwrap_or(""), &param.doc];
             let notes: Vec<&str> = notes.into_iter().filter(|part| !part.is_empty()).collect();
             let ident = methods.allocate((self.backend.member)(&param.name));
@@ -234,10 +235,16 @@ fn unit(ty: Type) -> &'static str {
     }
 }
 
+/// Omits the synthetic parameters of audiences and arms. They come last, so the others keep their indices.
+fn declared_params(schema: &Schema) -> impl ExactSizeIterator<Item = &ParamDef> {
+    let count = schema.params.partition_point(|param| !is_synthetic(&param.name));
+    schema.params.iter().take(count)
+}
+
 /// [`crate::schema_hash`] of a version's contents.
 #[must_use]
 pub fn schema_hash(contents: &Contents) -> Digest {
-    let params = contents.schema.params.iter();
+    let params = declared_params(&contents.schema);
     crate::schema_hash::schema_hash(
         contents.context_hash,
         params.map(|param| (param.name.as_str(), param.slot, param.unit.as_deref())),

@@ -6,9 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 
 use cairn_sdk::Reader;
 
-use crate::abi::{
-    cairn_answer, cairn_backend, cairn_misses, cairn_status, cairn_value, cairn_version,
-};
+use crate::abi::{cairn_answer, cairn_backend, cairn_misses, cairn_status, cairn_version};
 use crate::failure::{self, Failure, Result, call};
 use crate::rules::Rules;
 use crate::{args, cairn_rules, exit};
@@ -173,8 +171,8 @@ pub unsafe extern "C" fn cairn_idle(rules: *mut cairn_rules) -> cairn_status {
 }
 
 /// Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`
-/// reports whether the version or the kill switches changed. On failure, the handle keeps its current
-/// version.
+/// reports whether the version or the kill switches changed, or a scheduled override may have begun or
+/// ended; only a version with such overrides reads the clock. On failure, the handle keeps its version.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_tick(rules: *mut cairn_rules, changed: *mut bool) -> cairn_status {
     call(|| {
@@ -230,22 +228,6 @@ pub unsafe extern "C" fn cairn_rules_backend(
     call(|| {
         // SAFETY: The handle is open or null, and the output pointer is writable or null.
         unsafe { write_out(backend, handle(rules)?.backend()?) };
-        Ok(())
-    })
-}
-
-/// Reads a parameter's value in the handle's zone and shard. For text and lists, see `cairn_pin`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_param(
-    rules: *mut cairn_rules,
-    name: *const c_char,
-    value: *mut cairn_value,
-) -> cairn_status {
-    call(|| {
-        // SAFETY: The game passes an open handle, and a NUL-terminated string.
-        let param = unsafe { handle(rules)?.param(args::text(name, "the parameter's name")?) }?;
-        // SAFETY: The output pointer is writable or null.
-        unsafe { write_out(value, param) };
         Ok(())
     })
 }

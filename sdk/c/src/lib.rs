@@ -19,6 +19,7 @@ mod failure;
 #[cfg(windows)]
 mod resident;
 mod rules;
+mod targeting;
 
 pub use calls::*;
 pub use content::abi::*;
@@ -27,3 +28,4 @@ pub use events::abi::*;
 pub use events::consumer::*;
 pub use events::publisher::*;
 pub use rules::cairn_rules;
+pub use targeting::*;

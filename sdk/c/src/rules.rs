@@ -79,7 +79,7 @@ impl Rules {
         Ok(rules)
     }
 
-    /// Returns whether the live version or the kill switches changed.
+    /// See [`Reader::tick`].
     pub(crate) fn tick(&mut self) -> Result<bool> {
         if !self.reader.tick()? {
             return Ok(false);
@@ -130,18 +130,24 @@ impl Rules {
         Ok(cairn_backend { name: cairn_text::of(backend.name()), reason })
     }
 
-    pub(crate) fn param(&self, name: &str) -> Result<cairn_value> {
-        let image = self.version.image();
-        let param = self.version.typed_param_index(name)?.and_then(|index| image.param(index));
-        let known = param.and_then(|param| Some((param, self.version.param_raw(param.index)?)));
-        let (param, raw) = known.ok_or_else(|| match self.version.content().param(name) {
+    /// Returns a parameter's value and variant. Time 0 means the system clock.
+    pub(crate) fn param(
+        &self,
+        name: &str,
+        player: u64,
+        now_ms: i64,
+    ) -> Result<(cairn_value, &str)> {
+        let known = self.version.typed_param_for(name, player, now_ms)?;
+        let known =
+            known.and_then(|(index, found)| Some((self.version.image().param(index)?, found)));
+        let (param, found) = known.ok_or_else(|| match self.version.content().param(name) {
             Some(param) => Failure::refused(format!(
                 "parameter `{name}` has the type {}: pin the version and read it from the content",
                 param.def().ty
             )),
             None => self.unknown("parameter", name),
         })?;
-        Ok(answer::value(&self.version, param.name, param.slot.ty, raw))
+        Ok((answer::value(&self.version, param.name, param.slot.ty, found.value), found.variant))
     }
 
     pub(crate) fn pin(&self) -> Arc<Version> {

@@ -35,7 +35,11 @@ param "tips" {
 
 param "tiers" {
   type    = list(rarity)
-  default = ["epic", "common", "rare"]
+  default = ["rare"]
+  override {
+    from  = "2020-01-01T00:00:00Z"
+    value = ["epic", "common", "rare"]
+  }
 }
 
 data_table "weapons" {

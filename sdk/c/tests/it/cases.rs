@@ -13,7 +13,8 @@ use cairn_ruleset::value::Value;
 use cairn_ruleset::{emit, image, lang, rng};
 use cairn_sdk::{Context, Drop, Evaluator, Kills, Outcome, Pity, Scope, Version};
 
-use crate::content_cases;
+use crate::content_cases::{self, Show as _, unescaped};
+use crate::targeting;
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../cases")
@@ -82,7 +83,17 @@ impl Host {
         for (table, entry, misses) in &query.pity {
             pity.set(&version, table, entry, *misses)?;
         }
+        let id = |name| cairn_sdk::player_id(&unescaped(query.arg(name).unwrap()));
         match query.kind {
+            "player" => Ok(id("text").to_string()),
+            "param_for" => version
+                .param_for(query.target, id("player"), query.number("now")?)
+                .map(|found| format!("{} variant={}", format_value(&found.value), found.variant))
+                .ok_or(Refused),
+            "value_for" => version
+                .param_cell_for(query.target, id("player"), query.number("now")?)
+                .map(|found| format!("{} variant={}", found.value.show(), found.variant))
+                .ok_or(Refused),
             "param" => Ok(version
                 .param(query.target)
                 .map_or("none".to_owned(), |value| format_value(&value))),
@@ -369,6 +380,7 @@ fn render_cases() -> String {
         rolls(),
         invalid_queries(),
         content_cases::queries(),
+        targeting::queries(),
     ]
     .concat();
     let logins: Vec<_> = timers().into_iter().take(6).collect();

@@ -67,7 +67,7 @@ impl Drop for Weapons {
 }
 
 #[track_caller]
-fn assert_refused(status: cairn_status, message: &str) {
+pub(crate) fn assert_refused(status: cairn_status, message: &str) {
     assert_eq!(status, CAIRN_REFUSED);
     assert!(last_error().contains(message), "{:?} has no {message:?}", last_error());
 }

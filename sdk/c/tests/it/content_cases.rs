@@ -148,7 +148,7 @@ fn weapon(row: data::WeaponsRow<'_>) -> String {
 }
 
 /// Formats a value as the cases do.
-trait Show {
+pub(crate) trait Show {
     fn show(self) -> String;
 }
 
@@ -197,7 +197,7 @@ fn list(items: impl Iterator<Item = impl Show>) -> String {
     format!("[{}]", items.map(Show::show).collect::<Vec<_>>().join(","))
 }
 
-fn escaped(bytes: &[u8]) -> String {
+pub(crate) fn escaped(bytes: &[u8]) -> String {
     let escape = |byte: &u8| match byte.is_ascii_alphanumeric() {
         true => char::from(*byte).to_string(),
         false => format!("%{byte:02X}"),
@@ -205,7 +205,7 @@ fn escaped(bytes: &[u8]) -> String {
     bytes.iter().map(escape).collect()
 }
 
-fn unescaped(text: &str) -> String {
+pub(crate) fn unescaped(text: &str) -> String {
     let mut parts = text.split('%');
     let mut bytes = Vec::from(parts.next().unwrap_or_default());
     for (byte, rest) in parts.map(|part| part.split_at(2)) {

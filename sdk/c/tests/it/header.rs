@@ -14,6 +14,7 @@ fn generate() -> String {
         "calls.rs",
         "content/abi.rs",
         "content/calls.rs",
+        "targeting.rs",
         "events/abi.rs",
         "events/publisher.rs",
         "events/consumer.rs",

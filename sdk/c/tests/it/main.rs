@@ -6,3 +6,4 @@ mod content;
 mod content_cases;
 mod events;
 mod header;
+mod targeting;

@@ -23,7 +23,7 @@ from ._inputs import default_seed as _default_seed
 from ._inputs import player_id
 from ._native import Agent, Kind, Status
 from ._native import decode as _text
-from ._values import EPOCH, MILLISECOND, Plain, Value
+from ._values import EPOCH, MILLISECOND, Plain, Resolved, Value
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -42,6 +42,7 @@ __all__ = [
     "Misses",
     "Outcome",
     "Plain",
+    "Resolved",
     "Row",
     "Rules",
     "RulesError",
@@ -272,7 +273,8 @@ class Rules:
     def tick(self) -> bool:
         """Poll for a new version; call it about once a frame.
 
-        Returns True if the version or the kill switches changed.
+        Returns True if the version or the kill switches changed, or a scheduled override may have
+        begun or ended.
         """
         changed = _native.c_bool()
         with self._lock:
@@ -319,7 +321,7 @@ class Rules:
         return Content(pinned)
 
     def param(self, name: str) -> Value:
-        """Return a parameter's value in the game's zone and shard.
+        """Return a parameter's current value in the game's zone and shard, without a player.
 
         For text and lists, see :meth:`pin`.
         """
@@ -327,6 +329,17 @@ class Rules:
         with self._lock:
             _check(call(self._handle, name.encode(), _native.byref(value)))
             return _value(value)
+
+    def param_for(self, name: str, player: int | UUID | str, now_ms: int = 0) -> Resolved[Plain]:
+        """Return a parameter's Python value and its variant, for a player (0 for none).
+
+        ``now_ms`` is milliseconds since 1970, or 0 for the system clock.
+        """
+        value, variant, call = _native.Value(), _native.Text(), _native.library.cairn_param_for
+        into = (_native.byref(value), _native.byref(variant))
+        with self._lock:
+            _check(call(self._handle, name.encode(), player_id(player), now_ms, *into))
+            return Resolved(_value(value).value, _text(variant))
 
     def eval(
         self,

@@ -6,12 +6,16 @@ import operator
 import weakref
 from collections.abc import Iterator, Mapping
 from ctypes import byref, c_ubyte
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import _native
 from ._error import check
+from ._inputs import player_id
 from ._native import Kind, decode, library
-from ._values import Plain, Value
+from ._values import Plain, Resolved, Value
+
+if TYPE_CHECKING:
+    from uuid import UUID
 
 Cell = Plain | list[Plain] | None
 """The Python type of a table cell. An empty optional cell is None."""
@@ -57,10 +61,19 @@ class Content:
         raise TypeError("pinned content cannot be copied or pickled")
 
     def param(self, name: str) -> str | list[Plain]:
-        """Return a text or list parameter's value in the game's zone and shard."""
+        """Return a text or list parameter's current value, without a player."""
         cell = _native.Cell()
         check(library.cairn_content_param(self._pinned, name.encode(), None, byref(cell)))
         return _items(cell) if cell.kind == _LIST else decode(cell.text)
+
+    def param_for(
+        self, name: str, player: int | UUID | str, now_ms: int = 0
+    ) -> Resolved[str | list[Plain]]:
+        """Return a text or list parameter for a player and a time; see :meth:`Rules.param_for`."""
+        cell, variant, call = _native.Cell(), _native.Text(), library.cairn_content_param_for
+        into = (byref(cell), byref(variant))
+        check(call(self._pinned, name.encode(), None, player_id(player), now_ms, *into))
+        return Resolved(_items(cell) if cell.kind == _LIST else decode(cell.text), decode(variant))
 
     def file(self, path: str) -> memoryview:
         """Return a read-only view of a file, by a path such as ``config/server.yaml``."""

@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import itertools
-import re
 import warnings
+from ctypes import byref, c_uint64
 from uuid import UUID
 
-from ._error import RulesError
-from ._native import Status
+from ._error import check
+from ._native import library
 
-_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 _omitted_seeds = itertools.count()
 
 
 def player_id(player: int | UUID | str) -> int:
-    """Return a player's id. As in the HTTP API, that of a UUID is the XOR of its halves."""
+    """Return the id of a number, a UUID or a name, as audiences and the HTTP API derive it."""
     if isinstance(player, str):
-        if not _UUID.fullmatch(player):
-            message = f"the player is {player!r}, expected an int or a UUID with hyphens"
-            raise RulesError(Status.REFUSED, message)
-        player = UUID(player)
+        text, found = player.encode(), c_uint64()
+        check(library.cairn_player_id(text, len(text), byref(found)))
+        return found.value
     if isinstance(player, UUID):
         high, low = divmod(player.int, 1 << 64)
         return high ^ low

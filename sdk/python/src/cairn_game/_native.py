@@ -257,6 +257,7 @@ def _load() -> CDLL:
     name = names.get(sys.platform, "libcairn.so")
     library = CDLL(str(Path(__file__).with_name(name)))
     text, kept = c_char_p, (POINTER(Misses), c_size_t)
+    target = (c_uint64, c_int64)
     functions = {
         "cairn_open": (text, text, text, text, text, POINTER(Handle)),
         "cairn_open_pinned": (Handle, POINTER(Handle)),
@@ -266,6 +267,8 @@ def _load() -> CDLL:
         "cairn_live": (Handle, POINTER(Version)),
         "cairn_rules_backend": (Handle, POINTER(Backend)),
         "cairn_param": (Handle, text, POINTER(Value)),
+        "cairn_param_for": (Handle, text, *target, POINTER(Value), POINTER(Text)),
+        "cairn_player_id": (text, c_size_t, POINTER(c_uint64)),
         "cairn_begin": (Handle, text, c_int64, c_uint64, c_uint64),
         "cairn_set_text": (Handle, text, text),
         "cairn_rate": (Handle, text, c_uint32),
@@ -275,6 +278,7 @@ def _load() -> CDLL:
         "cairn_roll_begun": (Handle, text, c_uint32, *kept, POINTER(Answer)),
         "cairn_pin": (Handle, POINTER(Handle)),
         "cairn_content_param": (Handle, text, text, POINTER(Cell)),
+        "cairn_content_param_for": (Handle, text, text, *target, POINTER(Cell), POINTER(Text)),
         "cairn_content_file": (Handle, text, POINTER(File)),
         "cairn_content_table": (Handle, text, text, POINTER(Table)),
         "cairn_table_column": (POINTER(Table), text, text, c_bool, POINTER(c_size_t)),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime as _dt
 from dataclasses import dataclass
 from decimal import Decimal
+from typing import Generic, TypeVar
 
 from ._native import Kind
 
@@ -13,6 +14,7 @@ Plain = bool | int | str | Decimal | _dt.timedelta | _dt.datetime
 
 EPOCH = _dt.datetime(1970, 1, 1, tzinfo=_dt.timezone.utc)
 MILLISECOND = _dt.timedelta(milliseconds=1)
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, eq=False)
@@ -57,3 +59,24 @@ class Value:
     def __hash__(self) -> int:
         """Hash like the Python value."""
         return hash(self._key())
+
+
+@dataclass(frozen=True, eq=False)
+class Resolved(Generic[_T]):
+    """A parameter for one player and time. Truth, equality and hash are those of ``value``."""
+
+    value: _T
+    variant: str
+    """The override that supplied the value, or ``default``."""
+
+    def __bool__(self) -> bool:
+        """Return the truth of the value."""
+        return bool(self.value)
+
+    def __eq__(self, other: object) -> bool:
+        """Compare the value. Variants are ignored."""
+        return self.value == (other.value if isinstance(other, Resolved) else other)
+
+    def __hash__(self) -> int:
+        """Hash like the value."""
+        return hash(self.value)

@@ -14,7 +14,7 @@ public static class ContentDriver
         return "'" + string.Concat(bytes.Select(one => one < 128 && char.IsLetterOrDigit((char)one) ? "" + (char)one : "%" + one.ToString("X2"))) + "'";
     }
 
-    private static string Show(object value)
+    public static string Show(object value)
     {
         if (value == null) return "-";
         if (value is bool) return (bool)value ? "true" : "false";

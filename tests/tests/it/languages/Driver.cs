@@ -68,6 +68,28 @@ public static class Driver
         }
     }
 
+    private static ulong Player(string key)
+    {
+        string text = Uri.UnescapeDataString(key);
+        return Guid.TryParseExact(text, "D", out Guid guid) ? Rules.PlayerId(guid) : Rules.PlayerId(text);
+    }
+
+    private static string Targeted(Rules rules, string kind, string what, ulong player, long now)
+    {
+        if (kind == "param_for")
+        {
+            Resolved<Value> found = rules.ParamFor(what, player, now);
+            var typed = new Params(rules.ParamsFor(Params.TypedNames, player, now).Read);
+            if (what == "spawns" && typed.Spawns() != found.Value.Raw) return "the generated type has other parameters";
+            return Plain(found.Value) + " variant=" + found.Variant;
+        }
+        using (Content content = rules.Pin())
+        {
+            Resolved<ContentCell> found = content.ParamFor(what, player, now);
+            return ContentDriver.Show(found.Value) + " variant=" + found.Variant;
+        }
+    }
+
     private static string Answer(Rules rules, string kind, string what, IDictionary<string, string> words, IList<Miss> misses)
     {
         if (kind == "tick") return rules.Tick() ? "changed" : "unchanged";
@@ -88,6 +110,8 @@ public static class Driver
             try { return Plain(rules.Param(what)); }
             catch (CairnException) { return "none"; }
         }
+        if (kind == "player") return Player(words["text"]).ToString();
+        if (kind.EndsWith("_for")) return Targeted(rules, kind, what, Player(words["player"]), long.Parse(words["now"]));
         if (kind == "roll")
         {
             uint count = uint.Parse(words["count"]);

@@ -7,7 +7,7 @@ import weakref
 from decimal import Decimal
 from urllib.parse import unquote
 
-from cairn_game import Cell, Content, Rules
+from cairn_game import Cell, Content, Rules, player_id
 
 EPOCH = dt.datetime(1970, 1, 1, tzinfo=dt.timezone.utc)
 
@@ -46,6 +46,19 @@ def read(content: Content, kind: str, what: str, words: dict[str, str]) -> str:
         return show([*table])
     row = table.get(int(words["int"]) if "int" in words else unquote(words["text"]))
     return "none" if row is None else " ".join(f"{name}={show(row[name])}" for name in row)
+
+
+def read_for(rules: Rules, kind: str, what: str, words: dict[str, str]) -> str:
+    """Answer a line about a player."""
+    if kind == "player":
+        return str(player_id(unquote(words["text"])))
+    player, now = unquote(words["player"]), int(words["now"])
+    if kind == "value_for":
+        cell = rules.pin().param_for(what, player, now)
+        return f"{show(cell.value)} variant={cell.variant}"
+    found = rules.param_for(what, player, now)
+    value = found.value if isinstance(found.value, str) else show(found.value)
+    return f"{value} variant={found.variant}"
 
 
 def check_borrowing(state: str, channel: str) -> None:

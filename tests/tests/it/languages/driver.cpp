@@ -99,7 +99,8 @@ static bool begin(cairn::Rules& rules, const std::string& on, const Words& words
     if (!rules.begin(on.c_str(), number(words, "now"), id(words, "seed"), id(words, "player"))) return false;
     for (const auto& [name, value] : words) {
         if (name == "now" || name == "seed" || name == "player" || name == "count" || name == "on") continue;
-        if (!rules.set(name.c_str(), std::stoll(value))) return false;
+        const bool is_timer = name.compare(0, 7, "active.") == 0;
+        if (!(is_timer ? rules.active(name.c_str() + 7, value == "1") : rules.set(name.c_str(), std::stoll(value)))) return false;
     }
     return true;
 }
@@ -122,6 +123,20 @@ static std::string answer(cairn::Rules& rules, const std::string& kind, const st
     if (kind == "param") {
         const auto value = rules.param(what.c_str());
         return value ? plain(*value) : "none";
+    }
+    const auto player = [&](const char* word) { return cairn::Rules::player_id(content::unescaped(words.at(word))).value(); };
+    if (kind == "player") return std::to_string(player("text"));
+    if (kind == "param_for") {
+        const auto reader = rules.params_for(cairn::cases::typed_params, player("player"), number(words, "now"));
+        const auto spawns = cairn::cases::Params(reader).spawns();
+        const auto found = rules.param_for(what.c_str(), player("player"), number(words, "now"));
+        if (what == "spawns" && spawns != found.value().value.raw) return "the generated type has other parameters";
+        return found ? plain(found->value) + " variant=" + text(found->variant) : "refused";
+    }
+    if (kind == "value_for") {
+        const auto pinned = rules.pin();
+        const auto found = pinned.param_for(what.c_str(), player("player"), number(words, "now"));
+        return found ? content::show(found->value) + " variant=" + text(found->variant) : "refused";
     }
     if (kind == "roll") {
         const auto count = static_cast<std::uint32_t>(id(words, "count"));

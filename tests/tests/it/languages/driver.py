@@ -11,7 +11,7 @@ from decimal import Decimal
 
 from cairn_game import Answer, Drop, Kind, Misses, Plain, Rules, RulesError, Value
 
-from content import check_borrowing, read
+from content import check_borrowing, read, read_for
 
 ZONES = ("meadow", "crypt", "reef")
 
@@ -68,6 +68,8 @@ def answer(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Mi
     if kind == "signal":
         rules.signal(False, what)
         return "signalled"
+    if kind in ("player", "param_for", "value_for"):
+        return read_for(rules, kind, what, words)
     if kind not in ("eval", "roll"):
         return read(rules.pin(), kind, what, words)
     common = {"now", "seed", "player", "count", "on"}

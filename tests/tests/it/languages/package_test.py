@@ -12,7 +12,7 @@ from collections.abc import Callable
 from decimal import Decimal
 from uuid import UUID
 
-from cairn_game import Kind, Rules, RulesError, Value, player_id
+from cairn_game import Kind, Rules, Value, player_id
 from cairn_game.events import Consumer, Event, EventsError, Publisher
 
 TIMEOUT = 60
@@ -107,8 +107,17 @@ class _Package(unittest.TestCase):
             expected = self.rules.eval("login", now_ms=0, seed=1, player=player_id(text))
             for uuid in (text, UUID(text)):
                 self.assertEqual(self.rules.eval("login", now_ms=0, seed=1, player=uuid), expected)
-        with self.assertRaisesRegex(RulesError, "'bob', expected an int or a UUID"):
-            self.rules.eval("login", seed=1, player="bob")
+
+    def test_rules_and_reads_identify_a_player_alike(self) -> None:
+        players: list[int | UUID | str] = [17, UUID("9f1c2d3e-0a1b-4c2d-8000-00805f9b34fb"), "zoë"]
+        for player in [*players, "bob"]:
+            is_tester = self.rules.eval("visit", seed=1, player=player).outcomes[0]["tester"]
+            self.assertEqual(is_tester, player in players)
+            found = self.rules.param_for("season", player)
+            expected = ("reef", "testers") if is_tester else ("crypt", "scheduled")
+            self.assertEqual((found, found.variant), expected)
+        self.assertFalse(self.rules.param_for("open", 17))
+        self.assertEqual(self.rules.pin().param_for("tiers", 17).variant, "scheduled")
 
     def test_a_worker_does_not_inherit_held_locks(self) -> None:
         with self.rules._lock:

@@ -25,7 +25,7 @@ final class ContentDriver {
         return text.toString();
     }
 
-    private static String show(Object value) {
+    static String show(Object value) {
         return switch (value) {
             case Optional<?> optional -> optional.map(ContentDriver::show).orElse("-");
             case OptionalLong number -> number.isPresent() ? show(number.getAsLong()) : "-";

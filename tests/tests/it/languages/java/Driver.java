@@ -11,6 +11,7 @@ import cairn.game.Value;
 import cairn.generated.Cases;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.net.URLDecoder;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -26,6 +27,10 @@ import java.util.stream.Stream;
 record Driver(Rules rules, String what, Map<String, String> words, List<Miss> misses) {
     private long number(String name) {
         return new java.math.BigInteger(words.get(name)).longValue();
+    }
+
+    private long player(String name) {
+        return Rules.playerId(URLDecoder.decode(words.get(name), UTF_8));
     }
 
     private static String plain(Value value) {
@@ -114,6 +119,20 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
             case "param":
                 Safety.equal(rules.param("coins").raw(), new Cases.Params(rules).coins().getAsLong());
                 return rules.rawParam(what).isPresent() ? plain(rules.param(what)) : "none";
+            case "player":
+                return Long.toUnsignedString(player("text"));
+            case "param_for":
+                var found = rules.paramFor(what, player("player"), number("now"));
+                if (what.equals("spawns")) {
+                    var typed = Cases.Params.typed(rules.paramsFor(player("player"), number("now")));
+                    Safety.equal(found.value().raw(), typed.spawns().getAsLong());
+                }
+                return plain(found.value()) + " variant=" + found.variant();
+            case "value_for":
+                try (Content content = rules.pin()) {
+                    var cell = content.paramFor(what, player("player"), number("now"));
+                    return ContentDriver.show(cell.value()) + " variant=" + cell.variant();
+                }
             case "roll":
                 Answer rolled = words.containsKey("on")
                         ? begin(words.get("on")).rollBegun(what, (int) number("count"), misses)

@@ -21,6 +21,8 @@ public final class Content implements AutoCloseable {
     private static final MethodHandle PIN = Native.function("cairn_pin", ADDRESS, ADDRESS);
     private static final MethodHandle UNPIN = Native.link("cairn_unpin", FunctionDescriptor.ofVoid(ADDRESS));
     private static final MethodHandle PARAM = Native.leaf("cairn_content_param", ADDRESS, ADDRESS, ADDRESS, ADDRESS);
+    private static final MethodHandle PARAM_FOR =
+            Native.leaf("cairn_content_param_for", ADDRESS, ADDRESS, ADDRESS, JAVA_LONG, JAVA_LONG, ADDRESS, ADDRESS);
     private static final MethodHandle TABLE = Native.leaf("cairn_content_table", ADDRESS, ADDRESS, ADDRESS, ADDRESS);
     private static final MethodHandle FILE = Native.function("cairn_content_file", ADDRESS, ADDRESS, ADDRESS);
     private static final MethodHandle FILE_AT =
@@ -44,6 +46,17 @@ public final class Content implements AutoCloseable {
             MemorySegment out = Native.struct(Cell.BYTES);
             Native.check((int) PARAM.invokeExact(content, Native.string(arena, name), Native.string(arena, type), out));
             return new Cell(out);
+        });
+    }
+
+    /** Reads a text or list parameter for a player and a time; see {@link Rules#paramFor}. */
+    public Resolved<Cell> paramFor(String name, long player, long nowMs) {
+        return pin.shared((content, arena) -> {
+            MemorySegment out = Native.struct(Cell.BYTES);
+            MemorySegment variant = Native.struct(Native.TEXT_BYTES);
+            Native.check((int) PARAM_FOR.invokeExact(
+                    content, Native.string(arena, name), MemorySegment.NULL, player, nowMs, out, variant));
+            return new Resolved<>(new Cell(out), Native.text(variant, 0));
         });
     }
 

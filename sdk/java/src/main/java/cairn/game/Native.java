@@ -28,6 +28,9 @@ import java.util.function.Function;
  */
 @SuppressWarnings("restricted")
 final class Native {
+    /** The size of a {@code cairn_text}. */
+    static final int TEXT_BYTES = 16;
+
     private static final SymbolLookup LIBRARY = Library.load();
     private static final MemorySegment MEMORY = MemorySegment.NULL.reinterpret(Long.MAX_VALUE);
     private static final MethodHandle ERROR = link("cairn_error", FunctionDescriptor.of(ADDRESS));

@@ -5,6 +5,7 @@ import static java.lang.foreign.ValueLayout.JAVA_BOOLEAN;
 import static java.lang.foreign.ValueLayout.JAVA_BYTE;
 import static java.lang.foreign.ValueLayout.JAVA_INT;
 import static java.lang.foreign.ValueLayout.JAVA_LONG;
+import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.lang.foreign.Arena;
 import java.lang.foreign.FunctionDescriptor;
@@ -25,7 +26,7 @@ import java.util.function.Function;
  * {@link IllegalStateException}. Every {@code long} is a valid seed or player id.
  */
 public final class Rules implements AutoCloseable {
-    /** Linked on first use, so that {@link Rules#playerId} works without the library. */
+    /** Linked on first use, so that {@link Rules#playerId(UUID)} works without the library. */
     private static final class C {
         static final MethodHandle OPEN =
                 Native.function("cairn_open", ADDRESS, ADDRESS, ADDRESS, ADDRESS, ADDRESS, ADDRESS);
@@ -38,7 +39,9 @@ public final class Rules implements AutoCloseable {
         static final MethodHandle SIGNAL = Native.function("cairn_signal", ADDRESS, JAVA_BOOLEAN, ADDRESS);
         static final MethodHandle LIVE = Native.function("cairn_live", ADDRESS, ADDRESS);
         static final MethodHandle BACKEND = Native.function("cairn_rules_backend", ADDRESS, ADDRESS);
-        static final MethodHandle PARAM = Native.function("cairn_param", ADDRESS, ADDRESS, ADDRESS);
+        static final MethodHandle PLAYER_ID = Native.function("cairn_player_id", ADDRESS, JAVA_LONG, ADDRESS);
+        static final MethodHandle PARAM =
+                Native.function("cairn_param_for", ADDRESS, ADDRESS, JAVA_LONG, JAVA_LONG, ADDRESS, ADDRESS);
         static final MethodHandle EVAL =
                 Native.function("cairn_eval", ADDRESS, ADDRESS, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS);
         static final MethodHandle BEGIN =
@@ -121,7 +124,22 @@ public final class Rules implements AutoCloseable {
         return player.getMostSignificantBits() ^ player.getLeastSignificantBits();
     }
 
-    /** Polls for a new version; call it once a frame. Returns whether the version or the kill switches changed. */
+    /** Returns the player id of a number, a UUID or a name, as audiences and the HTTP API derive it. */
+    public static long playerId(String player) {
+        try (Arena arena = Arena.ofConfined()) {
+            MemorySegment text = arena.allocateFrom(JAVA_BYTE, player.getBytes(UTF_8));
+            MemorySegment id = arena.allocate(JAVA_LONG);
+            Native.check((int) C.PLAYER_ID.invokeExact(text, text.byteSize(), id));
+            return id.get(JAVA_LONG, 0);
+        } catch (Throwable thrown) {
+            throw Native.unchecked(thrown);
+        }
+    }
+
+    /**
+     * Polls for a new version; call it once a frame. Returns whether the version or the kill switches changed, or a
+     * scheduled override may have begun or ended.
+     */
     public boolean tick() {
         return handle.exclusive((rules, arena) -> {
             MemorySegment changed = arena.allocate(JAVA_BOOLEAN);
@@ -154,20 +172,37 @@ public final class Rules implements AutoCloseable {
         return handle.exclusive((rules, _) -> new Content(rules));
     }
 
-    /** Reads a parameter in the game's zone and shard. For text and lists, see {@link #pin}. */
+    /** Reads a parameter's current value, without a player. For text and lists, see {@link #pin}. */
     public Value param(String name) {
         return handle.exclusive((rules, arena) -> {
             MemorySegment value = arena.allocate(Value.BYTES, Long.BYTES);
-            Native.check((int) C.PARAM.invokeExact(rules, Native.string(arena, name), value));
+            Native.check(
+                    (int) C.PARAM.invokeExact(rules, Native.string(arena, name), 0L, 0L, value, MemorySegment.NULL));
             return Value.read(value);
+        });
+    }
+
+    /** Reads a parameter for a player (0 for none), at milliseconds since 1970 (0 for the system clock). */
+    public Resolved<Value> paramFor(String name, long player, long nowMs) {
+        return handle.exclusive((rules, arena) -> {
+            MemorySegment value = arena.allocate(Value.BYTES, Long.BYTES);
+            MemorySegment variant = arena.allocate(Native.TEXT_BYTES, Long.BYTES);
+            Native.check((int) C.PARAM.invokeExact(rules, Native.string(arena, name), player, nowMs, value, variant));
+            return new Resolved<>(Value.read(value), Native.text(variant, 0));
         });
     }
 
     /** Reads a parameter's raw value; empty if the version has no such parameter, or if it is text or a list. */
     public OptionalLong rawParam(String name) {
-        return handle.exclusive((rules, arena) -> {
+        return paramsFor(0, 0).apply(name);
+    }
+
+    /** Like {@link #rawParam}, for a player and a time: {@code Params.typed(rules.paramsFor(player, nowMs))}. */
+    public Function<String, OptionalLong> paramsFor(long player, long nowMs) {
+        return name -> handle.exclusive((rules, arena) -> {
             MemorySegment value = arena.allocate(Value.BYTES, Long.BYTES);
-            int status = (int) C.PARAM.invokeExact(rules, Native.string(arena, name), value);
+            int status = (int) C.PARAM.invokeExact(
+                    rules, Native.string(arena, name), player, nowMs, value, MemorySegment.NULL);
             return status == 0 ? OptionalLong.of(Value.read(value).raw()) : OptionalLong.empty();
         });
     }
@@ -192,7 +227,7 @@ public final class Rules implements AutoCloseable {
         return run((rules, arena) -> (int) C.BEGIN.invokeExact(rules, Native.string(arena, on), nowMs, seed, player));
     }
 
-    /** Begins an evaluation for a player with a UUID; see {@link #playerId}. */
+    /** Begins an evaluation for a player with a UUID; see {@link #playerId(UUID)}. */
     public Rules begin(String on, long nowMs, long seed, UUID player) {
         return begin(on, nowMs, seed, playerId(player));
     }
