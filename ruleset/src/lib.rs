@@ -22,6 +22,6 @@ pub mod sim;
 
 pub use cairn_bundle::{
     bundle_error, content, context, envelope, image, inclusion, ir, key, layout, limits, loot,
-    manifest, meta, page, pity, reads, rng, schedule, schema_hash, scope, trust, upload, value,
-    whitelist,
+    manifest, meta, page, pity, reads, rng, schedule, schema_hash, scope, targeting, trust, upload,
+    value, whitelist,
 };

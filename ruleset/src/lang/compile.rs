@@ -1,9 +1,10 @@
-//! The entry point for rule sets that may have files, data tables, or text and list parameters.
+//! The entry point for rule sets that may have files, data tables, targeting, or text and list parameters.
 
 use super::declare::content::Access;
 use super::lower::trace;
 use super::{Diagnostic, Record, Source, Span, Tested, cases};
 use crate::data::{Inputs, Problem};
+use crate::targeting::Targeting;
 
 /// Selects the optional results of [`compile`]. The default selects none, like [`super::check()`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub struct Compiled {
     pub content: Vec<u8>,
     /// The real locations of the diagnostics about table sources and plain files.
     pub problems: Problems,
+    /// The audiences, experiments and targeted overrides, which `content` also has. Empty after an error.
+    pub targeting: Targeting,
 }
 
 /// The problems in table sources and plain files.
@@ -76,5 +79,11 @@ pub(crate) fn run(sources: &[Source], access: Access<'_>, options: Options) -> C
         true => trace = session.recorder.as_ref().map(|r| trace::collect(&session, &scope, r)),
         false => cases.clear(),
     }
-    Compiled { tested: Tested { checked, cases, trace }, content, problems: session.problems }
+    let targeting = checked.program.as_ref().map(|_| scope.targeting.data).unwrap_or_default();
+    Compiled {
+        tested: Tested { checked, cases, trace },
+        content,
+        problems: session.problems,
+        targeting,
+    }
 }

@@ -95,7 +95,7 @@ pub const TEST_SUFFIX: &str = ".test.hcl";
 ///
 /// Tests are parsed but do not affect the result. Time and memory are bounded by [`limits`] for any input.
 ///
-/// This function and its variants return no content: `files` and `data_table` blocks are errors, and
+/// This function and its variants return no content: `files`, `data_table` and targeting are errors, and
 /// text and list parameters are only checked. Use [`compile()`] to build a version.
 pub fn check(sources: &[Source]) -> Checked {
     compile::run(sources, Access::Refuse, Options::default()).tested.checked
@@ -103,7 +103,8 @@ pub fn check(sources: &[Source]) -> Checked {
 
 /// As [`check()`], but accepts `files` and `data_table` blocks without reading the files that they name.
 ///
-/// Every `lookup` in the program is a placeholder, so the program must not be built or evaluated.
+/// Every `lookup` in the program is a placeholder and targeting is omitted, so the program must not be
+/// built or evaluated.
 pub fn check_declarations(sources: &[Source]) -> Checked {
     compile::run(sources, Access::Skip, Options::default()).tested.checked
 }
@@ -154,7 +155,7 @@ fn run<'a>(
     let is_valid = session.rules_are_valid();
     // Run the lints before `then`, so that errors in tests do not suppress warnings about the rules.
     lower::budget::check(&mut session, &scope, &program);
-    diagnostics::warnings::report(&mut session, &scope);
+    diagnostics::warnings::report(&mut session, &scope, &program);
     then(&mut session, &mut scope, &program, is_valid);
     let outline = std::mem::take(&mut session.outline);
     let mut diagnostics = session.finish();

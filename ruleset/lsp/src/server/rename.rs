@@ -25,8 +25,8 @@ use crate::server::{RpcError, Server, params};
 use crate::uri;
 
 /// The warning for a rename that changes random draws.
-const RESEED_WARNING: &str = "chance, pick, loot, bucket and jitter are seeded by the name, so their \
-                       results change once this is published";
+const RESEED_WARNING: &str = "chance, pick, loot, bucket, jitter, shares and arms are seeded by the name, \
+                              so their results change once this is published";
 const ANNOTATION: &str = "redraws";
 
 /// A symbol's occurrences in all rule sets.

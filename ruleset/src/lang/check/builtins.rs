@@ -3,9 +3,10 @@
 use super::index::Symbol;
 use super::infer::{Checker, RecordMode, Ty, Val};
 use super::interval::{self, Interval};
-use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, INSTANT_MAX, On, Schedule, Type};
+use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, INSTANT_MAX, On, Type};
 use crate::lang::Code;
 use crate::lang::declare::constant::{pluralize, shorten};
+use crate::lang::declare::timers;
 use crate::lang::diagnostics::names::Names;
 use crate::lang::session::At;
 use crate::lang::syntax::literal;
@@ -338,33 +339,14 @@ impl Checker<'_, '_> {
         };
         let Some(timer) = scope.timers.get(usize::from(index)) else { return self.error_val(at) };
         if timer.duration_ms == 0 {
-            let span = self.session.span(at);
-            let mut diagnostic = crate::lang::Diagnostic::error(
-                Code::NeverTrue,
-                span,
-                format!("`active({})` is never true", timer.name),
-            )
-            .cause("a timer without a duration fires but is never active")
-            .help(match timer.schedule {
-                Schedule::Every { period_ms } => format!(
-                    "add a `duration` of less than {} to `timer \"{}\"`",
-                    literal::duration_text(period_ms.into()),
-                    timer.name
-                ),
-                Schedule::Cron { .. } => {
-                    format!("add `duration = \"2h\"` to `timer \"{}\"`", timer.name)
-                }
-            });
-            if let Some(span) = scope.timer_names.span(&timer.name) {
-                diagnostic = diagnostic.label(span, "the timer is declared here");
-            }
-            self.session.report(diagnostic);
+            let message = format!("`active({})` is never true", timer.name);
+            timers::report_never_active(self.session, scope, at, timer, message);
             return self.error_val(at);
         }
         self.typed_val(at, Type::Bool, interval::BOOL, Expr::Active(index), 1)
     }
 
-    fn reject_in_timer(&mut self, at: At, name: &str, subject: &str) -> bool {
+    pub(super) fn reject_in_timer(&mut self, at: At, name: &str, subject: &str) -> bool {
         let timer = matches!(self.on, Some(On::Timer(_)));
         if timer {
             self.error(

@@ -30,6 +30,10 @@ pub(crate) enum Symbol {
     DataTable(usize),
     /// Data table, then column.
     Column(usize, usize),
+    Audience(usize),
+    Experiment(usize),
+    /// Experiment, then arm.
+    Arm(usize, usize),
 }
 
 impl Symbol {
@@ -45,6 +49,8 @@ impl Symbol {
             "loot_table" => Symbol::Table(index),
             "rule" => Symbol::Rule(index),
             "data_table" => Symbol::DataTable(index),
+            "audience" => Symbol::Audience(index),
+            "experiment" => Symbol::Experiment(index),
             _ => return None,
         })
     }

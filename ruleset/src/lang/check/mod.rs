@@ -7,6 +7,7 @@ pub(super) mod infer;
 pub(super) mod interval;
 pub(super) mod lookup;
 mod lookup_tree;
+mod membership;
 pub(super) mod operators;
 pub(super) mod references;
 pub(super) mod truth;

@@ -31,6 +31,7 @@ impl Checker<'_, '_> {
             (Some("trigger"), Some(name), None) => self.field(at, name),
             (Some("param"), Some(name), None) => self.param(at, name),
             (Some("condition"), Some(name), None) => self.condition(at, name),
+            (Some("audience" | "experiment"), Some(_), _) => self.membership(at),
             (Some(kind @ ("timer" | "counter")), Some(name), None) => {
                 let scope = self.scope;
                 if self.session.may_have_failed(kind, name) {
@@ -92,7 +93,10 @@ impl Checker<'_, '_> {
 
     /// Reports an unresolved path whose first segment is `first`.
     fn unresolved_path(&mut self, at: At, first: &str) {
-        let suggestion = self.session.similar(first, ["trigger", "param", "condition"].into_iter());
+        let suggestion = self.session.similar(
+            first,
+            ["trigger", "param", "condition", "audience", "experiment"].into_iter(),
+        );
         self.error(
             Code::UnknownName,
             at,
@@ -101,6 +105,9 @@ impl Checker<'_, '_> {
             match suggestion {
                 Some(suggestion) if suggestion != first => {
                     format!("did you mean `{suggestion}.…`?")
+                }
+                _ if self.scope.targeting.experiment_names.find(first).is_some() => {
+                    format!("write `experiment.{}`", shorten(self.session.text(at)))
                 }
                 _ => "use one of these forms".to_owned(),
             },
@@ -371,6 +378,8 @@ impl Checker<'_, '_> {
             Some(format!("active({name})"))
         } else if scope.counter_names.find(name).is_some() {
             Some(format!("rate({name})"))
+        } else if scope.targeting.audience_names.find(name).is_some() {
+            Some(format!("audience.{name}"))
         } else {
             None
         }

@@ -37,7 +37,7 @@ impl Input {
                     .and_then(|(_, slot)| *slot),
                 _ => None,
             },
-            Input::Param(index) => scope.params.get(usize::from(index)).map(|param| param.slot),
+            Input::Param(index) => scope.param_in_slot(index).map(|param| param.slot),
             Input::Rate(index) => {
                 let max = scope.counters.get(usize::from(index)).map_or(0, |counter| counter.max);
                 return (Type::Int, Interval::new(0, max));
@@ -58,9 +58,12 @@ impl Input {
                     .map(|(name, _)| format!("trigger.{name}")),
                 _ => None,
             },
-            Input::Param(index) => {
-                scope.params.get(usize::from(index)).map(|param| format!("param.{}", param.name))
-            }
+            Input::Param(index) => scope.param_in_slot(index).map(|param| {
+                match crate::targeting::is_synthetic(&param.name) {
+                    true => param.name.clone(),
+                    false => format!("param.{}", param.name),
+                }
+            }),
             Input::Rate(index) => (scope.counters.get(usize::from(index)))
                 .map(|counter| format!("rate({})", counter.name)),
             Input::Active(index) => {

@@ -4,7 +4,7 @@ use super::constant::{self, shorten};
 use super::content::Access;
 use super::scope::{Condition, Rule, Scope};
 use super::shape::{self, Block, Schema};
-use super::{content, loot, params, ruleset_block, timers, triggers};
+use super::{audiences, content, loot, params, ruleset_block, timers, triggers};
 use crate::ir::{CounterDef, EnumDef};
 use crate::lang::check::index::Symbol;
 use crate::lang::diagnostics::names::{self, NameConflict, Names};
@@ -52,6 +52,8 @@ pub(crate) fn declare(session: &mut Session<'_>, access: Access<'_>) -> Scope {
         imports,
         data_tables,
         files,
+        audiences,
+        experiments,
     ] = &by_kind[..]
     else {
         return scope;
@@ -64,11 +66,18 @@ pub(crate) fn declare(session: &mut Session<'_>, access: Access<'_>) -> Scope {
         enumeration(session, at, &mut scope);
     }
     triggers::triggers(session, triggers, &mut scope);
+    timers::timers(session, timers, &mut scope);
+    for &at in audiences {
+        audiences::audience(session, at, &mut scope);
+    }
+    for &at in experiments {
+        audiences::experiment(session, at, &mut scope);
+    }
     params::params(session, params, &mut scope);
+    audiences::synthesize(session, &mut scope);
     for &at in counters {
         counter(session, at, &mut scope);
     }
-    timers::timers(session, timers, &mut scope);
     for &at in conditions {
         let block = shape::read(session, at, &CONDITION);
         let index = scope.conditions.len();
@@ -194,7 +203,7 @@ pub(crate) fn check_name(session: &mut Session<'_>, span: Span, name: &str, kind
         })
         .help(match fits && suggestion.len() <= NAME_BYTES_MAX {
             // Attribute names are not quoted.
-            true if matches!(kind, "field" | "payload") => format!("write `{suggestion}`"),
+            true if matches!(kind, "field" | "payload" | "arm") => format!("write `{suggestion}`"),
             true => format!("write \"{suggestion}\""),
             false => "write for example \"crypt_drop\"".to_owned(),
         }),
@@ -226,6 +235,7 @@ pub(crate) fn add_unique(
                         "the entries of a table have different names; two may give one `item`"
                     }
                     "value" => "the values of an enum are different",
+                    "arm" => "the arms of an experiment have different names",
                     "column" => "the columns of a table have different names",
                     "field" => "the fields of a trigger have different names",
                     _ => "all files of a rule set share one set of names",

@@ -1,5 +1,5 @@
 //! A rule set's content: loads its data tables and plain files through [`Inputs`], and encodes them with
-//! its text and list parameters.
+//! its targeting and its text and list parameters.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::limits::BUNDLE_BYTES_MAX;
 pub(crate) enum Access<'a> {
     /// Reads the files.
     Read(&'a dyn Inputs),
-    /// Reports each block as an error.
+    /// Reports each block as an error, and also targeting, which the caller would lose.
     Refuse,
     /// Checks only the blocks.
     Skip,
@@ -50,12 +50,23 @@ pub(crate) fn declare(
 ) {
     data_tables::declare(session, tables, scope);
     let sets = file_sets::declare(session, files, scope);
+    scope.content.first_block = scope.content.first_block.or(scope.targeting.first_block);
+    scope.content.draft.set_targeting(scope.targeting.data.clone());
     match access {
         Access::Read(inputs) => {
             load_tables(session, scope, inputs);
             load_files(session, scope, &sets, inputs);
         }
         Access::Refuse => {
+            if let Some(at) = scope.targeting.first_block {
+                session.error(
+                    Code::ImportMissing,
+                    at,
+                    "values by player or time are content, which this function does not return",
+                    "`lang::check` and its variants return only the program",
+                    "compile with `lang::compile`, and attach its content to the bundle",
+                );
+            }
             for &at in tables.iter().chain(files) {
                 session.error(
                     Code::ImportMissing,
@@ -168,6 +179,13 @@ fn check_template_param(scope: &Scope, name: &str, mut problem: Problem) -> Opti
             None => format!("declare it in a `param \"{name}\"` block"),
         }));
     };
+    if scope.targeted(index).iter().any(|known| !known.when.has_player()) {
+        problem.message.push_str(": templates cannot use a parameter that changes with time");
+        return Some(problem.help(
+            "files are rendered when a version is activated: remove `from`, `until` and `during`, \
+             and roll the new value out at that time",
+        ));
+    }
     let param = scope.content.params.get(index.checked_sub(scope.params.len())?)?;
     problem.message.push_str(": templates cannot use a list");
     param.ty?.is_list.then(|| problem.help("use a parameter of type `text`"))

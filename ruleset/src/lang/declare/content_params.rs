@@ -39,13 +39,14 @@ pub(crate) fn read(session: &mut Session<'_>, at: At, scope: &mut Scope) {
     let ty = value_type::read(session, scope, &block, false);
     let default =
         block.value("default").and_then(|at| value(session, scope, &block, at, ty?, "default"));
-    let overrides = overrides::read(
+    let (overrides, targeted) = overrides::read(
         session,
         scope,
         &block,
         default.as_ref(),
         |session, scope, at| value(session, scope, &block, at, ty?, "override"),
         |scope, value| display_value(scope, ty, value),
+        std::convert::identity,
     );
     let Some(name) = name else { return };
     let def = ty.and_then(|ty| ty.cell_type(session, scope, &block)).map(|ty| {
@@ -53,6 +54,9 @@ pub(crate) fn read(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         (def.unit, def.doc) = (unit, doc.unwrap_or_default());
         def
     });
+    if !targeted.is_empty() {
+        scope.targeting.data.cells.insert(name.clone(), targeted);
+    }
     scope.external.insert(name.clone());
     scope.content.first_block.get_or_insert(at);
     scope.content.params.push(ContentParam { name, ty, def, default, overrides });

@@ -1,5 +1,6 @@
 //! Declarations: validates each kind of block and enters it into the scope.
 
+pub(super) mod audiences;
 pub(super) mod blocks;
 pub(super) mod constant;
 pub(super) mod content;
@@ -16,6 +17,7 @@ pub(super) mod ruleset_block;
 pub(super) mod scope;
 pub(super) mod shape;
 pub(crate) mod table_options;
+mod targeted;
 pub(super) mod timers;
 pub(super) mod triggers;
 pub(super) mod until;

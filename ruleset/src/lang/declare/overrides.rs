@@ -1,20 +1,22 @@
-//! `override` blocks: other values of a parameter, by zone and shard.
+//! `override` blocks: other values of a parameter, by zone and shard. `targeted` reads their other conditions.
 
 use std::collections::BTreeMap;
 
-use super::constant;
 use super::scope::Scope;
 use super::shape::{self, Block, Schema};
+use super::{constant, targeted};
+use crate::content::Datum;
 use crate::lang::limits::{OVERRIDE_COUNT_MAX, SCOPE_COUNT_MAX, SCOPE_NAME_BYTES_MAX};
 use crate::lang::session::{At, Session};
 use crate::lang::{Code, Diagnostic, Span};
 use crate::scope::{self as place, ScopeError};
+use crate::targeting;
 
 pub(crate) const OVERRIDE: Schema = Schema {
     kind: "override",
     labels: 0,
     required: &["value"],
-    optional: &["zone", "shard"],
+    optional: &["zone", "shard", "audience", "arm", "from", "until", "during", "variant"],
     open: false,
     blocks: &[],
 };
@@ -26,7 +28,7 @@ struct Override<V> {
     value: Option<V>,
 }
 
-/// Reads the overrides of one parameter, sorted by scope.
+/// Reads the overrides of one parameter: the plain ones by scope, and the targeted ones in source order.
 ///
 /// `default` is absent after a reported error. `value` reads and checks a value, and `display` formats one.
 pub(crate) fn read<V: PartialEq>(
@@ -36,7 +38,9 @@ pub(crate) fn read<V: PartialEq>(
     default: Option<&V>,
     value: impl Fn(&mut Session<'_>, &Scope, At) -> Option<V>,
     display: impl Fn(&Scope, &V) -> String,
-) -> BTreeMap<place::Scope, V> {
+    datum: fn(V) -> Datum,
+) -> (BTreeMap<place::Scope, V>, Vec<targeting::Override>) {
+    let mut ordered = Vec::new();
     let mut overrides: BTreeMap<place::Scope, Override<V>> = BTreeMap::new();
     for (index, (_, at)) in param.blocks.iter().enumerate() {
         if index == OVERRIDE_COUNT_MAX {
@@ -51,8 +55,11 @@ pub(crate) fn read<V: PartialEq>(
         }
         let block = shape::read(session, *at, &OVERRIDE);
         let value = block.value("value").and_then(|at| value(session, scope, at));
+        let is_targeted = targeted::is_targeted(&block);
+        let when = targeted::condition(session, scope, &block);
+        let variant = targeted::variant(session, &block);
         let Some(target) = scope_of(session, param, &block) else { continue };
-        if let Some(first) = overrides.get(&target) {
+        if let Some(first) = overrides.get(&target).filter(|_| !is_targeted) {
             session.report(
                 Diagnostic::error(
                     Code::DuplicateOverride,
@@ -65,7 +72,7 @@ pub(crate) fn read<V: PartialEq>(
             );
             continue;
         }
-        if !scope.override_scopes.contains(&target) {
+        if !target.is_nowhere() && !scope.override_scopes.contains(&target) {
             if scope.override_scopes.len() == SCOPE_COUNT_MAX {
                 session.error(
                     Code::TooMany,
@@ -78,14 +85,22 @@ pub(crate) fn read<V: PartialEq>(
             }
             scope.override_scopes.insert(target.clone());
         }
-        overrides.insert(target, Override { header: block.header, value });
+        if !is_targeted {
+            overrides.insert(target, Override { header: block.header, value });
+        } else if let (Some(mut when), Some(variant), Some(value)) = (when, variant, value) {
+            when.scope = target;
+            scope.targeting.first_block.get_or_insert(*at);
+            ordered.push((block.header, targeting::Override::new(when, &variant, datum(value))));
+        }
     }
+    targeted::report_shadowed(session, &ordered);
     if let Some(default) = default {
         let redundant =
             redundancy_warnings(param, default, &overrides, |value| display(scope, value));
         scope.redundant_overrides.extend(redundant);
     }
-    overrides.into_iter().filter_map(|(scope, entry)| Some((scope, entry.value?))).collect()
+    let plain = overrides.into_iter().filter_map(|(scope, entry)| Some((scope, entry.value?)));
+    (plain.collect(), ordered.into_iter().map(|(_, entry)| entry).collect())
 }
 
 /// Reads the zone and shard of an override. Returns `None` after a reported error.
@@ -102,16 +117,16 @@ fn scope_of(session: &mut Session<'_>, param: &Block, block: &Block) -> Option<p
     if !valid || (target.is_nowhere() && block.incomplete) {
         return None;
     }
-    if target.is_nowhere() {
+    if target.is_nowhere() && !targeted::is_targeted(block) {
         session.report(
             Diagnostic::error(
                 Code::OverrideWithoutScope,
                 block.header,
-                "this override names neither a zone nor a shard",
+                "this override has no condition",
             )
             .label(param.header, "the parameter that it would change everywhere")
             .cause("the value that applies everywhere is the parameter's `default`")
-            .help("add `zone = \"…\"` or `shard = \"…\"`, or change the default"),
+            .help("add `zone`, `shard`, `audience`, `arm`, `from`, `until` or `during`, or change the default"),
         );
         return None;
     }

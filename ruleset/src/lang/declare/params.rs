@@ -4,6 +4,7 @@ use super::blocks::{label, schema};
 use super::scope::Scope;
 use super::shape::{self, Block, Schema};
 use super::{constant, content_params, overrides, value_type};
+use crate::content::Datum;
 use crate::ir::{OverrideDef, ParamDef, Slot, Type};
 use crate::lang::diagnostics::uses;
 use crate::lang::limits::PARAM_COUNT_MAX;
@@ -74,17 +75,21 @@ fn param(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         }
     }
     let ty = typed.map(|(ty, _)| ty);
-    let overrides = overrides::read(
+    let (overrides, targeted) = overrides::read(
         session,
         scope,
         &block,
         value.as_ref(),
         |session, scope, at| override_value(session, scope, &block, at, ty?, slot),
         |scope, value| ty.map(|ty| scope.value_text(ty, (*value).into())).unwrap_or_default(),
+        Datum::Raw,
     );
     let overrides = overrides.into_iter().map(|(scope, value)| OverrideDef { scope, value });
     let overrides = overrides.collect();
     if let Some(name) = name {
+        if !targeted.is_empty() {
+            scope.targeting.data.slots.insert(index as u16, targeted);
+        }
         if external {
             scope.external.insert(name.clone());
         }

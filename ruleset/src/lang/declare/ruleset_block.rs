@@ -98,6 +98,7 @@ fn block_synonym(name: &str) -> Option<String> {
         "schedule" | "cron" => "timer",
         "loot" | "table" | "drops" | "drop_table" | "droptable" => "loot_table",
         "data" | "dataset" | "sheet" | "spreadsheet" => "data_table",
+        "segment" | "cohort" => "audience",
         "folder" | "directory" => "files",
         _ => return None,
     };

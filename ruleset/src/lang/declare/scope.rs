@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::audiences::Declared;
 use super::content::Content;
 use super::content_params::ContentParam;
 use crate::ir::{CounterDef, EnumDef, On, ParamDef, PityDef, Slot, TimerDef, Type};
@@ -133,6 +134,7 @@ pub(crate) struct Scope {
     pub(crate) rule_names: Names,
     pub(crate) unnamed: Unnamed,
     pub(crate) content: Content,
+    pub(crate) targeting: Declared,
 }
 
 impl Scope {
@@ -159,6 +161,19 @@ impl Scope {
     /// Whether any trigger has the field `name`, or is invalid and so might have it.
     pub(crate) fn may_have_field(&self, name: &str) -> bool {
         !self.invalid_triggers.is_empty() || self.fields.contains_key(name)
+    }
+
+    /// The declared or synthetic parameter in a slot of the parameter page.
+    pub(crate) fn param_in_slot(&self, slot: u16) -> Option<&ParamDef> {
+        self.params.iter().chain(&self.targeting.params).nth(slot.into())
+    }
+
+    /// The targeted overrides of the parameter with this index in `param_names`.
+    pub(crate) fn targeted(&self, index: usize) -> &[crate::targeting::Override] {
+        match self.content_param(index) {
+            Some(param) => self.targeting.data.of_cell(&param.name),
+            None => self.targeting.data.of_slot(index as u16),
+        }
     }
 
     /// The text or list parameter with this index in `param_names`.

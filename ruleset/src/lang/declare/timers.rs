@@ -121,6 +121,33 @@ fn timer(
     }
 }
 
+/// Reports that `at` depends on the activity of a timer without a duration.
+pub(crate) fn report_never_active(
+    session: &mut Session<'_>,
+    scope: &Scope,
+    at: At,
+    timer: &TimerDef,
+    message: String,
+) {
+    let span = session.span(at);
+    let mut diagnostic = Diagnostic::error(Code::NeverTrue, span, message)
+        .cause("a timer without a duration fires but is never active")
+        .help(match timer.schedule {
+            Schedule::Every { period_ms } => format!(
+                "add a `duration` of less than {} to `timer \"{}\"`",
+                literal::duration_text(period_ms.into()),
+                timer.name
+            ),
+            Schedule::Cron { .. } => {
+                format!("add `duration = \"2h\"` to `timer \"{}\"`", timer.name)
+            }
+        });
+    if let Some(span) = scope.timer_names.span(&timer.name) {
+        diagnostic = diagnostic.label(span, "the timer is declared here");
+    }
+    session.report(diagnostic);
+}
+
 fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, Plan)> {
     match (block.value("cron"), block.value("every")) {
         (Some(cron_at), None) => {

@@ -156,7 +156,7 @@ codes! {
     OverBudget = 1001, "over budget";
     ImportPath = 1002, "import that cannot name a file";
     ImportMissing = 1003, "imported file not found";
-    OverrideWithoutScope = 1004, "override without a zone or a shard";
+    OverrideWithoutScope = 1004, "override without a condition";
     DuplicateOverride = 1005, "two overrides of one scope";
     ScopeName = 1006, "unusable name of a zone or a shard";
 
@@ -167,7 +167,7 @@ codes! {
     IdleOverride = 1105, "override that changes nothing";
     PayloadSetting = 1106, "payload value that looks like a setting";
     EitherDay = 1107, "both day of the month and day of the week";
-    ConstantClause = 1108, "clause without effect";
+    ConstantClause = 1108, "clause without the intended effect";
     FixedZone = 1109, "time zone abbreviation";
 
     UnknownInTest = 1201, "unknown name in a test";

@@ -1,5 +1,6 @@
 //! Diagnostics: error codes, suggestions and lints.
 
+mod buckets;
 pub(super) mod clauses;
 pub(super) mod code;
 pub(super) mod constant_conditions;

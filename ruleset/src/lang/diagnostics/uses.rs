@@ -14,6 +14,8 @@ pub(crate) enum Kind {
     Condition,
     Timer,
     Table,
+    Audience,
+    Experiment,
 }
 
 impl Kind {
@@ -27,6 +29,8 @@ impl Kind {
             "condition" => Kind::Condition,
             "timer" => Kind::Timer,
             "loot_table" => Kind::Table,
+            "audience" => Kind::Audience,
+            "experiment" => Kind::Experiment,
             _ => return None,
         })
     }
@@ -40,6 +44,8 @@ impl Kind {
             Kind::Condition => "condition",
             Kind::Timer => "timer",
             Kind::Table => "loot_table",
+            Kind::Audience => "audience",
+            Kind::Experiment => "experiment",
         }
     }
 }
@@ -138,6 +144,9 @@ impl<'a> Walk<'_, 'a> {
             }
             ("entry" | "emit" | "broadcast", "table") => self.bare_name(Kind::Table, value, top),
             ("param" | "column", "type") => self.type_of(value, top),
+            ("override", "audience") => self.bare_name(Kind::Audience, value, top),
+            ("override", "during") => self.bare_name(Kind::Timer, value, top),
+            ("override", "arm") => self.add(Kind::Experiment, self.session.text(value), value, top),
             ("trigger", "fields") => {
                 for pair in self.session.children(value) {
                     if let Some(ty) = self.session.child(pair, 1) {
@@ -161,8 +170,11 @@ impl<'a> Walk<'_, 'a> {
         match self.session.kind(at) {
             NodeKind::Path => {
                 if let Some((prefix, name)) = self.session.text(at).split_once('.')
-                    && let kind @ (Kind::Param | Kind::Condition | Kind::Timer) =
-                        Kind::of_block(prefix).unwrap_or(Kind::Enum)
+                    && let kind @ (Kind::Param
+                    | Kind::Condition
+                    | Kind::Timer
+                    | Kind::Audience
+                    | Kind::Experiment) = Kind::of_block(prefix).unwrap_or(Kind::Enum)
                 {
                     self.add(kind, name, at, top);
                 }
@@ -200,6 +212,8 @@ impl<'a> Walk<'_, 'a> {
     }
 
     fn add(&mut self, kind: Kind, name: &'a str, at: At, top: At) {
+        // An experiment's name is followed by an arm.
+        let name = name.split('.').next().unwrap_or(name);
         self.found.push(Use { kind, name, at, top });
     }
 }

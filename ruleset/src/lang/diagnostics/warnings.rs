@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::uses::{self, Kind, Use};
-use super::{clauses, cron, payload_typos};
+use super::{buckets, clauses, cron, payload_typos};
+use crate::ir::Program;
 use crate::lang::declare::constant::{self, shorten};
 use crate::lang::declare::scope::Scope;
 use crate::lang::session::{At, Session};
@@ -29,7 +30,7 @@ struct Deprecations {
 }
 
 /// Validates `deprecated` attributes and, if there are no errors, reports all warnings.
-pub(crate) fn report(session: &mut Session<'_>, scope: &Scope) {
+pub(crate) fn report(session: &mut Session<'_>, scope: &Scope, program: &Program) {
     let deprecations = read_deprecations(session);
     if !session.rules_are_valid() {
         return;
@@ -53,6 +54,7 @@ pub(crate) fn report(session: &mut Session<'_>, scope: &Scope) {
     }
     warn_unused(session, scope, &deprecations, &uses, missing_table);
     clauses::report(session, scope);
+    buckets::report(session, program);
 }
 
 /// Warns if a cron expression sets both day fields. It matches either day, but most authors expect both.
@@ -166,6 +168,7 @@ fn warn_unused(
         table.id.is_some() || table.on.is_some() || is_in_a_cell
     });
     used.extend(rolled.map(|table| (Kind::Table, table.name.as_str())));
+    used.extend(scope.targeting.external.iter().map(|name| (Kind::Experiment, name.as_str())));
     let unused_tables =
         scope.table_names.iter().filter(|name| !used.contains(&(Kind::Table, *name)));
     let missing_table = missing_table && unused_tables.count() == 1;
@@ -176,6 +179,8 @@ fn warn_unused(
         (Kind::Condition, &scope.condition_names),
         (Kind::Timer, &scope.timer_names),
         (Kind::Table, &scope.table_names),
+        (Kind::Audience, &scope.targeting.audience_names),
+        (Kind::Experiment, &scope.targeting.experiment_names),
     ];
     for (kind, names) in kinds {
         for name in names.iter() {
@@ -187,8 +192,8 @@ fn warn_unused(
             }
             let Some(span) = names.span(name) else { continue };
             let (keyword, help) = match kind {
-                Kind::Param => (
-                    "param",
+                Kind::Param | Kind::Experiment => (
+                    kind.keyword(),
                     "use it or remove it; if games read it, set `external = true`".to_owned(),
                 ),
                 _ => (kind.keyword(), "use it or remove it".to_owned()),

@@ -185,6 +185,11 @@ impl Analysis {
             ("test", "fired" | "not_fired" | "fired_exactly") | ("expect", "rule") => {
                 self.names(&scope.rule_names, "rule", out);
             }
+            ("override", "audience") => {
+                self.names(&scope.targeting.audience_names, "audience", out)
+            }
+            ("override", "during") => self.names(&scope.timer_names, "timer", out),
+            ("override", "arm") => self.arms(prefix, out),
             ("counter", "per") => out.add(CompletionKind::Value, "player", "", ""),
             ("entry" | "emit" | "broadcast", "table") => {
                 self.names(&scope.table_names, "loot_table", out);
@@ -244,6 +249,10 @@ impl Analysis {
                 self.names(&scope.timer_names, "timer", out);
             }
             (Some("data"), _) => self.names(&scope.content.table_names, "data_table", out),
+            (Some("audience"), _) => self.names(&scope.targeting.audience_names, "audience", out),
+            (Some(path), _) if path.split('.').next() == Some("experiment") => {
+                self.arms(path.strip_prefix("experiment."), out)
+            }
             (Some(path), _) => {
                 self.columns(path.strip_prefix("data.").unwrap_or(""), out);
             }
@@ -251,6 +260,12 @@ impl Analysis {
             (None, _) => {
                 for root in ["trigger", "param", "condition"] {
                     self.root(root, out);
+                }
+                if !self.targeting().audiences.is_empty() {
+                    self.root("audience", out);
+                }
+                if !self.targeting().experiments.is_empty() {
+                    self.root("experiment", out);
                 }
                 if call == Some("lookup") {
                     self.root("data", out);
@@ -413,6 +428,17 @@ impl Analysis {
         for value in &def.values {
             let label = if quoted { format!("\"{value}\"") } else { value.clone() };
             out.add(CompletionKind::Value, &label, &def.name, "");
+        }
+    }
+
+    /// Completes the arms of `experiment`, or the experiments if none is written yet.
+    fn arms(&self, experiment: Option<&str>, out: &mut Completions) {
+        let Some(name) = experiment else {
+            return self.names(&self.scope.targeting.experiment_names, "experiment", out);
+        };
+        let named = self.targeting().experiments.iter().filter(|known| known.name == name);
+        for (arm, _) in named.flat_map(|known| &known.arms) {
+            out.add(CompletionKind::Reference, arm, "arm", "");
         }
     }
 

@@ -39,9 +39,11 @@ impl Analysis {
                 )
             }
             Symbol::Param(at) => match scope.content_param(at) {
-                Some(param) => self.content_param(param),
-                None => self.param(at)?,
+                Some(param) => self.content_param(param) + &self.variants(at),
+                None => self.param(at)? + &self.variants(at),
             },
+            Symbol::Audience(at) => self.audience(at)?,
+            Symbol::Experiment(at) | Symbol::Arm(at, _) => self.experiment(at)?,
             Symbol::DataTable(at) => self.data_table(scope.content.tables.get(at)?),
             Symbol::Column(at, column) => self.column(scope.content.tables.get(at)?, column)?,
             Symbol::Counter(at) => {

@@ -6,14 +6,15 @@
 use crate::lang::check::builtins::BUILTINS;
 use crate::lang::declare::shape::Schema;
 use crate::lang::declare::{
-    blocks, data_tables, file_sets, loot, overrides, params, pity, ruleset_block, timers, triggers,
+    audiences, blocks, data_tables, file_sets, loot, overrides, params, pity, ruleset_block,
+    timers, triggers,
 };
 use crate::lang::lower::{budget, program};
 use crate::lang::syntax::parser::TOP_BLOCKS;
 use crate::lang::{cases, imports};
 
 /// Every kind of block.
-pub(super) const SCHEMAS: [&Schema; 22] = [
+pub(super) const SCHEMAS: [&Schema; 24] = [
     &ruleset_block::RULESET,
     &imports::IMPORT,
     &budget::BUDGET,
@@ -21,6 +22,8 @@ pub(super) const SCHEMAS: [&Schema; 22] = [
     &triggers::TRIGGER,
     &params::PARAM,
     &overrides::OVERRIDE,
+    &audiences::AUDIENCE,
+    &audiences::EXPERIMENT,
     &blocks::COUNTER,
     &blocks::CONDITION,
     &timers::TIMER,
@@ -76,8 +79,14 @@ const BLOCKS: &[(&str, &str, &str)] = &[
     ),
     (
         "override",
-        "Another value of this parameter for games that run in a zone or a shard. The most specific one wins: shard of a zone, shard, zone, default.",
+        "Another value of this parameter for a zone, a shard, some players or a time. The first match by player or time wins, then: shard of a zone, shard, zone, default.",
         "  zone  = \"${2:eu-west}\"\n  value = ${3:1.0}\n",
+    ),
+    ("audience", "A list of players, or a stable share of all players.", "  share = ${2:0.05}\n"),
+    (
+        "experiment",
+        "Splits players into arms that are the same in every rule and parameter.",
+        "  arms = { control = 1, ${2:treatment} = 1 }\n",
     ),
     (
         "counter",
@@ -175,6 +184,19 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
         "\"name\"",
         "The shard where it applies; with `zone`, only in that zone.",
     ),
+    ("override", "audience", "audience", "The players to whom it applies."),
+    ("override", "arm", "experiment.arm", "The arm to whose players it applies."),
+    ("override", "from", "\"instant\"", "The first instant at which it applies."),
+    ("override", "until", "\"instant\"", "The first instant at which it no longer applies."),
+    ("override", "during", "timer", "It applies only while this timer is active."),
+    ("override", "variant", "\"text\"", "The name that reads report with this value."),
+    ("audience", "players", "[id, …]", "Numbers, or strings such as UUIDs."),
+    ("audience", "share", "decimal", "A fraction of all players. Raising it keeps its players."),
+    ("audience", "id", "\"text\"", "Selects the share's players. Default: the name."),
+    ("experiment", "arms", "{ name = weight, … }", "The arms. Changing them moves players."),
+    ("experiment", "share", "decimal", "The fraction of players that is enrolled. Default 1."),
+    ("experiment", "id", "\"text\"", "Selects the players and their arms. Default: the name."),
+    ("experiment", "external", "true or false", "Whether games read the arm directly."),
     ("override", "value", "literal", "The overriding value, within the parameter's range."),
     (
         "param",
@@ -430,7 +452,7 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
         "Timers that are active or inactive; others follow their schedule at `now`.",
     ),
     ("test", "seed", "whole number", "The seed for random draws. Default 0."),
-    ("test", "player", "whole number", "The player id that `bucket` uses. Default 0."),
+    ("test", "player", "number or \"id\"", "The player. Default 0, which is in no audience."),
     ("test", "zone", "\"name\"", "The game's zone, for parameters with overrides."),
     ("test", "shard", "\"name\"", "The game's shard, for parameters with overrides."),
     (
@@ -483,7 +505,10 @@ const FUNCTIONS: &[(&str, &str)] = &[
         "pick",
         "A uniformly drawn whole number from 0 to n − 1; determined by the evaluation's seed.",
     ),
-    ("bucket", "A stable number from 0 to n − 1 for each player, to split players into groups."),
+    (
+        "bucket",
+        "A stable number from 0 to n − 1 for each player, independent in each rule, condition and loot table.",
+    ),
     (
         "lookup",
         "The cell in the row with this key. The default is required if the row or the cell can be missing.",
@@ -516,6 +541,8 @@ pub(super) const ROOTS: &[(&str, &str)] = &[
     ("param", "The value of a parameter: `param.drop_bonus`."),
     ("condition", "A named condition: `condition.veteran`."),
     ("timer", "A timer, after `on`: `timer.night_hunt`."),
+    ("audience", "Whether the player is in an audience: `audience.testers`."),
+    ("experiment", "Whether the player is in an arm: `experiment.gift.generous`."),
     ("data", "A data table or its column: `lookup(data.levels.coins, trigger.level)`."),
 ];
 

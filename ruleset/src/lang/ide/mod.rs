@@ -18,6 +18,7 @@ mod recorded;
 #[cfg(test)]
 mod reference;
 mod rename;
+mod targeting;
 
 pub use complete::{Completion, CompletionKind};
 pub use hover::Hover;
@@ -50,8 +51,8 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    /// Checks a rule set like [`super::check()`], and also indexes every name and expression. `files` and
-    /// `data_table` blocks are errors; see [`Analysis::with_inputs`].
+    /// Checks a rule set like [`super::check()`], and also indexes every name and expression. `files`,
+    /// `data_table` and targeting are errors; see [`Analysis::with_inputs`].
     pub fn new(sources: Vec<Source>) -> Analysis {
         Analysis::of(sources, Access::Refuse)
     }

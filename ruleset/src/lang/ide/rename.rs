@@ -11,7 +11,7 @@ use crate::lang::check::index::Symbol;
 use crate::lang::declare::content::Access;
 use crate::lang::diagnostics::names;
 use crate::lang::limits::NAME_BYTES_MAX;
-use crate::lang::{Checked, Code, Diagnostic, Edit, Options, Severity, Source, Span, compile};
+use crate::lang::{Code, Compiled, Diagnostic, Edit, Options, Severity, Source, Span, compile};
 
 /// The reason that a rename was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -86,7 +86,7 @@ impl Analysis {
         if old == name {
             return Ok(());
         }
-        let after = self.check_edited(edits, Options::CASES);
+        let after = self.check_edited(edits, Options::CASES).tested.checked;
         match new_error(self.diagnostics(), &after.diagnostics) {
             None => Ok(()),
             Some(error) => Err(RenameError::Refused {
@@ -98,27 +98,35 @@ impl Analysis {
     }
 
     /// Whether a rename changes random results. `chance`, `pick` and loot are seeded by the rule's name,
-    /// `bucket` by the enclosing declaration's, and jitter by the timer's. Rechecks the rule set. If that has
-    /// errors, returns true for any rule, condition, loot table or timer.
+    /// `bucket` by the enclosing declaration's, jitter by the timer's, and a share or an experiment without an
+    /// `id` by its own. Rechecks the rule set. If that has errors, returns true for any such declaration.
     pub fn redraws(&self, file: u32, offset: u32, edits: &[Edit]) -> bool {
-        let after = self.check_edited(edits, Options::default()).program;
-        if let (Some(before), Some(after)) = (self.program(), after) {
-            return draw_keys(before) != draw_keys(&after);
+        let after = self.check_edited(edits, Options::default());
+        if let (Some(old), Some(new)) = (self.program(), &after.tested.checked.program) {
+            let (was, is) = (self.targeting(), &after.targeting);
+            return draw_keys(old) != draw_keys(new)
+                || was.audiences.iter().zip(&is.audiences).any(|(a, b)| a.members != b.members)
+                || was.experiments.iter().zip(&is.experiments).any(|(a, b)| a.salt != b.salt);
         }
         let symbols = self.index.at(file, offset).map(|(_, symbols)| symbols).unwrap_or_default();
         symbols.iter().any(|symbol| {
             matches!(
                 symbol,
-                Symbol::Rule(_) | Symbol::Condition(_) | Symbol::Table(_) | Symbol::Timer(_)
+                Symbol::Rule(_)
+                    | Symbol::Condition(_)
+                    | Symbol::Table(_)
+                    | Symbol::Timer(_)
+                    | Symbol::Audience(_)
+                    | Symbol::Experiment(_)
             )
         })
     }
 
     /// Checks the edited sources against the unchanged table sources, whose cells may use the old name.
-    fn check_edited(&self, edits: &[Edit], options: Options) -> Checked {
+    fn check_edited(&self, edits: &[Edit], options: Options) -> Compiled {
         let access =
             self.table_sources.as_ref().map_or(Access::Refuse, |tables| Access::Read(tables));
-        compile::run(&self.edited(edits), access, options).tested.checked
+        compile::run(&self.edited(edits), access, options)
     }
 
     /// Returns the sources after applying `edits`, which must be sorted and disjoint.

@@ -113,7 +113,7 @@ pub(crate) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
         context: scope.context.clone(),
         symbols: shared.symbols,
         enums: scope.enums.clone(),
-        params: scope.params.clone(),
+        params: [&scope.params[..], &scope.targeting.params].concat(),
         triggers: scope
             .triggers
             .iter()

@@ -157,7 +157,7 @@ pub(crate) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diag
         Code::NumberTooLarge => (
             format!("`{snippet}` is too large"),
             "whole numbers end at 9223372036854775807, decimals at 9223372036854.775807",
-            "use a smaller number; a larger `seed` or `player` of a test needs quotes"
+            "use a smaller number; a larger `seed` or player id needs quotes"
                 .to_owned(),
         ),
         Code::HiddenCharacter => {

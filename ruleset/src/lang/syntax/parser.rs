@@ -14,7 +14,7 @@ pub(crate) struct Failed;
 pub(crate) type Parsed<T> = Result<T, Failed>;
 
 /// Top-level block kinds. Inside another block, one of these in the first column implies a missing brace.
-pub(crate) const TOP_BLOCKS: [&str; 13] = [
+pub(crate) const TOP_BLOCKS: [&str; 15] = [
     "ruleset",
     "enum",
     "trigger",
@@ -28,6 +28,8 @@ pub(crate) const TOP_BLOCKS: [&str; 13] = [
     "import",
     "data_table",
     "files",
+    "audience",
+    "experiment",
 ];
 
 /// Nested block kinds.

@@ -32,7 +32,7 @@ fn scoped(zone: &str, shard: &str, value: &str) -> String {
 #[test]
 fn invalid_overrides_are_reported() {
     let cases: [(String, &[&str]); 14] = [
-        (scoped("", "", "6"), &["C1004 5:3 this override names neither a zone nor a shard"]),
+        (scoped("", "", "6"), &["C1004 5:3 this override has no condition"]),
         (
             scoped("eu", "", "6") + &scoped("eu", "7", "7") + &scoped("eu", "", "8"),
             &["C1005 14:3 a second override for zone eu"],
