@@ -2,11 +2,13 @@
 
 #![expect(clippy::disallowed_methods, reason = "a game waits for its agent in real time")]
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use cairn_bundle::scope::Scope;
+use cairn_bundle::targeting::now_ms;
 
 use crate::agent::Agent;
 use crate::background::Background;
@@ -46,6 +48,8 @@ pub struct Reader {
     /// The fork epoch in which the reader was last used.
     epoch: u32,
     pinned: Option<Pinned>,
+    /// See [`stable_period`].
+    period: Option<Range<i64>>,
 }
 
 /// The state of a reader that stays on its version.
@@ -176,6 +180,7 @@ impl Reader {
         Ok(Reader {
             last_word: ready.as_ref().map_or(0, |ready| ready.word_value),
             word: ready.and_then(|ready| ready.word),
+            period: stable_period(&live),
             live,
             evaluator: None,
             mailbox: Arc::clone(&follower.mailbox),
@@ -201,6 +206,7 @@ impl Reader {
             word: self.word.clone(),
             last_word: self.last_word,
             live: self.pin(),
+            period: self.period.clone(),
             evaluator: None,
             background: Arc::clone(&self.background),
             mailbox: Arc::clone(&self.mailbox),
@@ -216,6 +222,8 @@ impl Reader {
 
     /// Polls for a new version; call it about once a frame. Returns `true` if [`Reader::pin`] now
     /// returns a different one: a new generation, different kill switches, or a rebuilt bundle file.
+    /// It also returns `true` when a scheduled override may have begun or ended, so that a game refreshes
+    /// the values that it has copied. Only a version with such overrides reads the clock.
     /// Each call also counts as progress: a game that stops ticking blocks a staged rollout.
     ///
     /// # Errors
@@ -230,7 +238,11 @@ impl Reader {
             Some(pinned) => pinned.revision != Some(self.mailbox.revision()),
         };
         if word == self.last_word && !has_news && self.epoch == fork::epoch() {
-            return Ok(false);
+            let has_ended = self.period.as_ref().is_some_and(|period| !period.contains(&now_ms()));
+            if has_ended {
+                self.period = stable_period(&self.live);
+            }
+            return Ok(has_ended);
         }
         self.follow(word)
     }
@@ -248,6 +260,7 @@ impl Reader {
         let Some(ready) = self.mailbox.take() else { return Ok(false) };
         let Ready { version, evaluator, word, word_value } = ready?;
         let before = std::mem::replace(&mut self.live, version);
+        self.period = stable_period(&self.live);
         // Unmapping is as slow as mapping, so the background thread does both.
         let evaluator = std::mem::replace(&mut self.evaluator, evaluator);
         self.is_alarmed &= before.digest == self.live.digest;
@@ -384,6 +397,14 @@ impl Reader {
     pub fn channel(&self) -> &str {
         &self.background.channel
     }
+}
+
+/// The time from now until a parameter may change; `None` if none depends on the time. A clock that is set back
+/// leaves the period too.
+#[cold]
+fn stable_period(version: &Version) -> Option<Range<i64>> {
+    let is_scheduled = version.image().targeting().overrides().any(|one| one.when.has_time());
+    is_scheduled.then(now_ms).map(|now| now..version.next_change(now).unwrap_or(i64::MAX))
 }
 
 fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {

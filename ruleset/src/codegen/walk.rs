@@ -11,9 +11,9 @@ use super::text::{comment, indented, quoted};
 use crate::contents::Contents;
 use crate::context::MadeFor;
 use crate::image::Image;
-use crate::ir::{ParamDef, Slot, TriggerDef, Type};
+use crate::ir::{Slot, TriggerDef, Type};
 use crate::layout::{SET_AT, SET_TIMERS_MAX, context_bytes, slot_at};
-use crate::meta::Schema;
+use crate::meta::{ParamMeta, Schema};
 use crate::schema_hash::{Label, labels, shape};
 use crate::targeting::is_synthetic;
 
@@ -236,7 +236,7 @@ fn unit(ty: Type) -> &'static str {
 }
 
 /// Omits the synthetic parameters of audiences and arms. They come last, so the others keep their indices.
-fn declared_params(schema: &Schema) -> impl ExactSizeIterator<Item = &ParamDef> {
+fn declared_params(schema: &Schema) -> impl ExactSizeIterator<Item = &ParamMeta> {
     let count = schema.params.partition_point(|param| !is_synthetic(&param.name));
     schema.params.iter().take(count)
 }

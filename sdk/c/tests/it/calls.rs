@@ -49,8 +49,8 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static COUNTING: Counting = Counting;
 
-/// A state directory in which the shared cases' rules are live.
-fn live_state_dir() -> tempfile::TempDir {
+/// A state directory in which an image is live.
+fn live_state_dir(image: Vec<u8>) -> tempfile::TempDir {
     let permissions = std::fs::Permissions::from_mode(0o700);
     let state = tempfile::Builder::new().permissions(permissions).tempdir().unwrap();
     let write = |path: &Path, bytes: &[u8]| {
@@ -58,7 +58,6 @@ fn live_state_dir() -> tempfile::TempDir {
         std::fs::write(path, bytes).unwrap();
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
     };
-    let image = image();
     let digest = Image::open(image.as_slice()).unwrap().bundle();
     let name = format!("{digest}.img");
     write(&image_path(state.path(), &name), &image);
@@ -80,7 +79,11 @@ pub(crate) struct Rules(pub(crate) *mut cairn_rules, tempfile::TempDir);
 
 impl Rules {
     pub(crate) fn open() -> Rules {
-        let state = live_state_dir();
+        Rules::of(image())
+    }
+
+    pub(crate) fn of(image: Vec<u8>) -> Rules {
+        let state = live_state_dir(image);
         let path = CString::new(state.path().to_str().unwrap()).unwrap();
         let mut rules = null_mut();
         let (path, channel) = (path.as_ptr(), CHANNEL.as_ptr());

@@ -20,7 +20,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../cases")
 }
 
-/// Builds the named rule set in `sdk/cases`.
+/// Builds the named rule set in `sdk/cases`, or the one at an absolute path.
 pub(crate) fn build_ruleset(name: &str) -> emit::Built {
     let rules = folder().join(name);
     let sources = cairn_sources::read(&rules).unwrap();
@@ -34,7 +34,11 @@ pub(crate) fn build_ruleset(name: &str) -> emit::Built {
 }
 
 pub(crate) fn image() -> Vec<u8> {
-    let built = build_ruleset("rules");
+    image_of("rules")
+}
+
+pub(crate) fn image_of(name: &str) -> Vec<u8> {
+    let built = build_ruleset(name);
     image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned()).unwrap()
 }
 

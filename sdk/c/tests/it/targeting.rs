@@ -3,18 +3,19 @@
 use std::ffi::CStr;
 use std::mem::zeroed;
 use std::ptr::{null, null_mut};
+use std::time::{Duration, Instant};
 
 use cairn_c::abi::cairn_status::CAIRN_OK;
 use cairn_c::{
-    cairn_begin, cairn_content_param_for, cairn_decide, cairn_param_for, cairn_pin,
-    cairn_player_id, cairn_unpin,
+    cairn_begin, cairn_close, cairn_content_param_for, cairn_decide, cairn_open_pinned,
+    cairn_param, cairn_param_for, cairn_pin, cairn_player_id, cairn_tick, cairn_unpin,
 };
 use cairn_ruleset::codegen;
 use cairn_ruleset::contents::Contents;
 use cairn_sdk::Version;
 
 use crate::calls::{ALLOCATIONS, Rules, text};
-use crate::cases::{SCOPES, build_ruleset, image};
+use crate::cases::{SCOPES, build_ruleset, image, image_of};
 use crate::content::assert_refused;
 use crate::content_cases::escaped;
 
@@ -109,6 +110,55 @@ fn warm_evaluations_for_other_players_do_not_allocate() {
     assert_eq!(ALLOCATIONS.get(), before);
 }
 
+const BLINKING: &str = r#"
+ruleset "cases" {
+  dialect = 1
+  context = "cases@1"
+}
+timer "blink" {
+  every    = "2s"
+  duration = "1s"
+}
+param "lit" {
+  type     = bool
+  default  = false
+  external = true
+  override {
+    during = blink
+    value  = true
+  }
+}
+"#;
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "a tick reads the real clock")]
+fn a_game_that_reads_only_after_a_change_follows_the_schedule() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("blink.rules.hcl"), BLINKING).unwrap();
+    let rules = Rules::of(image_of(folder.path().to_str().unwrap()));
+    let (mut seen, mut unchanged, start) = ([[false; 2]; 2], 0, Instant::now());
+    // SAFETY: Open handles, a NUL-terminated string, and output pointers.
+    unsafe {
+        let (mut pinned, mut changed, mut value) = (null_mut(), false, zeroed());
+        assert_eq!(cairn_open_pinned(rules.0, &raw mut pinned), CAIRN_OK);
+        while seen != [[true; 2]; 2] || unchanged == 0 {
+            assert!(start.elapsed() < Duration::from_secs(60), "{seen:?}, {unchanged}");
+            for (handle, seen) in [rules.0, pinned].into_iter().zip(&mut seen) {
+                assert_eq!(cairn_tick(handle, &raw mut changed), CAIRN_OK);
+                if changed {
+                    assert_eq!(cairn_param(handle, c"lit".as_ptr(), &raw mut value), CAIRN_OK);
+                    seen[usize::from(value.raw == 1)] = true;
+                } else if seen.contains(&true) {
+                    unchanged += 1;
+                }
+            }
+            // One frame.
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        cairn_close(pinned);
+    }
+}
+
 #[test]
 fn invalid_reads_get_a_message() {
     let rules = Rules::open();
@@ -133,7 +183,7 @@ fn generated_code_omits_synthetic_parameters() {
     let built = build_ruleset("rules");
     let contents = Contents::of_bundle(&built.manifest, &built.blobs).unwrap();
     assert!(contents.schema.params.iter().any(|param| param.name == "audience.testers"));
-    let code = codegen::generate(&contents, codegen::Lang::Rust);
+    let code = codegen::generate(&contents, codegen::Language::Rust);
     assert!(code.contains("spawns:int") && !code.contains("testers"));
     assert_eq!(codegen::schema_hash(&contents), Version::open(1, image()).unwrap().schema_hash());
 }
