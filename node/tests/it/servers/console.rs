@@ -3,6 +3,8 @@
 //! With `CAIRN_SCREENSHOT` set to the absolute path of `docs/images/console.png`, the test also writes the
 //! README's screenshot.
 
+mod live_ops;
+
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -55,13 +57,19 @@ fn node() -> OsString {
     std::env::var_os("CAIRN_NODE").unwrap_or_else(|| "node".into())
 }
 
-/// Writes the driver script next to a `node_modules` link and returns its path.
-fn script(home: &Path) -> PathBuf {
+/// Writes the scenarios next to a `node_modules` link and returns their paths.
+fn scripts(home: &Path) -> [PathBuf; 2] {
     std::os::unix::fs::symlink(tools("playwright/node_modules"), home.join("node_modules"))
         .unwrap();
-    let script = home.join("drive.mjs");
-    std::fs::write(&script, include_str!("console/drive.mjs")).unwrap();
-    script
+    let write = |name: &str, text: &str| {
+        std::fs::write(home.join(name), text).unwrap();
+        home.join(name)
+    };
+    write("browser.mjs", include_str!("console/browser.mjs"));
+    [
+        write("drive.mjs", include_str!("console/drive.mjs")),
+        write("live_ops.mjs", include_str!("console/live_ops.mjs")),
+    ]
 }
 
 #[test]
@@ -98,17 +106,17 @@ fn release_rollback_and_kill_work_by_keyboard_alone() {
         "screenshot": std::env::var("CAIRN_SCREENSHOT").ok(),
     });
     let drive = fleet.cli.program(node()).env("HOME", home.path()).timeout(10 * TIMEOUT);
-    eprintln!("{}", drive.arg(script(home.path())).ok(&[config.to_string()]));
+    eprintln!("{}", drive.arg(&scripts(home.path())[0]).ok(&[config.to_string()]));
 }
 
 #[test]
 #[ignore = "needs node and tsc"]
 fn scripts_pass_type_checking() {
     let home = tempfile::tempdir().unwrap();
-    let script = script(home.path());
+    let [script, live_ops] = scripts(home.path());
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/src/live.js");
     let compiler = tools("node-package/node_modules");
-    for file in [page, script] {
+    for file in [page, script, live_ops] {
         Cli::new(node())
             .arg(compiler.join("typescript/bin/tsc"))
             .args("--noEmit --allowJs --checkJs --strict --noUnusedLocals --noImplicitReturns")

@@ -5,150 +5,20 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { createInterface } from "node:readline";
-import { chromium } from "playwright-core";
+import { browser, check, look, open, origins, page, says, screenshot, send, tabTo, watch, wrong } from "./browser.mjs";
 
 /**
  * What the test says about the fleet that it started.
- * @type {{ browser: string, cairn: string, url: string, agents: string[], fleet: number, console: number,
- *   files: string[], shots: string | null, screenshot: string | null }}
+ * @type {{ cairn: string, url: string, agents: string[], fleet: number, console: number,
+ *   files: string[], screenshot: string | null }}
  */
 const given = JSON.parse(process.argv[2] ?? "");
-const WIDTHS = [1280, 390];
 /** Nodes of the large fleet, its zones, and updates of the page that are measured. */
 const [NODES, ZONES, UPDATES] = [5000, 12, 10];
 /** What people wrote. */
 const SCRIPT = `<script>alert("1")</script>`;
 /** What was measured. */
 const figures = /** @type {Record<string, number>} */ ({});
-
-const browser = await chromium.launch({ executablePath: given.browser, args: ["--no-sandbox"] });
-const page = await browser.newPage({ viewport: { width: 1280, height: 900 } });
-
-/** @param {boolean} holds @param {string} what @returns {asserts holds} */
-function check(holds, what) {
-  if (!holds) throw new Error(what);
-}
-
-/** Everything that a browser says is wrong, and every request that leaves the page's own address. */
-const wrong = /** @type {string[]} */ ([]);
-const origins = [new URL(given.url).origin, ...given.agents];
-/** @param {import("playwright-core").Page} watched */
-function watch(watched) {
-  watched.on("console", (message) => {
-    if (["error", "warning"].includes(message.type())) wrong.push(`log: ${message.text()}`);
-  });
-  watched.on("pageerror", (error) => wrong.push(`error: ${error.message}`));
-  watched.on("dialog", (dialog) => wrong.push(`dialog: ${dialog.message()}`));
-  watched.on("request", (asked) => {
-    const url = asked.url();
-    const isOwn = /^(about|data|file):/.test(url) || origins.includes(new URL(url).origin);
-    if (!isOwn) wrong.push(`request to ${url}`);
-  });
-}
-watch(page);
-
-/** Waits until the first sentence says something. @param {RegExp} text */
-const says = (text) => page.locator("#verdict", { hasText: text }).waitFor({ timeout: 60_000 });
-
-/** What the keyboard is at. */
-const focused = () => page.evaluate(() => {
-  const at = document.activeElement;
-  if (at instanceof HTMLInputElement || at instanceof HTMLSelectElement) return at.name;
-  return at instanceof HTMLElement ? at.innerText : "";
-});
-
-/** Goes on with the keyboard until it is at something that begins so. @param {string} text */
-async function tabTo(text) {
-  const passed = [];
-  for (let press = 0; press < 60; press += 1) {
-    const at = await focused();
-    if (at.startsWith(text)) return;
-    passed.push(at);
-    await page.keyboard.press("Tab");
-  }
-  throw new Error(`the keyboard does not come to ${text}: ${passed.join(" | ")}`);
-}
-
-/** Opens the form behind a button, and sees that one key leads away from it. @param {string} button */
-async function open(button) {
-  await tabTo(button);
-  await page.keyboard.press("Enter");
-  // A browser gives the focus with a frame that it draws, which may be after the element is there.
-  await page.locator("#cancel:focus").waitFor();
-}
-
-/** Sends the form that is open. @param {string} reason */
-async function send(reason) {
-  await tabTo("reason");
-  await page.keyboard.type(reason);
-  await page.keyboard.press("Enter");
-  await page.locator("#verdict").waitFor();
-}
-
-/**
- * Looks at the page in every width and both colour schemes: nothing is wider than the page, and every text
- * stands out from what is behind it as WCAG AA wants it.
- * @param {string} name
- */
-async function look(name) {
-  for (const width of WIDTHS) {
-    for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
-      await page.setViewportSize({ width, height: 900 });
-      await page.emulateMedia({ colorScheme });
-      const found = await page.evaluate(unreadable);
-      check(found.length === 0, `${name}, ${width}, ${colorScheme}: ${found.join("; ")}`);
-      if (given.shots) {
-        const path = `${given.shots}/${name}-${width}-${colorScheme}.png`;
-        await page.screenshot({ path, fullPage: true });
-      }
-    }
-  }
-  await page.setViewportSize({ width: 1280, height: 900 });
-}
-
-/** Writes the top of the page, for the README. @param {string} path */
-async function screenshot(path) {
-  await page.emulateMedia({ colorScheme: "light" });
-  await page.screenshot({ path, fullPage: true, clip: { x: 0, y: 0, width: 1280, height: 700 } });
-}
-
-/** Runs in the page. */
-function unreadable() {
-  const canvas = new OffscreenCanvas(1, 1).getContext("2d", { willReadFrequently: true });
-  if (!canvas) return ["no canvas to read colours with"];
-  /** @param {string} colour */
-  const read = (colour) => {
-    canvas.clearRect(0, 0, 1, 1);
-    canvas.fillStyle = colour;
-    canvas.fillRect(0, 0, 1, 1);
-    return [...canvas.getImageData(0, 0, 1, 1).data];
-  };
-  /** @param {number[]} colour */
-  const luminance = (colour) => {
-    const [red = 0, green = 0, blue = 0] = colour.slice(0, 3).map((part) => {
-      const share = part / 255;
-      return share <= 0.04045 ? share / 12.92 : ((share + 0.055) / 1.055) ** 2.4;
-    });
-    return 0.2126 * red + 0.7152 * green + 0.0722 * blue;
-  };
-  const found = [];
-  if (document.documentElement.scrollWidth > innerWidth) found.push("wider than the window");
-  const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
-  while (texts.nextNode()) {
-    const at = texts.currentNode.parentElement;
-    const text = texts.currentNode.textContent?.trim();
-    if (!at || !text || at.closest(".unseen, .skip, noscript") || !at.checkVisibility()) continue;
-    let behind = /** @type {Element | null} */ (at);
-    while (behind && read(getComputedStyle(behind).backgroundColor)[3] !== 255) behind = behind.parentElement;
-    const style = getComputedStyle(at);
-    const [one, other] = [style.color, behind ? getComputedStyle(behind).backgroundColor : "white"]
-      .map((colour) => luminance(read(colour)) + 0.05);
-    const ratio = Math.max(one ?? 0, other ?? 0) / Math.min(one ?? 1, other ?? 1);
-    const isLarge = parseFloat(style.fontSize) >= 24 || parseFloat(style.fontSize) >= 18.66 && Number(style.fontWeight) >= 700;
-    if (ratio < (isLarge ? 3 : 4.5)) found.push(`${ratio.toFixed(2)} to 1: ${text.slice(0, 40)}`);
-  }
-  return found;
-}
 
 /** How long something takes. @param {() => Promise<unknown>} what */
 async function time(what) {
