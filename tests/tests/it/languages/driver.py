@@ -68,10 +68,10 @@ def answer(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Mi
     if kind == "signal":
         rules.signal(False, what)
         return "signalled"
-    if kind in ("player", "param_for", "value_for"):
-        return read_for(rules, kind, what, words)
     if kind not in ("eval", "roll"):
-        return read(rules.pin(), kind, what, words)
+        has_player = kind in ("player", "param_for", "value_for")
+        query = (kind, what, words)
+        return read_for(rules, *query) if has_player else read(rules.pin(), *query)
     common = {"now", "seed", "player", "count", "on"}
     fields = {
         name: meant(name, int(raw))
