@@ -3,6 +3,8 @@
 //! It is built from a bundle's parts, whether they come from a freshly compiled folder, a file or
 //! an agent. Sources also provide the program and its original text.
 
+mod overrides;
+
 use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
@@ -19,6 +21,8 @@ use crate::meta::{
 use crate::schedule::Clockwork;
 use crate::value::{Names, Value};
 use crate::whitelist;
+
+pub use overrides::TargetedOverride;
 
 /// The decoded contents of a version.
 #[derive(Clone, Debug)]

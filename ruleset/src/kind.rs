@@ -22,7 +22,7 @@ pub enum Kind {
     LootTable,
     /// The condition of an entry of a loot table, by table and entry.
     Entry,
-    /// A named condition.
+    /// A named condition, `audience.NAME` or `experiment.NAME`.
     Condition,
     /// A rule.
     Rule,

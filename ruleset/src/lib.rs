@@ -19,6 +19,7 @@ mod kind;
 pub mod lang;
 pub mod plan;
 pub mod sim;
+pub mod targeted;
 
 pub use cairn_bundle::{
     bundle_error, content, context, envelope, image, inclusion, ir, key, layout, limits, loot,

@@ -1,11 +1,13 @@
-//! `cairn calendar`: lists when timers are active and where they overlap.
+//! `cairn calendar`: lists when timers and scheduled overrides are active and where they overlap.
 
 mod page;
 
 use std::path::PathBuf;
 
 use cairn_cli::output::{self, Format};
-use cairn_ruleset::calendar::{Calendar, PeriodError, TimeZone, calendar, document};
+use cairn_ruleset::calendar::{
+    Calendar, PeriodError, TimeZone, calendar, document, with_overrides,
+};
 use cairn_ruleset::ir::{Schedule, TimerDef};
 use cairn_ruleset::schedule;
 use cairn_ruleset::value::duration_text;
@@ -27,7 +29,7 @@ const EXAMPLES: &str = "Examples:
   # write an HTML report
   cairn calendar rules/ --from 2026-12-01 --to 2026-12-31 --page december.html";
 
-/// List when timers are active in a period, and where they overlap
+/// List when timers and scheduled overrides are active, and where they overlap
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -85,7 +87,8 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let zone = TimeZone::named(zone_name).map_err(invalid)?;
     let (from_ms, to_ms) =
         (zone.first(&args.from).map_err(invalid)?, zone.last(&args.to).map_err(invalid)?);
-    let calendar = calendar(&contents, from_ms, to_ms).map_err(invalid)?;
+    let list = if args.timer.is_empty() { with_overrides } else { calendar };
+    let calendar = list(&contents, from_ms, to_ms).map_err(invalid)?;
     if args.ics {
         // Use the start of the period as the timestamp, so that the output is reproducible.
         output::raw(&document(&contents, &calendar, from_ms));

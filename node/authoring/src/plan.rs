@@ -151,8 +151,8 @@ fn print(
     Ok(if passed { Exit::Ok } else { Exit::Findings })
 }
 
-/// Returns a plan's summary line and up to `odds_max` of its largest odds changes. Samples fewer inputs than
-/// `cairn plan`, and estimates odds that are expensive to compute.
+/// Returns a plan's summary line, the players who move, and up to `odds_max` of its largest odds changes. Samples
+/// fewer inputs than `cairn plan`, and estimates odds that are expensive to compute.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
@@ -161,7 +161,12 @@ pub fn summary(old: &Version, new: &Version, odds_max: usize) -> Result<Vec<Stri
     let odds = Odds::quick(&old.contents, &new.contents, comparison.plan()).changes;
     let odds = odds.iter().take(odds_max).map(|change| format!("  {}", odds::line(change)));
     let first = format!("{} → {}. {}", old.label, new.label, comparison.summary());
-    Ok(std::iter::once(first).chain(odds).collect())
+    let audiences = comparison.plan().changes.iter().filter(|change| change.is_audience());
+    let moves = audiences.flat_map(|change| {
+        let notes = change.details.iter().filter(|one| one.old.is_none() && one.new.is_none());
+        notes.map(|note| format!("  {}: {}", change.name, Extent::Brief.detail(note).what))
+    });
+    Ok(std::iter::once(first).chain(moves).chain(odds).collect())
 }
 
 pub fn quick_compare<'a>(old: &'a Version, new: &'a Version) -> Result<Comparison<'a>, Failure> {

@@ -14,7 +14,7 @@ use cairn_ruleset::envelope::MANIFEST_DOMAIN;
 use cairn_ruleset::image::ImageError;
 use cairn_ruleset::ir::{FieldDef, Loot, On};
 use cairn_ruleset::manifest::Manifest;
-use cairn_ruleset::plan::{Interpreted, Machine};
+use cairn_ruleset::plan::{Machine, Reference};
 use cairn_ruleset::reads::Reads;
 use cairn_ruleset::upload::{UPLOAD_BYTES_MAX, Upload};
 use cairn_runtime::live::{Live, Runner};
@@ -166,7 +166,7 @@ impl Version {
     /// compiled fragments in the SDK's sandbox.
     pub fn machine(&self) -> Box<dyn Machine + '_> {
         match &self.contents.source {
-            Some(_) => Box::new(Interpreted(&self.contents)),
+            Some(_) => Box::new(Reference::new(&self.contents)),
             None => Box::new(Sandboxed { contents: &self.contents, runner: None }),
         }
     }

@@ -73,7 +73,8 @@ fn head(action: Action, kind: &str, name: &str) -> Markup {
 fn detail(detail: &Detail) -> Markup {
     html! {
         p {
-            @if !detail.what.is_empty() { (sanitize(&detail.what)) ": " }
+            (sanitize(&detail.what))
+            @if !detail.what.is_empty() && (detail.old.is_some() || detail.new.is_some()) { ": " }
             @if let Some(old) = &detail.old { del { (sanitize(old)) } }
             @if detail.old.is_some() && detail.new.is_some() { " → " }
             @if let Some(new) = &detail.new { ins { (sanitize(new)) } }

@@ -61,6 +61,8 @@ struct Report<'a> {
     refused: u64,
     findings: &'a [String],
     not_examined: &'a [String],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    scheduled: &'a [String],
     items_added: &'a BTreeSet<String>,
     items_removed: &'a BTreeSet<String>,
     #[serde(flatten)]
@@ -93,6 +95,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             refused: totals.sum(|one| one.refused),
             findings: &findings,
             not_examined: &gaps.not_examined,
+            scheduled: &gaps.scheduled,
             items_added: &gaps.items_added,
             items_removed: &gaps.items_removed,
             preview: &preview,
@@ -141,6 +144,7 @@ fn show(preview: &Preview, gaps: &Gaps, findings: &[String]) -> String {
         table(&["TRIGGER", "CHANGE", "LIVE", "CANDIDATE", "INPUTS"], shifts.collect()),
         list("NEW ITEMS", &gaps.items_added),
         list("REMOVED ITEMS", &gaps.items_removed),
+        list("SCHEDULED", &gaps.scheduled),
         list("NOT EXAMINED", &gaps.not_examined),
         findings.collect::<Vec<_>>().join("\n"),
     ];

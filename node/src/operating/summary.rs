@@ -28,7 +28,7 @@ pub(super) async fn print(summary: Option<Summary>, timeout: Duration) {
     let lines = match computed.await {
         Some(Ok(mut lines)) => {
             lines.extend(rules_only.then(|| {
-                format!("the versions are large, so only rules were compared; {history} adds files and tables")
+                format!("the versions are large, so only rules were compared; {history} adds files, tables, audiences and scheduled overrides")
             }));
             lines
         }

@@ -28,6 +28,7 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::emit::rust;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::lang::{self, Diagnostic, Options, Severity, Source, line_col};
+use cairn_ruleset::targeting::Targeting;
 use cairn_sources::{Folder, Found, SourcesError, Which};
 pub use data::data;
 
@@ -75,26 +76,37 @@ pub fn rules(folder: impl AsRef<Path>) -> Result<PathBuf, BuildError> {
     for warning in inputs.overlooked(folder, &sources) {
         println!("cargo::warning={}: {warning}; {}", folder.display(), warning.hint());
     }
-    let text = rust::module(&program?);
+    let (program, targeting) = program?;
+    let text = rust::module_with_targeting(&program, &targeting);
     std::fs::write(&path, text)
         .map_err(|source| BuildError::Write { path: path.clone(), source })?;
     Ok(path)
 }
 
-/// Compiles the rules under `folder`, and their imports, to a checked program.
+/// Compiles the rules under `folder`, and their imports, to a checked program. Fails if its values depend on the
+/// player or the time, which a program alone does not record.
 pub fn program(folder: &Path) -> Result<Program, BuildError> {
+    let (program, targeting) = program_with_targeting(folder)?;
+    let message =
+        "the rules depend on audiences or scheduled overrides; use `program_with_targeting`";
+    targeting.slots.is_empty().then_some(program).ok_or_else(|| BuildError::Rules(message.into()))
+}
+
+/// As [`program`], with the audiences, experiments and targeted overrides.
+pub fn program_with_targeting(folder: &Path) -> Result<(Program, Targeting), BuildError> {
     compile(&cairn_sources::find(folder, Which::Rules)?, &Folder::new(folder))
 }
 
-fn compile(found: &[Found], inputs: &Folder) -> Result<Program, BuildError> {
+fn compile(found: &[Found], inputs: &Folder) -> Result<(Program, Targeting), BuildError> {
     let sources: Vec<Source> = found.iter().map(|found| found.source.clone()).collect();
-    let checked = lang::compile(&sources, inputs, Options::default()).tested.checked;
+    let compiled = lang::compile(&sources, inputs, Options::default());
+    let checked = compiled.tested.checked;
     let Some(program) = checked.program else {
         let errors = checked.diagnostics.iter().filter(|one| one.severity == Severity::Error);
         let lines: Vec<_> = errors.map(|one| render(&checked.files, found, one)).collect();
         return Err(BuildError::Rules(lines.join("\n")));
     };
-    Ok(program)
+    Ok((program, compiled.targeting))
 }
 
 /// Formats a diagnostic as `rules/crypt.rules.hcl:12:3: C0412: message; help`.
@@ -176,6 +188,19 @@ mod tests {
             program(Path::new("/nowhere")),
             Err(BuildError::Sources(SourcesError::Missing { .. }))
         ));
+    }
+
+    #[test]
+    fn targeting_cannot_be_ignored() {
+        let param = "param \"p\" {\ntype = bool\ndefault = false\noverride {\n\
+                     from = \"2027-01-01T00:00:00Z\"\nvalue = true\n}\n}\n";
+        let dir = folder(&[("a.rules.hcl", &format!("{MAIN}{param}"))]);
+        assert_rejected(&dir, "program_with_targeting");
+        let (program, targeting) = program_with_targeting(&dir.path().join("rules")).unwrap();
+        let text = rust::module_with_targeting(&program, &targeting);
+        for item in ["pub fn at(", "pub const DEFAULT", "Default for Params"] {
+            assert!(rust::module(&program).contains(item) && !text.contains(item), "{item}");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 mod day;
 mod ics;
+mod overrides;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ use crate::contents::Contents;
 
 pub use day::{PeriodError, TimeZone};
 pub use ics::document;
+pub use overrides::with_overrides;
 
 /// Maximum number of windows per timer. Truncation is recorded in [`Calendar::cut`].
 pub const TIMER_WINDOWS_MAX: usize = 1_000;
@@ -36,7 +38,7 @@ pub struct Window {
     /// The start plus the timer's duration, capped at the end of its schedule. Equals the start if the timer
     /// has no duration.
     pub end_ms: i64,
-    /// The timer's name.
+    /// The timer's name, or a scheduled override as `param.NAME = VALUE` and its conditions.
     pub timer: String,
 }
 

@@ -240,21 +240,33 @@ fn find_witness(old: &Clause<'_>, new: &Clause<'_>, work: &mut SearchBudget) -> 
     let subject = |clause: &'_ Clause<'_>| clause.contents.params.values.clone();
     let (params_old, params_new) = (subject(old), subject(new));
     let search = |tries| {
-        let prev =
-            Subject { when: &old.expr, values: Vec::new(), frame: &frame_old, params: &params_old };
-        let curr =
-            Subject { when: &new.expr, values: Vec::new(), frame: &frame_new, params: &params_new };
+        let prev = Subject {
+            when: &old.expr,
+            values: Vec::new(),
+            frame: &frame_old,
+            params: params_old.clone(),
+        };
+        let curr = Subject {
+            when: &new.expr,
+            values: Vec::new(),
+            frame: &frame_new,
+            params: params_new.clone(),
+        };
         Search::new(&space, prev, curr, Goal::Condition, tries).run()
     };
     let point = match work.search(&space, &[&old.expr, &new.expr], search) {
         Ok(point) => point,
         Err(decision) => return decision,
     };
-    let value = |side, clause: &Clause<'_>, frame, params: &[i64]| {
+    let value = |side: Side, clause: &Clause<'_>, frame, params: &[i64]| {
         let mut bytes = Vec::new();
         space.write(&point, side, &mut bytes);
         let view = space.view(&bytes, side)?;
-        interp::value(&clause.expr, frame, &view, params).ok().map(|value| (value != 0).to_string())
+        let mut params = params.to_vec();
+        space.targets.patch(side as usize, frame, &bytes, &mut params);
+        interp::value(&clause.expr, frame, &view, &params)
+            .ok()
+            .map(|value| (value != 0).to_string())
     };
     let prev = value(Side::Old, old, &frame_old, &params_old);
     let curr = value(Side::New, new, &frame_new, &params_new);
@@ -263,7 +275,8 @@ fn find_witness(old: &Clause<'_>, new: &Clause<'_>, work: &mut SearchBudget) -> 
         (Some(prev), Some(curr)) if prev != curr => {
             let contents = (old.contents, new.contents);
             let mut witness = Witness::new(&space, &point, contents, on, (prev, curr));
-            witness.timed = [&old.expr, &new.expr].into_iter().any(guided::reads_now);
+            witness.timed = [&old.expr, &new.expr].into_iter().any(guided::reads_now)
+                || space.targets.dates().next().is_some();
             Decision::Differs(Box::new(witness))
         }
         _ => {

@@ -92,7 +92,7 @@ impl<'a> Comparison<'a> {
         );
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };
-        let plan = super::assemble(before, after, at_ms, params, findings, &lookups, budget);
+        let plan = super::assemble(before, after, at_ms, params, findings, lookups, budget);
         Ok(Comparison { plan, old: images.0, new: images.1, entries })
     }
 

@@ -405,6 +405,9 @@ impl Harness<'_, '_> {
             let bits = rng::draw(round, index as u64, 1);
             let from: &[i64] = match input.role {
                 Role::Seed if bits & 1 == 1 && !seeds.is_empty() => seeds,
+                Role::Player if bits & 1 == 1 && !self.space.targets.all.is_empty() => {
+                    &input.candidates
+                }
                 Role::Seed | Role::Player => {
                     point.push(bits as i64);
                     continue;

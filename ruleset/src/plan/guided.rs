@@ -27,7 +27,8 @@ pub(super) struct Subject<'a> {
     /// The values that are emitted when the condition holds.
     pub(super) values: Vec<&'a Expr>,
     pub(super) frame: &'a FragmentMeta,
-    pub(super) params: &'a [i64],
+    /// The parameter page at the current point.
+    pub(super) params: Vec<i64>,
 }
 
 /// The kind of difference to search for.
@@ -130,6 +131,17 @@ impl<'a> Search<'a> {
                         Expr::Bucket { .. } => {
                             found.insert(self.space.position(Role::Player));
                         }
+                        Expr::Param(slot) => {
+                            for one in self.space.targets.targeting[side as usize].of_slot(*slot) {
+                                found.extend(
+                                    [Role::Player, Role::Now].map(|role| self.space.position(role)),
+                                );
+                                let timer = one.when.during.map(Expr::Active);
+                                found.extend(timer.and_then(|timer| {
+                                    self.space.input_of(&timer, side, subject.frame)
+                                }));
+                            }
+                        }
                         _ => {}
                     }
                 });
@@ -162,7 +174,7 @@ impl<'a> Search<'a> {
         for (subject, side) in [(&self.old, Side::Old), (&self.new, Side::New)] {
             let bytes = if side == Side::Old { &self.buffers.0 } else { &self.buffers.1 };
             let Some(context) = self.space.view(bytes, side) else { continue };
-            let value = |expr: &Expr| interp::value(expr, subject.frame, &context, subject.params);
+            let value = |expr: &Expr| interp::value(expr, subject.frame, &context, &subject.params);
             let mut fault = None;
             for expr in std::iter::once(subject.when).chain(subject.values.iter().copied()) {
                 walk(expr, &mut |part| {
@@ -257,6 +269,8 @@ impl<'a> Search<'a> {
     fn write_contexts(&mut self, point: &[i64]) {
         self.space.write(point, Side::Old, &mut self.buffers.0);
         self.space.write(point, Side::New, &mut self.buffers.1);
+        self.space.targets.patch(0, self.old.frame, &self.buffers.0, &mut self.old.params);
+        self.space.targets.patch(1, self.new.frame, &self.buffers.1, &mut self.new.params);
     }
 
     /// Returns a point's distance from the goal, or 0 if it meets the goal.
@@ -282,8 +296,8 @@ impl<'a> Search<'a> {
                 let mut nearest = STEP << 4;
                 let pairs = self.old.values.iter().zip(&self.new.values).enumerate();
                 for (index, (a, b)) in pairs {
-                    let prev = interp::value(a, self.old.frame, &before, self.old.params)?;
-                    let curr = interp::value(b, self.new.frame, &after, self.new.params)?;
+                    let prev = interp::value(a, self.old.frame, &before, &self.old.params)?;
+                    let curr = interp::value(b, self.new.frame, &after, &self.new.params)?;
                     if !same(index, prev, curr) {
                         return Ok(both);
                     }
@@ -376,7 +390,7 @@ fn distance(
     subject: &Subject<'_>,
     context: &ContextView<'_>,
 ) -> Result<u64, Fault> {
-    let value = |expr: &Expr| interp::value(expr, subject.frame, context, subject.params);
+    let value = |expr: &Expr| interp::value(expr, subject.frame, context, &subject.params);
     let part = |expr: &Expr, want| distance(expr, want, subject, context);
     let all = |a: u64, b: u64| a.saturating_add(b);
     Ok(match expr {

@@ -4,6 +4,9 @@
 //! The witness search has no gradient towards that key, so it is given the changed keys to try.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use super::targets::Targets;
 
 /// Maximum number of keys across all tables. Further keys are dropped.
 const KEYS_MAX: usize = 256;
@@ -14,6 +17,8 @@ pub(super) struct Lookups {
     pub(super) columns: BTreeSet<String>,
     /// Some of the int keys, and parts of composite keys, whose rows changed.
     pub(super) keys: Vec<i64>,
+    /// The search has no gradient towards an audience or a window either.
+    pub(super) targets: Rc<Targets>,
 }
 
 impl Lookups {

@@ -9,6 +9,7 @@
 //!
 //! Planning is deterministic, and reads neither the clock nor files.
 
+mod audiences;
 mod canonical;
 mod clauses;
 mod comparison;
@@ -32,6 +33,7 @@ mod scenario;
 mod schema;
 mod seed;
 mod space;
+mod targets;
 #[cfg(test)]
 pub(crate) mod tests;
 mod timers;
@@ -48,7 +50,8 @@ use compiled::Budget;
 pub use content::{ContentChange, Extent, Totals};
 use lookups::Lookups;
 pub use odds_change::{Odds, OddsChange, odds_changes};
-pub use rules::Interpreted;
+pub use rules::{Interpreted, Reference};
+use targets::Targets;
 pub use witness::{Decision, Witness};
 
 /// Runs the fragments of one version.
@@ -146,6 +149,12 @@ impl Change {
 }
 
 impl Change {
+    /// Whether the item is an audience or an experiment. Its details without values say which players move.
+    #[must_use]
+    pub fn is_audience(&self) -> bool {
+        self.kind == Kind::Condition && crate::targeting::is_synthetic(&self.name)
+    }
+
     /// Whether any detail is outside the scope of the witness search.
     fn has_unsearched_details(&self) -> bool {
         self.details.iter().any(|detail| {
@@ -215,7 +224,7 @@ pub fn plan<'v>(old: Version<'v>, new: Version<'v>, at_ms: i64) -> Plan {
     let params =
         params::changes(&params::collect(old.contents, None), &params::collect(new.contents, None));
     let findings = breaking::compare(old.contents, new.contents);
-    assemble(old, new, at_ms, params, findings, &Lookups::default(), Budget::FULL)
+    assemble(old, new, at_ms, params, findings, Lookups::default(), Budget::FULL)
 }
 
 /// Completes a plan, given the parts that depend on content: the `changes` to parameters and the `findings`.
@@ -225,13 +234,14 @@ fn assemble<'v>(
     at_ms: i64,
     mut changes: Vec<Change>,
     findings: Vec<Finding>,
-    lookups: &Lookups,
+    mut lookups: Lookups,
     budget: Budget,
 ) -> Plan {
+    lookups.targets = Targets::new([old.contents, new.contents], at_ms).into();
     changes.extend(schema::changes(old.contents, new.contents));
     changes.extend(timers::changes(old.contents, new.contents, at_ms));
     changes.extend(loot::changes(old.contents, new.contents, budget.odds_steps));
-    changes.extend(rules::changes(&mut old, &mut new, at_ms, lookups, budget));
+    changes.extend(rules::changes(&mut old, &mut new, at_ms, &lookups, budget));
     for order in rules::order_changes(old.contents, new.contents) {
         match changes.iter_mut().find(|c| (c.kind, &c.name) == (order.kind, &order.name)) {
             Some(change) => change.details.extend(order.details),
@@ -253,6 +263,8 @@ fn assemble<'v>(
     }
     renames::annotate(old.contents, new.contents, &mut changes);
     add_deprecations(old.contents, new.contents, &mut changes);
+    let [before, after] = &lookups.targets.targeting;
+    changes.extend(audiences::changes(before, after));
     changes.sort_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
     Plan { changes }
 }

@@ -7,6 +7,7 @@ use super::{Action, Change, Detail, Kind, join_by_name};
 use crate::content::{self, Cell, CellType, Content};
 use crate::contents::Contents;
 use crate::scope::Scope;
+use crate::targeting::is_synthetic;
 use crate::value::Value;
 
 /// A parameter from the schema or from the content. A new type can move it from one to the other.
@@ -17,6 +18,8 @@ pub(super) struct Param<'a> {
     doc: &'a str,
     default: Setting<'a>,
     overrides: BTreeMap<&'a Scope, Setting<'a>>,
+    /// Descriptions of the targeted overrides, in order of precedence.
+    targeted: Vec<String>,
 }
 
 enum Setting<'a> {
@@ -79,6 +82,7 @@ pub(super) fn collect<'a>(contents: &'a Contents, content: Option<Content<'a>>) 
         doc: &meta.doc,
         default: Setting::Scalar(contents.param_value(at).unwrap_or(Value::Int(0))),
         overrides: BTreeMap::new(),
+        targeted: Vec::new(),
     });
     let mut params: Vec<Param<'a>> = scalars.collect();
     for entry in &contents.params.overrides {
@@ -96,7 +100,14 @@ pub(super) fn collect<'a>(contents: &'a Contents, content: Option<Content<'a>>) 
         doc: &param.def().doc,
         default: Setting::Cell(param.default()),
         overrides: param.overrides().map(|(scope, cell)| (scope, Setting::Cell(cell))).collect(),
+        targeted: Vec::new(),
     }));
+    params.retain(|param| !is_synthetic(param.name));
+    for one in contents.targeted_overrides() {
+        if let Some(param) = params.iter_mut().find(|param| param.name == one.param) {
+            param.targeted.push(format!("{} {} (variant {})", one.value, one.phrase, one.variant));
+        }
+    }
     params
 }
 
@@ -147,6 +158,17 @@ fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>) -> Vec<Detail>
             (None, Some(b)) => details.push(Detail::added(what, with_unit(b, curr))),
             _ => {}
         }
+    }
+    // The first match wins, so positions matter. Skipping the common suffix keeps an insertion to one line.
+    let [old, new] = [prev, curr].map(|param| param.map_or(&[][..], |param| &param.targeted));
+    let common = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
+    for at in 0..old.len().max(new.len()) - common {
+        let [old, new] = [old, new].map(|all| all[..all.len() - common].get(at).cloned());
+        details.extend((old != new).then(|| Detail {
+            what: format!("override #{}", at + 1),
+            old,
+            new,
+        }));
     }
     details
 }

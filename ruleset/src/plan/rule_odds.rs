@@ -11,6 +11,7 @@ use super::estimate::{Drops, Estimate, Masks};
 use super::odds_change::{Odds, OddsChange, TOLERANCE, by_item};
 use super::scenario::{DATES_MAX, Scenario, dates};
 use super::space::{Side, Space};
+use super::targets::Targets;
 use super::{Machine, Version, odds};
 use crate::contents::{Code, Contents};
 use crate::layout::OutShape;
@@ -58,26 +59,30 @@ struct Sampler<'a> {
 }
 
 impl Odds {
-    /// Compares the items per evaluation of each trigger: at `at_ms`, with each timer active, and at the later dates
-    /// that its rules mention. The quantities are averages over generated inputs, with estimated pity.
+    /// Compares the items per evaluation of each trigger: at `at_ms`, with each timer active, at the later dates
+    /// that its rules mention, and under the condition of each targeted override.
+    /// The quantities are averages over generated inputs, with estimated pity.
     pub fn of_rules<'v>(mut old: Version<'v>, mut new: Version<'v>, at_ms: i64) -> Odds {
         let versions = [old.contents, new.contents];
         let names =
             versions.iter().flat_map(|one| one.fragments.iter().map(|f| one.on_name(f.meta.on)));
         let (mut odds, mut spent_bytes) = (Odds::default(), 0);
+        let targets = Targets::new(versions, at_ms);
         for on in names.collect::<BTreeSet<_>>() {
             let mut samplers =
                 [Sampler::new(&mut old, Side::Old, &on), Sampler::new(&mut new, Side::New, &on)];
-            if has_same_rules(&samplers) && has_same_tables(&samplers) {
+            if has_same_rules(&samplers, &targets) && has_same_tables(&samplers) {
                 continue;
             }
             let compared = match spent_bytes < BYTES_MAX {
-                true => odds.compare_trigger(&on, &mut samplers, at_ms),
+                true => odds.compare_trigger(&on, &mut samplers, &targets, at_ms),
                 false => Err("the comparison has used up its budget".to_owned()),
             };
             odds.not_examined.extend(compared.err().map(|error| format!("trigger {on}: {error}")));
             spent_bytes += samplers[0].spent_bytes + samplers[1].spent_bytes;
         }
+        let skipped = targets.skipped.iter().filter(|_| spent_bytes > 0);
+        odds.not_examined.extend(skipped.map(|phrase| format!("drops {phrase}")));
         let [prev, curr] = versions.map(|one| (&one.params.scopes, &one.params.overrides));
         if prev != curr {
             odds.not_examined.push("overrides of parameters in zones and shards".to_owned());
@@ -90,17 +95,19 @@ impl Odds {
         &mut self,
         on: &str,
         samplers: &mut [Sampler<'a>; 2],
+        targets: &Targets,
         at_ms: i64,
     ) -> Result<(), String> {
-        let space = space(samplers, at_ms)?;
+        let space = space(samplers, targets, at_ms)?;
         let upcoming = dates(&space.constants, at_ms);
         if upcoming.len() > DATES_MAX {
             self.not_examined.push(format!("trigger {on}: all but {DATES_MAX} upcoming dates"));
         }
-        let (new, is_edited) = (samplers[1].contents, !has_same_rules(samplers));
+        let (new, is_edited) = (samplers[1].contents, !has_same_rules(samplers, targets));
         let (probes, inputs) =
             if is_edited { (PROBES, INPUTS) } else { (UNEDITED_PROBES, UNEDITED_INPUTS) };
         let scenarios = std::iter::once(Scenario::Present)
+            .chain(targets.all.iter().map(|(phrase, target)| Scenario::Target(phrase, target)))
             .chain(new.timers.iter().map(|timer| Scenario::Timer(&timer.name)))
             .chain(upcoming.into_iter().take(DATES_MAX).map(Scenario::Date));
         let (mut present, mut is_always_rare) = (None, BTreeMap::new());
@@ -264,14 +271,14 @@ fn firings(sample: &Sample<'_>, rule: &str) -> u64 {
     requests.filter(|(request, _)| request.has_fired).map(|(_, inputs)| inputs).sum()
 }
 
-fn space(samplers: &[Sampler<'_>; 2], at_ms: i64) -> Result<Space, String> {
+fn space(samplers: &[Sampler<'_>; 2], targets: &Targets, at_ms: i64) -> Result<Space, String> {
     let [old, new] = samplers
         .each_ref()
         .map(|side| (side.contents, side.fragments.first().map(|(_, code, _)| code.meta.on)));
     if old.1.is_none() || new.1.is_none() {
         return Err("it gives loot in only one version".to_owned());
     }
-    let mut numbers = BTreeSet::<i64>::new();
+    let mut numbers = targets.dates().collect::<BTreeSet<_>>();
     for side in samplers {
         numbers.extend(&side.contents.params.values);
         numbers.extend(
@@ -285,8 +292,9 @@ fn space(samplers: &[Sampler<'_>; 2], at_ms: i64) -> Result<Space, String> {
     }
 }
 
-fn has_same_rules([old, new]: &[Sampler<'_>; 2]) -> bool {
+fn has_same_rules([old, new]: &[Sampler<'_>; 2], targets: &Targets) -> bool {
     old.fragments.len() == new.fragments.len()
+        && (new.fragments.is_empty() || targets.targeting[0] == targets.targeting[1])
         && old.fragments.iter().zip(&new.fragments).all(|((_, a, _), (_, b, _))| {
             let read = ..usize::from(a.meta.params);
             a.digest == b.digest

@@ -14,6 +14,9 @@ use crate::context::ContextView;
 use crate::interp;
 use crate::ir::{Audience, Expr, On, OnFault, OutcomeDef, RuleDef, Type};
 use crate::layout::OutShape;
+use crate::scope::Scope;
+use crate::targeted;
+use crate::targeting::Targeting;
 use crate::value::Value;
 
 /// Runs a version's fragments with the reference interpreter.
@@ -24,6 +27,23 @@ pub struct Interpreted<'a>(
 
 impl Machine for Interpreted<'_> {
     fn run(&mut self, fragment: usize, context: &[u8]) -> Result<Vec<i64>, String> {
+        Reference::new(self.0).run(fragment, context)
+    }
+}
+
+/// As [`Interpreted`], but decodes the version's targeting once instead of on every run.
+pub struct Reference<'a>(&'a Contents, Targeting);
+
+impl<'a> Reference<'a> {
+    /// `contents` must have its sources.
+    #[must_use]
+    pub fn new(contents: &'a Contents) -> Self {
+        Reference(contents, contents.targeting())
+    }
+}
+
+impl Machine for Reference<'_> {
+    fn run(&mut self, fragment: usize, context: &[u8]) -> Result<Vec<i64>, String> {
         let code = self.0.fragments.get(fragment).ok_or("there is no such fragment")?;
         let source = self.0.source.as_ref().ok_or("there are no sources")?;
         let mut defs = source.program.fragments.iter();
@@ -31,8 +51,9 @@ impl Machine for Interpreted<'_> {
             defs.find(|def| def.name == code.meta.name).ok_or("the fragment has no source")?;
         let view =
             ContextView::new(context, code.meta.slots()).ok_or("the context is too short")?;
-        interp::run(def, &code.meta, &view, &self.0.params.values)
-            .map_err(|fault| fault.to_string())
+        let mut page = self.0.params.values.clone();
+        targeted::patch(&self.1, &Scope::default(), &code.meta, &view, &mut page);
+        interp::run(def, &code.meta, &view, &page).map_err(|fault| fault.to_string())
     }
 }
 
@@ -460,9 +481,9 @@ fn find_witness(
             } else {
                 (Goal::Condition, Default::default())
             };
-            let (when, params) = (&prev.rule.when, &old.params.values);
+            let (when, params) = (&prev.rule.when, old.params.values.clone());
             let before = Subject { when, values: values.0, frame: &frame_old, params };
-            let (when, params) = (&curr.rule.when, &new.params.values);
+            let (when, params) = (&curr.rule.when, new.params.values.clone());
             let after = Subject { when, values: values.1, frame: &frame_new, params };
             Search::new(&space, before, after, goal, tries).run()
         };
@@ -538,7 +559,7 @@ fn verify(
     let mut witness = Witness::new(space, point, (prev.contents, curr.contents), on, behavior);
     let values = pairs.unwrap_or_default().iter().flat_map(|pair| [pair.old, pair.new]);
     let mut read = [&prev.rule.when, &curr.rule.when].into_iter().chain(values);
-    witness.timed = read.any(guided::reads_now);
+    witness.timed = read.any(guided::reads_now) || space.targets.dates().next().is_some();
     Decision::Differs(Box::new(witness))
 }
 

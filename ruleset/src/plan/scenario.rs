@@ -1,8 +1,10 @@
-//! The situations in which the odds of rules are compared: the present, each active timer, and upcoming dates.
+//! The situations in which the odds of rules are compared: the present, each active timer, upcoming dates, and
+//! the conditions of targeted overrides.
 
 use std::collections::BTreeSet;
 
 use super::space::{Input, Role, Space};
+use super::targets::Target;
 use crate::rng;
 use crate::value::instant_text;
 
@@ -20,15 +22,26 @@ pub(super) enum Scenario<'a> {
     Timer(&'a str),
     /// Just after this time, with no active timer.
     Date(i64),
+    /// The described condition of a targeted override holds.
+    Target(&'a str, &'a Target),
 }
 
 impl Scenario<'_> {
-    /// Returns generated input number `number`. Only its time and timers depend on the scenario.
+    /// Returns generated input number `number`. Only its player, time and timers depend on the scenario.
     pub(super) fn point(self, space: &Space, number: u64) -> Vec<i64> {
         let value = |(input, index): (&Input, u64)| {
             let bits = rng::draw(number, index, 0);
             match (input.role, self) {
                 (Role::Now, Scenario::Date(at)) => at + 1,
+                (Role::Now, Scenario::Target(_, target)) => target.at_ms,
+                (Role::Timer, Scenario::Target(_, target)) => {
+                    i64::from(target.timer.as_ref() == Some(&input.name))
+                }
+                (Role::Player, Scenario::Target(_, Target { players, .. }))
+                    if !players.is_empty() =>
+                {
+                    players[number as usize % players.len()] as i64
+                }
                 (Role::Now, _) => input.default_value(),
                 (Role::Timer, Scenario::Timer(name)) => i64::from(input.name == name),
                 (Role::Timer, _) => 0,
@@ -43,6 +56,7 @@ impl Scenario<'_> {
     pub(super) fn text(self) -> Option<String> {
         match self {
             Scenario::Present => None,
+            Scenario::Target(phrase, _) => Some(phrase.to_owned()),
             Scenario::Timer(name) => Some(format!("while timer {name} is active")),
             Scenario::Date(at) => Some(format!("from {}", instant_text(at))),
         }

@@ -5,8 +5,10 @@
 //! that a game can see.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use super::lookups::Lookups;
+use super::targets::Targets;
 use crate::contents::Contents;
 use crate::context::{self, ContextView};
 use crate::ir::{Expr, INSTANT_MAX, On, Slot, Type};
@@ -59,6 +61,7 @@ pub(super) struct Space {
     pub(super) inputs: Vec<Input>,
     /// The constants in either version's expressions.
     pub(super) constants: BTreeSet<i64>,
+    pub(super) targets: Rc<Targets>,
     triggers: (u32, u32),
     counts: (usize, usize),
 }
@@ -188,14 +191,21 @@ impl Space {
         Space {
             inputs,
             constants: constants.clone(),
+            targets: Rc::default(),
             triggers: (trigger(on_old), trigger(on_new)),
             counts: (before.slots(), after.slots()),
         }
     }
 
     /// Adds the values that may select a changed table cell: the changed keys, and every value of a narrow
-    /// range, because a lookup's key can be an enum or be computed from the input.
+    /// range, because a lookup's key can be an enum or be computed from the input. Also adds players and times
+    /// that match targeted overrides.
     pub(super) fn with_lookups(mut self, lookups: &Lookups) -> Space {
+        self.targets = Rc::clone(&lookups.targets);
+        let (player, now) = (self.position(Role::Player), self.position(Role::Now));
+        let players = lookups.targets.all.values().flat_map(|one| one.players.iter().take(4));
+        self.inputs[player].candidates.extend(players.map(|id| *id as i64));
+        self.inputs[now].candidates.extend(lookups.targets.dates().take(CANDIDATE_COUNT_MAX));
         for input in self.inputs.iter_mut().filter(|_| !lookups.is_empty()) {
             if !matches!(input.role, Role::Field | Role::Counter) || input.candidates.is_empty() {
                 continue;

@@ -11,7 +11,7 @@ use cairn_ruleset::context::ContextView;
 use cairn_ruleset::explain::{Explained, explain};
 use cairn_ruleset::lang::{Shape, Source};
 use cairn_ruleset::meta::FragmentMeta;
-use cairn_ruleset::value;
+use cairn_ruleset::{targeted, value};
 use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{EvalRequest, wall_ms};
 use cairn_types::body::from_json;
@@ -124,13 +124,15 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
         .partial_context(on, &request, &reads)
         .map_err(|error| choice.add_hint(usage_error(eval_problem(&error))))?;
     let bytes = context.bytes().map_err(|error| Failure::internal(error.to_string()))?;
-    let params = program.page(&args.scope.scope()).values;
     let fragment = program.fragments.iter().find(|fragment| fragment.on == on);
     let Some(meta) = fragment.map(|fragment| FragmentMeta::of(program, fragment)) else {
         return Err(Failure::internal("no fragment has this trigger"));
     };
     let view = ContextView::new(bytes, meta.slots())
         .ok_or_else(|| Failure::internal("the context is too short"))?;
+    let (scope, targeting) = (args.scope.scope(), live.content().targeting());
+    let mut params = program.page(&scope).values;
+    targeted::patch(targeting, &scope, &meta, &view, &mut params);
     let mut explained = Vec::new();
     for (label, part) in &subject.parts {
         let tree = explain(program, &meta, part, &view, &params);
@@ -143,7 +145,8 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
         explained.retain(|(label, _)| label == "when");
     }
     let explains = |label: &str| explained.iter().any(|(known, _)| known == label);
-    let reads = subject.reads(explains);
+    let mut reads = subject.reads(explains);
+    let lacks_player = targeted::extend_reads(targeting, &mut reads) && request.player == 0;
     let is_overridden = |timer: &u16| {
         let timer = program.timers.get(usize::from(*timer));
         timer.is_some_and(|timer| request.active.contains_key(&timer.name))
@@ -174,6 +177,9 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
             let mut text = show(sources, name, subject.verb, holds, &explained);
             if let Some(at) = evaluated_at_ms.map(value::instant_text) {
                 let _ = write!(text, "\n\nevaluated at {at} (now); use --at TIME for another time");
+            }
+            if lacks_player {
+                text.push_str("\n\nevaluated without --player, so no audience or arm matches");
             }
             // A rule declares its only trigger, so there is no need to print it.
             if !is_rule(name) {

@@ -87,6 +87,7 @@ pub fn outside_rules(comparison: &Comparison<'_>) -> Vec<String> {
     let declared = comparison.plan().changes.iter().filter_map(|change| {
         let effect = match change.kind {
             Kind::Parameter => READS,
+            Kind::Condition if change.is_audience() => READS,
             Kind::Timer => "its schedule",
             Kind::Counter => "how games count it",
             _ => return None,

@@ -23,6 +23,8 @@ pub(super) struct Gaps {
     pub(super) items_removed: BTreeSet<String>,
     /// A finding for each item that exceeds the limit on odds at a later date or during a timer.
     pub(super) upcoming: Vec<String>,
+    /// The candidate's overrides that start or end later, or depend on a timer.
+    pub(super) scheduled: Vec<String>,
 }
 
 impl Gaps {
@@ -48,7 +50,7 @@ impl Gaps {
             not_examined: vec![format!("everything outside the sample: {}", failure.message)],
             ..Gaps::default()
         });
-        let content = "data tables, files, and text and list parameters";
+        let content = "data tables, files, scheduled overrides, and text and list parameters";
         gaps.not_examined.extend(rules_only.then(|| content.to_owned()));
         gaps
     }
@@ -83,8 +85,18 @@ impl Gaps {
             items_added: &new_items - &old_items,
             items_removed: &old_items - &new_items,
             upcoming,
+            scheduled: scheduled(&both[1].contents, plan::instant(None)?),
         })
     }
+}
+
+fn scheduled(candidate: &Contents, now_ms: i64) -> Vec<String> {
+    let pending =
+        candidate.targeted_overrides().into_iter().filter(|one| match one.when.until_ms {
+            Some(until) => until > now_ms,
+            None => one.when.from_ms > Some(now_ms) || one.when.during.is_some(),
+        });
+    pending.map(|one| format!("param.{} = {} {}", one.param, one.value, one.phrase)).collect()
 }
 
 fn items(contents: &Contents) -> BTreeSet<String> {

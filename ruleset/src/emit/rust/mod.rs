@@ -7,13 +7,22 @@
 //!
 //! The host chooses the scope for overrides: it resolves `Params::at(zone, shard)` once, at
 //! startup, and passes the result to every `eval`. `Params::DEFAULT` is the page for a game without
-//! a zone or shard.
+//! a zone or shard. If values depend on the player or the time, `Params::resolve` replaces both, so that a host
+//! that would ignore the targeting fails to compile.
 //!
 //! The host has the same duties as with WebAssembly: range-check every value before a call, and
 //! roll the loot that records request.
 
+/// Appends a line; formatting into a `String` cannot fail.
+macro_rules! put {
+    ($into:expr, $($text:tt)*) => {{
+        let _ = writeln!($into, $($text)*);
+    }};
+}
+
 mod expr;
 mod names;
+mod targeting;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -25,6 +34,7 @@ use crate::ir::{FragmentDef, On, ParamDef, Program, RuleDef, Slot, Type};
 use crate::layout::{LOOT_SLOTS, OutShape};
 use crate::meta::FragmentMeta;
 use crate::scope::{Origin, Scope as Place};
+use crate::targeting::Targeting;
 
 /// Helpers at the start of every emitted module. Differential tests keep them consistent with [`crate::rng`]
 /// and the interpreter's arithmetic.
@@ -58,13 +68,6 @@ struct Fields {
     slots: Vec<Slot>,
 }
 
-/// Appends a line; formatting into a `String` cannot fail.
-macro_rules! put {
-    ($into:expr, $($text:tt)*) => {{
-        let _ = writeln!($into, $($text)*);
-    }};
-}
-
 /// Returns the module's name: the rule set's name as a Rust identifier.
 #[must_use]
 pub fn module_name(program: &Program) -> String {
@@ -78,9 +81,19 @@ pub fn fragment_names(program: &Program) -> Vec<String> {
     program.fragments.iter().map(|def| modules.snake(&def.name)).collect()
 }
 
-/// Emits the rule set as one Rust module, which can be included in any item position.
+/// Emits the rule set as one Rust module, which can be included in any item position. A program from
+/// [`crate::lang::compile`] may have targeting, and needs [`module_with_targeting`].
 #[must_use]
 pub fn module(program: &Program) -> String {
+    module_with_targeting(program, &Targeting::default())
+}
+
+/// As [`module`], with the program's audiences, experiments and targeted overrides.
+///
+/// # Panics
+/// If `targeting` belongs to another program.
+#[must_use]
+pub fn module_with_targeting(program: &Program, targeting: &Targeting) -> String {
     let mut text = String::new();
     let name = module_name(program);
     put!(text, "// Rule set `{}`, emitted by Cairn. Do not edit.", program.ruleset);
@@ -106,7 +119,11 @@ pub fn module(program: &Program) -> String {
     enums(&mut text, program);
 
     let mut types = Names::with(&TYPES);
-    let params = params(&mut text, program, types.camel("params"));
+    let is_targeted = !targeting.slots.is_empty();
+    let params = params(&mut text, program, types.camel("params"), is_targeted);
+    if is_targeted {
+        targeting::resolve(&mut text, program, targeting, &params, &types.camel("param_variants"));
+    }
     let mut contexts: Vec<(On, Fields)> = Vec::new();
     for fragment in &program.fragments {
         if contexts.iter().all(|(on, _)| *on != fragment.on) {
@@ -191,7 +208,8 @@ fn fields(text: &mut String, program: &Program, summary: &str, docs: &[String], 
     text.push_str("            }\n        }\n    }\n");
 }
 
-fn params(text: &mut String, program: &Program, ty: String) -> Fields {
+fn params(text: &mut String, program: &Program, ty: String, is_targeted: bool) -> Fields {
+    let visibility = if is_targeted { "" } else { "pub " };
     let mut names = Names::default();
     let layout = Fields {
         ty,
@@ -209,9 +227,12 @@ fn params(text: &mut String, program: &Program, ty: String) -> Fields {
     put!(text, "    impl {ty} {{");
     put!(text, "        /// The values of this version, wherever no override applies.");
     let values: Vec<_> = program.params.iter().map(|param| param.value).collect();
-    put!(text, "        pub const DEFAULT: {ty} = {ty}::from_slots(&{values:?});");
-    overrides(text, program, &layout);
+    put!(text, "        {visibility}const DEFAULT: {ty} = {ty}::from_slots(&{values:?});");
+    overrides(text, program, &layout, visibility);
     text.push_str("    }\n");
+    if is_targeted {
+        return layout;
+    }
     put!(text, "    impl ::core::default::Default for {ty} {{");
     put!(text, "        fn default() -> {ty} {{ {ty}::DEFAULT }}");
     text.push_str("    }\n");
@@ -219,7 +240,7 @@ fn params(text: &mut String, program: &Program, ty: String) -> Fields {
 }
 
 /// Emits `Params::at`, which applies zone and shard overrides from least to most specific.
-fn overrides(text: &mut String, program: &Program, params: &Fields) {
+fn overrides(text: &mut String, program: &Program, params: &Fields, visibility: &str) {
     let ty = &params.ty;
     let mut by_scope: BTreeMap<&Place, Vec<(usize, i64)>> = BTreeMap::new();
     for (index, param) in program.params.iter().enumerate() {
@@ -231,7 +252,7 @@ fn overrides(text: &mut String, program: &Program, params: &Fields) {
     put!(text, "        /// the override for both, for the shard, for the zone, or the default.");
     put!(
         text,
-        "        pub fn at(zone: ::core::option::Option<&str>, shard: ::core::option::Option<&str>) -> {ty} {{"
+        "        {visibility}fn at(zone: ::core::option::Option<&str>, shard: ::core::option::Option<&str>) -> {ty} {{"
     );
     put!(text, "            let mut params = {ty}::DEFAULT;");
     for origin in [Origin::Zone, Origin::Shard, Origin::ZoneAndShard] {
