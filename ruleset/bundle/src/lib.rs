@@ -10,6 +10,7 @@
 //! | [`image`], [`page`], [`scope`] | what games map, with the parameters of their zone and shard |
 //! | [`guard`], [`typed_name`] | the types that generated code expects of a version |
 //! | [`content`] | plain files, data tables, and text and list parameters |
+//! | [`targeting`] | parameter values by player and time |
 //! | [`loot`], [`pity`], [`rng`], [`schedule`] | rolls, draws and timers |
 #![warn(missing_docs)]
 
@@ -44,3 +45,5 @@ pub mod typed_name;
 pub mod upload;
 pub mod value;
 pub mod whitelist;
+
+pub use content::targeting;

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 
+use crate::content::targeting::is_synthetic;
 use crate::ir::{Audience, Slot, Type};
 use crate::meta::FragmentMeta;
 use crate::typed_name::type_name;
@@ -76,7 +77,7 @@ pub fn schema_hash<'a>(
     params: impl IntoIterator<Item = (&'a str, Slot, Option<&'a str>)>,
     fragments: impl IntoIterator<Item = &'a FragmentMeta>,
 ) -> Digest {
-    let params: Vec<_> = params.into_iter().collect();
+    let params: Vec<_> = params.into_iter().filter(|(name, ..)| !is_synthetic(name)).collect();
     let labels = labels(fragments).into_iter().map(|label| {
         let values = label.values.into_iter().map(|(name, value)| (name, value.ty, value.optional));
         (label.name, label.cluster, values.collect::<Vec<_>>())

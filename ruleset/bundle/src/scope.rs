@@ -69,6 +69,13 @@ impl Scope {
         self.zone.is_none() && self.shard.is_none()
     }
 
+    /// Whether an override with this scope applies to a game in `other`.
+    #[inline]
+    pub(crate) fn covers(&self, other: &Scope) -> bool {
+        (self.zone.is_none() || self.zone == other.zone)
+            && (self.shard.is_none() || self.shard == other.shard)
+    }
+
     /// The names as a borrowed pair, which orders like the scope.
     #[must_use]
     pub fn names(&self) -> (Option<&str>, Option<&str>) {

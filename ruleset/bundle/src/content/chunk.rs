@@ -8,17 +8,18 @@ use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
 
-use super::TEMPLATE_LIST;
 use super::catalog::Catalog;
+use super::{TARGETING_FILE, TEMPLATE_LIST};
 use crate::bundle_error::BundleError;
 use crate::inclusion;
 use crate::manifest::{FragmentEntry, FragmentKind, Manifest};
 
 /// Added to [`Manifest::language`] in a bundle with content, which releases before 0.5 then reject as too new.
 pub const LANGUAGE_OFFSET: u32 = 1_000;
-/// Replaces [`LANGUAGE_OFFSET`] in a bundle with templates, which agents of 0.5 would write unrendered. Images
-/// have neither offset, so older SDKs still load them.
-const TEMPLATES_OFFSET: u32 = 2_000;
+/// Feature bits, which add that multiple of [`LANGUAGE_OFFSET`] again, so that agents without the feature
+/// reject the bundle. Images have no offset: their format decides which SDKs load them.
+const TEMPLATES: u32 = 1;
+const TARGETING: u32 = 2;
 
 /// A chunk's name is this prefix and its position. No other fragment's name contains this character.
 const PREFIX: char = '@';
@@ -77,14 +78,24 @@ pub fn has_content(manifest: &Manifest) -> bool {
 /// Whether a bundle has templates.
 #[must_use]
 pub fn has_templates(manifest: &Manifest) -> bool {
-    has_content(manifest) && manifest.language >= TEMPLATES_OFFSET
+    has_content(manifest) && features(manifest) & TEMPLATES != 0
+}
+
+/// Whether a bundle has [targeting](super::targeting).
+#[must_use]
+pub fn has_targeting(manifest: &Manifest) -> bool {
+    has_content(manifest) && features(manifest) & TARGETING != 0
+}
+
+/// The feature bits of a bundle with content. Unknown bits stay in the dialect, which is then too new.
+fn features(manifest: &Manifest) -> u32 {
+    (manifest.language / LANGUAGE_OFFSET).saturating_sub(1) & (TEMPLATES | TARGETING)
 }
 
 /// The dialect of a bundle's rules.
 pub(crate) fn dialect(manifest: &Manifest) -> u32 {
     match has_content(manifest) {
-        true if has_templates(manifest) => manifest.language - TEMPLATES_OFFSET,
-        true => manifest.language.saturating_sub(LANGUAGE_OFFSET),
+        true => manifest.language.saturating_sub((1 + features(manifest)) * LANGUAGE_OFFSET),
         false => manifest.language,
     }
 }
@@ -120,7 +131,9 @@ pub fn attach(
     }
     manifest.fragments.sort_by(|a, b| a.name.cmp(&b.name));
     manifest.root = inclusion::root(&manifest.fragments);
-    let list = Catalog::read(stream).ok().and_then(|(catalog, _)| catalog.file(TEMPLATE_LIST));
-    manifest.language += if list.is_some() { TEMPLATES_OFFSET } else { LANGUAGE_OFFSET };
+    let (catalog, _) = Catalog::read(stream).unwrap_or_default();
+    let bit = |path, bit| catalog.file(path).map_or(0, |_| bit);
+    let features = bit(TEMPLATE_LIST, TEMPLATES) | bit(TARGETING_FILE, TARGETING);
+    manifest.language += (1 + features) * LANGUAGE_OFFSET;
     manifest.check()
 }

@@ -8,7 +8,8 @@ use super::catalog::{
 use super::cell::{Key, width};
 use super::index::Index;
 use super::row::Layout;
-use super::{ContentError, FORMAT, TEMPLATE_LIST, invalid};
+use super::targeting::Targeting;
+use super::{ContentError, FORMAT, TARGETING_FILE, TEMPLATE_LIST, invalid};
 use crate::limits::BUNDLE_BYTES_MAX;
 use crate::scope::Scope;
 
@@ -34,13 +35,28 @@ pub struct Draft {
     tables: BTreeMap<String, (TableEntry, Vec<u8>)>,
     files: BTreeMap<String, Vec<u8>>,
     templates: BTreeSet<String>,
+    targeting: Targeting,
 }
 
 impl Draft {
     /// Whether nothing was added.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.params.is_empty() && self.tables.is_empty() && self.files.is_empty()
+        self.params.is_empty()
+            && self.tables.is_empty()
+            && self.files.is_empty()
+            && self.targeting.is_empty()
+    }
+
+    /// Sets the audiences, experiments and targeted overrides. [`Draft::encode`] checks them.
+    pub fn set_targeting(&mut self, targeting: Targeting) {
+        self.targeting = targeting;
+    }
+
+    /// The argument of [`Draft::set_targeting`].
+    #[must_use]
+    pub fn targeting(&self) -> &Targeting {
+        &self.targeting
     }
 
     /// Adds a file. [`Draft::encode`] checks its path.
@@ -106,9 +122,12 @@ impl Draft {
             return Ok(Vec::new());
         }
         let list: String = self.templates.iter().flat_map(|path| [path.as_str(), "\n"]).collect();
+        let targeting = self.targeting.encode()?;
         let mut files: BTreeMap<&str, &[u8]> =
             self.files.iter().map(|(path, bytes)| (path.as_str(), bytes.as_slice())).collect();
         files.extend((!list.is_empty()).then_some((TEMPLATE_LIST, list.as_bytes())));
+        files
+            .extend((!self.targeting.is_empty()).then_some((TARGETING_FILE, targeting.as_slice())));
         let file = |(&path, bytes): (&&str, &&[u8])| FileEntry {
             path: path.to_owned(),
             length: bytes.len(),
@@ -139,7 +158,7 @@ impl Draft {
 }
 
 /// Appends a row; `None` if a value does not fit its column.
-fn write_row(layout: &Layout, values: &[Datum], out: &mut Vec<u8>) -> Option<()> {
+pub(super) fn write_row(layout: &Layout, values: &[Datum], out: &mut Vec<u8>) -> Option<()> {
     let start = out.len();
     out.resize(start + layout.fixed_bytes, 0);
     for (field, value) in layout.fields.iter().zip(values) {

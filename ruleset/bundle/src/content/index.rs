@@ -1,12 +1,17 @@
 //! Validates content once, and builds the in-memory index that makes later reads constant-time.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::catalog::{Catalog, ParamEntry, TableEntry};
 use super::cell::{Key, KeyPart};
+use super::draft::write_row;
 use super::row::Layout;
-use super::{ContentError, TEMPLATE_LIST, invalid};
+use super::targeting::{Override, Targeting};
+use super::{ContentError, TARGETING_FILE, TEMPLATE_LIST, invalid};
 use crate::limits::BUNDLE_BYTES_MAX;
+use crate::schedule::Activity;
 
 /// The positions of everything in one content stream. It takes 12 bytes per table row.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +20,11 @@ pub(crate) struct Index {
     pub(super) params: Vec<Rows>,
     pub(super) tables: Vec<(Rows, Slots)>,
     pub(super) files: Vec<Range<usize>>,
+    pub(crate) targeting: Targeting,
+    /// For the index of a parameter, a one-cell row per targeted override.
+    pub(super) targeted_rows: BTreeMap<usize, Vec<Vec<u8>>>,
+    /// The timers that overrides depend on. The image adds them.
+    pub(crate) timers: BTreeMap<u16, Arc<Activity>>,
 }
 
 /// Consecutive rows of one layout.
@@ -172,6 +182,27 @@ impl Index {
                 }
             }
         }
+        if let Some(file) = catalog.file(TARGETING_FILE) {
+            catalog.files.remove(file);
+            index.targeting = Targeting::decode(&stream[index.files.remove(file)])?;
+        }
+        for (name, overrides) in &index.targeting.cells {
+            let Ok(param) = catalog.params.binary_search_by(|one| one.def.name.cmp(name)) else {
+                return invalid("it has an override of an unknown text or list parameter");
+            };
+            let row = |one: &Override| {
+                let (layout, mut row) = (&index.params[param].layout, Vec::new());
+                write_row(layout, std::slice::from_ref(&one.value), &mut row).map(|()| row)
+            };
+            let Some(rows) = overrides.iter().map(row).collect() else {
+                return invalid(format!("a value of `{name}` does not fit its type"));
+            };
+            index.targeted_rows.insert(param, rows);
+        }
         Ok(Index { catalog, ..index })
+    }
+
+    pub(crate) fn timer_active(&self, timer: u16, now_ms: i64) -> bool {
+        self.timers.get(&timer).is_some_and(|timer| timer.at(now_ms))
     }
 }

@@ -16,7 +16,8 @@
 //! catalog. [`Draft`] writes the stream; [`Content`] reads it.
 //!
 //! A version with templates has one more file, `.cairn-templates`, with their paths, one per line. SDK 0.5
-//! would reject a new field in the catalog, but accepts this. [`Content`] does not list it.
+//! would reject a new field in the catalog, but accepts this. [`Content`] does not list it. [`targeting`] is
+//! stored likewise, in `.cairn-targeting`.
 
 mod catalog;
 mod cell;
@@ -26,6 +27,7 @@ mod expect;
 mod index;
 mod row;
 mod synthetic_key;
+pub mod targeting;
 mod view;
 
 pub use catalog::{CellType, Column, Kind, ParamDef, Reference, TableDef, check_path};
@@ -39,6 +41,8 @@ pub const FORMAT: u8 = 1;
 
 /// The path of the list of templates. No `files` block can produce it.
 const TEMPLATE_LIST: &str = ".cairn-templates";
+/// The path of the encoded [`targeting::Targeting`].
+const TARGETING_FILE: &str = ".cairn-targeting";
 
 /// Maximum number of files in a version.
 pub const FILES_MAX: usize = 5_000;

@@ -1,8 +1,9 @@
-//! Reads validated content in place. No method allocates or makes a system call.
+//! Reads validated content in place. No method allocates, and only [`Param::at`] may read the clock.
 
 use super::catalog::{Column, ParamDef, TableDef};
 use super::cell::{Cell, Key, KeyPart};
 use super::index::{Index, Rows, Slots, hash, hash_parts};
+use super::targeting::{Override, Query, Resolved, Targeting};
 use crate::scope::{Origin, Scope};
 
 /// The files, data tables, and text and list parameters of one version.
@@ -23,6 +24,12 @@ impl<'a> Content<'a> {
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.stream.is_empty()
+    }
+
+    /// The audiences, experiments and targeted overrides.
+    #[must_use]
+    pub fn targeting(self) -> &'a Targeting {
+        &self.index.targeting
     }
 
     /// The encoded stream.
@@ -97,7 +104,14 @@ impl<'a> Content<'a> {
 
     fn param_at(self, at: usize) -> Param<'a> {
         let (entry, rows) = (&self.index.catalog.params[at], &self.index.params[at]);
-        Param { def: &entry.def, scopes: &entry.scopes, rows, stream: self.stream }
+        Param {
+            def: &entry.def,
+            scopes: &entry.scopes,
+            rows,
+            stream: self.stream,
+            index: self.index,
+            position: at,
+        }
     }
 }
 
@@ -263,6 +277,8 @@ impl std::fmt::Debug for Row<'_> {
 pub struct Param<'a> {
     def: &'a ParamDef,
     scopes: &'a [Scope],
+    index: &'a Index,
+    position: usize,
     rows: &'a Rows,
     stream: &'a [u8],
 }
@@ -280,19 +296,46 @@ impl<'a> Param<'a> {
         self.value(0)
     }
 
-    /// Returns the overrides, sorted by scope.
+    /// Returns the plain overrides, sorted by scope.
     pub fn overrides(self) -> impl ExactSizeIterator<Item = (&'a Scope, Cell<'a>)> + Clone {
         self.scopes.iter().enumerate().map(move |(at, scope)| (scope, self.value(1 + at)))
     }
 
-    /// Returns the value in `scope` and its origin. The most specific override wins, as in [`crate::page`].
+    /// Returns the targeted overrides with their values, in order of precedence.
+    pub fn targeted(self) -> impl Iterator<Item = (&'a Override, Cell<'a>)> + Clone {
+        let overrides = self.index.targeting.of_cell(&self.def.name).iter().enumerate();
+        overrides.map(move |(at, one)| (one, self.targeted_value(at)))
+    }
+
+    fn targeted_value(self, at: usize) -> Cell<'a> {
+        let row = self.index.targeted_rows.get(&self.position).and_then(|rows| rows.get(at));
+        row.and_then(|row| self.rows.layout.cell(row, 0)).unwrap_or(Cell::Empty)
+    }
+
+    /// Returns the value for a player and a time.
+    #[must_use]
+    pub fn resolve(self, query: Query<'_>) -> Resolved<'a, Cell<'a>> {
+        let targeting = &self.index.targeting;
+        let overrides = targeting.of_cell(&self.def.name);
+        let active = |timer| self.index.timer_active(timer, query.now_ms);
+        match overrides.iter().position(|one| targeting.matches(&one.when, query, active)) {
+            Some(at) => Resolved::matched((&overrides[at], self.targeted_value(at))),
+            None => Resolved::plain(self.plain(query.scope)),
+        }
+    }
+
+    /// Returns the value in `scope` and its origin, without a player and at the system time.
     #[must_use]
     pub fn at(self, scope: &Scope) -> (Cell<'a>, Origin) {
-        let applies = |own: &Scope| {
-            (own.zone.is_none() || own.zone == scope.zone)
-                && (own.shard.is_none() || own.shard == scope.shard)
-        };
-        let matching = self.scopes.iter().zip(1..).filter(|(own, _)| applies(own));
+        let overrides = self.index.targeting.of_cell(&self.def.name);
+        let found = self.resolve(Query { scope, player: 0, now_ms: 0 }.or_now(overrides));
+        (found.value, found.origin)
+    }
+
+    /// Returns the value without targeted overrides. The most specific scope wins, as in [`crate::page`].
+    #[must_use]
+    pub fn plain(self, scope: &Scope) -> (Cell<'a>, Origin) {
+        let matching = self.scopes.iter().zip(1..).filter(|(own, _)| own.covers(scope));
         let best = matching.map(|(own, row)| (own.origin(), row)).max();
         let (origin, row) = best.unwrap_or((Origin::Default, 0));
         (self.value(row), origin)

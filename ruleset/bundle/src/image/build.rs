@@ -12,7 +12,10 @@ use super::record::{
     OverrideRecord, Param, Pity, SECTIONS, SECTIONS_V3, ScopeRecord, Section, SlotRecord, Span,
     Table, TableId, Text, Timer,
 };
-use super::{FragmentView, IMAGE_FORMAT, IMAGE_FORMAT_IDS, IMAGE_FORMAT_NEWEST, Image, head_bytes};
+use super::{
+    FragmentView, IMAGE_FORMAT, IMAGE_FORMAT_IDS, IMAGE_FORMAT_LOOT, IMAGE_FORMAT_TARGETING, Image,
+    head_bytes,
+};
 use crate::content::chunk;
 use crate::envelope::MANIFEST_DOMAIN;
 use crate::ir::{EntryDef, Loot, Missed, On, Schedule, Slot, TableDef};
@@ -147,7 +150,11 @@ fn validated_meta(
     }
 }
 
-fn contradiction(what: &'static str, name: &str, reason: impl Into<String>) -> ImageError {
+pub(super) fn contradiction(
+    what: &'static str,
+    name: &str,
+    reason: impl Into<String>,
+) -> ImageError {
     ImageError::Contradiction { what, name: name.to_owned(), reason: reason.into() }
 }
 
@@ -547,7 +554,8 @@ fn finish(
 ) -> Result<Vec<u8>, ImageError> {
     let plain = writer.sections.iter().skip(SECTIONS_V3).all(Vec::is_empty);
     let (format, count) = match plain {
-        _ if tables.iter().any(TableDef::is_extended) => (IMAGE_FORMAT_NEWEST, SECTIONS),
+        _ if chunk::has_targeting(manifest) => (IMAGE_FORMAT_TARGETING, SECTIONS),
+        _ if tables.iter().any(TableDef::is_extended) => (IMAGE_FORMAT_LOOT, SECTIONS),
         true => (IMAGE_FORMAT, SECTIONS_V3),
         false => (IMAGE_FORMAT_IDS, SECTIONS),
     };

@@ -11,6 +11,7 @@ mod build;
 mod check;
 mod error;
 mod record;
+mod targeted;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -33,9 +34,12 @@ use record::{Header, Info, MAGIC, SECTIONS, SECTIONS_V3, Section, Span, Text};
 pub const IMAGE_FORMAT: u32 = 3;
 /// The image format that adds game-defined table ids, pities that several entries reset, and timer end dates.
 pub const IMAGE_FORMAT_IDS: u32 = 4;
-/// Version of the format with [extended](crate::ir::TableDef::is_extended) loot tables: the newest that
-/// this build reads. It has the sections of [`IMAGE_FORMAT_IDS`].
-pub const IMAGE_FORMAT_NEWEST: u32 = 5;
+/// Version of the format with [extended](crate::ir::TableDef::is_extended) loot tables.
+const IMAGE_FORMAT_LOOT: u32 = 5;
+/// Version of the format whose content has [`crate::targeting`], which older SDKs would ignore.
+const IMAGE_FORMAT_TARGETING: u32 = 6;
+/// The newest format that this build reads. All formats from [`IMAGE_FORMAT_IDS`] on have the same sections.
+pub const IMAGE_FORMAT_NEWEST: u32 = IMAGE_FORMAT_TARGETING;
 
 /// Returns the size of the header plus a table of `sections` sections.
 fn head_bytes(sections: usize) -> usize {
@@ -52,6 +56,8 @@ pub struct Image<B> {
     /// Offset of the content: the end of the last section.
     content_start: usize,
     content: Index,
+    /// Number of slots before the synthetic parameters.
+    declared_params: usize,
 }
 
 impl<B: AsRef<[u8]>> Image<B> {
@@ -72,7 +78,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         let count = match format {
             None => return Err(short),
             Some(IMAGE_FORMAT) => SECTIONS_V3,
-            Some(IMAGE_FORMAT_IDS | IMAGE_FORMAT_NEWEST) => SECTIONS,
+            Some(IMAGE_FORMAT_IDS..=IMAGE_FORMAT_NEWEST) => SECTIONS,
             Some(actual) => {
                 return Err(ImageError::Format { actual, expected: IMAGE_FORMAT_NEWEST });
             }
@@ -101,7 +107,14 @@ impl<B: AsRef<[u8]>> Image<B> {
         let bundle = Digest(header.bundle);
         let content_start =
             sections.iter().map(|(_, end)| *end).fold(head_bytes(count), usize::max);
-        let mut image = Image { bytes, sections, bundle, content_start, content: Index::default() };
+        let mut image = Image {
+            bytes,
+            sections,
+            bundle,
+            content_start,
+            content: Index::default(),
+            declared_params: 0,
+        };
         // An agent may be newer than the game that maps its images.
         let dialect = image.dialect();
         if dialect > DIALECT {
@@ -113,6 +126,7 @@ impl<B: AsRef<[u8]>> Image<B> {
             name: image.ruleset().to_owned(),
             reason: error.to_string(),
         })?;
+        image.bind_targeting()?;
         Ok(image)
     }
 

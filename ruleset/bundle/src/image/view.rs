@@ -129,14 +129,20 @@ impl FragmentView<'_> {
 }
 
 impl<B: AsRef<[u8]>> Image<B> {
-    /// Returns the number of parameters.
+    /// Returns the number of declared parameters.
     #[must_use]
     pub fn param_count(&self) -> usize {
+        self.declared_params
+    }
+
+    /// Returns the length of a page, which includes [synthetic](crate::targeting::is_synthetic) parameters.
+    #[must_use]
+    pub fn slot_count(&self) -> usize {
         self.section(Section::Values).len() / 8
     }
 
-    /// Resolves the parameter values for `scope`. Allocates the page, and costs a copy of the defaults, three
-    /// binary searches and one store per matching override.
+    /// Resolves the plain values for `scope`. Allocates the page, and costs a copy of the defaults, three
+    /// binary searches and one store per matching override. [`Image::page_for`] adds targeted overrides.
     #[must_use]
     pub fn page(&self, scope: &Scope) -> Page {
         let values = self.records::<I64>(Section::Values).iter().map(|value| value.get());
@@ -172,6 +178,10 @@ impl<B: AsRef<[u8]>> Image<B> {
     /// A parameter by index.
     #[must_use]
     pub fn param(&self, index: u16) -> Option<ParamView<'_>> {
+        self.slot(index).filter(|_| usize::from(index) < self.declared_params)
+    }
+
+    pub(super) fn slot(&self, index: u16) -> Option<ParamView<'_>> {
         let param = self.records::<Param>(Section::Params).get(usize::from(index))?;
         Some(ParamView {
             index,
@@ -194,7 +204,7 @@ impl<B: AsRef<[u8]>> Image<B> {
             let param = params.get(usize::from(index.get())).map(|param| param.name);
             bytes_of(texts, param.unwrap_or_default()).cmp(name.as_bytes())
         });
-        order.get(found.ok()?).map(|index| index.get())
+        Some(order.get(found.ok()?)?.get()).filter(|at| usize::from(*at) < self.declared_params)
     }
 
     /// Every parameter, in slot order.

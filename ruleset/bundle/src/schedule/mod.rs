@@ -11,6 +11,7 @@
 //! Every function is total: an instant outside 1970 to 9999 or a schedule that does not parse
 //! yields `None`.
 
+mod activity;
 mod calendar;
 pub mod cron;
 mod dst;
@@ -22,6 +23,7 @@ use crate::ir::{Except, TimerDef};
 use crate::rng;
 use calendar::Calendar;
 
+pub(crate) use activity::Activity;
 pub use calendar::date_text;
 pub use dst::{Change, Shift, YEARS, Zones};
 pub use plan::{EXPRESSION_BYTES_MAX, PERIOD_MS_MAX, PERIOD_MS_MIN, Plan};

@@ -78,7 +78,7 @@ impl Windows {
 
 impl Clockwork {
     /// Returns whether the timer is active, and the time range for which that result is valid.
-    fn window(&self, duration_ms: u64, now_ms: i64) -> (bool, Range<i64>) {
+    pub(super) fn window(&self, duration_ms: u64, now_ms: i64) -> (bool, Range<i64>) {
         let last = self.previous_at_or_before(now_ms);
         let next = self.next_after(now_ms).unwrap_or(i64::MAX);
         let end = last.map_or(i64::MIN, |last| self.end_of(last, duration_ms));
@@ -128,12 +128,15 @@ mod tests {
                 .map(|timer| TimerDef { jitter_ms: u64::from(timer.name == "night") * 60_000, ..timer })
                 .collect();
             let mut windows = Windows::new("hunt", &timers);
+            let shared: Vec<_> = timers.iter().map(|one| super::super::Activity::new("hunt", one)).collect();
             let mut now = START_MS;
             for (step, scale) in steps {
                 now += step >> (3 * scale);
                 let expected: Vec<bool> =
                     timers.iter().map(|timer| super::super::active_at("hunt", timer, now)).collect();
                 prop_assert_eq!(windows.at(now), &expected[..], "at {}", now);
+                let states = shared.iter().map(|one| one.as_ref().is_some_and(|one| one.at(now)));
+                prop_assert_eq!(states.collect::<Vec<_>>(), expected, "at {}", now);
             }
         }
     }
