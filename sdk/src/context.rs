@@ -101,7 +101,11 @@ impl Context {
     }
 
     /// Resets every slot for the next evaluation. Keeps the time, and the timer states derived from it.
+    /// If the version has audiences or experiments, it also resets the player.
     pub fn clear(&mut self) {
+        if self.version.image().targeting().has_players() {
+            self.player(0);
+        }
         self.set.fill(false);
         self.unset = self.fields.len();
         self.rejected_fields = 0;
@@ -136,7 +140,8 @@ impl Context {
 
     /// Sets the time, in milliseconds since the Unix epoch. Timers not overridden with [`Context::active`]
     /// follow their schedules, which costs two comparisons until one of them starts or ends. If the time
-    /// jumps between calls, set the timers first to avoid evaluating their schedules.
+    /// jumps between calls, set the timers first to avoid evaluating their schedules. While the time is unset or
+    /// 0, overrides of parameters follow the system time.
     ///
     /// # Errors
     /// `OutOfRange` outside 1970 to 9999, which the compiler relies on.

@@ -15,6 +15,7 @@ use crate::Engine;
 use crate::decision::Run;
 use crate::fork::Section;
 use crate::meter::Recorder;
+use crate::patch::Patch;
 use crate::runner::{Chain, Extent, Failure, Sandbox};
 use crate::unit::{FragmentKills, Shape, Unit, eval_fragment};
 use crate::{
@@ -28,6 +29,7 @@ pub struct Evaluator {
     units: Vec<Unit>,
     /// The key of the loaded parameter page; `None` after [`Evaluator::set_params`].
     page: Option<Key>,
+    patch: Option<Box<Patch>>,
     /// The applied kill switches; `None` after [`Evaluator::kill`].
     kills: Option<Kills>,
     fragments: Fragments,
@@ -132,6 +134,7 @@ impl Evaluator {
             version: Arc::clone(version),
             units,
             page: Some(version.page().key),
+            patch: Patch::of(version),
             kills: Some(Kills::default()),
             fragments: Fragments { by_trigger, by_timer },
             run: Box::default(),
@@ -148,6 +151,9 @@ impl Evaluator {
     /// the same overrides apply there, otherwise a copy of the parameter page into every fragment.
     pub fn relocate(&mut self, scope: &Scope) {
         self.recorder.iter_mut().for_each(|recorder| recorder.relocate(scope));
+        if let Some(patch) = self.patch.as_mut().filter(|patch| patch.scope != *scope) {
+            patch.scope.clone_from(scope);
+        }
         let image = self.version.image();
         if self.page == Some(image.page_key(scope)) {
             return;
@@ -158,7 +164,7 @@ impl Evaluator {
     }
 
     /// Replaces the parameter values with the caller's, one per parameter in slot order. Intended
-    /// for tests and what-if analysis.
+    /// for tests and what-if analysis. Targeted overrides still apply; see [`Evaluator::pin_params`].
     ///
     /// # Errors
     /// `Page` for a wrong number of values; `OutOfRange` for a value outside its declared range,
@@ -166,7 +172,7 @@ impl Evaluator {
     pub fn set_params(&mut self, values: &[i64]) -> Result<()> {
         let image = self.version.image();
         let (actual, expected) = (values.len(), image.param_count());
-        if actual != expected {
+        if actual != expected && actual != image.slot_count() {
             let (ruleset, version) = (self.version.ruleset.clone(), self.version.version.clone());
             return Err(Error::Page { actual, expected, ruleset, version });
         }
@@ -177,12 +183,24 @@ impl Evaluator {
                 return Err(Error::OutOfRange { name, value, min, max });
             }
         }
-        self.write_page(values);
+        // Synthetic parameters keep their defaults.
+        self.write_page(&[&values[..expected], &self.version.page().values[expected..]].concat());
         self.page = None;
         Ok(())
     }
 
+    /// Ignores the targeted overrides of these parameters, until the next [`Evaluator::set_params`] or
+    /// [`Evaluator::relocate`].
+    pub fn pin_params(&mut self, slots: &[u16]) {
+        self.patch.iter_mut().for_each(|patch| patch.pinned = slots.to_vec());
+        self.page = None;
+    }
+
     fn write_page(&mut self, values: &[i64]) {
+        if let Some(patch) = &mut self.patch {
+            values.clone_into(&mut patch.plain);
+            patch.pinned.clear();
+        }
         for unit in &mut self.units {
             let page = self.sandbox.params_mut(&mut unit.runner, values.len() * 8);
             for (target, value) in page.chunks_exact_mut(8).zip(values) {
@@ -282,9 +300,17 @@ impl Evaluator {
 
     #[inline(always)]
     fn run(&mut self, context: &Context, bytes: &[u8]) -> Result<Decision<'_>> {
-        let Evaluator { sandbox, version, units, fragments, run, recorder, .. } = self;
+        let Evaluator { sandbox, version, units, fragments, run, recorder, patch, .. } = self;
         run.begin(ContextView::new(bytes, 0).map_or(0, |view| view.seed()));
         let (fragments, chain) = fragments.on(context.on());
+        if let Some(patch) = patch {
+            patch.apply(
+                version,
+                (bytes, context.timer_overrides()),
+                fragments,
+                (&mut *sandbox, &mut units[..]),
+            );
+        }
         let unit = |fragment: &u16| units.get(usize::from(*fragment));
         let is_enabled = |unit: &Unit| unit.kills.is_none();
         if let Some(chain) = chain
@@ -362,7 +388,12 @@ impl Evaluator {
             }
             step += 1;
         }
-        for &fragment in self.fragments.on(context.on()).0 {
+        let (fragments, _) = self.fragments.on(context.on());
+        if let Some(patch) = &self.patch {
+            let input = (bytes, context.timer_overrides());
+            patch.apply(&version, input, fragments, (&mut self.sandbox, &mut self.units));
+        }
+        for &fragment in fragments {
             let Some(meta) = version.fragments().get(usize::from(fragment)) else { continue };
             if !masks.iter().any(|(table, _)| meta.masks.contains(table)) {
                 continue;
@@ -400,6 +431,14 @@ impl Evaluator {
     // Always inlined: a call would return the `Result` through memory, which adds 1 ns to about 20 ns.
     #[inline(always)]
     pub fn eval_raw(&mut self, fragment: u16, context: &[u8]) -> Result<&[u8]> {
+        if let Some(patch) = &self.patch {
+            patch.apply(
+                &self.version,
+                (context, &[]),
+                &[fragment],
+                (&mut self.sandbox, &mut self.units),
+            );
+        }
         let Some(unit) = self.units.get_mut(usize::from(fragment)) else {
             return Err(unknown_fragment(&self.version, fragment));
         };

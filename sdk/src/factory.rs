@@ -1,22 +1,13 @@
 //! Builds evaluators with all their dependencies, on any thread.
 
-#![expect(clippy::disallowed_methods, reason = "timers use the wall clock")]
-
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
 #[cfg(feature = "wasmtime")]
 use std::{collections::BTreeSet, sync::OnceLock};
 
 #[cfg(feature = "wasmtime")]
 use crate::Engine;
 use crate::{Code, Evaluator, Result, Version};
-
-/// Milliseconds since 1970, by this machine's clock.
-pub(crate) fn wall_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(0)
-}
 
 /// Builds a reader's evaluators from a shared code cache, since versions have most fragments in common.
 pub(crate) struct EvaluatorFactory {
@@ -46,7 +37,7 @@ impl EvaluatorFactory {
     /// Builds and warms an evaluator.
     pub(crate) fn evaluator(&self, version: &Arc<Version>) -> Result<Evaluator> {
         let mut evaluator = self.assemble(version)?;
-        evaluator.warm(wall_ms());
+        evaluator.warm(cairn_bundle::targeting::now_ms());
         Ok(evaluator)
     }
 

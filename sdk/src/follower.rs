@@ -302,7 +302,7 @@ impl Follower {
         word_value: u64,
     ) -> Result<Ready> {
         let version = Arc::new(version);
-        version.windows_at(factory::wall_ms(), &mut None);
+        version.windows_at(cairn_bundle::targeting::now_ms(), &mut None);
         let needs_evaluator = self.mailbox.needs_evaluator.load(Ordering::Relaxed);
         let evaluator = needs_evaluator.then(|| self.factory.evaluator(&version)).transpose()?;
         self.live = Some(Arc::clone(&version));

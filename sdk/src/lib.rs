@@ -72,6 +72,10 @@
 //! [`Version::param_raw`] remains an index into a page and overrides add no evaluation cost.
 //! [`Evaluator::relocate`] changes an evaluator's scope, for a host that serves several shards.
 //!
+//! # Players and times
+//! An override can also depend on the player or the time. [`Version::param_for`] reads such a value with its
+//! variant, and an [`Evaluator`] takes both from its [`Context`].
+//!
 //! # Kill switches
 //! An operator can disable a rule or fragment on a channel (`cairn kill`), regardless of the live
 //! version. [`Reader::tick`] reports the change, [`Version::kills`] lists the disabled names, and
@@ -116,6 +120,7 @@ mod map;
 #[doc(hidden)]
 pub mod meter;
 mod outcome;
+mod patch;
 mod permissions;
 mod pity;
 #[cfg_attr(unix, path = "platform/unix.rs")]
@@ -130,6 +135,7 @@ mod reporter;
 mod roll;
 mod runner;
 mod tables;
+mod targeted;
 mod unit;
 mod version;
 
@@ -140,6 +146,7 @@ pub use cairn_bundle::loot::{Drop, Roll};
 pub use cairn_bundle::page::Page;
 pub use cairn_bundle::pity::PityError;
 pub use cairn_bundle::scope::{Origin, Scope, ScopeError};
+pub use cairn_bundle::targeting::{self, Resolved, player_id};
 pub use cairn_bundle::value::Value;
 pub use cairn_merkle::Digest;
 pub use code::{Backend, Code};

@@ -6,7 +6,7 @@
 //! authoritative, so a torn or late word is harmless. The bits above the low [`GENERATION_BITS`]
 //! count kill switch changes; see [`crate::kills`].
 //!
-//! A version whose image an older SDK cannot read is recorded in `<channel>.live4` or `.live5` instead.
+//! A version whose image an older SDK cannot read is recorded in `<channel>.live4` to `.live6` instead.
 //! Games linked with an older SDK stay on the last version they can read; all others use the record with
 //! the higher generation.
 

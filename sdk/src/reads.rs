@@ -53,7 +53,7 @@ impl Version {
 
     /// Counts a failed read by index. Counting the successful ones would cost more than the read itself.
     #[cold]
-    pub(crate) fn missing_param(&self, index: u16) -> Option<i64> {
+    pub(crate) fn missing_param<T>(&self, index: u16) -> Option<T> {
         self.counted(Read::Param, Err(format_args!("no parameter at index {index}"))).ok()
     }
 

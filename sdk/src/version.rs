@@ -42,6 +42,8 @@ pub struct Version {
     scope: Scope,
     /// The parameter values in `scope`, resolved once.
     page: Page,
+    /// Whether a targeted override can replace a value of `page`.
+    is_targeted: bool,
     fragments: Vec<FragmentMeta>,
     /// By loot table.
     tables: Vec<TableDraw>,
@@ -121,6 +123,7 @@ impl Version {
             digest,
             version,
             ruleset,
+            is_targeted: !image.targeting().slots.is_empty(),
             image: Arc::new(image),
             scope,
             page,
@@ -178,6 +181,7 @@ impl Version {
             image: Arc::clone(&self.image),
             scope: self.scope.clone(),
             page: self.page.clone(),
+            is_targeted: self.is_targeted,
             fragments: self.fragments.clone(),
             tables: self.tables.clone(),
             loot: Arc::clone(&self.loot),
@@ -239,16 +243,18 @@ impl Version {
     }
 
     /// Every parameter in this version's scope, in slot order, with the source of its value.
+    ///
+    /// The page is fixed, so it **excludes overrides by time and player**. [`Version::param_raw`] returns the
+    /// current value, and [`Image::page_for`] all of them.
     #[must_use]
     pub fn page(&self) -> &Page {
         &self.page
     }
 
-    /// A parameter's value by name; `None` when there is no such parameter.
+    /// A parameter's value by name, now and without a player; `None` when there is no such parameter.
     #[must_use]
     pub fn param(&self, name: &str) -> Option<Value> {
-        let param = self.image.param(self.param_index(name)?)?;
-        Some(Value::from_raw(param.slot.ty, self.param_raw(param.index)?, self.image()))
+        self.param_for(name, 0, 0).map(|found| found.value)
     }
 
     /// Index of a parameter, to be looked up once per version.
@@ -258,14 +264,18 @@ impl Version {
     }
 
     /// A parameter's raw value (a decimal times 10⁶, milliseconds, an index). Costs a bounds check
-    /// and a load. Health gates count an index that is out of range as an error.
+    /// and a load, and reads the clock only if the parameter depends on the time.
+    /// Health gates count an index that is out of range as an error.
     #[must_use]
     #[inline]
     pub fn param_raw(&self, index: u16) -> Option<i64> {
+        if self.is_targeted {
+            return self.param_raw_for(index, 0, 0).map(|found| found.value);
+        }
         self.page.values.get(usize::from(index)).copied().or_else(|| self.missing_param(index))
     }
 
-    /// The value of a text or list parameter in this version's scope; `None` if there is no such parameter.
+    /// The current value of a text or list parameter in this version's scope; `None` if there is no such parameter.
     #[must_use]
     pub fn param_cell(&self, name: &str) -> Option<Cell<'_>> {
         self.counted_param(name, self.content().param(name)).map(|param| param.at(&self.scope).0)
