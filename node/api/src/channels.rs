@@ -99,7 +99,8 @@ async fn channel_view(api: &Api, channel: &str) -> Result<ChannelView, Problem> 
 fn render_channel(api: &Api, known: &ChannelView) -> Result<Channel, Problem> {
     let keyring = api.agent.verifier().keyring();
     let has_bridge = keyring.list().entries.iter().any(|key| key.roles.contains(&Role::Bridge));
-    let mut channel = Channel { has_bridge, ..known.view()? };
+    let needs_approval = keyring.approvals().rule(&known.channel).is_some();
+    let mut channel = Channel { has_bridge, needs_approval, ..known.view()? };
     name_signers(&KeyNames::of(&keyring), &mut channel.chain);
     Ok(channel)
 }
@@ -215,6 +216,7 @@ fn to_problem(error: ProposeError) -> Problem {
         ProposeError::Refused { .. }
         | ProposeError::Outdated(_)
         | ProposeError::UnknownGate(_)
+        | ProposeError::Unapproved(_)
         | ProposeError::ReadOnly { .. } => (StatusCode::FORBIDDEN, "directive-refused"),
         ProposeError::Unreachable { .. } => {
             (StatusCode::SERVICE_UNAVAILABLE, "coordinator-unreachable")

@@ -34,7 +34,7 @@ pub(super) enum Front {
 impl Front {
     fn respond<B>(&self, request: &mut Request<B>) -> Option<Response> {
         match self {
-            Front::Loopback(api) => host::rejection(request.headers())
+            Front::Loopback(api) => host::rejection(request, &["/console", "/console/"])
                 .or_else(|| api.cache.respond(&api.agent, request)),
             Front::Unix(api) => api.cache.respond(&api.agent, request),
             Front::None => None,

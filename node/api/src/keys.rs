@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::RenewKeysError;
-use cairn_bundle::trust::KEY_LIST_BYTES_MAX;
+use cairn_bundle::trust::{KEY_LIST_BYTES_MAX, SignedKeyList, Succession, succession};
 use cairn_types::problem::Problem;
 
 use crate::{Api, body};
@@ -21,8 +21,27 @@ pub async fn install(
     body: Body,
 ) -> Result<Response, Problem> {
     let list = body::read(&headers, body, KEY_LIST_BYTES_MAX).await?;
+    check_members(&api, &list).await?;
     let renewed = api.agent.renew_keys(list).await.map_err(|error| to_problem(&error))?;
     Ok(Json(renewed).into_response())
+}
+
+/// Refuses the first approval rule while older agents are members, because they would stop following changes.
+async fn check_members(api: &Api, list: &[u8]) -> Result<(), Problem> {
+    let current = api.agent.verifier().keyring();
+    let next = SignedKeyList::decode(list).map(|list| succession(&current, &list));
+    let has_rule =
+        matches!(next, Ok(Succession::Accept(next)) if !next.approvals().rules.is_empty());
+    if !has_rule || !current.approvals().rules.is_empty() {
+        return Ok(());
+    }
+    // The view of any name lists the outdated nodes of the whole fleet.
+    let view = api.agent.channel_view("").await.map_err(Problem::stopped)?;
+    view.admit_approval_rule().map_err(|refusal| {
+        Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "keys-refused", "the key list was refused")
+            .detail(refusal.to_string())
+            .hint("upgrade them, or remove the rule with `cairn keys approval --off`")
+    })
 }
 
 fn to_problem(error: &RenewKeysError) -> Problem {

@@ -140,6 +140,9 @@ impl Form<'_> {
             h1 { (self.view.channel) ": " (title) }
             p { (description) }
             @if let Some(known) = &self.authorship { p id="authorship" { (authorship(known)) } }
+            @if self.current.needs_approval && self.action == Action::Release {
+                p { "This channel requires a second person: a version's publisher cannot release it." }
+            }
             @if self.error.is_some() || !self.warnings.is_empty() {
                 div id="deeds" role="alert" { ul {
                     @if let Some(error) = &self.error { (alert(error)) }

@@ -24,6 +24,7 @@ pub mod forms;
 mod heat;
 pub mod page;
 pub mod parts;
+pub mod pending;
 pub mod poller;
 pub mod problems;
 pub mod responses;

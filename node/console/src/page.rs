@@ -219,8 +219,10 @@ fn action_bar(view: &View, ctx: &PageContext) -> Markup {
             }
         };
     };
+    let url = format!("/pending?channel={}", escape(&view.channel));
+    let pending = html! { a class="button" id="pending" href=(url) { "Unreleased versions" } };
     if let Some(reason) = &controls.key_error {
-        return html! { section id="acts" { p class="soft" { (sentence(reason)) } } };
+        return html! { section id="acts" { p class="soft" { (sentence(reason)) } (pending) } };
     }
     html! {
         section id="acts" aria-label="Actions" {
@@ -232,6 +234,7 @@ fn action_bar(view: &View, ctx: &PageContext) -> Markup {
                     }
                 }
             }
+            (pending)
         }
     }
 }

@@ -63,6 +63,7 @@ fn responses(count: usize) -> Responses {
         rollbacks: Vec::new(),
         has_old_agents: false,
         generation_floor: 0,
+        needs_approval: false,
         restored: false,
         channel: HUNT.to_owned(),
         generation: 7,

@@ -13,6 +13,7 @@ use cairn_types::channels::{Channel, Rollback};
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
 
+use crate::approval::Signers;
 use crate::command::{BRIDGE, line};
 use crate::report::name_list;
 use crate::rollout::identity;
@@ -61,6 +62,8 @@ pub struct Proposal {
     pub is_scoped: bool,
     /// The version's newest feature. Relevant only while [`ChannelView::before_0_6`] is not empty.
     pub needs: Option<Needs>,
+    /// Present if the channel requires a second person.
+    pub signers: Option<Signers>,
 }
 
 const SCOPED_PUBLISHER: &str = "a publisher that is limited to rule sets";
@@ -101,6 +104,9 @@ pub enum Refusal {
     /// The rollout names a metric gate that this controller's settings lack.
     #[error("this controller defines no gate `{name}`; {suggestion}")]
     UnknownGate { name: String, suggestion: String },
+    /// See [`crate::approval`].
+    #[error("{channel} requires a second person: {reason}")]
+    Unapproved { channel: String, reason: String },
     /// The signature, the chain or the content is invalid.
     #[error("{0}")]
     Invalid(String),
@@ -171,6 +177,10 @@ impl ChannelView {
         self.check_content(&directive, base)?;
         if let Some(needs) = proposal.needs {
             self.check_readers(&directive, base, needs)?;
+        }
+        if let Some(Err(reason)) = proposal.signers.as_ref().map(|one| one.check(&directive, base))
+        {
+            return Err(Refusal::Unapproved { channel: directive.channel, reason });
         }
         let base = predecessor(&directive, base, self.revoked && stored.is_none())?;
         let record = ChannelRecord::following(base, proposal.signed.clone());
@@ -356,10 +366,20 @@ impl ChannelView {
 
     /// Checks that all live nodes accept the versions of a publisher that is limited to some rule sets.
     pub fn admit_scoped_publisher(&self) -> Result<(), Refusal> {
-        let nodes = self.before_0_6.clone();
-        match nodes.is_empty() {
+        self.require_0_6(SCOPED_PUBLISHER)
+    }
+
+    /// Checks that all live nodes can follow a key list with an approval rule.
+    pub fn admit_approval_rule(&self) -> Result<(), Refusal> {
+        self.require_0_6("an approval rule")
+    }
+
+    fn require_0_6(&self, feature: &'static str) -> Result<(), Refusal> {
+        match self.before_0_6.is_empty() {
             true => Ok(()),
-            false => Err(Refusal::Outdated { feature: SCOPED_PUBLISHER, release: "0.6", nodes }),
+            false => {
+                Err(Refusal::Outdated { feature, release: "0.6", nodes: self.before_0_6.clone() })
+            }
         }
     }
 

@@ -4,7 +4,7 @@
 //! | side | entry point | caller |
 //! |---|---|---|
 //! | node | [`Control`] | the agent's event loop |
-//! | node | [`authority`], [`admission`], [`receipt`] | the agent's verifier and API |
+//! | node | [`authority`], [`admission`], [`approval`], [`receipt`] | the agent's verifier and API |
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
 //! | node | [`recovery`] | the agent's startup |
 //! | node | [`notify`] | the controller's webhooks |
@@ -19,6 +19,7 @@
 //! This crate is internal to Cairn: its API can change in any release.
 
 pub mod admission;
+pub mod approval;
 pub mod archive;
 pub mod authority;
 mod blockers;

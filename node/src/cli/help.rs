@@ -16,7 +16,10 @@ const GROUPS: [(&str, &str); 4] = [
         "Authoring",
         "init check fmt test eval roll sim calendar explain import export codegen lsp dev",
     ),
-    ("Releasing", "plan breaking build publish preview rollout rollback kill unkill history chart"),
+    (
+        "Releasing",
+        "plan breaking build publish pending preview rollout rollback kill unkill history chart",
+    ),
     ("Operating", "status top console doctor channels events context keys token drift"),
     ("Serving", "setup join agent config wait bridge"),
 ];

@@ -25,7 +25,7 @@ use clap::{
     Arg, ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
 };
 
-use crate::operating::{channels, context, preview};
+use crate::operating::{channels, context, pending, preview};
 
 pub use platform::*;
 
@@ -95,6 +95,7 @@ enum Cmd {
     Codegen(codegen::Args),
     Build(build::Args),
     Publish(publish::Args),
+    Pending(pending::Args),
     Preview(preview::Args),
     Rollout(Box<rollout::Args>),
     Rollback(rollback::Args),
@@ -217,6 +218,7 @@ fn run(
             match cmd {
                 Cmd::Plan(args) => plan::run(&args, format).await,
                 Cmd::Publish(args) => publish::run(&args, format).await,
+                Cmd::Pending(args) => pending::run(&args, format).await,
                 Cmd::Preview(args) => preview::run(&args, format).await,
                 Cmd::Unkill(args) => kill::unkill(&args, format).await,
                 Cmd::History(args) => history::run(&args, format).await,

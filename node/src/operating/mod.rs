@@ -10,6 +10,7 @@ pub mod history;
 pub mod keys;
 pub mod kill;
 mod operation;
+pub mod pending;
 mod preflight;
 pub mod preview;
 pub mod publish;

@@ -46,6 +46,9 @@ pub struct Channel {
     /// Whether the key list has a key for the Kubernetes controller (`cairn bridge`).
     #[serde(default)]
     pub has_bridge: bool,
+    /// Whether the key list requires that a version's releaser differs from its publisher.
+    #[serde(default)]
+    pub needs_approval: bool,
     /// Whether the key list no longer authorises this record. The next change starts a new chain.
     #[serde(default)]
     pub revoked: bool,
@@ -176,6 +179,7 @@ impl Channel {
             rollout: rollout.map(Rollout::from),
             frozen: directive.as_ref().is_some_and(|directive| directive.freeze),
             has_bridge: false,
+            needs_approval: false,
             revoked: false,
             line: Some(rollback_history),
             withdrawn,

@@ -5,7 +5,7 @@
 
 use axum::extract::Request;
 use axum::http::header::{HOST, HeaderName, ORIGIN};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 
@@ -13,15 +13,26 @@ use crate::problem::Problem;
 
 /// Accepts a request only if its `Host` and any `Origin` header name a loopback host.
 pub async fn guard(request: Request, next: Next) -> Response {
-    match rejection(request.headers()) {
+    match rejection(&request, &[]) {
         Some(response) => response,
         None => next.run(request).await,
     }
 }
 
-/// Returns the response to a request that [`guard`] does not accept.
-pub fn rejection(headers: &HeaderMap) -> Option<Response> {
-    let (name, value) = foreign_header(headers)?;
+/// Returns the response to a request that [`guard`] does not accept. Other sites may link to the paths in
+/// `pages`, which must have no side effects: they can neither read nor embed such a page.
+pub fn rejection<B>(request: &Request<B>, pages: &[&str]) -> Option<Response> {
+    let (name, value) = foreign_header(request.headers())?;
+    let has = |name: &str, value: &str| request.headers().get(name).is_some_and(|one| one == value);
+    // `foreign_header` checks this header last, so the host and the origin are local.
+    if name == "sec-fetch-site"
+        && request.method() == Method::GET
+        && pages.contains(&request.uri().path())
+        && has("sec-fetch-mode", "navigate")
+        && has("sec-fetch-dest", "document")
+    {
+        return None;
+    }
     let title = "this API accepts only requests for localhost";
     let problem = Problem::of(StatusCode::FORBIDDEN, "foreign-host", title)
         .detail(format!("the request's {name} is `{}`", truncate(&value)))
@@ -85,6 +96,31 @@ mod tests {
         check(&[("host", "localhost:1"), ("sec-fetch-site", "same-origin")], None);
         check(&[("host", "localhost:1"), ("sec-fetch-site", "cross-site")], Some("cross-site"));
         check(&[("host", "localhost:1"), ("origin", "null")], Some("null"));
+    }
+
+    #[test]
+    fn other_sites_may_only_navigate_to_the_named_pages() {
+        for (method, path, host, mode, destination, passes) in [
+            ("GET", "/console?channel=a/b", "localhost", "navigate", "document", true),
+            ("POST", "/console", "localhost", "navigate", "document", false),
+            ("GET", "/console/live", "localhost", "navigate", "document", false),
+            ("GET", "/v1/events", "localhost", "navigate", "document", false),
+            ("GET", "/console", "chat.example", "navigate", "document", false),
+            ("GET", "/console", "localhost", "navigate", "iframe", false),
+            ("GET", "/console", "localhost", "no-cors", "document", false),
+        ] {
+            let request = Request::builder()
+                .method(method)
+                .uri(path)
+                .header(HOST, host)
+                .header("sec-fetch-site", "cross-site")
+                .header("sec-fetch-mode", mode)
+                .header("sec-fetch-dest", destination)
+                .body(())
+                .unwrap();
+            assert_eq!(rejection(&request, &["/console"]).is_none(), passes, "{request:?}");
+            assert!(rejection(&request, &[]).is_some());
+        }
     }
 
     #[test]

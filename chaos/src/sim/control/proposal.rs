@@ -74,7 +74,7 @@ impl Cluster {
             return;
         };
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
-        let proposal = Proposal { signed, expected, is_scoped, needs: None };
+        let proposal = Proposal { signed, expected, is_scoped, needs: None, signers: None };
         let (agent, step) = (process.id(), Step::Prepare(proposal));
         self.schedule(InFlight { agent, writer, purpose, action, decided, directive, step });
     }
@@ -260,6 +260,7 @@ fn refusal_failure(refusal: Refusal) -> Failure {
         Refusal::Outdated { .. }
         | Refusal::NoContent { .. }
         | Refusal::UnknownGate { .. }
+        | Refusal::Unapproved { .. }
         | Refusal::Invalid(_) => Exit::Usage,
     };
     Failure::new(exit, refusal.to_string())

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use cairn_bundle::content::chunk;
+use cairn_bundle::envelope::Envelope;
+use cairn_bundle::key::{KeyId, PublicKey};
 use cairn_bundle::manifest::FragmentKind;
 use cairn_bundle::meta::EXTENDED_LOOT_FORMAT;
 use cairn_control::admission::{ChannelView, Needs, Proposal, Refusal};
+use cairn_control::approval::Signers;
 use cairn_control::authority;
 use cairn_coordinator::{Coordinator, CoordinatorError};
-use cairn_gossip::{Directive, SignedDirective, Verify as _};
+use cairn_gossip::{BundleRef, Directive, SignedDirective, Verify as _};
 use cairn_merkle::Digest;
 use cairn_types::text::with_sources;
 use tokio::time::Instant;
@@ -50,10 +53,18 @@ impl AgentHandle {
         let Directive { channel, generation, reason, target, .. } = directive;
 
         let is_scoped = authority::is_scoped(verifier, &signed);
-        let mut proposal = Proposal { is_scoped, signed, expected, needs: None };
+        let mut proposal = Proposal { is_scoped, signed, expected, needs: None, signers: None };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
         if !view.before_0_6.is_empty() {
             proposal.needs = self.needs(target.digest).await;
+        }
+        let keyring = verifier.keyring();
+        if keyring.approvals().rule(&channel).is_some() {
+            let releaser = PublicKey::from_bytes(&proposal.signed.key)
+                .map_err(|error| refused(error.to_string()))?
+                .id();
+            let publishers = self.publishers(&channel, target).await.unwrap_or_default();
+            proposal.signers = Some(Signers { keyring: (*keyring).clone(), releaser, publishers });
         }
         let conflict =
             |actual| ProposeError::Conflict { channel: channel.clone(), expected, actual };
@@ -64,6 +75,7 @@ impl AgentHandle {
                 Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
                 Refusal::NoContent { .. } => ProposeError::NoContent(refusal),
                 Refusal::UnknownGate { .. } => ProposeError::UnknownGate(refusal),
+                Refusal::Unapproved { .. } => ProposeError::Unapproved(refusal),
                 Refusal::Invalid(reason) => refused(reason),
             })
         };
@@ -113,6 +125,20 @@ impl AgentHandle {
             }
             tokio::time::sleep(POLL_PERIOD).await;
         }
+    }
+
+    /// Returns the key that first published a version, which publishing it again does not change, and the
+    /// signers of its stored envelope. Returns `None` if either is unreadable, which does not block a rollback.
+    async fn publishers(&self, channel: &str, version: BundleRef) -> Option<Vec<KeyId>> {
+        let (store, ruleset) = (self.store().clone(), channel.split_once('/')?.0.to_owned());
+        let read = tokio::task::spawn_blocking(move || {
+            let head = store.version(&ruleset, &version.version).ok()?;
+            let head = head.filter(|head| head.bundle.digest == version.digest)?;
+            let first = PublicKey::from_bytes(&head.key).ok()?.id();
+            let envelope = Envelope::decode(&store.envelope(&version.digest).ok()??).ok()?;
+            Some(envelope.signatures.iter().map(|one| one.key).chain([first]).collect::<Vec<_>>())
+        });
+        read.await.ok()?
     }
 
     /// See [`Proposal::needs`]. Returns `None` if the version is unreadable: a local disk fault must not

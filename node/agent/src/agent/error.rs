@@ -356,6 +356,9 @@ pub enum ProposeError {
     /// The rollout names a metric gate that this node does not define.
     #[error(transparent)]
     UnknownGate(admission::Refusal),
+    /// The channel requires a second person for this change.
+    #[error(transparent)]
+    Unapproved(admission::Refusal),
     /// This node cannot use a coordinator, and the directive is not a break-glass one.
     #[error(transparent)]
     NoCoordinator(#[from] NoCoordinator),
@@ -391,6 +394,9 @@ impl ProposeError {
             ProposeError::Outdated(_) => {
                 Some("upgrade these agents first, or do not use the feature")
             }
+            ProposeError::Unapproved(_) => Some(
+                "ask another operator to release it; both keys need a recorded holder (`cairn keys holder`)",
+            ),
             ProposeError::UnknownGate(_) => {
                 Some("define [gates.NAME] in the settings of every controller, and restart them")
             }

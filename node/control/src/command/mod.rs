@@ -16,6 +16,7 @@ pub mod kill;
 pub mod line;
 pub mod lockout;
 mod outcome;
+pub mod pending;
 pub mod plan;
 pub mod preview;
 pub mod quarantine;

@@ -18,11 +18,12 @@ use cairn_console::actions::Action;
 use cairn_console::arguments::{Fields, form_args};
 use cairn_console::forms::{self, Form};
 use cairn_console::page::subpage;
-use cairn_console::poller::{CachedView, Poller};
+use cairn_console::poller::{CachedView, ChannelQuery, Poller};
 use cairn_console::site::{self, Site, error_page, security_headers};
 use cairn_console::view::View;
 use cairn_control::command::guard::Snapshot;
 use cairn_types::channels::{Channel, History};
+use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::host;
@@ -33,7 +34,7 @@ use futures::future::OptionFuture;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::super::{history, kill};
+use super::super::{history, kill, pending};
 use super::issued::{IssuedForm, scope};
 use super::session::Session;
 
@@ -50,6 +51,8 @@ const PREVIEW: Limits =
     Limits { timeout: Duration::from_secs(3), envelope_bytes_max: SMALL_ENVELOPE_BYTES };
 /// Limits for an explicitly requested comparison.
 const REQUESTED: Limits = Limits { timeout: Duration::from_secs(60), envelope_bytes_max: u32::MAX };
+/// Number of unreleased versions that are listed with a diff and a preview, which makes nodes download them.
+const REVIEWS_MAX: usize = 3;
 const FORM_BYTES_MAX: usize = 64 * 1_024;
 
 struct Console {
@@ -70,6 +73,7 @@ pub(super) fn routes(client: Client, session: Arc<Session>) -> Router {
         .route("/open", get(open))
         .route("/do/{act}", get(show_form).post(submit_form))
         .route("/changes", get(compare))
+        .route("/pending", get(unreleased))
         .with_state(console)
         .merge(site::routes(site))
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
@@ -360,4 +364,23 @@ async fn compare(
         (changes)
     };
     Html(subpage("Changes – Cairn", "", false, &body)).into_response()
+}
+
+/// `GET /pending`: the versions that the channel has never had.
+async fn unreleased(
+    State(console): State<Arc<Console>>,
+    Query(query): Query<ChannelQuery>,
+) -> Response {
+    let (current, versions) = match pending::read(&console.client, query.channel.as_deref()).await {
+        Ok(found) => found,
+        Err(failure) => return error_page(&failure, ""),
+    };
+    let mut reviews = Vec::new();
+    for one in versions.iter().take(REVIEWS_MAX) {
+        let (Some(live), new) = (&current.version, &one.version.version) else { break };
+        let changes = console.render_changes(&current.channel, live, new, PREVIEW);
+        reviews.push(tokio::join!(changes, console.render_preview(&current, new)));
+    }
+    let body = cairn_console::pending::page(&current, &versions, &reviews, wall_ms());
+    Html(subpage("Unreleased versions – Cairn", "", false, &body)).into_response()
 }

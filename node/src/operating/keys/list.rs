@@ -18,7 +18,7 @@ use cairn_types::status::Status;
 use cairn_types::suggest;
 use serde::Serialize;
 
-use super::{Exit, Failure, Format, Key, ROLES, RootFiles, allow, new, role_name};
+use super::{Exit, Failure, Format, Key, ROLES, RootFiles, allow, approval, new, role_name};
 
 const ADD: &str = "Examples:
   # authorize an existing public key
@@ -51,6 +51,9 @@ pub(super) struct AddArgs {
     /// Limit the publisher role to a rule set (repeatable)
     #[arg(long, value_name = "RULESET", value_parser = ruleset)]
     ruleset: Vec<String>,
+    /// Person who holds the key, for approval rules; one person may hold several
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    holder: Option<String>,
     /// Public key file, as created by `cairn keys make`
     #[arg(long, value_name = "FILE")]
     public: Option<PathBuf>,
@@ -139,6 +142,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     let entry = KeyEntry { key, name: args.name.clone(), roles };
     let mut draft = change.keyring().draft();
     draft.list.entries.push(entry.clone());
+    draft.approvals.holders.extend(args.holder.clone().map(|holder| (id, holder)));
     if !args.channel.is_empty() {
         draft.limit(id, args.channel.clone()).map_err(|error| Failure::usage(error.to_string()))?;
     }
@@ -147,6 +151,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
         draft.limit_publisher(id, names).map_err(|error| Failure::usage(error.to_string()))?;
     }
     let keyring = change.commit(&draft, &root).map_err(|error| to_failure(&error))?;
+    approval::warn_without_holder(&keyring);
     print_report(&args.dir, &keyring, &entry, None, format)?;
     if let (Format::Table, Some(path)) = (format, &args.out) {
         let file = entry.roles.first().map_or("", |role| directory::key_file(*role));
@@ -298,7 +303,7 @@ fn revoke_failure(error: &TrustError) -> Failure {
         .hint("keep fewer digests, or create a new cluster")
 }
 
-fn name(text: &str) -> Result<String, String> {
+pub(super) fn name(text: &str) -> Result<String, String> {
     match text.trim() {
         "" => Err("it is empty".to_owned()),
         text if text.len() > NAME_BYTES_MAX => {

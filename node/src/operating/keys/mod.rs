@@ -9,6 +9,7 @@ use cairn_types::failure::Failure;
 use serde::Serialize;
 
 mod allow;
+mod approval;
 mod list;
 mod new;
 mod root;
@@ -50,6 +51,8 @@ enum Action {
     Make(new::MakeArgs),
     Add(list::AddArgs),
     Allow(allow::AllowArgs),
+    Holder(approval::HolderArgs),
+    Approval(approval::ApprovalArgs),
     Revoke(list::RevokeArgs),
     Root(root::RootArgs),
     Secret(secret::SecretArgs),
@@ -64,6 +67,8 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Action::Make(args) => new::make(args, format),
         Action::Add(args) => list::add(args, format),
         Action::Allow(args) => allow::run(args, format),
+        Action::Holder(args) => approval::holder(args, format),
+        Action::Approval(args) => approval::rule(args, format),
         Action::Revoke(args) => list::revoke(args, format),
         Action::Root(args) => root::run(args, format),
         Action::Secret(args) => secret::run(args, format),
@@ -86,6 +91,8 @@ struct Key {
     name: String,
     id: String,
     roles: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    holder: Option<String>,
     /// The channels to which the key is limited.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     channels: Vec<String>,
@@ -100,14 +107,16 @@ impl Key {
             name: entry.name.clone(),
             id: entry.key.id().to_string(),
             roles: entry.roles.iter().map(|role| role_name(*role).to_owned()).collect(),
+            holder: None,
             channels: Vec::new(),
             rulesets: Vec::new(),
         }
     }
 
-    /// Like [`Key::of`], but includes the key's scopes from `keyring`.
+    /// Like [`Key::of`], but includes the key's holder and scopes from `keyring`.
     fn with_scope(entry: &KeyEntry, keyring: &Keyring) -> Key {
         Key {
+            holder: keyring.approvals().holders.get(&entry.key.id()).cloned(),
             channels: keyring.scope(entry.key.id()).unwrap_or_default().to_vec(),
             rulesets: keyring.rulesets(entry.key.id()).unwrap_or_default().to_vec(),
             ..Key::of(entry)
@@ -123,6 +132,9 @@ impl Key {
         let mut grants = self.roles.iter().map(describe).collect::<Vec<_>>().join(", ");
         if !self.channels.is_empty() {
             grants = format!("{grants} on {}", self.channels.join(", "));
+        }
+        if let Some(holder) = &self.holder {
+            grants = format!("{grants}; held by {holder}");
         }
         grants
     }

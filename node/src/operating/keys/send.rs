@@ -51,6 +51,9 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.admin_client(&args.dir)?;
     let Report { response, durable } = runtime()?.block_on(async {
+        if !keyring.approvals().rules.is_empty() {
+            check_agent(&client).await?;
+        }
         let kills = client.read::<Kills>("/v1/kills").await.ok();
         let headers = [("content-type", "application/octet-stream".to_owned())];
         let response = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
@@ -80,6 +83,16 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         Format::Table => output::line(&format!("key list {serial} {outcome}")),
     }
     Ok(Exit::Ok)
+}
+
+/// Keeps an approval rule from an agent before 0.6, which would install it without checking the members.
+async fn check_agent(client: &Client) -> Result<(), Failure> {
+    // That field was added in 0.6.
+    if client.read::<serde_json::Value>("/v1/status").await?.get("secrets").is_some() {
+        return Ok(());
+    }
+    let message = format!("an approval rule needs Cairn 0.6, but {} is older", client.address());
+    Err(Failure::new(Exit::Findings, message).hint("upgrade every agent first"))
 }
 
 /// Warns about the records and kill switches that the new list no longer authorizes. The list is already in

@@ -11,6 +11,7 @@ use cairn_ruleset::trust::{Keyring, Role, digest_of};
 use cairn_trust::directory::{self, ClusterSecrets, TrustDirError};
 use serde::{Serialize, Serializer};
 
+use super::approval::Rule;
 use super::{Exit, Failure, Format, Key};
 
 const EXAMPLES: &str = "Examples:
@@ -36,6 +37,8 @@ struct Report {
     next_root: Option<Root>,
     keys: Vec<ActiveKey>,
     revoked: Vec<RevokedKey>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    approval: Vec<Rule>,
     /// Fingerprints of the secrets. Nodes authenticate with the first.
     cluster_secrets: Vec<String>,
     #[serde(rename = "can")]
@@ -218,6 +221,7 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Report, Failure> {
         next_root,
         keys,
         revoked,
+        approval: Rule::all(keyring),
         cluster_secrets: secrets,
         capabilities,
         problems,
@@ -273,6 +277,7 @@ fn text(report: &Report) -> String {
         report.serial,
         output::table(&["KEY", "ID", "ROLES", "SECRET KEY"], &rows)
     );
+    text.extend(report.approval.iter().map(|rule| rule.line() + "\n\n"));
     let capabilities = report.capabilities.iter().map(|job| {
         let ready = if job.ready { "yes" } else { "no" };
         vec![job.label().to_owned(), ready.to_owned(), job.with.clone()]

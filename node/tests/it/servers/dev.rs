@@ -272,6 +272,14 @@ fn cli_and_api_follow_their_contract() {
     problem("POST /v1/evaluate", &nested, 400, &["requests[0]"]);
     let other_site = request("GET /v1/events?consumer=shop").header("sec-fetch-site", "cross-site");
     refused(other_site, 403, &["cross-site"]);
+    let link = |line: &'static str| {
+        request(line)
+            .header("sec-fetch-site", "cross-site")
+            .header("sec-fetch-mode", "navigate")
+            .header("sec-fetch-dest", "document")
+    };
+    link("GET /console?channel=hunt/dev").returns(200);
+    refused(link("GET /v1/events?consumer=shop"), 403, &["cross-site"]);
     let foreign = request("GET /v1/ruleset").header("origin", "http://evil.example");
     refused(foreign, 403, &["evil.example"]);
 

@@ -17,7 +17,8 @@ use crate::limits::KEYS_MAX;
 use super::lineage::{Change, Lineage};
 use super::signed::{KEY_LIST_BYTES_MAX, KEYRING_FORMAT};
 use super::{
-    KeyEntry, KeyList, ROOT_CHANGES_MAX, Role, RootError, SignedKeyList, Threshold, TrustError,
+    Approvals, KeyEntry, KeyList, ROOT_CHANGES_MAX, Role, RootError, SignedKeyList, Threshold,
+    TrustError,
 };
 
 /// Maximum number of revoked keys per list. At the limit, the oldest key without still-valid digests is
@@ -29,6 +30,10 @@ const PART_FORMAT: u8 = 1;
 
 /// The roles that a scope limits to some channels.
 const SCOPED_ROLES: [Role; 2] = [Role::Operator, Role::Bridge];
+
+/// Set in the numbers of the [`SCOPED_ROLES`] while the list has an approval rule. A release that cannot enforce
+/// the rule does not know these numbers, and so admits no directive.
+const UNDER_APPROVAL: u8 = 0x40;
 
 /// A revoked key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +51,8 @@ pub struct Draft {
     pub list: KeyList,
     /// Revoked keys, oldest first.
     pub revoked: Vec<Revoked>,
+    /// The keys' holders and the channels that require a second person.
+    pub approvals: Approvals,
     pub(super) lineage: Lineage,
     /// The channel patterns of the keys that are limited to some channels.
     pub(super) scopes: BTreeMap<KeyId, Vec<String>>,
@@ -61,6 +68,7 @@ impl Draft {
         Draft {
             list,
             revoked: Vec::new(),
+            approvals: Approvals::default(),
             lineage: Lineage::of(root),
             scopes: BTreeMap::new(),
             rulesets: BTreeMap::new(),
@@ -142,7 +150,8 @@ impl Draft {
                         "the limit of {REVOKED_MAX} revoked keys is reached; all have kept digests"
                     ))
                 })?;
-                self.revoked.remove(evictable);
+                let evicted = self.revoked.remove(evictable);
+                self.approvals.holders.remove(&evicted.entry.key.id());
             }
             let entry = self.list.entries.remove(at);
             self.revoked.push(Revoked { entry, valid: Vec::new() });
@@ -199,6 +208,13 @@ impl Draft {
         let entries = self.list.entries.iter().map(|listed| {
             let (mut entry, rulesets) = (Entry::of(listed), rulesets(listed));
             entry.roles.retain(|role| rulesets.is_none() || *role != Role::Publisher as u8);
+            if !self.approvals.rules.is_empty() {
+                entry
+                    .roles
+                    .iter_mut()
+                    .filter(|role| is_scoped(**role))
+                    .for_each(|role| *role |= UNDER_APPROVAL);
+            }
             let part = match self.scopes.get(&listed.key.id()) {
                 None => Part::of(&entry),
                 Some(channels) => Part::of(&Scope::split(entry, channels)),
@@ -218,13 +234,14 @@ impl Draft {
             entries: entries.collect(),
             revoked: revoked.collect(),
         };
-        postcard::to_stdvec(&list).unwrap_or_default()
+        [postcard::to_stdvec(&list).unwrap_or_default(), self.approvals.encode()].concat()
     }
 
     /// Decodes a list without validating its contents.
     pub(super) fn decode(bytes: &[u8]) -> Result<Draft, TrustError> {
         let (list, rest) =
             postcard::take_from_bytes::<List>(bytes).map_err(TrustError::malformed)?;
+        let (approvals, rest) = Approvals::take(rest)?;
         let mut has_unknown_fields = !rest.is_empty();
         let has_unknown = &mut has_unknown_fields;
         let changes: Result<Vec<Change>, _> = list
@@ -239,7 +256,7 @@ impl Draft {
             let (mut entry, mut rest) = part.take::<Entry>("a key")?;
             if let Ok((Scope { roles, channels }, after)) = postcard::take_from_bytes(rest) {
                 entry.roles.extend(roles);
-                entry.roles.sort_unstable();
+                entry.roles.sort_unstable_by_key(|role| role & !UNDER_APPROVAL);
                 scopes.insert(entry.key.id(), channels);
                 rest = after;
             }
@@ -256,7 +273,7 @@ impl Draft {
             revoked.push(Revoked { entry: entry.into_key_entry(has_unknown), valid });
         }
         let list = KeyList { serial: list.serial, entries, threshold: list.threshold };
-        Ok(Draft { list, revoked, lineage, scopes, rulesets, has_unknown_fields })
+        Ok(Draft { list, revoked, approvals, lineage, scopes, rulesets, has_unknown_fields })
     }
 }
 
@@ -336,7 +353,7 @@ impl Entry {
     fn into_key_entry(self, has_unknown: &mut bool) -> KeyEntry {
         let mut roles = Vec::new();
         for number in self.roles {
-            match ROLES.into_iter().find(|role| *role as u8 == number) {
+            match ROLES.into_iter().find(|role| *role as u8 == number & !UNDER_APPROVAL) {
                 Some(role) => roles.push(role),
                 None => *has_unknown = true,
             }
@@ -357,10 +374,13 @@ struct Scope {
 
 impl Scope {
     fn split(mut entry: Entry, channels: &[String]) -> (Entry, Scope) {
-        let is_scoped = |number: &mut u8| SCOPED_ROLES.iter().any(|role| *role as u8 == *number);
-        let roles = entry.roles.extract_if(.., is_scoped).collect();
+        let roles = entry.roles.extract_if(.., |role| is_scoped(*role)).collect();
         (entry, Scope { roles, channels: channels.to_vec() })
     }
+}
+
+fn is_scoped(number: u8) -> bool {
+    SCOPED_ROLES.iter().any(|role| *role as u8 == number & !UNDER_APPROVAL)
 }
 
 /// Ends the part of a publisher that is limited to some rule sets. For a listed key it replaces the publisher
@@ -398,93 +418,4 @@ struct RevokedEntry {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::trust::Keyring;
-
-    /// Opens a list as a newer release might write it: with `change` applied and a trailing field.
-    fn open_future_list(change: impl FnOnce(&mut List)) -> Result<Keyring, TrustError> {
-        let root = SecretKey::from_seed([1; 32]);
-        let key = SecretKey::from_seed([2; 32]).public();
-        let entry = KeyEntry { key, name: "ci".to_owned(), roles: vec![Role::Publisher] };
-        let draft = Draft::of(root.public(), KeyList::new(1, vec![entry]));
-        let mut list: List = postcard::from_bytes(&draft.encode()).unwrap();
-        change(&mut list);
-        let bytes = [postcard::to_stdvec(&list).unwrap(), b"a later field".to_vec()].concat();
-        Keyring::open(&root.public(), &SignedKeyList::seal(KEYRING_FORMAT, &root, bytes)?)
-    }
-
-    #[test]
-    fn unknown_fields_and_roles_are_skipped_but_prevent_signing() {
-        let keyring = open_future_list(|list| {
-            list.entries[0].fields.extend(b"more");
-            let entry = Entry {
-                key: SecretKey::from_seed([3; 32]).public(),
-                name: "reader".to_owned(),
-                roles: vec![7, 1],
-            };
-            list.entries.push(Part::of(&entry));
-        })
-        .unwrap();
-        assert_eq!(keyring.list().entries[0].roles, [Role::Publisher]);
-        assert_eq!(keyring.list().entries[1].roles, [Role::Operator]);
-        let error = keyring.draft().sign(&SecretKey::from_seed([1; 32])).unwrap_err();
-        assert!(error.to_string().contains("fields from a newer Cairn"), "{error}");
-    }
-
-    #[test]
-    fn scoped_roles_are_hidden_from_older_releases() {
-        let root = SecretKey::from_seed([1; 32]);
-        let key = SecretKey::from_seed([2; 32]).public();
-        let roles = vec![Role::Publisher, Role::Operator];
-        let entry = KeyEntry { key, name: "team".to_owned(), roles: roles.clone() };
-        let mut draft = Draft::of(root.public(), KeyList::new(1, vec![entry]));
-        draft.limit(key.id(), vec!["hunt/*".to_owned()]).unwrap();
-        let bytes = draft.encode();
-        let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, include_str!("scoped-key.hex").trim());
-
-        let list: List = postcard::from_bytes(&bytes).unwrap();
-        let legacy: Entry = postcard::from_bytes(&list.entries[0].fields).unwrap();
-        assert_eq!(legacy.roles, [Role::Publisher as u8]);
-
-        let signed = SignedKeyList::seal(KEYRING_FORMAT, &root, bytes).unwrap();
-        let keyring = Keyring::open(&root.public(), &signed).unwrap();
-        assert_eq!(keyring.list().entries[0].roles, roles);
-        assert_eq!(keyring.scope(key.id()).unwrap(), ["hunt/*"]);
-    }
-
-    #[test]
-    fn scoped_publisher_is_hidden_from_older_releases() {
-        let root = SecretKey::from_seed([1; 32]);
-        let key = SecretKey::from_seed([2; 32]).public();
-        let roles = vec![Role::Publisher, Role::Operator];
-        let entry = KeyEntry { key, name: "team".to_owned(), roles };
-        let mut draft = Draft::of(root.public(), KeyList::new(1, vec![entry]));
-        draft.limit_publisher(key.id(), vec!["hunt".to_owned()]).unwrap();
-
-        let list: List = postcard::from_bytes(&draft.encode()).unwrap();
-        let (legacy, unknown) = list.entries[0].take::<Entry>("a key").unwrap();
-        assert_eq!(legacy.roles, [Role::Operator as u8]);
-        assert!(!unknown.is_empty() && postcard::from_bytes::<Scope>(unknown).is_err());
-
-        let (mut with_channels, mut revoked) = (draft.clone(), draft.clone());
-        with_channels.limit(key.id(), vec!["hunt/*".to_owned()]).unwrap();
-        revoked.revoke(key.id(), &[]).unwrap();
-        let mut golden = include_str!("scoped-publisher.hex").lines();
-        for draft in [draft, with_channels, revoked] {
-            let hex: String = draft.encode().iter().map(|byte| format!("{byte:02x}")).collect();
-            assert_eq!(Some(hex.as_str()), golden.next());
-            let read = Draft::decode(&draft.encode()).unwrap();
-            assert!(!read.has_unknown_fields);
-            assert_eq!((read.list, read.revoked), (draft.list, draft.revoked));
-            assert_eq!((read.scopes, read.rulesets), (draft.scopes, draft.rulesets));
-        }
-    }
-
-    #[test]
-    fn unknown_part_format_is_rejected() {
-        let error = open_future_list(|list| list.entries[0].format = 2).unwrap_err().to_string();
-        assert!(error.contains("a key has format 2, this build reads format 1"), "{error}");
-    }
-}
+mod tests;

@@ -5,7 +5,9 @@ use cairn_merkle::Digest;
 use crate::key::{KeyId, PublicKey, Signature};
 
 use super::lineage::{Lineage, digest_of};
-use super::{Draft, KeyEntry, KeyList, Revoked, Role, SignedKeyList, TrustError, verify};
+use super::{
+    Approvals, Draft, KeyEntry, KeyList, Revoked, Role, SignedKeyList, TrustError, verify,
+};
 
 /// A cluster's verified trust state: its root, authorized keys and revocations. It can only be built from a
 /// signed list, so it is always consistent.
@@ -86,6 +88,12 @@ impl Keyring {
     #[must_use]
     pub fn may_publish(&self, key: &KeyId, ruleset: &str) -> bool {
         self.rulesets(*key).is_none_or(|names| names.iter().any(|name| name == ruleset))
+    }
+
+    /// Returns the keys' holders and the channels that require a second person.
+    #[must_use]
+    pub fn approvals(&self) -> &Approvals {
+        &self.content.approvals
     }
 
     /// Looks up a listed or revoked key, for display.

@@ -14,6 +14,7 @@ use crate::bounded;
 use crate::key::{KeyId, PublicKey, Signature};
 use crate::limits::{KEYS_MAX, NAME_BYTES_MAX, SIGNATURES_MAX};
 
+mod approval;
 mod content;
 mod error;
 mod keyring;
@@ -21,6 +22,7 @@ mod lineage;
 mod signed;
 mod succession;
 
+pub use approval::Approvals;
 pub use content::{Draft, REVOKED_MAX, Revoked};
 pub use error::TrustError;
 pub use keyring::Keyring;

@@ -2,6 +2,7 @@
 //!
 //! These tests use only the CLI, the HTTP API and the agents' logs.
 
+mod approval;
 mod blockers;
 mod bridge_keys;
 mod canaries;

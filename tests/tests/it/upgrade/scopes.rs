@@ -1,4 +1,4 @@
-//! Publishers that are limited to rule sets, which releases before 0.6 do not know.
+//! Publishers that are limited to rule sets, and approval rules, which releases before 0.6 do not know.
 
 use anyhow::{Result, ensure};
 use cairn_harness::{deadline, exit};
@@ -29,4 +29,30 @@ async fn older_releases_neither_drop_nor_ignore_a_publishers_scope() -> Result<(
     let error = new.keys("team").stderr(exit::FINDINGS, &publish).await?;
     ensure!(error.contains("needs Cairn 0.6") && error.contains(cluster.name(0)), "{error}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and the previous release"]
+async fn older_releases_neither_drop_nor_ignore_an_approval_rule() -> Result<()> {
+    let _serial = deadline::lock();
+    let mut cluster = Cluster::start(PREVIOUS).await?;
+    cluster.restart(1, Release::Current).await?;
+    let via = Via { cli: Release::Current, host: 1 };
+    let version = cluster.release(via).await?;
+    let (old, new) = (cluster.cli(Via { cli: Release::Old, host: 0 })?, cluster.cli(via)?);
+    old.ok(&format!("publish {} --version 2.0.0", cluster.fleet.path(&version).display())).await?;
+    new.ok("keys approval keys --channel treasure_hunt/*").await?;
+    let error = old.stderr(exit::FINDINGS, "keys revoke keys operator").await?;
+    ensure!(error.contains("fields from a newer Cairn"), "{error}");
+    for host in [0, 1] {
+        let cli = cluster.cli(Via { cli: Release::Current, host })?;
+        let error = cli.stderr(exit::FINDINGS, "keys send keys").await?;
+        ensure!(error.contains("an approval rule needs Cairn 0.6"), "{error}");
+    }
+
+    // An older agent that gets the list anyway admits nothing, and reports that.
+    old.ok("keys send keys").await?;
+    let error = old.stderr(exit::USAGE, "rollout 2.0.0 --reason test").await?;
+    ensure!(error.contains("does not have the role"), "{error}");
+    old.exits(exit::FINDINGS, "status --check").await.map(drop)
 }
