@@ -53,8 +53,12 @@ async fn publisher_can_stop_and_roll_back_but_not_release() -> Result<()> {
     ensure!(second["version"] == "2.0.0" && second["publisher"]["holder"] == "alice", "{second}");
     ensure!(second["elsewhere"] == json!([{"channel": STAGING, "state": "live"}]), "{second}");
 
-    // Publishing the same version again does not change its publisher.
-    bob.ok("publish hunt-2.0.0 --version 2.0.0").await?;
+    // Publishing the same version again adds a publisher.
+    cluster.publish_files("hunt", "4.0.0", &[("rewards", "pay")]).await?;
+    bob.ok("publish hunt-4.0.0 --version 4.0.0").await?;
+    refused(&alice, "rollout 4.0.0", "alice published 4.0.0").await?;
+    refused(&bob, "rollout 4.0.0", "bob published 4.0.0").await?;
+
     let staged = "rollout 2.0.0 --steps label=node-1,100% --bake 10m";
     for command in [
         "rollout 2.0.0 --override --allow-breaking --actor bob",
