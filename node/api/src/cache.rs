@@ -1,7 +1,7 @@
 //! Rendered responses by URL, which local clients get without routing or encoding.
 //!
 //! A handler opts in for each response, and only if that follows from the URL and the [`Live`] version alone,
-//! apart from `staleness_ms`. One that depends on the clock must not be stored. An activation or a kill switch
+//! apart from `staleness_ms`, for as long as its [`Validity`] holds. An activation or a kill switch
 //! replaces the `Live`, which invalidates its entries.
 
 use std::collections::BTreeMap;
@@ -14,6 +14,8 @@ use axum::response::Response;
 use cairn_agent::agent::AgentHandle;
 use cairn_runtime::live::Live;
 use cairn_sdk::report::Read;
+
+use crate::targeting::Validity;
 
 /// The cache is emptied when it would exceed this size. An entry of over a quarter of it is not stored.
 const BYTES_MAX: usize = 512 << 10;
@@ -34,6 +36,7 @@ struct Entries {
 struct Entry {
     channel: String,
     live: Weak<Live>,
+    validity: Validity,
     /// What a hit counts as for health gates.
     read: Option<Read>,
     headers: HeaderMap,
@@ -47,6 +50,7 @@ impl ResponseCache {
         &self,
         uri: &Uri,
         live: &Arc<Live>,
+        validity: Validity,
         read: Option<Read>,
         response: &Response<String>,
     ) {
@@ -58,7 +62,7 @@ impl ResponseCache {
             return;
         }
         let mut entries = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if entries.by_url.get(url.as_str()).is_some_and(|entry| entry.is_of(live)) {
+        if entries.by_url.get(url.as_str()).is_some_and(|entry| entry.is_current(live)) {
             return;
         }
         if entries.bytes + bytes > BYTES_MAX {
@@ -67,6 +71,7 @@ impl ResponseCache {
         let entry = Entry {
             channel: live.channel().to_owned(),
             live: Arc::downgrade(live),
+            validity,
             read,
             headers: response.headers().clone(),
             body: body.map(str::to_owned),
@@ -90,7 +95,7 @@ impl ResponseCache {
         }
         let entries = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let entry = entries.by_url.get(request.uri().path_and_query()?.as_str())?;
-        let live = agent.live(&entry.channel).filter(|live| entry.is_of(live))?;
+        let live = agent.live(&entry.channel).filter(|live| entry.is_current(live))?;
         if let Some(read) = entry.read {
             live.count_read(read, "", Some(()));
         }
@@ -107,8 +112,8 @@ impl ResponseCache {
 }
 
 impl Entry {
-    fn is_of(&self, live: &Arc<Live>) -> bool {
-        self.live.as_ptr() == Arc::as_ptr(live)
+    fn is_current(&self, live: &Arc<Live>) -> bool {
+        self.live.as_ptr() == Arc::as_ptr(live) && self.validity.holds()
     }
 }
 

@@ -1,15 +1,19 @@
 //! Conditional requests and long polling for the live version.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use axum::http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use cairn_runtime::live::Live;
+use cairn_bundle::targeting::Query;
+use cairn_runtime::live::{Live, wall_ms};
+use cairn_sdk::Scope;
 use cairn_types::problem::Problem;
 
 use crate::Api;
+use crate::targeting::{self, Validity};
 
 /// Returns whether `If-None-Match` matches `etag`.
 pub fn matches(headers: &HeaderMap, etag: &str) -> bool {
@@ -71,6 +75,32 @@ pub async fn poll(
         .await
 }
 
+/// [`poll`] for values that depend on a player and a time, which defaults to the clock. `version_tag` also
+/// selects the scope. Returns the time for which the tag was computed; the body must use the same.
+pub(crate) async fn poll_values(
+    api: &Api,
+    channel: Option<&str>,
+    headers: &HeaderMap,
+    wait: Duration,
+    (player, time): (u64, Option<i64>),
+    version_tag: impl Fn(&Live) -> Result<(String, Scope), Problem>,
+) -> Result<(Read, i64), Problem> {
+    let read_ms = AtomicI64::new(0);
+    let tag = |live: &Live| {
+        let ((tag, scope), now_ms) = (version_tag(live)?, time.unwrap_or_else(wall_ms));
+        read_ms.store(now_ms, Ordering::Relaxed);
+        Ok(targeting::tag(live, tag, Query { scope: &scope, player, now_ms }))
+    };
+    let read = if wait.is_zero() || time.is_some() {
+        poll(api, channel, headers, wait, tag).await
+    } else {
+        let validity = |live: &Live| Ok(Validity::of(live, &version_tag(live)?.1, wall_ms()));
+        let tag = |live: Arc<Live>| std::future::ready(tag(&live));
+        Box::pin(watch(api, channel, headers, wait, tag, validity)).await
+    };
+    Ok((read?, read_ms.load(Ordering::Relaxed)))
+}
+
 /// [`poll`] for a tag that is computed asynchronously.
 pub async fn poll_async<F: Future<Output = Result<String, Problem>>>(
     api: &Api,
@@ -79,12 +109,26 @@ pub async fn poll_async<F: Future<Output = Result<String, Problem>>>(
     wait: Duration,
     tag: impl Fn(Arc<Live>) -> F,
 ) -> Result<Read, Problem> {
+    watch(api, channel, headers, wait, tag, |_| Ok(Validity::default())).await
+}
+
+async fn watch<F: Future<Output = Result<String, Problem>>>(
+    api: &Api,
+    channel: Option<&str>,
+    headers: &HeaderMap,
+    wait: Duration,
+    tag: impl Fn(Arc<Live>) -> F,
+    validity: impl Fn(&Live) -> Result<Validity, Problem>,
+) -> Result<Read, Problem> {
     let deadline = tokio::time::Instant::now() + wait;
     let mut changes = api.agent.live_changes();
     loop {
         // Mark before reading, so that a concurrent activation is not missed.
         changes.mark_unchanged();
-        let outcome = match api.live(channel) {
+        let live = api.live(channel);
+        // Likewise before the tag, so that a scheduled change between the two is not missed.
+        let validity = live.as_deref().map_or(Ok(Validity::default()), &validity)?;
+        let outcome = match live {
             Ok(live) => tag(live.clone()).await.map(|tag| Read::of(live, tag, headers)),
             Err(problem) => Err(problem),
         };
@@ -95,6 +139,7 @@ pub async fn poll_async<F: Future<Output = Result<String, Problem>>>(
         }
         let woken = tokio::select! {
             changed = changes.changed() => changed.is_ok(),
+            () = validity.ended() => true,
             () = tokio::time::sleep_until(deadline) => false,
             () = api.stopped() => false,
         };

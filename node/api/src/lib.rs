@@ -53,6 +53,7 @@ pub mod status;
 mod stored;
 pub mod surveys;
 pub mod tables;
+mod targeting;
 mod trace;
 mod upload_body;
 pub mod versions;

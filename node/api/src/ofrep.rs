@@ -5,6 +5,7 @@
 //! outcomes). The context supplies the trigger's fields; its `cairn.…` attributes supply the other inputs.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::Json;
 use axum::body::Body;
@@ -13,9 +14,10 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_bundle::ir::On;
 use cairn_bundle::rng::name_hash;
+use cairn_bundle::targeting::{Query, player_id};
 use cairn_merkle::Digest;
 use cairn_runtime::live::json::fields;
-use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, Location, ParamInfo};
+use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, Location, ParamInfo, wall_ms};
 use cairn_sdk::Scope;
 use cairn_sdk::report::Read;
 use cairn_types::bits::{Player, Seed};
@@ -30,7 +32,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::{Api, body, etag};
+use crate::{Api, body, etag, targeting};
 
 /// Key suffix that selects a rule's outcomes instead of whether it fires.
 const OUTCOMES: &str = ".outcomes";
@@ -47,7 +49,7 @@ struct Flag {
     key: String,
     value: FlagValue,
     reason: &'static str,
-    variant: &'static str,
+    variant: String,
     metadata: Metadata,
 }
 
@@ -116,13 +118,12 @@ impl Failure {
 
 /// An OFREP evaluation context: the parsed `cairn.…` inputs, and the raw attributes.
 struct FlagContext {
-    channel: Option<String>,
     request: EvalRequest,
     attributes: BTreeMap<String, Box<RawValue>>,
 }
 
 impl FlagContext {
-    fn read(bytes: &[u8]) -> Result<FlagContext, Failure> {
+    fn read(api: &Api, bytes: &[u8]) -> Result<(FlagContext, Arc<Live>), Failure> {
         let parsed = match bytes.trim_ascii() {
             [] => FlagRequest::default(),
             some => from_json(some).map_err(|problem| Failure::from_problem(&problem))?,
@@ -133,29 +134,42 @@ impl FlagContext {
             Some(raw) => serde_json::from_str::<Option<String>>(raw.get())
                 .map_err(|_| Failure::context(format!("`{name}` is {}, not a string", raw.get()))),
         };
-        // Negative numbers and UUIDs are hashed like any text: reading them as `cairn.player` does would move
-        // existing players to other buckets.
-        let key = text("targetingKey")?.map_or(0, |key| key.parse().unwrap_or(name_hash(&key)));
-        let Player(player) = attribute(&attributes, "cairn.player")?.unwrap_or(Player(key));
-        let now_ms: Option<JsonInt<u64>> = attribute(&attributes, "cairn.now_ms")?;
-        let request = EvalRequest {
-            player,
-            // Seeding with the player varies random draws between players, but keeps each flag stable.
-            seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
-            now_ms: now_ms.map(|JsonInt(now)| i64::try_from(now).unwrap_or(i64::MAX)),
-            location: Location { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
-            ..EvalRequest::default()
-        };
-        Ok(FlagContext { channel: text("cairn.channel")?, request, attributes })
-    }
-
-    fn live(&self, api: &Api) -> Result<std::sync::Arc<Live>, Failure> {
-        api.live(self.channel.as_deref()).map_err(|mut problem| {
+        let live = api.live(text("cairn.channel")?.as_deref()).map_err(|mut problem| {
             if problem.status != 503 {
                 problem.hint = Some("set `cairn.channel` in the context".to_owned());
             }
             Failure::from_problem(&problem)
-        })
+        })?;
+        // Audiences must identify a player as the SDKs do. Without them, negative numbers and UUIDs are hashed
+        // like any text, which keeps existing players in their buckets.
+        let targeted = live.image().targeting();
+        let has_players = !targeted.audiences.is_empty() || !targeted.experiments.is_empty();
+        let key = text("targetingKey")?.map_or(0, |key| match has_players {
+            true => player_id(&key),
+            false => key.parse().unwrap_or(name_hash(&key)),
+        });
+        let Player(player) = attribute(&attributes, "cairn.player")?.unwrap_or(Player(key));
+        let now_ms: Option<JsonInt<u64>> = attribute(&attributes, "cairn.now_ms")?;
+        let mut now_ms = now_ms.map(|JsonInt(now)| i64::try_from(now).unwrap_or(i64::MAX));
+        if !targeted.is_empty() {
+            now_ms =
+                targeting::time(now_ms).map_err(|problem| Failure::context(problem.to_string()))?;
+        }
+        let request = EvalRequest {
+            player,
+            // Seeding with the player varies random draws between players, but keeps each flag stable.
+            seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
+            // One time for all flags of a response.
+            now_ms: Some(now_ms.unwrap_or_else(wall_ms)),
+            location: Location { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
+            ..EvalRequest::default()
+        };
+        Ok((FlagContext { request, attributes }, live))
+    }
+
+    fn query<'a>(&self, scope: &'a Scope) -> Query<'a> {
+        let EvalRequest { player, now_ms, .. } = self.request;
+        Query { scope, player, now_ms: now_ms.unwrap_or_else(wall_ms) }
     }
 
     /// Returns the attributes that are fields of the trigger.
@@ -190,11 +204,10 @@ pub async fn single(
     let result = async {
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::from_problem(&problem))?;
-        let ctx = FlagContext::read(&bytes)?;
-        let live = ctx.live(&api)?;
+        let (ctx, live) = FlagContext::read(&api, &bytes)?;
         let scope = live.scope(&ctx.request.location);
         let scope = scope.map_err(|error| Failure::from_eval(&error))?;
-        let flag = match live.param(&key, &scope) {
+        let flag = match live.param_for(&key, ctx.query(&scope)) {
             Some(param) => Ok(param_flag(param, metadata(&live))),
             None => rule_flag(&live, &key, &ctx),
         };
@@ -215,8 +228,7 @@ pub async fn bulk(State(api): State<Api>, headers: HeaderMap, body: Body) -> Res
     let result = async {
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::from_problem(&problem))?;
-        let ctx = FlagContext::read(&bytes)?;
-        let live = ctx.live(&api)?;
+        let (ctx, live) = FlagContext::read(&api, &bytes)?;
         let scope = live.scope(&ctx.request.location);
         let scope = scope.map_err(|error| Failure::from_eval(&error))?;
         Ok::<_, Failure>(flags(&live, &scope, &ctx))
@@ -240,13 +252,16 @@ fn metadata(live: &Live) -> Metadata {
 
 fn param_flag(param: ParamInfo, metadata: Metadata) -> Flag {
     // `STATIC` lets a client keep the value for every context.
-    let reason = if param.overrides.is_empty() { "STATIC" } else { "TARGETING_MATCH" };
-    let variant = param.origin.word();
+    let reason = match param.overrides.is_empty() && param.targeted.is_empty() {
+        true => "STATIC",
+        false if param.is_split => "SPLIT",
+        false => "TARGETING_MATCH",
+    };
     let value = match param.value {
         one @ ParamValue::One(_) => FlagValue::Param(one),
         items @ ParamValue::List(_) => FlagValue::List { items },
     };
-    Flag { key: param.name, value, reason, variant, metadata }
+    Flag { key: param.name, value, reason, variant: param.variant, metadata }
 }
 
 fn rule_flag(live: &Live, key: &str, ctx: &FlagContext) -> Result<Flag, Failure> {
@@ -288,20 +303,23 @@ fn rule_flag(live: &Live, key: &str, ctx: &FlagContext) -> Result<Flag, Failure>
     Ok(Flag { key: key.to_owned(), value, reason, variant, metadata: metadata(live) })
 }
 
-fn reason(is_disabled: bool, fires: bool) -> (&'static str, &'static str) {
+fn reason(is_disabled: bool, fires: bool) -> (&'static str, String) {
     match (is_disabled, fires) {
         // On `DISABLED` the Go and Ruby providers return the caller's default, which may be true. The Python
         // provider rejects custom reasons.
-        (true, _) => ("STATIC", "off"),
-        (false, true) => ("TARGETING_MATCH", "fires"),
-        (false, false) => ("TARGETING_MATCH", "rests"),
+        (true, _) => ("STATIC", "off".to_owned()),
+        (false, true) => ("TARGETING_MATCH", "fires".to_owned()),
+        (false, false) => ("TARGETING_MATCH", "rests".to_owned()),
     }
 }
 
 fn flags(live: &Live, scope: &Scope, ctx: &FlagContext) -> Vec<Flag> {
     let metadata = metadata(live);
-    let mut flags: Vec<Flag> =
-        live.params(scope).into_iter().map(|param| param_flag(param, metadata.clone())).collect();
+    let mut flags: Vec<Flag> = live
+        .params_for(ctx.query(scope))
+        .into_iter()
+        .map(|param| param_flag(param, metadata.clone()))
+        .collect();
     let image = live.image();
     for trigger in 0..u16::try_from(image.trigger_count()).unwrap_or(u16::MAX) {
         let on = On::Trigger(trigger);

@@ -6,6 +6,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::response::Response;
+use cairn_bundle::targeting::{Query as Target, player_id};
 use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{Live, Location, ParamInfo};
 use cairn_sdk::report;
@@ -13,11 +14,12 @@ use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
 use cairn_types::suggest;
-use cairn_types::value::{JsonType, ParamValue};
+use cairn_types::value::{JsonType, ParamValue, Targeted};
 use serde::{Deserialize, Serialize};
 
 use crate::etag::{self, Read};
 use crate::served::Scope;
+use crate::targeting::{self, Assignment, Validity};
 use crate::{Api, body, wait};
 
 #[derive(Debug, Deserialize)]
@@ -27,6 +29,8 @@ pub struct ParamsQuery {
     wait: Option<String>,
     zone: Option<String>,
     shard: Option<String>,
+    player: Option<String>,
+    now_ms: Option<i64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -36,9 +40,14 @@ struct Param {
     value: ParamValue,
     /// Source of the value: `default`, `zone`, `shard` or `zone and shard`.
     origin: &'static str,
+    /// Present if the request has a player or the version has targeting.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    variant: Option<String>,
     default: ParamValue,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     overrides: Vec<Override>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    targeted: Vec<Targeted>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unit: Option<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -53,31 +62,38 @@ struct Override {
 }
 
 #[derive(Debug, Serialize)]
-struct List {
+struct List<'a> {
     #[serde(flatten)]
     served: Served,
     #[serde(flatten)]
     scope: Scope,
+    #[serde(flatten)]
+    assignment: Assignment<'a>,
     params: BTreeMap<String, Param>,
 }
 
 #[derive(Debug, Serialize)]
-struct ParamResponse {
+struct ParamResponse<'a> {
     #[serde(flatten)]
     served: Served,
     #[serde(flatten)]
     scope: Scope,
+    #[serde(flatten)]
+    assignment: Assignment<'a>,
     name: String,
     #[serde(flatten)]
     param: Param,
 }
 
 impl Param {
-    fn of(info: ParamInfo) -> Param {
+    fn of(info: ParamInfo, live: &Live, player: u64) -> Param {
+        let has_variant = player != 0 || !live.image().targeting().is_empty();
         Param {
             ty: info.ty,
             value: info.value,
             origin: info.origin.word(),
+            variant: has_variant.then_some(info.variant),
+            targeted: info.targeted,
             default: info.default,
             overrides: info
                 .overrides
@@ -99,11 +115,17 @@ pub async fn list(
     Query(query): Query<ParamsQuery>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let render = |live: &Live, resolved: &cairn_sdk::Scope| {
-        let params = live.params(resolved).into_iter();
-        let params = params.map(|info| (info.name.clone(), Param::of(info))).collect();
-        let (served, scope) = (live.served(), Scope::of(resolved));
-        Ok(body::json_text(&List { served, scope, params }))
+    let render = |live: &Live, target: Target<'_>| {
+        let params = live.params_for(target).into_iter();
+        let params =
+            params.map(|info| (info.name.clone(), Param::of(info, live, target.player))).collect();
+        let (served, scope) = (live.served(), Scope::of(target.scope));
+        Ok(body::json_text(&List {
+            served,
+            scope,
+            assignment: Assignment::of(live, target),
+            params,
+        }))
     };
     respond(&api, query, request.into_parts().0, None, render).await
 }
@@ -118,8 +140,8 @@ pub async fn read(
     Query(query): Query<ParamsQuery>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let render = |live: &Live, resolved: &cairn_sdk::Scope| {
-        let Some(info) = live.count_read(report::Read::Param, &name, live.param(&name, resolved))
+    let render = |live: &Live, target: Target<'_>| {
+        let Some(info) = live.count_read(report::Read::Param, &name, live.param_for(&name, target))
         else {
             return Err(Problem::not_found(
                 "unknown-param",
@@ -128,9 +150,10 @@ pub async fn read(
             )
             .hint(suggest::hint(&name, live.param_names())));
         };
-        let (served, scope) = (live.served(), Scope::of(resolved));
-        let body = ParamResponse { served, scope, name: info.name.clone(), param: Param::of(info) };
-        Ok(body::json_text(&body))
+        let (served, scope) = (live.served(), Scope::of(target.scope));
+        let (name, assignment) = (info.name.clone(), Assignment::of(live, target));
+        let param = Param::of(info, live, target.player);
+        Ok(body::json_text(&ParamResponse { served, scope, assignment, name, param }))
     };
     respond(&api, query, request.into_parts().0, Some(report::Read::Param), render).await
 }
@@ -140,7 +163,7 @@ async fn respond(
     query: ParamsQuery,
     request: Parts,
     counted: Option<report::Read>,
-    render: impl Fn(&Live, &cairn_sdk::Scope) -> Result<Response<String>, Problem>,
+    render: impl Fn(&Live, Target<'_>) -> Result<Response<String>, Problem>,
 ) -> Result<Response, Problem> {
     let max_wait = wait::parse(query.wait.as_deref())?;
     let channel = query.channel.as_deref();
@@ -155,11 +178,20 @@ async fn respond(
         }
     };
     // The tag includes the scope, so that caches and clients never confuse two zones.
-    let tag = |live: &Live| Ok(live.etag_at(&scope(live)?));
-    Ok(match etag::poll(api, channel, &request.headers, max_wait, tag).await? {
+    let tag = |live: &Live| scope(live).map(|scope| (live.etag_at(&scope), scope));
+    let player = query.player.as_deref().map_or(0, player_id);
+    let time = targeting::time(query.now_ms)?;
+    let (read, now_ms) =
+        etag::poll_values(api, channel, &request.headers, max_wait, (player, time), tag).await?;
+    Ok(match read {
         Read::Changed(live, tag) => {
-            let response = etag::with_tag(render(&live, &scope(&live)?)?, &tag);
-            api.cache.store(&request.uri, &live, counted, &response);
+            let scope = &scope(&live)?;
+            let response = etag::with_tag(render(&live, Target { scope, player, now_ms })?, &tag);
+            // URLs with a player or a time rarely repeat, and would evict the others.
+            if player == 0 && time.is_none() {
+                let validity = Validity::of(&live, scope, now_ms);
+                api.cache.store(&request.uri, &live, validity, counted, &response);
+            }
             response.map(Body::from)
         }
         Read::Unchanged(tag) => etag::not_modified(&tag),

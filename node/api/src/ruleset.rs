@@ -30,10 +30,13 @@ struct Ruleset {
     /// Rules and fragments disabled by a kill switch, including names from other versions.
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
     off: Vec<String>,
+    /// When a parameter may next change in the agent's zone and shard.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_change_ms: Option<i64>,
 }
 
 /// Returns the version, generation, digest, schema hash and disabled rules. With `If-None-Match`, responds
-/// with 304 if nothing changed. With `?wait=30s`, first waits for the content or the kill switches to change.
+/// with 304 if nothing changed. With `?wait=30s`, first waits for new content, a kill switch or a scheduled change.
 ///
 /// # Errors
 /// See [`Api::live`].
@@ -43,13 +46,16 @@ pub async fn read(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let max_wait = wait::parse(query.wait.as_deref())?;
-    let tag = |live: &Live| Ok(live.etag());
-    let read = etag::poll(&api, query.channel.as_deref(), &headers, max_wait, tag).await?;
+    let tag = |live: &Live| Ok((live.etag(), live.default_scope().clone()));
+    let channel = query.channel.as_deref();
+    let (read, now_ms) =
+        etag::poll_values(&api, channel, &headers, max_wait, (0, None), tag).await?;
     Ok(match read {
         Read::Changed(live, tag) => {
             let schema = live.schema_hash().to_string();
             let off = live.kills().names().to_vec();
-            let body = Json(Ruleset { served: live.served(), schema, off });
+            let next_change_ms = live.image().next_change(live.default_scope(), now_ms);
+            let body = Json(Ruleset { served: live.served(), schema, off, next_change_ms });
             etag::with_tag(body.into_response(), &tag)
         }
         Read::Unchanged(tag) => etag::not_modified(&tag),

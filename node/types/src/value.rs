@@ -46,6 +46,27 @@ impl Serialize for JsonCell<'_> {
     }
 }
 
+/// An override by player or time. All of its conditions must hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Targeted {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub audience: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub arm: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from_ms: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub during: Option<String>,
+    pub variant: String,
+    pub value: ParamValue,
+}
+
 /// The value of a parameter of any type. Text is a [`Value::Symbol`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParamValue {

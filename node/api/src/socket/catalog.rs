@@ -1,9 +1,9 @@
 //! The JSON description of a version's content, for clients that keep it in their own process.
 
 use cairn_bundle::content::{self, Cell, CellType, Kind};
+use cairn_bundle::targeting::Query;
 use cairn_merkle::Digest;
 use cairn_runtime::live::Live;
-use cairn_sdk::Scope;
 use serde::Serialize;
 
 // Tables are sent as they are stored, so another stored format would need a conversion here.
@@ -35,7 +35,7 @@ struct Param<'a> {
 }
 
 #[derive(Debug, Serialize)]
-struct Item<'a> {
+pub(super) struct Item<'a> {
     raw: String,
     text: &'a str,
 }
@@ -68,13 +68,15 @@ struct File<'a> {
 }
 
 impl<'a> Catalog<'a> {
-    pub(super) fn of(live: &'a Live, scope: &Scope, listing: &'a Listing) -> Catalog<'a> {
-        let params = live.content().params().map(|param| {
-            let (def, (value, _)) = (param.def(), param.at(scope));
-            let items = match value.list() {
-                Some(list) => list.map(Item::of).collect(),
-                None => vec![Item::of(value)],
-            };
+    pub(super) fn of(
+        live: &'a Live,
+        query: Query<'_>,
+        listing: &'a Listing,
+        is_listed: impl Fn(&str) -> bool,
+    ) -> Catalog<'a> {
+        let params = live.content().params().filter(|param| is_listed(&param.def().name));
+        let params = params.map(|param| {
+            let (def, items) = (param.def(), Item::all(param.resolve(query).value));
             Param { name: &def.name, type_name: type_name(&def.ty), list: def.ty.is_list, items }
         });
         let tables = listing.tables.iter().filter_map(|(name, part)| {
@@ -94,6 +96,15 @@ impl<'a> Catalog<'a> {
 }
 
 impl<'a> Item<'a> {
+    /// A list's items, or the only one.
+    pub(super) fn all(cell: Cell<'a>) -> Vec<Item<'a>> {
+        cell.list().map_or_else(|| vec![Item::of(cell)], |list| list.map(Item::of).collect())
+    }
+
+    pub(super) fn of_raw(raw: i64) -> Vec<Item<'a>> {
+        vec![Item { raw: raw.to_string(), text: "" }]
+    }
+
     fn of(cell: Cell<'a>) -> Item<'a> {
         Item { raw: cell.raw().unwrap_or(0).to_string(), text: cell.text().unwrap_or_default() }
     }
@@ -118,6 +129,6 @@ impl<'a> Column<'a> {
 }
 
 /// The protocol's name for a type; the HTTP API appends the unit.
-fn type_name(ty: &CellType) -> &'static str {
+pub(super) fn type_name(ty: &CellType) -> &'static str {
     cairn_types::value::kind_name(&ty.kind).trim_end_matches("_ms")
 }

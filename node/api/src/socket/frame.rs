@@ -29,6 +29,8 @@ const ROLL: u32 = 2;
 const FAILED: u32 = 3;
 /// Reports the game's activity and its reads. It has no response.
 const PROGRESS: u32 = 4;
+/// Requests the parameters for a player and a time.
+const RESOLVE: u32 = 5;
 /// Announces the version that all subsequent responses use.
 pub const VERSION: u32 = 16;
 /// The response to `EVALUATE`.
@@ -39,6 +41,8 @@ pub const ROLLED: u32 = 18;
 pub const REFUSED: u32 = 19;
 /// Carries a piece of a file or a table of the next version.
 pub const PIECE: u32 = 20;
+/// The response to `RESOLVE`.
+pub const RESOLVED: u32 = 21;
 
 /// Status of a successful evaluation.
 const STATUS_OK: u16 = 0;
@@ -52,6 +56,8 @@ pub enum ClientFrame<'a> {
     Evaluate(Vec<Packed<'a>>),
     /// The table, the number of rolls and the context.
     Roll(&'a str, u32, Packed<'a>),
+    /// The time and the player, as text.
+    Resolve(i64, &'a str),
     /// A trigger, the number of its evaluations that failed in the client, and an error message.
     Failed(&'a str, u32, String),
     /// The game's activity, and its reads since the last such frame.
@@ -118,6 +124,12 @@ pub fn read(kind: u32, body: &[u8]) -> Result<ClientFrame<'_>, Problem> {
                 0 => Ok(ClientFrame::Roll(table, count, request)),
                 more => Err(malformed(format!("{more} trailing bytes after the roll request"))),
             }
+        }
+        RESOLVE => {
+            let now_ms = i64::from_le_bytes(body.array()?);
+            let player = std::str::from_utf8(body.rest)
+                .map_err(|error| malformed(format!("the player is not UTF-8: {error}")))?;
+            Ok(ClientFrame::Resolve(now_ms, player))
         }
         FAILED => {
             let count = body.u32()?.min(REQUESTS_COUNT_MAX as u32);

@@ -7,6 +7,7 @@
 mod catalog;
 mod feed;
 pub mod frame;
+mod values;
 pub mod version;
 
 use std::pin::pin;
@@ -18,8 +19,11 @@ use axum::http::header::{CONNECTION, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::BytesMut;
+use cairn_bundle::targeting::{Query as Target, player_id};
 use cairn_runtime::live::json::eval_problem;
-use cairn_runtime::live::{ChannelUsage, EvalError, EvalSession, Game, Live, Location, Presence};
+use cairn_runtime::live::{
+    ChannelUsage, EvalError, EvalSession, Game, Live, Location, Presence, wall_ms,
+};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use futures::future::OptionFuture;
@@ -30,9 +34,11 @@ use tokio::time::timeout;
 
 use crate::Api;
 use crate::idle::{CONNECTION_STATE, ConnectionState};
+use crate::targeting::{self, Validity};
 use catalog::Listing;
 use feed::Feed;
 use frame::{ClientFrame, Writer};
+use values::Values;
 use version::VersionInfo;
 
 /// Initial capacity of the read buffer, which grows for longer frames.
@@ -77,8 +83,9 @@ pub async fn open(
     let feed = Feed::from_headers(request.headers());
     let (presence, game) =
         (live.channel_usage().map(ChannelUsage::connect), game(request.headers()));
+    let (validity, outbox) = (Validity::default(), Vec::new());
     let mut connection =
-        Connection { api, location, live, session: None, feed, presence, outbox: Vec::new() };
+        Connection { api, location, live, session: None, validity, feed, presence, outbox };
     let shared = state.clone();
     let upgraded = hyper::upgrade::on(request);
     state.set_upgrade(async move {
@@ -138,6 +145,8 @@ struct Connection {
     live: Arc<Live>,
     /// Evaluates on the last version that was announced; `None` before the first.
     session: Option<EvalSession>,
+    /// Of the values that were last announced.
+    validity: Validity,
     feed: Option<Feed>,
     presence: Option<Presence>,
     outbox: Vec<u8>,
@@ -187,6 +196,7 @@ impl Connection {
                 Some(ready) = OptionFuture::from(self.feed.as_mut().map(Feed::ready)) => ready?,
                 // The sender is dropped only when the agent stops.
                 changed = changes.changed() => if changed.is_err() { break },
+                () = self.validity.ended() => {}
                 () = &mut shutdown => break,
             }
         }
@@ -210,19 +220,25 @@ impl Connection {
         }
     }
 
-    /// Announces the live version if it is new, once the client has its content.
+    /// Announces the live version if it is new or a scheduled change is due, once the client has its content.
     fn sync_version(&mut self) {
         if let Some(live) = self.api.agent.live(self.live.channel()) {
             self.live = live;
         }
-        if self.session.as_ref().is_some_and(|session| Arc::ptr_eq(session.live(), &self.live)) {
+        if self.session.as_ref().is_some_and(|session| Arc::ptr_eq(session.live(), &self.live))
+            && self.validity.holds()
+        {
             return;
         }
         let listing = match self.feed.as_mut().map(|feed| feed.send(&self.live, &mut self.outbox)) {
             Some(None) => return,
             sent => sent.flatten(),
         };
-        self.session = Some(announce(self.live.clone(), &self.location, listing, &mut self.outbox));
+        let now_ms = wall_ms();
+        let session =
+            announce(self.live.clone(), &self.location, now_ms, listing, &mut self.outbox);
+        self.validity = Validity::of(&self.live, session.scope(), now_ms);
+        self.session = Some(session);
     }
 
     /// Processes the complete frames, on the last version that was announced.
@@ -266,6 +282,14 @@ fn handle_frame(
             session.evaluate(&batch, &mut writer);
             writer.finish();
         }
+        ClientFrame::Resolve(now_ms, player) => {
+            let now_ms = targeting::time(Some(now_ms))?.unwrap_or_else(wall_ms);
+            let target = Target { scope: session.scope(), player: player_id(player), now_ms };
+            let values = Values::resolved(session.live(), target);
+            let mut writer = Writer::new(outbox, frame::RESOLVED);
+            writer.bytes(&serde_json::to_vec(&values).unwrap_or_default());
+            writer.finish();
+        }
         ClientFrame::Failed(trigger, count, message) => {
             session.live().record_errors(trigger, count, &message)
         }
@@ -295,6 +319,7 @@ fn handle_frame(
 fn announce(
     live: Arc<Live>,
     location: &Location,
+    now_ms: i64,
     listing: Option<&Listing>,
     outbox: &mut Vec<u8>,
 ) -> EvalSession {
@@ -302,8 +327,9 @@ fn announce(
     let scope = live
         .scope(location)
         .map_or_else(|_| live.default_scope().clone(), |scope| scope.into_owned());
+    let info = VersionInfo::of(&live, Target { scope: &scope, player: 0, now_ms }, listing);
     let mut writer = Writer::new(outbox, frame::VERSION);
-    writer.bytes(&serde_json::to_vec(&VersionInfo::of(&live, &scope, listing)).unwrap_or_default());
+    writer.bytes(&serde_json::to_vec(&info).unwrap_or_default());
     writer.finish();
     EvalSession::new(live, scope)
 }

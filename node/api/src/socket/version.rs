@@ -3,12 +3,14 @@
 use cairn_bundle::ir::{Audience, Slot, Type};
 use cairn_bundle::loot::Tables as _;
 use cairn_bundle::schema_hash::shape;
+use cairn_bundle::targeting::Query;
 use cairn_bundle::value::Names as _;
 use cairn_runtime::live::Live;
 use cairn_types::served::Served;
 use serde::Serialize;
 
 use super::catalog::{Catalog, Listing};
+use super::values::Values;
 use crate::served::Scope;
 
 /// A version in one scope. Frames refer to items by their index in these lists. 64-bit numbers are encoded as
@@ -23,6 +25,8 @@ pub struct VersionInfo<'a> {
     /// Rules and fragments disabled by a kill switch, including names from other versions.
     off: &'a [String],
     params: Vec<Param<'a>>,
+    #[serde(skip_serializing_if = "Values::is_empty")]
+    values: Values<'a>,
     enums: Vec<Enum<'a>>,
     symbols: Vec<&'a str>,
     triggers: Vec<Trigger<'a>>,
@@ -42,11 +46,11 @@ pub struct VersionInfo<'a> {
 
 /// A type's name and, for an enum, its index.
 #[derive(Debug, Serialize)]
-struct Kind {
+pub(super) struct Kind {
     #[serde(rename = "type")]
-    name: &'static str,
+    pub(super) name: &'static str,
     #[serde(rename = "enum", skip_serializing_if = "Option::is_none")]
-    enum_index: Option<u16>,
+    pub(super) enum_index: Option<u16>,
 }
 
 #[derive(Debug, Serialize)]
@@ -107,7 +111,7 @@ struct Payload<'a> {
 }
 
 impl Kind {
-    fn of(ty: Type) -> Kind {
+    pub(super) fn of(ty: Type) -> Kind {
         let (name, enum_index) = match ty {
             Type::Bool => ("bool", None),
             Type::Int => ("int", None),
@@ -125,12 +129,15 @@ impl<'a> VersionInfo<'a> {
     /// Describes the live version in the client's scope. Linear in the size of the rule set.
     pub(super) fn of(
         live: &'a Live,
-        scope: &cairn_sdk::Scope,
+        query: Query<'_>,
         listing: Option<&'a Listing>,
     ) -> VersionInfo<'a> {
         let image = live.image();
-        let page = image.page(scope);
-        let params = image.params().zip(&page.values).map(|(param, raw)| {
+        let (page, values) = (image.page_for(query), Values::scheduled(live, query));
+        // Clients before 0.6 ignore `values`. Their read must fail rather than return an outdated value.
+        let is_listed = |name: &str| !values.may_change(name);
+        let params = image.params().zip(&page.values).filter(|(param, _)| is_listed(param.name));
+        let params = params.map(|(param, raw)| {
             let (name, kind) = (param.name, Kind::of(param.slot.ty));
             Param { name, kind, raw: raw.to_string() }
         });
@@ -162,7 +169,7 @@ impl<'a> VersionInfo<'a> {
             reports: true,
             progress: true,
             served: live.served(),
-            scope: Scope::of(scope),
+            scope: Scope::of(query.scope),
             schema: live.schema_hash().to_string(),
             off: live.kills().names(),
             params: params.collect(),
@@ -173,7 +180,8 @@ impl<'a> VersionInfo<'a> {
             timers: index(image.timer_count()).filter_map(|at| image.timer_name(at)).collect(),
             pity: (0..image.pity_count()).filter_map(|slot| image.pity_name(slot)).collect(),
             fragments: live.fragments().iter().map(Fragment::of).collect(),
-            content: listing.map(|listing| Catalog::of(live, scope, listing)),
+            content: listing.map(|listing| Catalog::of(live, query, listing, is_listed)),
+            values,
         }
     }
 }

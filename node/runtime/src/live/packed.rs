@@ -57,6 +57,10 @@ impl EvalSession {
         &self.live
     }
 
+    pub fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
     /// Evaluates the requests in order.
     pub fn evaluate(&mut self, batch: &[Packed<'_>], sink: &mut impl ResultSink) {
         let started = Instant::now();

@@ -182,6 +182,7 @@ impl Loaded {
         let before = before.filter(|before| {
             before.version.image().context_hash() == image.context_hash()
                 && before.version.page().values == version.page().values
+                && before.version.image().targeting() == image.targeting()
         });
         let tested = before.map(Loaded::fragments).unwrap_or_default();
         let new = image.fragments().filter(|fragment| !tested.contains(&fragment.digest));

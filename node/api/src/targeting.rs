@@ -1,0 +1,90 @@
+//! The player and the time of a parameter read, and how long its result holds.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use cairn_bundle::ir::INSTANT_MAX;
+use cairn_bundle::targeting::Query;
+use cairn_runtime::live::{Live, wall_ms};
+use cairn_sdk::Scope;
+use cairn_types::problem::Problem;
+use serde::Serialize;
+
+/// Sleeping ignores steps of the system clock, so a wait for an instant reads it this often.
+const CLOCK_CHECK_MS: i64 = 1_000;
+
+/// The part of a response that depends on the player and the time, apart from the values.
+#[derive(Debug, Serialize)]
+pub(crate) struct Assignment<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    player: Option<String>,
+    /// The player's arm by experiment. A control arm often has no override, and so no variant.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    arms: BTreeMap<&'a str, &'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_change_ms: Option<i64>,
+}
+
+impl<'a> Assignment<'a> {
+    pub(crate) fn of(live: &'a Live, Query { scope, player, now_ms }: Query<'_>) -> Assignment<'a> {
+        let arms = live.image().targeting().experiments.iter().filter_map(|experiment| {
+            let (arm, _) = experiment.arms.get(usize::from(experiment.arm(player)?))?;
+            Some((experiment.name.as_str(), arm.as_str()))
+        });
+        Assignment {
+            player: (player != 0).then(|| player.to_string()),
+            arms: arms.collect(),
+            next_change_ms: live.image().next_change(scope, now_ms),
+        }
+    }
+}
+
+/// Extends a version's entity tag. Two times with the same next change have the same values.
+pub(crate) fn tag(live: &Live, version_tag: String, query: Query<'_>) -> String {
+    match (query.player, live.image().next_change(query.scope, query.now_ms)) {
+        (0, None) => version_tag,
+        (player, next) => format!("{version_tag}-{player}-{}", next.unwrap_or(0)),
+    }
+}
+
+/// Validates a requested time. As in the SDKs, 0 stands for the clock.
+pub(crate) fn time(now_ms: Option<i64>) -> Result<Option<i64>, Problem> {
+    match now_ms {
+        None | Some(0) => Ok(None),
+        Some(1..=INSTANT_MAX) => Ok(now_ms),
+        Some(other) => {
+            let detail = format!("`now_ms` is {other}, outside 0 to {INSTANT_MAX}");
+            let problem = Problem::bad("out-of-range", "the time is out of range", detail);
+            Err(problem.field("now_ms").hint("give milliseconds since 1970"))
+        }
+    }
+}
+
+/// The times for which values that were resolved once still hold. The default is all times.
+#[derive(Default)]
+pub(crate) struct Validity(Option<Range<i64>>);
+
+impl Validity {
+    pub(crate) fn of(live: &Live, scope: &Scope, now_ms: i64) -> Validity {
+        let image = live.image();
+        let has_time = image.targeting().overrides().any(|one| one.when.has_time());
+        Validity(has_time.then(|| now_ms..image.next_change(scope, now_ms).unwrap_or(i64::MAX)))
+    }
+
+    pub(crate) fn holds(&self) -> bool {
+        self.0.as_ref().is_none_or(|range| range.contains(&wall_ms()))
+    }
+
+    /// Completes once the values may be outdated, but never at once.
+    pub(crate) async fn ended(&self) {
+        let Some(range) = &self.0 else { return std::future::pending().await };
+        loop {
+            let left_ms = (range.end - wall_ms()).clamp(1, CLOCK_CHECK_MS);
+            tokio::time::sleep(Duration::from_millis(left_ms.unsigned_abs())).await;
+            if !self.holds() {
+                return;
+            }
+        }
+    }
+}
