@@ -11,6 +11,9 @@ import (
 // Text returns the value of a text parameter in the game's zone and shard.
 func (version *Version) Text(name string) (string, bool) {
 	text, ok := version.texts[name]
+	if choice := version.choose(name, "text"); choice != nil {
+		text, ok = choice.values[0].Text, true
+	}
 	return text, version.reads.count(readParam, name, ok)
 }
 
@@ -18,6 +21,9 @@ func (version *Version) Text(name string) (string, bool) {
 // not modify it.
 func (version *Version) List(name string) ([]Value, bool) {
 	items, ok := version.lists[name]
+	if choice := version.choose(name, "list"); choice != nil {
+		items, ok = choice.values, true
+	}
 	return items, version.reads.count(readParam, name, ok)
 }
 
@@ -67,10 +73,7 @@ type catalog struct {
 		Name  string `json:"name"`
 		Kind  Kind   `json:"type"`
 		List  bool   `json:"list"`
-		Items []struct {
-			Raw  int64  `json:"raw,string"`
-			Text string `json:"text"`
-		} `json:"items"`
+		Items []item `json:"items"`
 	} `json:"params"`
 	Tables []tableEntry `json:"tables"`
 	Files  []struct {
@@ -79,14 +82,24 @@ type catalog struct {
 	} `json:"files"`
 }
 
+type item struct {
+	Raw  int64  `json:"raw,string"`
+	Text string `json:"text"`
+}
+
+func convertItems(name string, kind Kind, items []item) []Value {
+	values := make([]Value, len(items))
+	for at, item := range items {
+		values[at] = Value{Name: name, Kind: kind, Raw: item.Raw, Text: item.Text}
+	}
+	return values
+}
+
 // open builds the content from the parts that have arrived, and drops the parts that it does not use.
 func (catalog catalog) open(parts parts) (content, error) {
 	opened := content{map[string]string{}, map[string][]Value{}, map[string]*Table{}, map[string]string{}}
 	for _, param := range catalog.Params {
-		items := make([]Value, len(param.Items))
-		for at, item := range param.Items {
-			items[at] = Value{Name: param.Name, Kind: param.Kind, Raw: item.Raw, Text: item.Text}
-		}
+		items := convertItems(param.Name, param.Kind, param.Items)
 		if param.List {
 			opened.lists[param.Name] = items
 		} else if len(items) == 1 {

@@ -24,6 +24,7 @@ const (
 	kindRoll     = 2
 	kindFailed   = 3
 	kindProgress = 4
+	kindResolve  = 5
 	kindVersion  = 16
 	kindAnswers  = 17
 	kindRolled   = 18

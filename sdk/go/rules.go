@@ -148,7 +148,8 @@ func (rules *Rules) current() (*link, *Version) {
 	return rules.link, rules.version
 }
 
-// Changed returns a channel that is closed when the live version or a kill switch changes.
+// Changed returns a channel that is closed when the live version or a kill switch changes, and at every
+// scheduled change of a parameter.
 func (rules *Rules) Changed() <-chan struct{} {
 	rules.mutex.Lock()
 	defer rules.mutex.Unlock()

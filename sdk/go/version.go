@@ -79,7 +79,8 @@ func (value Value) String() string {
 	}
 }
 
-// Version is an immutable snapshot of the live rules in one zone and shard.
+// Version is an immutable snapshot of the live rules in one zone and shard. Its parameters follow their schedules
+// and match no audience, unless Rules.For returned it.
 type Version struct {
 	Channel    string
 	Ruleset    string
@@ -107,6 +108,7 @@ type about struct {
 	Schema     string      `json:"schema"`
 	Off        []string    `json:"off"`
 	Params     []param     `json:"params"`
+	Values     values      `json:"values"`
 	Enums      []enum      `json:"enums"`
 	Symbols    []string    `json:"symbols"`
 	Triggers   []trigger   `json:"triggers"`
@@ -172,7 +174,7 @@ func decodeVersion(body []byte, parts parts) (*Version, error) {
 	for _, table := range content.tables {
 		table.reads = counts
 	}
-	return &Version{
+	version := &Version{
 		Channel:    about.Channel,
 		Ruleset:    about.Ruleset,
 		Version:    about.Version,
@@ -184,19 +186,30 @@ func decodeVersion(body []byte, parts parts) (*Version, error) {
 		params:     params,
 		reads:      counts,
 		content:    content,
-	}, nil
+	}
+	version.convertChoices()
+	return version, nil
 }
 
 // isSame says that both decide alike, and came about in the same way: an agent that starts again tells them anew.
 func (version *Version) isSame(other *Version) bool {
 	return version.Generation == other.Generation && version.Digest == other.Digest &&
+		version.about.Values.NextChangeMs == other.about.Values.NextChangeMs &&
 		strings.Join(version.Off, "\n") == strings.Join(other.Off, "\n")
 }
 
 // Param returns a parameter's value in the game's zone and shard. For text and lists, see Text and List.
 func (version *Version) Param(name string) (Value, bool) {
+	value, ok := version.param(name)
+	return value, version.reads.count(readParam, name, ok)
+}
+
+func (version *Version) param(name string) (Value, bool) {
+	if choice := version.choose(name, "one"); choice != nil {
+		return choice.values[0], true
+	}
 	at, ok := version.params[name]
-	if !version.reads.count(readParam, name, ok) {
+	if !ok {
 		return Value{}, false
 	}
 	param := version.about.Params[at]
@@ -211,12 +224,7 @@ func (version *Version) Reader(names []string) func(index uint16) (int64, bool) 
 			return 0, false
 		}
 		name, expected, isTyped := strings.Cut(names[index], ":")
-		var value Value
-		at, ok := version.params[name]
-		if ok {
-			param := version.about.Params[at]
-			value = version.value(param.slot, param.Raw)
-		}
+		value, ok := version.param(name)
 		if !version.reads.count(readParam, names[index], ok && (!isTyped || value.hasType(expected))) {
 			return 0, false
 		}

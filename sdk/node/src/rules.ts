@@ -3,13 +3,17 @@ import { randomUUID } from "node:crypto";
 import { type Answer, answers, type Rolled, rolled } from "./answer.js";
 import { Broken, Link, post, Problem, type Reply } from "./link.js";
 import { Activity, whenSettled } from "./progress.js";
-import { type Asked, type Misses, missesOf, named, pack, packSeed, triggerOf } from "./question.js";
+import { type Asked, type Misses, missesOf, named, pack, packSeed, playerId, triggerOf } from "./question.js";
+import type { Values } from "./values.js";
 import type { Version } from "./version.js";
 
 const EVALUATE = 1;
 const ROLL = 2;
 const FAILED = 3;
 const PROGRESS = 4;
+const RESOLVE = 5;
+/** Keeps a request below the size at which the agent closes the connection. */
+const PLAYER_BYTES_MAX = 1 << 16;
 const PROGRESS_PERIOD_MS = 500;
 const TIMEOUT_MS = 5_000;
 /** Pause before the agent is tried again; it doubles up to the second. */
@@ -109,7 +113,10 @@ export class Rules {
     return this.#link !== undefined && !this.#closed;
   }
 
-  /** Calls `listener` when the live version or a kill switch changes. Returns an unsubscribe function. */
+  /**
+   * Calls `listener` when the live version or a kill switch changes, and at every scheduled change of a parameter.
+   * Returns an unsubscribe function.
+   */
   onChange(listener: (version: Version) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -167,6 +174,21 @@ export class Rules {
         return all;
       }
     }
+  }
+
+  /**
+   * Returns the live version with its parameters resolved for a player and a time, in one round trip. The player is
+   * an id, a UUID or other text; the time defaults to now. The result never changes, so call this again on a change.
+   */
+  async for(player: bigint | number | string, nowMs: bigint | number = 0): Promise<Version> {
+    const key = Buffer.from(typeof player === "string" ? player : String(playerId(player)));
+    if (key.length > PLAYER_BYTES_MAX) {
+      throw new RangeError(`the player has ${String(key.length)} bytes, limit ${String(PLAYER_BYTES_MAX)}`);
+    }
+    const time = Buffer.alloc(8);
+    time.writeBigInt64LE(BigInt(nowMs));
+    const { version, body } = await this.#ask(RESOLVE, () => [time, key]);
+    return version.with(JSON.parse(new TextDecoder().decode(body)) as Values);
   }
 
   /** Rolls a loot table. */

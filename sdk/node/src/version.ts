@@ -1,6 +1,7 @@
 import type { Catalog, Content } from "./content.js";
 import { Read, type Reads } from "./progress.js";
-import type { Cell, Table } from "./table.js";
+import { type Cell, cell, type Table } from "./table.js";
+import { type Choice, type Choices, choose, type Values } from "./values.js";
 
 /** A type of the rule language. */
 export type Kind = "bool" | "int" | "decimal" | "duration" | "instant" | "enum" | "symbol";
@@ -38,6 +39,8 @@ export interface About {
   readonly reports?: boolean;
   /** Whether the agent takes progress frames. @internal */
   readonly progress?: boolean;
+  /** @internal */
+  readonly values?: Values;
   readonly params: readonly (Slot & { readonly raw: string })[];
   readonly enums: readonly { readonly values: readonly string[] }[];
   readonly symbols: readonly string[];
@@ -61,18 +64,74 @@ export interface About {
   }[];
 }
 
-/** An immutable snapshot of the live rules in one zone and shard. */
+/** A choice with its value in the parameter's form. @internal */
+type Converted = Choice & { one?: Value; text?: string; list?: readonly Cell[] };
+
+/**
+ * An immutable snapshot of the live rules in one zone and shard. Its parameters follow their schedules and match no
+ * audience, unless `Rules.for` returned it.
+ */
 export class Version {
   readonly #params: ReadonlyMap<string, Value>;
   readonly #content: Content;
+  readonly #choices = new Map<string, readonly Converted[]>();
 
   /** @internal */
   constructor(
     readonly about: About,
     content: Content,
+    params?: ReadonlyMap<string, Value>,
   ) {
     this.#content = content;
-    this.#params = new Map(about.params.map((param) => [param.name, this.meaning(param, BigInt(param.raw))]));
+    this.#params = params ?? new Map(about.params.map((param) => [param.name, this.meaning(param, BigInt(param.raw))]));
+    for (const [name, param] of Object.entries(about.values?.params ?? {})) {
+      const choices = param.choices.map((choice) => this.#convert(name, param, choice));
+      this.#choices.set(name, choices);
+    }
+  }
+
+  #convert(name: string, param: Choices, choice: Choice): Converted {
+    const { type, form } = param;
+    if (form === "list") {
+      const cells = choice.items.map(({ raw, text }) => cell(name, type, BigInt(raw), text));
+      return { ...choice, list: Object.freeze(cells) };
+    }
+    const { raw, text } = choice.items[0] ?? { raw: "0", text: "" };
+    return type === "text" ? { ...choice, text } : { ...choice, one: this.meaning({ ...param, name, type }, BigInt(raw)) };
+  }
+
+  #choose(name: string): Converted | undefined {
+    return choose(this.about.values, this.#choices.get(name));
+  }
+
+  /** @internal */
+  with(values: Values): Version {
+    return new Version({ ...this.about, values }, this.#content, this.#params);
+  }
+
+  /** The id of the player given to `Rules.for`, as contexts take it; otherwise 0. */
+  get player(): bigint {
+    return BigInt(this.about.values?.player ?? 0);
+  }
+
+  /** The player's arm of an experiment; `undefined` unless the player is enrolled. */
+  arm(experiment: string): string | undefined {
+    const arm = this.about.values?.arms?.[experiment];
+    return typeof arm === "string" ? arm : undefined;
+  }
+
+  /** The first scheduled change after this snapshot was taken, in milliseconds since 1970. */
+  get nextChangeMs(): number | undefined {
+    return this.about.values?.next_change_ms;
+  }
+
+  /**
+   * The source of a parameter's value, for analytics: the variant of a targeted override, or else `default`, `zone`,
+   * `shard` or `zone and shard`.
+   */
+  variant(name: string): string | undefined {
+    const isListed = this.#params.has(name) || this.#content.texts.has(name) || this.#content.lists.has(name);
+    return this.#choose(name)?.variant ?? (isListed ? "default" : undefined);
   }
 
   /** @internal */
@@ -107,17 +166,17 @@ export class Version {
 
   /** A parameter's value in the game's zone and shard. For text and lists, see `text` and `list`. */
   param(name: string): Value | undefined {
-    return this.reads.count(Read.param, name, this.#params.get(name));
+    return this.reads.count(Read.param, name, this.#choose(name)?.one ?? this.#params.get(name));
   }
 
   /** The value of a text parameter in the game's zone and shard. */
   text(name: string): string | undefined {
-    return this.reads.count(Read.param, name, this.#content.texts.get(name));
+    return this.reads.count(Read.param, name, this.#choose(name)?.text ?? this.#content.texts.get(name));
   }
 
   /** The items of a list parameter in the game's zone and shard. */
   list(name: string): readonly Cell[] | undefined {
-    return this.reads.count(Read.param, name, this.#content.lists.get(name));
+    return this.reads.count(Read.param, name, this.#choose(name)?.list ?? this.#content.lists.get(name));
   }
 
   /** A data table; `undefined` if this version has none of that name, or the `content` option excludes it. */
@@ -147,7 +206,8 @@ export class Version {
   isSame(other: Version): boolean {
     const { digest, generation, off } = other.about;
     const { about } = this;
-    return about.digest === digest && about.generation === generation && about.off.join() === off.join();
+    const isSameRelease = about.digest === digest && about.generation === generation;
+    return isSameRelease && this.nextChangeMs === other.nextChangeMs && about.off.join() === off.join();
   }
 
   /**
@@ -158,7 +218,7 @@ export class Version {
     return (index) => {
       const typed = names[index] ?? "";
       const [name = "", kind, values] = typed.split(":");
-      const value = this.#params.get(name);
+      const value = this.#choose(name)?.one ?? this.#params.get(name);
       const fits = value !== undefined && (kind === undefined || hasType(value, kind, values));
       return this.reads.count(Read.param, typed, fits ? value.raw : undefined);
     };

@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -139,6 +140,21 @@ func question(on string, words words, misses cairn.Misses) cairn.Question {
 	return asked
 }
 
+func forPlayer(version *cairn.Version, kind, what string) string {
+	shown := "refused"
+	if kind == "player" {
+		return fmt.Sprint(version.Player())
+	} else if kind == "value_for" {
+		shown = content(version, "value", what, nil)
+	} else if value, ok := version.Param(what); ok {
+		shown = plain(value)
+	}
+	if shown == "refused" {
+		return shown
+	}
+	return shown + " variant=" + version.Variant(what)
+}
+
 func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Misses) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -177,6 +193,14 @@ func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Mis
 			return "none"
 		}
 		return plain(value)
+	}
+	if kind == "player" || strings.HasSuffix(kind, "_for") {
+		player := must(url.PathUnescape(words["player"] + words["text"]))
+		version, err := rules.For(ctx, player, time.UnixMilli(words.number("now")))
+		if err != nil {
+			return "refused"
+		}
+		return forPlayer(version, kind, what)
 	}
 	if kind == "roll" {
 		roll := cairn.Roll{Table: what, Count: uint32(words.number("count")), Seed: words.unsigned("seed"), Misses: misses}

@@ -131,6 +131,16 @@ async function answer(
     const value = version.param(what);
     return value === undefined ? "none" : plain(value);
   }
+  if (kind === "player" || kind.endsWith("_for")) {
+    const player = decodeURIComponent(words.get("player") ?? words.get("text") ?? "");
+    const version = await rules.for(player, number(words, "now"));
+    if (kind === "player") {
+      return String(version.player);
+    }
+    const value = kind === "param_for" ? version.param(what) : undefined;
+    const shown = kind === "value_for" ? content(version, "value", what, words) : value ? plain(value) : "refused";
+    return shown === "refused" ? shown : `${shown} variant=${version.variant(what)}`;
+  }
   const on = words.get("on");
   if (kind === "roll") {
     const context = on === undefined ? {} : { context: question(on, words, misses) };
