@@ -68,7 +68,9 @@ fn every_block_attribute_and_function_has_an_example() {
         "/../examples"
     ))));
     let data = doc::blocks("docs/data.md", include_str!("../../../docs/data.md"));
-    texts.extend(data.into_iter().map(|block| block.text));
+    let live =
+        doc::blocks("docs/live-operations.md", include_str!("../../../docs/live-operations.md"));
+    texts.extend(data.into_iter().chain(live).map(|block| block.text));
     let texts = texts.concat();
     let used: BTreeSet<&str> =
         texts.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();

@@ -63,7 +63,7 @@ pub(crate) fn read(session: &mut Session<'_>, at: At, scope: &mut Scope) {
 }
 
 /// Reads a literal of the parameter's type and range. `subject` is "default" or "override".
-pub(super) fn value(
+pub(crate) fn value(
     session: &mut Session<'_>,
     scope: &Scope,
     param: &Block,

@@ -39,6 +39,9 @@ impl Inputs for Folder {
         for (path, text) in &self.0 {
             let Some(inner) = path.strip_prefix(&format!("{}/", set.from)) else { continue };
             files.files.push((inner.to_owned(), text.clone().into_bytes()));
+            if let Some(name) = text.strip_prefix("param.") {
+                files.params.insert(name.to_owned(), Problem::error(path, "placeholder"));
+            }
             if text == "secret" {
                 files.problems.push(Problem::warning(path, "a private key").at(1, 0));
             }

@@ -16,6 +16,7 @@ mod loot_odds;
 mod lowering;
 mod overrides;
 mod repairs;
+mod targeting;
 mod trace;
 mod unevaluated;
 
