@@ -60,7 +60,7 @@ fn the_manuals_example_reaches_the_image() {
     assert_eq!(program.fragments[0].rules[0].when, either);
     let provenance = Provenance { revision: String::new(), builder: "test".to_owned() };
     let mut built = crate::emit::bundle(&program, "1.0.0", provenance).unwrap();
-    chunk::attach(&mut built.manifest, &mut built.blobs, &compiled.content).unwrap();
+    chunk::attach(&compiled.content, &mut built.manifest, &mut built.blobs).unwrap();
     let bytes = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned()).unwrap();
     let image = Image::open(bytes.as_slice()).unwrap();
     let targeting = image.targeting();
