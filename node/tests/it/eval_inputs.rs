@@ -221,7 +221,7 @@ fn input_errors_are_reported_together_with_suggestions() {
         (["--active", "snow"], ["write NAME=true or NAME=false", "snow"]),
         (["--counter", "opened=-1"], ["`-1` is not valid", "a whole number of at least 0"]),
         (["--seed", "-1.5"], ["invalid value '-1.5'", "--seed <N>"]),
-        (["--player", "bob"], ["invalid value 'bob'", "or a UUID"]),
+        (["--player", ""], ["invalid value ''", "or a UUID"]),
     ] {
         folder.rejects(&[&eval[..], &extra].concat(), &parts);
     }

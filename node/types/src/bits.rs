@@ -1,14 +1,14 @@
 //! Seeds and player ids: 64 bits, which clients may write signed or unsigned.
 
+use cairn_bundle::targeting::{parse_player, player_id};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
-use uuid::fmt::Hyphenated;
 
 use crate::number::parse_int;
 
 const NOT_A_SEED: &str = "not an integer from -2^63 to 2^64-1";
-const NOT_A_PLAYER: &str = "not an integer from -2^63 to 2^64-1 or a UUID with hyphens";
+const NOT_A_PLAYER: &str = "not an integer from -2^63 to 2^64-1, a name or a UUID";
 
 /// A seed in JSON: a number or a string, as [`seed`] reads it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,15 +23,9 @@ pub fn seed(text: &str) -> Result<u64, &'static str> {
     text.parse().or_else(|_| text.parse().map(i64::cast_unsigned)).map_err(|_| NOT_A_SEED)
 }
 
-/// Parses a player id: a number as for [`seed`], or a UUID, which maps to the XOR of its halves.
-///
-/// A game can compute that in any language without a library. Hyphens are required, because 32 digits may be a number.
+/// Parses a player as [`player_id`] does, but rejects empty text, which is usually an unset variable.
 pub fn player(text: &str) -> Result<u64, &'static str> {
-    seed(text).or_else(|_| {
-        let uuid: Hyphenated = text.parse().map_err(|_| NOT_A_PLAYER)?;
-        let (high, low) = uuid.as_uuid().as_u64_pair();
-        Ok(high ^ low)
-    })
+    if text.is_empty() { Err(NOT_A_PLAYER) } else { Ok(player_id(text)) }
 }
 
 impl<'de> Deserialize<'de> for Seed {
@@ -44,7 +38,11 @@ impl<'de> Deserialize<'de> for Seed {
 
 impl<'de> Deserialize<'de> for Player {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Player, D::Error> {
-        parse_int(&Box::<RawValue>::deserialize(deserializer)?, player)
+        let raw = Box::<RawValue>::deserialize(deserializer)?;
+        // Only a string is hashed: `1.5` and `null` are errors.
+        let name = || player(&serde_json::from_str::<String>(raw.get()).ok()?).ok();
+        parse_int(&raw, |text| parse_player(text).ok_or(NOT_A_PLAYER))
+            .or_else(|error| name().ok_or(error))
             .map(Player)
             .map_err(D::Error::custom)
     }
@@ -81,13 +79,11 @@ mod tests {
     }
 
     #[test]
-    fn a_uuid_is_a_player_but_not_a_seed() {
+    fn a_uuid_or_a_name_is_a_player_but_not_a_seed() {
         for (text, bits) in [
             ("123e4567-e89b-12d3-a456-426614174000", Some(0xb668_0701_fc8c_52d3)),
             ("123E4567-E89B-12D3-A456-426614174000", Some(0xb668_0701_fc8c_52d3)),
-            ("123e4567e89b12d3a456426614174000", None),
-            ("123e4567-e89b-12d3-a456-42661417400", None),
-            ("123e4567-e89b-12d3-a456-4266141740é", None),
+            ("zo\\u00eb", Some(cairn_bundle::rng::name_hash("zoë"))),
             ("", None),
         ] {
             check(&format!("\"{text}\""), None, bits);

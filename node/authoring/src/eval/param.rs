@@ -1,5 +1,6 @@
-//! `cairn eval param.NAME`: a parameter's value in a zone and shard.
+//! `cairn eval param.NAME`: a parameter's value for a zone, shard, player and time.
 
+use cairn_bundle::targeting::{Query, now_ms};
 use cairn_cli::flags::suggest_rules;
 use cairn_cli::output::{self, Format};
 use cairn_client::escape;
@@ -21,6 +22,8 @@ struct Resolved {
     name: String,
     value: Box<RawValue>,
     origin: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    variant: Option<String>,
 }
 
 /// Prints the value as JSON, which quotes and escapes text.
@@ -28,7 +31,10 @@ pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit,
     let resolved = match &args.rules {
         Some(path) => {
             let live = version::load(path, false)?;
-            let param = live.param(name, &args.scope.scope()).ok_or_else(|| {
+            let now_ms = args.at.filter(|at| *at != 0).unwrap_or_else(now_ms);
+            let query = Query { scope: &args.scope.scope(), player: args.player, now_ms };
+            let has_variant = args.player != 0 || !live.image().targeting().is_empty();
+            let param = live.param_for(name, query).ok_or_else(|| {
                 Failure::usage(format!("there is no parameter `{name}`"))
                     .hint(suggest::hint(name, live.param_names()))
             })?;
@@ -39,6 +45,7 @@ pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit,
                 name: param.name,
                 value: value.map_err(|error| Failure::internal(error.to_string()))?,
                 origin: param.origin.word().to_owned(),
+                variant: has_variant.then_some(param.variant),
             }
         }
         None => {
@@ -47,12 +54,16 @@ pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit,
             query.extend(args.channel.channel.clone().map(|name| ("channel".into(), name.into())));
             let query =
                 query.iter().filter_map(|(key, value)| Some((key, escape(value.as_str()?))));
-            let query: Vec<String> = query.map(|(key, value)| format!("{key}={value}")).collect();
+            let mut query: Vec<String> =
+                query.map(|(key, value)| format!("{key}={value}")).collect();
+            query.extend((args.player != 0).then(|| format!("player={}", args.player)));
+            query.extend(args.at.map(|at| format!("now_ms={at}")));
             let path = format!("/v1/params/{}?{}", escape(name), query.join("&"));
             args.node.client()?.read(&path).await.map_err(suggest_rules)?
         }
     };
-    let Resolved { version, value, origin, .. } = &resolved;
+    let Resolved { version, value, origin, variant, .. } = &resolved;
+    let origin = variant.as_ref().unwrap_or(origin);
     match format {
         Format::Json => output::json(&resolved)?,
         Format::Table => output::line(&format!("{value} ({origin}, version {version})")),

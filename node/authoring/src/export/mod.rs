@@ -127,8 +127,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Target::Params(sheet) => {
             let live = sheet.open().await?.evaluator(false)?;
             let params = params::lines(&live);
-            let rows = params.iter().flat_map(params::Line::rows).collect();
-            sheet.write(&params::HEAD, rows, &Params { ruleset: live.ruleset(), params }, format)
+            let (head, rows) = params::sheet(&params);
+            sheet.write(head, rows, &Params { ruleset: live.ruleset(), params }, format)
         }
     }
 }
