@@ -28,5 +28,6 @@ mod service;
 mod setup;
 mod socket;
 mod startup;
+mod targeting;
 mod tutorial;
 mod webhooks;

@@ -11,6 +11,7 @@ use super::launch::Server;
 
 const EVALUATE: u32 = 1;
 const ROLL: u32 = 2;
+const RESOLVE: u32 = 5;
 const VERSION: u32 = 16;
 const RESULTS: u32 = 17;
 const ROLLED: u32 = 18;
@@ -45,7 +46,7 @@ impl<S: Read + Write> Frames<S> {
         self.0.write_all(&frame(kind, body)).unwrap();
     }
 
-    fn next(&mut self) -> (u32, Vec<u8>) {
+    pub(super) fn next(&mut self) -> (u32, Vec<u8>) {
         let mut head = [0; 8];
         self.0.read_exact(&mut head).unwrap();
         let [length, kind] =
@@ -208,6 +209,8 @@ fn socket_evaluates_batches_and_pushes_new_versions() {
     assert_eq!((body.u32(), body.u16(), body.rules().len()), (18, 0, 0), "no rule fires");
 
     // Malformed frames are rejected without closing the connection.
+    frames.assert_refused(RESOLVE, &[0; 7], "bad-frame");
+    frames.assert_refused(RESOLVE, &(-1_i64).to_le_bytes(), "out-of-range");
     frames.assert_refused(77, &[], "unknown-kind");
     frames.assert_refused(EVALUATE, &item(0, &level_context(1, 1))[..20], "bad-frame");
     frames.assert_refused(EVALUATE, &item(9, &[]), "bad-frame");

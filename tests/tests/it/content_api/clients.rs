@@ -12,6 +12,30 @@ use super::{ContentAgent, LEVELS, map_bytes};
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
+/// `parity` follows the seconds of the clock.
+const SCHEDULE: &str = r#"
+timer "even" {
+  every    = "2s"
+  duration = "1s"
+}
+param "parity" {
+  type    = text
+  default = "1"
+  override {
+    until = "2020-01-01T00:00:00Z"
+    value = "past"
+  }
+  override {
+    from  = "2099-01-01T00:00:00Z"
+    value = "future"
+  }
+  override {
+    during = even
+    value  = "0"
+  }
+}
+"#;
+
 /// The lines that a reader prints for one version. A cell is its text, or else its raw value.
 fn snapshot(version: &str, damage: i64, file: &str) -> String {
     let map_sum: u64 = map_bytes().into_iter().map(u64::from).sum();
@@ -31,7 +55,8 @@ fn snapshot(version: &str, damage: i64, file: &str) -> String {
 }
 
 /// A reader prints `ready`, waits for 1.0.1, and prints its first snapshot, the new one, and the tables and
-/// the number of files of a connection that selects only `tiers`.
+/// the number of files of a connection that selects only `tiers`. It then waits for 1.0.2 and a scheduled change,
+/// disconnects, and fails unless its snapshot still follows [`SCHEDULE`].
 async fn check(agent: &ContentAgent, mut reader: Command) -> Result<()> {
     reader.env("CAIRN_ADDR", format!("http://{}", agent.fleet.agents[0].api()?));
     let mut reader = reader.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
@@ -43,6 +68,10 @@ async fn check(agent: &ContentAgent, mut reader: Command) -> Result<()> {
     let mut printed = String::new();
     while let Some(line) = lines.next_line().await? {
         printed += &format!("{line}\n");
+        if line.starts_with("tiers ") {
+            agent.write("schedule.rules.hcl", SCHEDULE)?;
+            agent.release("1.0.2").await?;
+        }
     }
     let snapshots = snapshot("1.0.0", 7, "first") + &snapshot("1.0.1", 8, "second");
     assert_eq!(printed, snapshots + "tiers 0\n");

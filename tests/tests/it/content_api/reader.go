@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn.example/cairn"
 )
@@ -99,4 +100,18 @@ func main() {
 		log.Fatal(err)
 	}
 	fmt.Println(strings.Join(few.Version().Tables(), ","), len(few.Version().Files()))
+
+	defer time.AfterFunc(time.Minute, func() { log.Fatal("no scheduled change") }).Stop()
+	<-rules.Changed()
+	<-rules.Changed()
+	kept := rules.Version()
+	rules.Finish()
+	for seen := map[string]bool{}; len(seen) < 2; time.Sleep(time.Millisecond) {
+		second := time.Now().Unix()
+		parity, _ := kept.Text("parity")
+		if second == time.Now().Unix() && parity != fmt.Sprint(second%2) {
+			log.Fatalf("parity is %q at %d", parity, second)
+		}
+		seen[parity] = true
+	}
 }

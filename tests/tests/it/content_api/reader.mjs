@@ -37,5 +37,17 @@ show(first);
 show(answer.version);
 const few = await open({ content: ["tiers"] });
 console.log(`${few.version.tables()} ${few.version.files().length}`);
-rules.close();
 few.close();
+
+setTimeout(() => process.exit(1), 60_000).unref();
+await new Promise((resolve) => rules.onChange(resolve));
+const kept = await new Promise((resolve) => rules.onChange(resolve));
+rules.close();
+const seconds = () => Math.floor(Date.now() / 1000);
+for (const seen = new Set(); seen.size < 2; await new Promise((resolve) => setTimeout(resolve, 1))) {
+  const [second, parity] = [seconds(), kept.text("parity")];
+  if (second === seconds() && parity !== String(second % 2)) {
+    throw new Error(`parity is ${parity} at ${second}`);
+  }
+  seen.add(parity);
+}
