@@ -51,7 +51,7 @@ pub struct Args {
     /// Fields of the trigger: inline JSON, a file, or - for stdin
     #[arg(long, value_name = "JSON|FILE")]
     context: Option<String>,
-    /// Player ID (a 64-bit integer or a UUID), for conditions that use a bucket
+    /// Player ID (a 64-bit integer, a UUID or other text), for conditions that use a bucket
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = bits::player)]
     player: Option<u64>,
     /// Evaluation time for conditions: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]

@@ -67,7 +67,7 @@ pub struct Args {
     /// Random seed
     #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::seed)]
     seed: u64,
-    /// Player ID (a 64-bit integer or a UUID)
+    /// Player ID (a 64-bit integer, a UUID or other text)
     #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::player)]
     player: u64,
     #[command(flatten)]

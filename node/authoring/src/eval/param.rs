@@ -1,9 +1,9 @@
 //! `cairn eval param.NAME`: a parameter's value for a zone, shard, player and time.
 
-use cairn_bundle::targeting::{Query, now_ms};
 use cairn_cli::flags::suggest_rules;
 use cairn_cli::output::{self, Format};
 use cairn_client::escape;
+use cairn_ruleset::targeting::{Query, now_ms};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::suggest;
@@ -28,6 +28,9 @@ struct Resolved {
 
 /// Prints the value as JSON, which quotes and escapes text.
 pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit, Failure> {
+    if args.state.options().contains(&("--active", true)) {
+        output::note("--active does not apply to a parameter; choose a time with --at");
+    }
     let resolved = match &args.rules {
         Some(path) => {
             let live = version::load(path, false)?;
