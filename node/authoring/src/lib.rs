@@ -20,6 +20,7 @@ mod condition_args;
 pub mod cost;
 pub mod csv;
 pub mod diagnostics;
+pub mod draft;
 pub mod drift;
 pub mod eval;
 pub mod explain;

@@ -25,7 +25,7 @@ pub fn build(path: &Path, version: &str, revision: &str) -> Result<Built, Failur
 }
 
 /// Like [`build`], for a rule set that is already compiled.
-pub(super) fn bundle(
+pub fn bundle(
     path: &Path,
     compiled: Compilation,
     version: &str,

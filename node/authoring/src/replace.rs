@@ -17,7 +17,7 @@ const UNCHANGED_HINT: &str = "the file is left as it is";
 /// # Errors
 /// Exit code 3 if the file must not be replaced, 7 if its text is no longer `old`, 1 for I/O errors. The hint
 /// describes the resulting state of the file.
-pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(), Failure> {
+pub fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(), Failure> {
     let failed = |error: io::Error| {
         Failure::internal(format!("cannot write {name}: {error}")).hint(UNCHANGED_HINT)
     };
@@ -44,13 +44,13 @@ pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(
     file.as_file().sync_all().map_err(failed)?;
     // An editor may have saved the file since it was read: its text must not be lost.
     if fs::read(path).map_err(failed)? != old.as_bytes() {
-        let message = format!("{name} was changed while it was formatted");
-        return Err(Failure::new(Exit::Conflict, message).hint("run it again"));
+        let message = format!("{name} was changed by another program meanwhile");
+        return Err(Failure::new(Exit::Conflict, message).hint("try again"));
     }
     file.persist(path).map_err(|error| failed(error.error))?;
     cairn_platform::sync_dir(folder).map_err(|error| {
         Failure::internal(format!("cannot sync the folder of {name}: {error}"))
-            .hint("the file is formatted; after a power cut it may have its old text")
+            .hint("the file is written; after a power cut it may have its old text")
     })
 }
 

@@ -22,6 +22,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use hyper::Method;
 
+use super::compile::Compilation;
 use super::local;
 
 pub struct Version {
@@ -39,15 +40,15 @@ impl Version {
     /// Exit code 3 for invalid rules or bundles, 2 for missing input.
     pub fn open(path: &Path) -> Result<Version, Failure> {
         let mut version = match is_rules(path) {
-            true => Version::rules(path)?,
+            true => Version::compiled(path, local::check(path)?)?,
             false => Version::bundle(&read_file(path)?, &path.display().to_string())?,
         };
         version.label = path.display().to_string();
         Ok(version)
     }
 
-    fn rules(path: &Path) -> Result<Version, Failure> {
-        let compiled = local::check(path)?;
+    /// Like [`Version::open`], for rules that are already compiled. The label is empty.
+    pub fn compiled(path: &Path, compiled: Compilation) -> Result<Version, Failure> {
         let outline = compiled.outline.clone();
         let (program, built) =
             compiled.bundle("0.0.0", "").map_err(|error| local::compile_failure(path, &error))?;

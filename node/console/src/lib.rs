@@ -19,6 +19,7 @@
 pub mod actions;
 pub mod arguments;
 pub mod changes;
+pub mod editor;
 pub mod fleet;
 pub mod forms;
 mod heat;

@@ -35,6 +35,8 @@ pub struct PageContext {
 pub struct Controls {
     /// The error that makes the signing key unusable.
     pub key_error: Option<String>,
+    /// Whether the console has a rule directory to edit.
+    pub has_editor: bool,
     /// Recently submitted actions, newest first.
     pub submissions: Vec<Submission>,
 }
@@ -220,9 +222,12 @@ fn action_bar(view: &View, ctx: &PageContext) -> Markup {
         };
     };
     let url = format!("/pending?channel={}", escape(&view.channel));
-    let pending = html! { a class="button" id="pending" href=(url) { "Unreleased versions" } };
+    let links = html! {
+        a class="button" id="pending" href=(url) { "Unreleased versions" }
+        @if controls.has_editor { a class="button" id="edit" href="/edit" { "Edit rules…" } }
+    };
     if let Some(reason) = &controls.key_error {
-        return html! { section id="acts" { p class="soft" { (sentence(reason)) } (pending) } };
+        return html! { section id="acts" { p class="soft" { (sentence(reason)) } (links) } };
     }
     html! {
         section id="acts" aria-label="Actions" {
@@ -234,7 +239,7 @@ fn action_bar(view: &View, ctx: &PageContext) -> Markup {
                     }
                 }
             }
-            (pending)
+            (links)
         }
     }
 }

@@ -176,6 +176,7 @@ fn with_context(matches: ArgMatches, arguments: &[OsString]) -> Result<ArgMatche
 fn is_local(path: &[&str], args: &ArgMatches) -> bool {
     match path {
         ["bridge"] => true,
+        ["console"] => false,
         ["plan"] => args.contains_id("second"),
         ["keys", "revoke"] => !args.get_flag("keep_live"),
         _ => args.ids().any(|id| id.as_str() == "rules"),

@@ -8,10 +8,11 @@ use std::time::Instant;
 use cairn_authoring::{build, local};
 use cairn_cli::flags::NodeArgs;
 use cairn_cli::output::{self, Format};
-use cairn_client::{directive, keys};
+use cairn_client::{Client, directive, keys};
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
+use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::manifest::{FragmentKind, Manifest};
 use cairn_ruleset::meta::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT, LootTables, Segment as _};
 use cairn_ruleset::trust::Role;
@@ -23,7 +24,7 @@ use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::sanitize;
-use cairn_types::versions::UPLOAD_BYTES_MAX;
+use cairn_types::versions::{Stored, UPLOAD_BYTES_MAX};
 
 use super::upload_progress::Meter;
 
@@ -62,18 +63,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if let Some(warning) = compatibility_warning(&manifest, &blobs) {
         output::note(&format!("warning: {warning}"));
     }
-    let envelope = Envelope::seal(&manifest, &[&key]).map_err(|error| invalid_bundle(&error))?;
-    let head = identity::seal_head(&envelope, &manifest, wall_ms(), &key);
-    let upload = Upload::new(envelope, blobs).map_err(|error| invalid_bundle(&error))?;
-    let client = args.node.client()?;
-    let mut meter = Meter::start();
-    let sent =
-        cairn_client::upload::upload(&client, head, upload, |progress| meter.show(progress)).await;
-    drop(meter);
-    let stored = match sent {
-        Ok(stored) => stored,
-        Err(failure) => return Err(directive::explain_failure(&client, failure).await),
-    };
+    let stored = upload(&args.node.client()?, &manifest, blobs, &key).await?;
     match format {
         Format::Json => output::json(&stored)?,
         Format::Table => output::line(&format!(
@@ -93,7 +83,27 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn describe_storage(Storage { etcd, disks, reason }: &Storage) -> String {
+/// Signs a bundle and stores it in the fleet.
+pub(super) async fn upload(
+    client: &Client,
+    manifest: &Manifest,
+    blobs: BTreeMap<Digest, Vec<u8>>,
+    key: &SecretKey,
+) -> Result<Stored, Failure> {
+    let envelope = Envelope::seal(manifest, &[key]).map_err(|error| invalid_bundle(&error))?;
+    let head = identity::seal_head(&envelope, manifest, wall_ms(), key);
+    let upload = Upload::new(envelope, blobs).map_err(|error| invalid_bundle(&error))?;
+    let mut meter = Meter::start();
+    let sent =
+        cairn_client::upload::upload(client, head, upload, |progress| meter.show(progress)).await;
+    drop(meter);
+    match sent {
+        Ok(stored) => Ok(stored),
+        Err(failure) => Err(directive::explain_failure(client, failure).await),
+    }
+}
+
+pub(super) fn describe_storage(Storage { etcd, disks, reason }: &Storage) -> String {
     let disks = match &disks[..] {
         [only] => format!("the disk of {only}"),
         several => format!("the disks of {}", several.join(" and ")),
@@ -111,7 +121,10 @@ type Content = (Manifest, BTreeMap<Digest, Vec<u8>>);
 const LEGACY_TABLES_MAX: usize = 4_096;
 
 /// Returns a warning if older agents or SDKs cannot load this version.
-fn compatibility_warning(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<String> {
+pub(super) fn compatibility_warning(
+    manifest: &Manifest,
+    blobs: &BTreeMap<Digest, Vec<u8>>,
+) -> Option<String> {
     let of_kind = |kind| {
         let entry = manifest.fragments.iter().find(|entry| entry.kind == kind);
         entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[][..], Vec::as_slice)

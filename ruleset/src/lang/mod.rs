@@ -20,6 +20,8 @@ pub mod ide;
 mod imports;
 pub mod limits;
 mod lower;
+#[doc(hidden)]
+pub mod raw;
 mod session;
 mod syntax;
 

@@ -44,12 +44,12 @@ impl Change {
     }
 
     /// Runs the subcommand, which prints its result on the terminal.
-    pub(super) async fn run(&self) -> Result<Exit, Failure> {
+    pub(super) async fn run(&self, format: Format) -> Result<Exit, Failure> {
         match self {
-            Change::Rollout(args) => rollout::run(args, Format::Table).await,
-            Change::Rollback(args) => rollback::run(args, Format::Table).await,
-            Change::Kill(args) => kill::run(args, Format::Table).await,
-            Change::Unkill(args) => kill::unkill(args, Format::Table).await,
+            Change::Rollout(args) => rollout::run(args, format).await,
+            Change::Rollback(args) => rollback::run(args, format).await,
+            Change::Kill(args) => kill::run(args, format).await,
+            Change::Unkill(args) => kill::unkill(args, format).await,
         }
     }
 }

@@ -61,7 +61,7 @@ struct Console {
     session: Arc<Session>,
 }
 
-pub(super) fn routes(client: Client, session: Arc<Session>) -> Router {
+pub(super) fn routes(client: Client, session: Arc<Session>, editor: Router) -> Router {
     let shared = session.clone();
     let site = Arc::new(Site {
         poller: Poller::new(client.clone()),
@@ -76,6 +76,7 @@ pub(super) fn routes(client: Client, session: Arc<Session>) -> Router {
         .route("/pending", get(unreleased))
         .with_state(console)
         .merge(site::routes(site))
+        .merge(editor)
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
         .layer(from_fn_with_state(session, authenticate))
         // Reject cross-site requests and DNS rebinding.

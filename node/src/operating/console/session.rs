@@ -27,7 +27,8 @@ const SUBMISSIONS_MAX: usize = 2;
 pub(super) struct Session {
     /// Random per-process secret from which the access key and form tokens are derived.
     secret: [u8; 32],
-    node: NodeArgs,
+    pub(super) node: NodeArgs,
+    has_editor: bool,
     port: u16,
     forms: Mutex<Forms>,
     submissions: Mutex<VecDeque<(u64, Submission)>>,
@@ -35,10 +36,16 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(node: NodeArgs, port: u16, queue: Sender<(u64, Change)>) -> Session {
+    pub(super) fn new(
+        node: NodeArgs,
+        has_editor: bool,
+        port: u16,
+        queue: Sender<(u64, Change)>,
+    ) -> Session {
         Session {
             secret: rand::random(),
             node,
+            has_editor,
             port,
             forms: Mutex::default(),
             submissions: Mutex::default(),
@@ -75,7 +82,7 @@ impl Session {
         forms.find(token).filter(|form| form.action == action && form.channel == channel).cloned()
     }
 
-    fn derive_token(&self, parts: &[&str]) -> String {
+    pub(super) fn derive_token(&self, parts: &[&str]) -> String {
         let parts = parts.iter().map(|part| part.as_bytes());
         let parts: Vec<&[u8]> = std::iter::once(&self.secret[..]).chain(parts).collect();
         Digest::derive("cairn 2026 console v1", &parts).to_string()
@@ -86,6 +93,7 @@ impl Session {
         let submissions = self.submissions.lock().unwrap_or_else(PoisonError::into_inner);
         page::Controls {
             key_error: self.key_error(),
+            has_editor: self.has_editor,
             submissions: submissions.iter().map(|(_, submission)| submission.clone()).collect(),
         }
     }
@@ -94,7 +102,8 @@ impl Session {
     fn key_error(&self) -> Option<String> {
         let signer = directive::key_dir(self.node.keys.path()).and_then(|dir| Signer::open(&dir));
         let failure = signer.err()?;
-        Some(format!("This console is read-only: {}.", failure.message))
+        let limit = if self.has_editor { "cannot change the fleet" } else { "is read-only" };
+        Some(format!("This console {limit}: {}.", failure.message))
     }
 
     /// Queues a form's command, which keeps running if the browser closes. A concurrent duplicate is dropped.

@@ -13,7 +13,7 @@ mod report;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use cairn_agent::agent::Defects;
 use cairn_agent::descriptors;
@@ -21,6 +21,7 @@ use cairn_agent::telemetry::{self, LogFormat};
 use cairn_authoring::compile::{self, Compilation};
 use cairn_authoring::local;
 use cairn_authoring::watch::{Edit, Watch};
+use cairn_cli::flags::NodeArgs;
 use cairn_cli::output::Format;
 use cairn_cli::signal::Stop;
 use cairn_ruleset::lang::{self, Source};
@@ -28,12 +29,16 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
+use crate::operating::console::{self, Workspace};
 use crate::serving::node::{self, Node, NodeInfo};
 use fleet::Fleet;
 use release::Releases;
 use report::{Report, Step};
 
 pub use args::Args;
+
+/// Timeout of the console's requests and commands.
+const CONSOLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -137,16 +142,29 @@ async fn serve(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     }
     let first = ready.nodes.first();
     let (api, games) = first.map_or(("", ""), |info| (info.api.as_str(), info.state.as_str()));
-    report.print(&Step::Ready {
-        rules: &options.rules,
-        api,
-        keys: &ready.keys,
-        games,
-        persistent: options.state.is_some(),
-    });
+    let mut node =
+        NodeArgs::of(api.parse().map_err(Failure::internal)?, CONSOLE_TIMEOUT, None, None);
+    node.keys.keys = Some(fleet.keys().to_owned());
+    let workspace = Workspace { rules: options.rules.clone(), commit: None, is_watched: true };
+    let (url, serving) = console::start(node, 0, None, Some(workspace), options.format).await?;
+    report.print(&Step::Ready { options, api, keys: &ready.keys, games, console: &url });
     if options.exit_after_ready {
         return Ok(());
     }
+    tokio::select! {
+        result = serving => result,
+        result = follow(options, fleet, watch, releases) => result,
+    }
+}
+
+/// Deploys edits and reports other changes, until a node stops.
+async fn follow(
+    options: &Options,
+    fleet: &Fleet,
+    mut watch: Watch,
+    mut releases: Releases<'_>,
+) -> Result<(), Failure> {
+    let report = Report::new(options.format);
     loop {
         tokio::select! {
             edited = watch.next() => match edited? {

@@ -15,6 +15,7 @@ use cairn_types::failure::Failure;
 use cairn_types::text::{plural, sanitize};
 use serde_json::{Value, json};
 
+use super::Options;
 use crate::serving::node::NodeInfo;
 
 /// A node's activation latency, measured from the edit.
@@ -33,7 +34,7 @@ pub(super) enum Step<'a> {
     Signed { version: &'a str, digest: Digest, bytes: u64, took: Duration },
     Published { version: &'a str, node: &'a str, took: Duration },
     Activated { version: &'a str, generation: u64, cause: &'a str, nodes: &'a [Activation] },
-    Ready { rules: &'a Path, api: &'a str, keys: &'a str, games: &'a str, persistent: bool },
+    Ready { options: &'a Options, api: &'a str, keys: &'a str, games: &'a str, console: &'a str },
     Warned { compiled: &'a Compilation },
     Broken { compiled: &'a Compilation, live: Option<String> },
     Unreadable { reason: String },
@@ -105,12 +106,12 @@ fn text(step: &Step<'_>) -> String {
             }
             line
         }
-        Step::Ready { rules, api, keys, games, persistent } => format!(
+        Step::Ready { options, api, keys, games, console } => format!(
             "ready      export CAIRN_ADDR={api} CAIRN_KEYS={keys} CAIRN_GAMES={games}\n\
-             console    {api}/console (read-only; use `cairn console` to make changes)\n\
+             console    {console}\n\
              watching   {} (edit and save; Ctrl-C stops the fleet and {} its files)",
-            rules.display(),
-            if *persistent { "keeps" } else { "removes" },
+            options.rules.display(),
+            if options.state.is_some() { "keeps" } else { "removes" },
             keys = shell_word(keys),
             games = shell_word(games)
         ),
@@ -187,9 +188,9 @@ fn document(step: &Step<'_>) -> Value {
                 "name": node.name, "after_ms": node.after.map(ms),
             })).collect::<Vec<_>>(),
         }),
-        Step::Ready { rules, api, keys, games, .. } => json!({
-            "step": "ready", "watching": rules.display().to_string(), "api": api, "keys": keys,
-            "games": games,
+        Step::Ready { options, api, keys, games, console } => json!({
+            "step": "ready", "watching": options.rules.display().to_string(), "api": api, "keys": keys,
+            "games": games, "console": console,
         }),
         Step::Warned { compiled } => json!({
             "step": "warned",

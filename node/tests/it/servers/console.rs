@@ -116,7 +116,7 @@ fn scripts_pass_type_checking() {
     let [script, live_ops] = scripts(home.path());
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/src/live.js");
     let compiler = tools("node-package/node_modules");
-    for file in [page, script, live_ops] {
+    for file in [page.with_file_name("editor/editor.js"), page, script, live_ops] {
         Cli::new(node())
             .arg(compiler.join("typescript/bin/tsc"))
             .args("--noEmit --allowJs --checkJs --strict --noUnusedLocals --noImplicitReturns")

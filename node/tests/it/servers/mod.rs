@@ -7,6 +7,7 @@ mod console;
 mod contexts;
 mod dev;
 mod doctor;
+mod editor;
 mod evaluate;
 mod games;
 mod guards;

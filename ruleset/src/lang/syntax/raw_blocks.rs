@@ -1,4 +1,4 @@
-//! The source locations of loot tables, for tools that edit only their numbers.
+//! The source locations of blocks and attributes, for tools that edit values in place.
 
 use std::ops::Range;
 
@@ -7,19 +7,22 @@ use super::literal;
 
 /// A block with one label, such as `entry "coin" { … }`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RawBlock<'a> {
-    pub(crate) kind: &'a str,
-    pub(crate) label: String,
+pub struct RawBlock<'a> {
+    /// The keyword. Like attribute names, it is a slice of the source.
+    pub kind: &'a str,
+    /// The label, or empty.
+    pub label: String,
     /// The byte range between the braces.
-    pub(crate) inside: Range<usize>,
+    pub inside: Range<usize>,
     /// Each attribute's name and the byte range of its value.
-    pub(crate) attributes: Vec<(&'a str, Range<usize>)>,
-    pub(crate) blocks: Vec<RawBlock<'a>>,
+    pub attributes: Vec<(&'a str, Range<usize>)>,
+    /// The nested blocks.
+    pub blocks: Vec<RawBlock<'a>>,
 }
 
 impl RawBlock<'_> {
     /// Returns the byte range of an attribute's value.
-    pub(crate) fn value(&self, name: &str) -> Option<Range<usize>> {
+    pub fn value(&self, name: &str) -> Option<Range<usize>> {
         let found = self.attributes.iter().find(|(known, _)| *known == name);
         found.map(|(_, bytes)| bytes.clone())
     }
@@ -32,7 +35,7 @@ impl RawBlock<'_> {
 }
 
 /// Returns the top-level blocks of `source`, in linear time. The result for invalid source is best effort.
-pub(crate) fn scan_blocks(source: &str) -> Vec<RawBlock<'_>> {
+pub fn scan_blocks(source: &str) -> Vec<RawBlock<'_>> {
     Reader { source, lexer: Lexer::new(source) }.body(0).blocks
 }
 

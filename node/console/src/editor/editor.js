@@ -1,0 +1,55 @@
+// @ts-check
+"use strict";
+
+// Conveniences for the rule editor. Its forms also work without them.
+
+const filter = document.getElementById("filter");
+if (filter instanceof HTMLInputElement) {
+  filter.addEventListener("input", () => {
+    const wanted = filter.value.trim().toLowerCase();
+    for (const row of document.querySelectorAll(".declarations tbody tr")) {
+      row.toggleAttribute("hidden", !row.textContent?.toLowerCase().includes(wanted));
+    }
+  });
+}
+
+const zone = document.getElementById("time_zone");
+if (zone instanceof HTMLInputElement) zone.value ||= Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+/**
+ * Returns each weight's share of the total, or NaN for all if one is invalid.
+ * @param {(string | null | undefined)[]} texts
+ */
+function shares(texts) {
+  // The source may have a weight in parentheses.
+  const weights = texts.map((text) => Number(text?.replace(/[()]/g, "")));
+  const total = weights.reduce((sum, weight) => sum + (Number.isInteger(weight) && weight > 0 ? weight : NaN), 0);
+  return weights.map((weight) => weight / total);
+}
+
+/** @param {number} share */
+function percent(share) {
+  return share ? `${(share * 100).toLocaleString("en", { maximumSignificantDigits: 4 })} %` : "–";
+}
+
+function showOdds() {
+  const rows = [...document.querySelectorAll("tr[data-weight]")];
+  const saved = shares(rows.map((row) => row.getAttribute("data-weight")));
+  const typed = shares(rows.map((row) => row.querySelector("input")?.value));
+  rows.forEach((row, at) => {
+    row.querySelector(".saved")?.replaceChildren(percent(saved[at]));
+    // Screen readers announce only the row that is being edited.
+    row.querySelector("output")?.setAttribute("aria-live", row.matches(":focus-within") ? "polite" : "off");
+    row.querySelector("output")?.replaceChildren(percent(typed[at]));
+    row.querySelector("progress")?.setAttribute("value", String(typed[at] || 0));
+  });
+}
+showOdds();
+addEventListener("input", showOdds);
+
+// Checks take a moment, and a second submission would be refused as out of date.
+addEventListener("submit", (event) => {
+  if (document.body.ariaBusy) event.preventDefault();
+  document.body.ariaBusy = "true";
+});
+addEventListener("pageshow", () => (document.body.ariaBusy = null));

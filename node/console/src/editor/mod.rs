@@ -1,0 +1,16 @@
+//! The rule editor: typed forms for declarations, and the source edits that their submissions mean. No I/O.
+//!
+//! Forms come from the source text, so they also open while the rules have errors. The caller compiles and
+//! tests the edited text before it writes it.
+
+mod form;
+pub mod pages;
+mod patch;
+#[cfg(test)]
+mod tests;
+mod value;
+
+pub use form::{Form, Rules};
+
+/// Filters the index, proposes the browser's time zone, and updates odds while the user types.
+pub const SCRIPT: &str = include_str!("editor.js");

@@ -1,0 +1,276 @@
+//! Renders the editor's pages.
+
+use cairn_client::escape;
+use cairn_ruleset::schedule::zone_names;
+use cairn_types::failure::Failure;
+use maud::{Markup, PreEscaped, html};
+
+use super::form::{Block, Form, Input, Part, Rules};
+use super::value::Kind;
+use crate::arguments::Fields;
+use crate::page::subpage;
+use crate::parts::sentence;
+
+/// Renders a whole page with the editor's navigation.
+pub fn page(title: &str, body: &Markup) -> String {
+    let body = html! {
+        nav aria-label="Editor" {
+            strong { "Cairn" } a href="/" { "Fleet" } a href="/edit" { "Rules" } a href="/edit/plan" { "Review changes" }
+        }
+        h1 { (title) }
+        // `subpage` would display line breaks and tabs as escapes.
+        div class="editor" { (PreEscaped(body.0.replace('\n', "&#10;").replace('\t', "&#9;"))) }
+        script src="/edit/editor.js" {}
+    };
+    subpage(&format!("{title} – Cairn"), "", false, &body)
+}
+
+/// Renders a failure with its diagnostics or failed tests, and moves the focus to it.
+pub fn alert(headline: &str, failure: &Failure) -> Markup {
+    html! {
+        div class="notice act" role="alert" tabindex="-1" autofocus {
+            p { strong { (headline) } " " (sentence(&failure.message)) }
+            @if let Some(details) = &failure.rendered { pre { (details.replace('\r', "")) } }
+            @if let Some(hint) = &failure.hint { p { (sentence(hint)) } }
+        }
+    }
+}
+
+fn url(block: Block<'_>) -> String {
+    format!("/edit/{}/{}", block.raw.kind, escape(&block.raw.label))
+}
+
+fn link(block: Block<'_>) -> Markup {
+    html! {
+        @if block.is_editable() { a href=(url(block)) { (block.raw.label) } } @else { (block.raw.label) " (imported)" }
+    }
+}
+
+fn summary(block: Block<'_>) -> String {
+    let share = block.get("share").and_then(|share| Kind::Percent.show(share));
+    match (block.raw.kind, share, block.get("players")) {
+        ("param", ..) => format!("{:.60} {}", block.text("default"), block.text("unit")),
+        ("loot_table", ..) => block.children("entry").count().to_string(),
+        (_, Some(share), None) => format!("{share} % of players"),
+        (_, Some(share), Some(_)) => format!("{share} % and listed players"),
+        _ => "listed players".to_owned(),
+    }
+}
+
+/// Renders the list of declarations.
+pub fn index(rules: &Rules<'_>) -> String {
+    let sections = [
+        ("param", "Parameters", "Default"),
+        ("audience", "Audiences", "Players"),
+        ("loot_table", "Loot tables", "Entries"),
+    ];
+    let body = html! {
+        p { label for="filter" { "Filter" } input id="filter" type="search" autofocus autocomplete="off"; }
+        @for (kind, title, column) in sections {
+            @if rules.all(kind).next().is_some() {
+                section class="declarations" {
+                    h2 { (title) }
+                    table {
+                        thead { tr { th { "Name" } th { (column) } th { "File" } } }
+                        tbody { @for block in rules.all(kind) { tr {
+                            td { (link(block)) small { (block.text("doc")) } }
+                            td { (summary(block)) @if block.children("override").next().is_some() { small { "has overrides" } } }
+                            td class="soft" { (block.file.name) }
+                        } } }
+                    }
+                }
+            }
+        }
+    };
+    page("Edit rules", &body)
+}
+
+/// Renders a form. `typed` and `error` are those of a rejected submission.
+pub fn form(form: &Form<'_>, token: &str, typed: &Fields, error: Option<&Failure>) -> String {
+    let (block, name) = (form.block, &form.block.raw.label);
+    let (title, back) = match form.part {
+        Part::Declaration => (name.clone(), "/edit".to_owned()),
+        Part::Override(_) => (format!("Override of {name}"), url(block)),
+        Part::NewOverride => (format!("New override of {name}"), url(block)),
+    };
+    let is_time = |input: &Input<'_>| {
+        [Kind::Instant, Kind::List(Box::new(Kind::Instant))].contains(&input.kind)
+    };
+    let body = html! {
+        p { (block.text("doc")) small { (block.file.name) } }
+        @if let Some(error) = error { (alert("Nothing was saved:", error)) }
+        form method="post" autocomplete="off" {
+            input type="hidden" name="token" value=(token);
+            @if block.raw.kind == "loot_table" {
+                (weights(form, typed))
+            } @else if let Part::Declaration = form.part {
+                @for input in &form.inputs { (field(input, typed)) }
+                @if form.inputs.iter().any(is_time) { (time_zone(typed)) }
+            } @else {
+                (override_fields(form, typed))
+            }
+            p class="buttons" {
+                button class="main" { "Save" }
+                a class="button" href=(back) { "Cancel" }
+                @if let Part::Override(_) = form.part { button name="remove" value="yes" formnovalidate { "Remove this override" } }
+            }
+        }
+        @if let ("param", Part::Declaration) = (block.raw.kind, form.part) { (overrides(form)) }
+    };
+    page(&title, &body)
+}
+
+fn override_fields(form: &Form<'_>, typed: &Fields) -> Markup {
+    let fields = |names: &[&str]| {
+        html! {
+            @for input in form.inputs.iter().filter(|input| names.contains(&input.name.as_str())) { (field(input, typed)) }
+        }
+    };
+    let is_new = matches!(form.part, Part::NewOverride);
+    html! {
+        (fields(&["value"]))
+        p { "It replaces the default, " strong { (summary(form.block).trim()) } ", when every condition that you fill in holds." }
+        fieldset {
+            legend { "Players" }
+            div class="pair" { (fields(&["audience", "arm", "share"])) }
+            @if is_new { div class="pair" {
+                (field(&Input::new(None, "new_audience", "New audience", Kind::Word, "A name, such as early_access."), typed))
+                (field(&Input::new(None, "new_share", "Share of players (%)", Kind::Percent, "Raising it later keeps these players."), typed))
+            } }
+        }
+        fieldset { legend { "Time" } div class="pair" { (fields(&["from", "until"])) (time_zone(typed)) (fields(&["during"])) } }
+        fieldset { legend { "Servers" } div class="pair" { (fields(&["zone", "shard"])) } }
+        (fields(&["variant"]))
+        @if is_new && !form.block.raw.blocks.is_empty() { p {
+            input type="checkbox" id="first" name="first" value="yes" checked[typed.contains_key("first")];
+            label class="inline" for="first" { " Put it first: among overrides by time or player, the first match wins." }
+        } }
+    }
+}
+
+fn overrides(form: &Form<'_>) -> Markup {
+    let url = url(form.block);
+    html! {
+        h2 { "Overrides" }
+        @if !form.block.raw.blocks.is_empty() {
+            p class="soft" { "The first matching override by time or player wins. Those by zone or shard alone come next." }
+            table {
+                thead { tr { th { "Value" } th { "Conditions" } td {} } }
+                tbody { @for (index, block) in form.block.children("override").enumerate() { tr {
+                    td { strong { (block.text("value")) } }
+                    td { @for (name, _) in block.raw.attributes.iter().filter(|(name, _)| *name != "value") { div {
+                        span class="soft" { (name) " " }
+                        @match form.rules.find("audience", &block.text(name)).filter(|_| *name == "audience") {
+                            Some(audience) => { (link(audience)) ", " (summary(audience)) }
+                            None => { (block.text(name)) }
+                        }
+                    } } }
+                    td class="number" { a href=(format!("{url}?override={index}")) { "Edit override " (index + 1) } }
+                } } }
+            }
+        }
+        p { a class="button" id="add-override" href=(format!("{url}?override=new")) { "Add an override…" } }
+    }
+}
+
+/// The script fills in the odds.
+fn weights(form: &Form<'_>, typed: &Fields) -> Markup {
+    html! {
+        table class="weights" {
+            thead { tr { th { "Entry" } th { "Weight" } th class="number" { "Saved odds" } th class="number" { "New odds" } td {} } }
+            tbody { @for entry in form.block.children("entry") {
+                @let input = form.inputs.iter().find(|input| input.label == entry.raw.label);
+                tr data-weight=[entry.get("weight")] {
+                    td {
+                        label for=[input.map(|input| &input.name)] { (entry.raw.label) }
+                        @for name in ["item", "table", "count", "when"] {
+                            @if let Some(value) = entry.get(name) { small { (name) " " (value.replace('\r', "")) } }
+                        }
+                    }
+                    @if let Some(input) = input {
+                        td { (control(input, typed)) }
+                        td class="number soft saved" {}
+                        td class="number" { output for=(input.name) aria-live="off" {} }
+                        td { progress value="0" aria-hidden="true" {} }
+                    } @else {
+                        td colspan="4" class="soft" {
+                            @if let Some(chance) = entry.get("chance") { "independent chance of " (chance) } @else { "guaranteed" }
+                        }
+                    }
+                }
+            } }
+        }
+        p class="soft" { "Odds are per draw, with every entry eligible and without pity. After you save, the plan includes pity and nested tables." }
+    }
+}
+
+fn time_zone(typed: &Fields) -> Markup {
+    let help = "For times that do not end in Z or an offset.";
+    html! {
+        (field(&Input::new(None, "time_zone", "Time zone", Kind::Word, help), typed))
+        datalist id="zones" { @for zone in zone_names() { option value=(zone) {} } }
+    }
+}
+
+fn field(input: &Input<'_>, typed: &Fields) -> Markup {
+    html! {
+        p {
+            label for=(input.name) { (input.label) }
+            (control(input, typed))
+            small id=(format!("{}-help", input.name)) { (input.help) }
+        }
+    }
+}
+
+fn control(input: &Input<'_>, typed: &Fields) -> Markup {
+    let (name, required) = (input.name.as_str(), !input.optional);
+    let Some(current) = input.current() else {
+        return html! { input id=(name) readonly value=[input.source()]; small { "Change this value in the file." } };
+    };
+    let value = typed.get(name).map_or(current, |text| text.replace("\r\n", "\n"));
+    let help = (!input.help.is_empty()).then(|| format!("{name}-help"));
+    let focus = typed.is_empty() && ["value", "default"].contains(&name);
+    let (min, max) = match &input.range[..] {
+        [min, max] => (Some(min.as_str()), Some(max.as_str())),
+        _ if input.kind == Kind::Percent => (Some("0"), Some("100")),
+        _ => (None, None),
+    };
+    html! {
+        @match &input.kind {
+            Kind::Enum(options) | Kind::Name(options) => {
+                select id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] {
+                    @if input.optional { option value="" { "(no condition)" } }
+                    @for option in options { option value=(option) selected[*option == value] { (option) } }
+                }
+            }
+            Kind::Text | Kind::List(_) => {
+                // Browsers drop the first line break.
+                textarea id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] rows="5" { "\n" (value) }
+            }
+            Kind::Int | Kind::Decimal | Kind::Percent => {
+                input id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] required[required] value=(value)
+                    type="number" min=[min] max=[max] step=[(input.kind != Kind::Int).then_some("any")];
+            }
+            Kind::Instant | Kind::Word | Kind::Player => {
+                input id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] required[required] value=(value)
+                    list=[(name == "time_zone").then_some("zones")];
+            }
+        }
+    }
+}
+
+/// Renders the form that publishes the reviewed rules.
+pub fn publish_form(token: &str, version: &str, revision: &str) -> Markup {
+    html! {
+        h2 { "Publish" }
+        form method="post" autocomplete="off" {
+            p { "A published version never changes. Players get it only when it is rolled out." }
+            input type="hidden" name="token" value=(token);
+            div class="pair" {
+                p { label for="version" { "Version" } input id="version" name="version" required value=(version); }
+                p { label for="revision" { "Revision" } input id="revision" name="revision" value=(revision) placeholder="optional: a commit or ticket"; }
+            }
+            button class="main" { "Publish" }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+use cairn_ruleset::lang::{self, Source};
+
+use super::value::Kind;
+use super::{Rules, pages};
+use crate::arguments::Fields;
+
+/// Deliberately not formatted.
+const RULES: &str = "ruleset \"r\" {\n\tdialect = 1\n\tcontext = \"r@1\"\n}
+audience \"early\" { share = 0.05 }
+audience \"testers\" {\n\tplayers = [\n\t\t# QA\n\t\t17, # Ana\n\t\t18 # Bo\n\t]\n}
+experiment \"gift\" { arms = { control = 1, generous = 1 } }
+loot_table \"chest\" {\n\tentry \"coin\" { weight=5 } # é\n\tentry \"gem\" { weight = (2) }\n}
+param \"motd\" {\n\ttype = text\n\tdefault = \"hi\"\n}
+param \"rate\" {
+\ttype = decimal(-1.0, 5.0)
+\tdefault =   1.50 /* two
+\tlines */
+\t# weekend
+\toverride {
+\t\tzone = \"eu\"
+\t\taudience = early # trial
+\t\tvalue = 2
+\t}
+}";
+
+fn sources(text: &str) -> [Source; 1] {
+    [Source { name: "a.rules.hcl".to_owned(), text: text.to_owned() }]
+}
+
+/// Submits the form `KIND NAME [OVERRIDE]`, and checks that the result compiles.
+fn edit(text: &str, form: &str, pairs: &[(&str, &str)]) -> Result<String, String> {
+    let (files, words) = (sources(text), form.split(' ').collect::<Vec<_>>());
+    let fields = pairs.iter().map(|(name, text)| (name.to_string(), text.to_string())).collect();
+    let rules = Rules::scan(&files);
+    let form = rules.form(words[0], words[1], words.get(2).copied()).unwrap();
+    let edited = form.apply(&fields).map_err(|failure| failure.message)?;
+    assert_eq!(lang::check_declarations(&sources(&edited)).errors().next(), None, "{edited}");
+    Ok(edited)
+}
+
+#[track_caller]
+fn check(form: &str, pairs: &[(&str, &str)], old: &str, new: &str) {
+    assert_eq!(RULES.matches(old).count(), 1);
+    let expected = RULES.replace(old, new);
+    assert_eq!(edit(RULES, form, pairs).unwrap(), expected);
+    let windows = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    assert_eq!(edit(&windows(RULES), form, pairs).unwrap(), windows(&expected));
+}
+
+#[test]
+fn edits_change_only_their_spans() {
+    check("param rate", &[("default", "-.5")], "1.50", "-0.5");
+    check("param rate 0", &[("value", "2"), ("from", ""), ("share", "7")], "0.05", "0.07");
+    check("audience early", &[("share", "0.0001")], "0.05", "0.000001");
+    check(
+        "param rate 0",
+        &[("zone", ""), ("arm", "gift.generous")],
+        "zone = \"eu\"",
+        "arm = gift.generous",
+    );
+    check("param rate 0", &[("audience", "")], "audience = early", "");
+    let block = &RULES[RULES.find("\toverride").unwrap()..RULES.len() - 1];
+    check("param rate 0", &[("remove", "yes")], block, "");
+}
+
+#[test]
+fn expressions_are_not_overwritten() {
+    check("loot_table chest", &[("weight-coin", "9"), ("weight-gem", "3")], "weight=5", "weight=9");
+    assert_eq!(Kind::Int.show("1 + 2"), None);
+    assert_eq!(Kind::Text.show(r#""a\rb""#), None);
+    assert_eq!(Kind::List(Box::new(Kind::Text)).show(r#"["a\nb"]"#), None);
+}
+
+#[test]
+fn list_items_keep_their_comments() {
+    let old = "# QA\n\t\t17, # Ana\n\t\t18 # Bo";
+    let new = "\"cy\",\n\t\t18, # Bo\n\t\t# QA\n\t\t17, # Ana";
+    check("audience testers", &[("players", "cy\r\n18\r\n17\r\n")], old, new);
+    check("audience testers", &[("players", "17")], "18 # Bo", "# Bo");
+}
+
+#[test]
+fn new_override_follows_the_layout() {
+    let pairs = [("value", "3"), ("new_audience", "few"), ("new_share", "5")];
+    let new = "\t}\n\toverride {\n\t\taudience = few\n\t\tvalue    = 3.0\n\t}\n}\n\naudience \"few\" { share = 0.05 }\n";
+    check("param rate new", &pairs, "\t}\n}", new);
+    let new = "\toverride {\n\t\taudience = testers\n\t\tvalue    = 3.0\n\t}\n\t# weekend";
+    check(
+        "param rate new",
+        &[("value", "3"), ("audience", "testers"), ("first", "yes")],
+        "\t# weekend",
+        new,
+    );
+}
+
+#[test]
+fn formatted_file_stays_formatted() {
+    let edited = edit(&lang::format(RULES).unwrap(), "param rate 0", &[("shard", "a")]).unwrap();
+    assert!(edited.contains("shard    = \"a\""), "{edited}");
+    assert_eq!(lang::format(&edited).unwrap(), edited);
+}
+
+#[test]
+fn input_never_becomes_syntax_or_markup() {
+    for text in ["\"\n}\nparam \"x\" {", "${a} $${b} %{c}\\", "\n</textarea><b>\t👩\u{200d}🚀 ", ""]
+    {
+        let files = sources(&edit(RULES, "param motd", &[("default", text)]).unwrap());
+        let rules = Rules::scan(&files);
+        let form = rules.form("param", "motd", None).unwrap();
+        assert_eq!(form.inputs[0].current().unwrap(), text);
+        assert!(
+            !(pages::form(&form, "", &Fields::new(), None) + &pages::index(&rules)).contains("<b>")
+        );
+    }
+    for name in ["value", "audience", "arm", "from", "new_audience", "new_share"] {
+        let pairs = [
+            ("value", "3"),
+            ("new_audience", "few"),
+            ("new_share", "5"),
+            (name, "1\nshard = \"x\""),
+        ];
+        assert!(edit(RULES, "param rate new", &pairs).is_err(), "{name}");
+    }
+}
+
+#[test]
+fn times_are_unambiguous() {
+    for (typed, zone, expected) in [
+        ("2027-01-08 18:00", "Europe/Paris", "\"2027-01-08T18:00:00+01:00\""),
+        ("2027-07-08 18:00:05", "Europe/Paris", "\"2027-07-08T18:00:05+02:00\""),
+        ("2027-01-08 18:00 -05:00", "Europe/Paris", "\"2027-01-08T18:00:00-05:00\""),
+        ("2027-01-08T18:00:00Z", "", "\"2027-01-08T18:00:00Z\""),
+        ("2027-01-08 18:00", "", "is not a time zone"),
+        ("2027-10-31 02:30", "Europe/Paris", "occurs twice"),
+        ("2027-03-28 02:30", "Europe/Paris", "skip"),
+        ("2027-02-30 18:00", "UTC", "is not a time such as"),
+    ] {
+        let (Ok(text) | Err(text)) = Kind::Instant.literal(typed, "", zone);
+        assert!(text.contains(expected), "{typed}: {text}");
+    }
+}
+
+#[test]
+fn imported_file_has_no_form() {
+    let files = [Source { name: "../shared/a.rules.hcl".to_owned(), text: RULES.to_owned() }];
+    assert!(Rules::scan(&files).form("param", "rate", None).is_none());
+}

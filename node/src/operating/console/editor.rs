@@ -1,0 +1,220 @@
+//! The routes that edit a rule directory. An edit is checked and tested in memory, and only then written.
+
+mod commit;
+mod review;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Form as Sent, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{StatusCode, Uri};
+use axum::response::{Html, IntoResponse as _, Redirect, Response};
+use axum::routing::get;
+use cairn_authoring::draft::Draft;
+use cairn_authoring::local;
+use cairn_authoring::replace::replace;
+use cairn_client::Client;
+use cairn_console::arguments::Fields;
+use cairn_console::editor::{Rules, SCRIPT, pages};
+use cairn_merkle::Digest;
+use cairn_ruleset::lang::Source;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::query::{Path, Query};
+use maud::{Markup, html};
+use tokio::runtime::Handle;
+use tokio::sync::Mutex;
+
+use super::session::Session;
+
+/// Fits a whole source file in URL encoding. Larger submissions are rejected.
+const FORM_BYTES_MAX: usize = 3 * cairn_sources::FILE_BYTES_MAX as usize;
+
+/// The rule directory that a console edits.
+pub(crate) struct Workspace {
+    pub(crate) rules: PathBuf,
+    /// A shell command to run after each saved change.
+    pub(crate) commit: Option<String>,
+    /// Whether `cairn dev` deploys every saved change, so that there is nothing to publish.
+    pub(crate) is_watched: bool,
+}
+
+struct Editor {
+    workspace: Workspace,
+    client: Client,
+    session: Arc<Session>,
+    /// The channel that plans prefer as their baseline.
+    channel: Option<String>,
+    /// The last draft whose tests passed.
+    passed: Option<Digest>,
+    /// The outcome of the last save.
+    saved: Markup,
+    /// Under `cairn dev`, the sources before the last save. The live version already has the change.
+    previous: Option<Vec<Source>>,
+}
+
+type Shared = State<Arc<Mutex<Editor>>>;
+type Page = Result<Response, Failure>;
+
+pub(super) fn routes(
+    workspace: Workspace,
+    client: Client,
+    session: Arc<Session>,
+    channel: Option<String>,
+) -> Router {
+    let editor = Editor {
+        workspace,
+        client,
+        session,
+        channel,
+        passed: None,
+        saved: html! {},
+        previous: None,
+    };
+    Router::new()
+        .route("/edit", get(index))
+        .route(
+            "/edit/editor.js",
+            get(async || ([(CONTENT_TYPE, "text/javascript; charset=utf-8")], SCRIPT)),
+        )
+        .route("/edit/plan", get(review::show).post(review::submit))
+        .route("/edit/{kind}/{name}", get(show).post(submit))
+        .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
+        .with_state(Arc::new(Mutex::new(editor)))
+}
+
+/// Handles one request at a time on a blocking thread, which finishes even if the browser disconnects.
+async fn handle(
+    State(editor): Shared,
+    uri: Uri,
+    work: impl FnOnce(&mut Editor) -> Page + Send + 'static,
+) -> Response {
+    let mut editor = editor.lock_owned().await;
+    let page = tokio::task::spawn_blocking(move || work(&mut editor)).await;
+    page.unwrap_or_else(|error| Err(Failure::internal(error.to_string()))).unwrap_or_else(
+        |failure| {
+            let body = html! {
+                (pages::alert("Error:", &failure))
+                p { a class="button" href=(uri.path()) { "Open it again" } }
+            };
+            (status(&failure), Html(pages::page("Cannot continue", &body))).into_response()
+        },
+    )
+}
+
+fn status(failure: &Failure) -> StatusCode {
+    match failure.exit {
+        Exit::Conflict => StatusCode::CONFLICT,
+        Exit::Usage | Exit::Findings => StatusCode::BAD_REQUEST,
+        _ => StatusCode::BAD_GATEWAY,
+    }
+}
+
+async fn index(editor: Shared, uri: Uri) -> Response {
+    handle(editor, uri, |editor| {
+        Ok(Html(pages::index(&Rules::scan(&editor.read()?))).into_response())
+    })
+    .await
+}
+
+async fn show(
+    editor: Shared,
+    uri: Uri,
+    Path((kind, name)): Path<(String, String)>,
+    Query(query): Query<Fields>,
+) -> Response {
+    handle(editor, uri, move |editor| editor.form(&kind, &name, &query, None)).await
+}
+
+async fn submit(
+    editor: Shared,
+    uri: Uri,
+    Path((kind, name)): Path<(String, String)>,
+    Query(query): Query<Fields>,
+    Sent(fields): Sent<Fields>,
+) -> Response {
+    handle(editor, uri, move |editor| editor.form(&kind, &name, &query, Some(&fields))).await
+}
+
+impl Editor {
+    fn read(&self) -> Result<Vec<Source>, Failure> {
+        let rules = &self.workspace.rules;
+        cairn_sources::read_with_tests(rules).map_err(|error| local::unreadable(rules, &error))
+    }
+
+    fn verify(&mut self, sources: Vec<Source>) -> Result<Draft, Failure> {
+        let draft = Draft::verify(&self.workspace.rules, sources, self.passed)?;
+        self.passed = Some(draft.digest);
+        Ok(draft)
+    }
+
+    /// Shows a form, or saves its submission.
+    fn form(&mut self, kind: &str, name: &str, query: &Fields, sent: Option<&Fields>) -> Page {
+        let (sources, part) = (self.read()?, query.get("override").map(String::as_str));
+        let rules = Rules::scan(&sources);
+        let form = rules.form(kind, name, part).ok_or_else(|| {
+            Failure::usage(format!("there is no such form for {kind} `{name}`"))
+                .hint("it may have been renamed or removed; Rules lists what can be edited")
+        })?;
+        let file = form.file();
+        // The token proves that this process served this form for this text of the file.
+        let token = self.session.derive_token(&[
+            "edit",
+            kind,
+            name,
+            part.unwrap_or(""),
+            &file.name,
+            &file.text,
+        ]);
+        let Some(sent) = sent else {
+            return Ok(Html(pages::form(&form, &token, &Fields::new(), None)).into_response());
+        };
+        if sent.get("token") != Some(&token) {
+            let message = format!(
+                "{} has changed since this form was opened, or the form is from another console",
+                file.name
+            );
+            return Err(Failure::new(Exit::Conflict, message).hint("this submission was not saved"));
+        }
+        let message = format!("Change {kind} {name}");
+        Ok(match form.apply(sent).and_then(|text| self.save(&sources, file, &text, &message)) {
+            Ok(()) => Redirect::to("/edit/plan?saved").into_response(),
+            Err(failure) => {
+                (status(&failure), Html(pages::form(&form, &token, sent, Some(&failure))))
+                    .into_response()
+            }
+        })
+    }
+
+    fn save(
+        &mut self,
+        sources: &[Source],
+        file: &Source,
+        text: &str,
+        message: &str,
+    ) -> Result<(), Failure> {
+        if text == file.text {
+            return Err(Failure::usage("no value was changed"));
+        }
+        let others = sources.iter().filter(|other| other.name != file.name).cloned();
+        self.verify(
+            others.chain([Source { name: file.name.clone(), text: text.to_owned() }]).collect(),
+        )?;
+        let folder = cairn_sources::base(&self.workspace.rules)
+            .map_err(|error| Failure::internal(format!("cannot find {}: {error}", file.name)))?;
+        replace(&folder.join(&file.name), &file.name, &file.text, text)?;
+        self.previous = self.workspace.is_watched.then(|| sources.to_vec());
+        let commit = |command| {
+            Handle::current().block_on(commit::run(command, &folder, &file.name, message))
+        };
+        self.saved = match self.workspace.commit.as_deref().map(commit) {
+            Some(Err(failure)) => pages::alert(&format!("Saved {}, but", file.name), &failure),
+            done => html! {
+                p class="notice well" role="status" { "✓ Saved " @if done.is_some() { "and committed " } code { (file.name) } }
+            },
+        };
+        Ok(())
+    }
+}

@@ -1,0 +1,188 @@
+//! `/edit/plan`: compares the rule directory with a channel's live version, and publishes what it showed.
+
+use axum::extract::Form as Sent;
+use axum::http::{StatusCode, Uri};
+use axum::response::{Html, IntoResponse as _, Response};
+use cairn_authoring::draft::Draft;
+use cairn_authoring::version::Version;
+use cairn_authoring::{build, compile, local, plan};
+use cairn_client::{channel, directive, escape, keys};
+use cairn_console::arguments::Fields;
+use cairn_console::editor::pages;
+use cairn_ruleset::lang::Options;
+use cairn_ruleset::trust::Role;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::query::Query;
+use cairn_types::text::plural;
+use cairn_types::versions::Versions;
+use maud::html;
+use tokio::runtime::Handle;
+
+use super::{Editor, Page, Shared, handle, status};
+use crate::operating::publish;
+
+pub(super) async fn show(editor: Shared, uri: Uri, Query(query): Query<Fields>) -> Response {
+    handle(editor, uri, move |editor| editor.review(&query, &Fields::new(), None)).await
+}
+
+pub(super) async fn submit(
+    editor: Shared,
+    uri: Uri,
+    Query(query): Query<Fields>,
+    Sent(sent): Sent<Fields>,
+) -> Response {
+    handle(editor, uri, move |editor| {
+        let draft = editor.verify(editor.read()?)?;
+        // The error page has no form, because a second key press would publish the new plan unread.
+        if sent.get("token") != Some(&editor.publish_token(&draft)) {
+            let message =
+                "the rules have changed since this plan was shown, or it is from another console";
+            return Err(Failure::new(Exit::Conflict, message)
+                .hint("nothing was published; review the new plan"));
+        }
+        editor
+            .publish(draft, &query, &sent)
+            .or_else(|failure| editor.review(&query, &sent, Some(&failure)))
+    })
+    .await
+}
+
+/// What a plan compares with.
+#[derive(Default)]
+struct Baseline {
+    /// The rule set's channels, the selected one first.
+    channels: Vec<String>,
+    version: Option<Version>,
+    published: Vec<String>,
+}
+
+impl Editor {
+    fn publish_token(&self, draft: &Draft) -> String {
+        self.session.derive_token(&["publish", &draft.digest.to_string()])
+    }
+
+    /// Returns the rule set's channels, the selected one first.
+    async fn channels(&self, ruleset: &str, query: &Fields) -> Result<Vec<String>, Failure> {
+        let status = channel::loaded_status(&self.client).await?;
+        let mut names = status.fleet_channels();
+        names.extend(self.channel.as_deref());
+        names.retain(|name| name.split('/').next() == Some(ruleset));
+        let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
+        names.sort_by_key(|name| Some(name) != query.get("channel").or(self.channel.as_ref()));
+        Ok(names)
+    }
+
+    async fn baseline(&self, ruleset: &str, query: &Fields) -> Result<Baseline, Failure> {
+        if self.workspace.is_watched {
+            let rules = &self.workspace.rules;
+            let compiled = self
+                .previous
+                .clone()
+                .map(|sources| compile::check_at(rules, sources, Options::default()));
+            let version = compiled.and_then(|compiled| Version::compiled(rules, compiled).ok());
+            return Ok(Baseline { version, ..Baseline::default() });
+        }
+        let channels = self.channels(ruleset, query).await?;
+        let Some(name) = channels.first() else { return Ok(Baseline::default()) };
+        let version = match channel::read(&self.client, name).await?.versions.first() {
+            Some(live) => Some(Version::download(&self.client, live).await?),
+            None => None,
+        };
+        let known: Versions =
+            self.client.read(&format!("/v1/versions?channel={}", escape(name))).await?;
+        Ok(Baseline {
+            channels,
+            version,
+            published: known.versions.into_iter().map(|one| one.version).collect(),
+        })
+    }
+
+    fn review(&mut self, query: &Fields, sent: &Fields, error: Option<&Failure>) -> Page {
+        let draft = self.verify(self.read()?)?;
+        let (token, warnings, cases) =
+            (self.publish_token(&draft), draft.warnings(), draft.compiled.cases.len());
+        let new = Version::compiled(&self.workspace.rules, draft.compiled)?;
+        let baseline =
+            Handle::current().block_on(self.baseline(&new.contents.schema.ruleset, query));
+        let old = baseline.as_ref().ok().and_then(|baseline| baseline.version.as_ref());
+        let changes = old.map(|old| plan::markup(old, &new)).transpose()?;
+        let body = html! {
+            @if let Some(error) = error { (pages::alert("Publishing failed:", error)) }
+            @else if query.contains_key("saved") { (self.saved) }
+            p { "The rules have no errors" @if cases > 0 { ", and pass " (plural(cases, "test case")) "." } @else { ". They have no tests." } }
+            @if !warnings.is_empty() { details class="notice look" open { summary { "Warnings" } pre { (warnings) } } }
+            @match &baseline {
+                Err(failure) => { (pages::alert("Cannot compare with the live version:", failure)) }
+                Ok(_) if self.workspace.is_watched => {
+                    @if let Some(changes) = &changes { section id="changes" { h2 { "Changes of the last save" } (changes) } }
+                    p { code { "cairn dev" } " publishes and rolls out every saved change. " a href="/" { "Show the fleet" } }
+                }
+                Ok(Baseline { channels, published, .. }) => {
+                    section id="changes" {
+                        h2 { "Changes" }
+                        p class="soft" {
+                            @if let Some((old, name)) = old.zip(channels.first()) { "Compared with " (old.label) ", which is live on " (name) "." }
+                            @else { "There is no live version to compare with." }
+                            @for name in channels.iter().skip(1) {
+                                " " a href=(format!("/edit/plan?channel={}", escape(name))) { "Compare with " (name) }
+                            }
+                        }
+                        @if let Some(changes) = &changes { (changes) }
+                    }
+                    @let version = sent.get("version").cloned().unwrap_or_else(|| next_version(published));
+                    (pages::publish_form(&token, &version, field(sent, "revision")))
+                }
+            }
+        };
+        let title = if self.workspace.is_watched { "Review" } else { "Review and publish" };
+        Ok((error.map_or(StatusCode::OK, status), Html(pages::page(title, &body))).into_response())
+    }
+
+    fn publish(&self, draft: Draft, query: &Fields, sent: &Fields) -> Page {
+        let version = field(sent, "version");
+        build::check_version(version)?;
+        let key = keys::signing_key(
+            &directive::key_dir(self.session.node.keys.path())?,
+            Role::Publisher,
+        )?;
+        let built =
+            local::bundle(&self.workspace.rules, draft.compiled, version, field(sent, "revision"))?;
+        let warning = publish::compatibility_warning(&built.manifest, &built.blobs);
+        let runtime = Handle::current();
+        let stored =
+            runtime.block_on(publish::upload(&self.client, &built.manifest, built.blobs, &key))?;
+        let channels = runtime.block_on(self.channels(&stored.ruleset, query)).unwrap_or_default();
+        let body = html! {
+            p class="notice well" role="status" {
+                "✓ Signed with your key, digest " code { (stored.digest.short()) }
+                @if let Some(storage) = &stored.storage { "; " (publish::describe_storage(storage)) }
+            }
+            @if let Some(warning) = warning { p class="notice look" { "Warning: " (warning) } }
+            p { "Players get this version when it is rolled out. A channel can require a second person for that." }
+            @if let Some(name) = channels.first() { p class="buttons" {
+                a class="button" id="release" href=(format!("/do/release?channel={}&version={}", escape(name), escape(version))) {
+                    "Roll out " (version) "…"
+                }
+                a class="button" href=(format!("/pending?channel={}", escape(name))) { "Unreleased versions" }
+            } }
+        };
+        Ok(Html(pages::page(&format!("Published {} {version}", stored.ruleset), &body))
+            .into_response())
+    }
+}
+
+fn field<'a>(sent: &'a Fields, name: &str) -> &'a str {
+    sent.get(name).map_or("", |text| text.trim())
+}
+
+/// Proposes the patch release after the highest published release.
+fn next_version(published: &[String]) -> String {
+    let numbers = |version: &String| {
+        version.split('.').map(|part| part.parse().ok()).collect::<Option<Vec<u64>>>()
+    };
+    match published.iter().filter_map(numbers).max().as_deref() {
+        Some([major, minor, patch]) => format!("{major}.{minor}.{}", patch.saturating_add(1)),
+        _ => "1.0.0".to_owned(),
+    }
+}
