@@ -139,6 +139,36 @@ fn reporting_overhead(label: &str, program: Program, trigger: &str, calls: u32) 
     );
 }
 
+/// Compares a version with targeted overrides against the same code without them.
+fn targeting_overhead() {
+    let (program, built) = support::targeted::build();
+    let targeted = Fixture::from_bundle(program.clone(), &built, cairn_sdk::Scope::default());
+    let [off, on] = [Fixture::new(program), targeted].map(|mut fixture| {
+        let (version, now_ms) = (&fixture.version, support::targeted::NIGHT_MS);
+        let index = version.param_index("spawns").expect("a parameter");
+        let read = measure(500_000, |player| {
+            black_box(version.param_raw_for(black_box(index), player.into(), now_ms));
+        });
+        let mut context = Context::for_trigger(version, "wave").expect("a trigger");
+        context.now_ms(now_ms).expect("an instant");
+        let mut outcome = Outcome::new();
+        let eval = measure(200_000, |player| {
+            fixture
+                .auto_backend
+                .eval(context.player(player.into()), &mut outcome)
+                .expect("an outcome");
+        });
+        assert!(read.1 + eval.1 == 0.0, "targeting allocates");
+        (read, eval.0)
+    });
+    report("parameter with three targeted overrides (param_raw_for)", on.0, None);
+    println!(
+        "figure: two rules, three targeted parameters against none | {:.2}× of {:.0} ns, 0 allocations",
+        on.1 / off.1,
+        off.1
+    );
+}
+
 fn main() {
     println!("best of {ROUNDS} rounds; fuel and epoch interruption enabled");
     let assert_no_alloc = |label: &str, (_, allocations): (f64, f64)| {
@@ -161,6 +191,7 @@ fn main() {
 
     reporting_overhead("one rule", program(), "kill", 100_000);
     reporting_overhead("a boss kill of the example", agent::example(), "boss_kill", 10_000);
+    targeting_overhead();
 
     let version = &fixture.version;
     let index = version.param_index("param_3").expect("a parameter");

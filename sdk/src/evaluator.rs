@@ -176,15 +176,15 @@ impl Evaluator {
             let (ruleset, version) = (self.version.ruleset.clone(), self.version.version.clone());
             return Err(Error::Page { actual, expected, ruleset, version });
         }
-        for (param, &value) in image.params().zip(values) {
+        for (param, &value) in (0..=u16::MAX).map_while(|at| image.slot(at)).zip(values) {
             let Slot { min, max, .. } = param.slot;
             if value < min || value > max {
                 let name = param.name.to_owned();
                 return Err(Error::OutOfRange { name, value, min, max });
             }
         }
-        // Synthetic parameters keep their defaults.
-        self.write_page(&[&values[..expected], &self.version.page().values[expected..]].concat());
+        // Omitted synthetic parameters keep their defaults.
+        self.write_page(&[values, &self.version.page().values[actual..]].concat());
         self.page = None;
         Ok(())
     }

@@ -13,7 +13,7 @@ use cairn_bundle::scope::Scope;
 
 use crate::agent::{Agent, BEAT_BYTES, Beat, SILENCE_MAX, beat_path};
 use crate::bundle_file::BundleFile;
-use crate::factory::{self, EvaluatorFactory};
+use crate::factory::EvaluatorFactory;
 use crate::fork::Section;
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
 use crate::map::GenerationWord;

@@ -63,8 +63,7 @@ impl Version {
         Ok(found.arm(player).map(|arm| found.arms[usize::from(arm)].0.as_str()))
     }
 
-    /// The first instant after `now_ms` at which a parameter may change. A game that caches values reads
-    /// them again then, because [`crate::Reader::tick`] does not report it.
+    /// The first instant after `now_ms` at which a parameter may change. Never locks or allocates.
     #[must_use]
     pub fn next_change(&self, now_ms: i64) -> Option<i64> {
         let (image, query) = (self.image(), Query { scope: self.scope(), player: 0, now_ms });

@@ -103,6 +103,8 @@ impl Version {
     /// # Errors
     /// As [`Version::open`].
     pub fn open_at(generation: u64, bytes: impl Into<ImageBytes>, scope: Scope) -> Result<Version> {
+        // Loading a time zone takes a lock.
+        let _section = Section::enter();
         let unusable = |source| Error::Image { source: Box::new(source) };
         let image = Image::open(bytes.into()).map_err(unusable)?;
         let digest = image.bundle();

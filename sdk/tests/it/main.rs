@@ -15,4 +15,5 @@ mod reports;
 mod schema;
 #[path = "../support/mod.rs"]
 mod support;
+mod targeting;
 mod tree;

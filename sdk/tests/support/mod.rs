@@ -3,6 +3,7 @@
 #![allow(dead_code, reason = "each test file uses its own part of this")]
 
 pub(crate) mod generate;
+pub(crate) mod targeted;
 
 use std::path::Path;
 use std::sync::Arc;

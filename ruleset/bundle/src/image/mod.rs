@@ -13,7 +13,7 @@ mod error;
 mod record;
 mod targeted;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod view;
 
 use cairn_merkle::Digest;

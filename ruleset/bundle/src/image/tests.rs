@@ -36,7 +36,7 @@ fn params() -> Params {
     ])
 }
 
-fn segments() -> Segments {
+pub(crate) fn segments() -> Segments {
     let param = |name: &str, unit: Option<&str>, slot| ParamMeta {
         name: name.into(),
         slot,
@@ -136,7 +136,7 @@ fn segments() -> Segments {
     }
 }
 
-fn bundle(segments: &Segments) -> (Manifest, BTreeMap<Digest, Vec<u8>>) {
+pub(crate) fn bundle(segments: &Segments) -> (Manifest, BTreeMap<Digest, Vec<u8>>) {
     let parts = [
         ("loot", FragmentKind::Loot, segments.loot.encode()),
         ("params", FragmentKind::Params, segments.params.encode()),

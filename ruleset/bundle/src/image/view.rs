@@ -181,7 +181,9 @@ impl<B: AsRef<[u8]>> Image<B> {
         self.slot(index).filter(|_| usize::from(index) < self.declared_params)
     }
 
-    pub(super) fn slot(&self, index: u16) -> Option<ParamView<'_>> {
+    /// As [`Image::param`], including synthetic parameters.
+    #[must_use]
+    pub fn slot(&self, index: u16) -> Option<ParamView<'_>> {
         let param = self.records::<Param>(Section::Params).get(usize::from(index))?;
         Some(ParamView {
             index,

@@ -6,4 +6,5 @@ mod content;
 mod content_cases;
 mod events;
 mod header;
+mod scheduled;
 mod targeting;
