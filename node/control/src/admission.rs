@@ -42,6 +42,10 @@ pub struct ChannelView {
     pub without_content_support: Vec<String>,
     /// The live nodes that run a release before 0.6: their report's level is below `LEVEL_GAMES`.
     pub before_0_6: Vec<String>,
+    /// The live nodes that reject values by time and player. Includes `before_0_6`.
+    pub without_targeting: Vec<String>,
+    /// The channel's connected games whose SDK cannot read such values.
+    pub outdated_games: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel and retains.
     pub available: BTreeSet<Digest>,
     /// The versions that this node is fetching, or has only just begun to search for.
@@ -60,13 +64,14 @@ pub struct Proposal {
     pub expected: u64,
     /// See [`crate::authority::is_scoped`].
     pub is_scoped: bool,
-    /// The version's newest feature. Relevant only while [`ChannelView::before_0_6`] is not empty.
+    /// The version's newest feature. Relevant only while there are older agents or games.
     pub needs: Option<Needs>,
     /// Present if the channel requires a second person.
     pub signers: Option<Signers>,
 }
 
 const SCOPED_PUBLISHER: &str = "a publisher that is limited to rule sets";
+const TARGETING: &str = "a version with values by time or player";
 
 /// A feature of a version that older agents reject.
 #[derive(Clone, Copy, Debug)]
@@ -74,6 +79,7 @@ pub enum Needs {
     /// Content that needs 0.5, with its description.
     Content(&'static str),
     Templates,
+    Targeting,
     /// The signature of a key that is limited to some rule sets.
     ScopedPublisher,
 }
@@ -98,6 +104,13 @@ pub enum Refusal {
         release: &'static str,
         nodes: Vec<String>,
     },
+    /// Some games could not read the version.
+    #[error(
+        "{} needs SDK 0.6 in every game of the channel; not upgraded yet: {}",
+        TARGETING,
+        name_list(games)
+    )]
+    OutdatedGames { games: Vec<String> },
     /// No node is known to have the version.
     #[error("the content of {version} is missing: it is no longer retained, or was lost")]
     NoContent { version: String, is_fetching: bool },
@@ -294,6 +307,17 @@ impl ChannelView {
         let (feature, release, nodes) = match needs {
             Needs::Content(feature) => (feature, "0.5", &self.without_content_support),
             Needs::ScopedPublisher => (SCOPED_PUBLISHER, "0.6", &self.before_0_6),
+            Needs::Targeting
+                if is_release
+                    && self.without_targeting.is_empty()
+                    && !self.outdated_games.is_empty() =>
+            {
+                let mut games = self.outdated_games.clone();
+                // Every controller must give a bridge the same message.
+                games.sort();
+                return Err(Refusal::OutdatedGames { games });
+            }
+            Needs::Targeting => (TARGETING, "0.6", &self.without_targeting),
             Needs::Templates => ("a version with templates", "0.6", &self.before_0_6),
         };
         if !is_release || nodes.is_empty() {
@@ -552,6 +576,24 @@ mod tests {
         assert_eq!(check(ROLLOUT, Needs::ScopedPublisher), Err(refusal));
         assert_eq!(check(ROLLBACK, Needs::ScopedPublisher), Ok(()));
         assert_eq!(check(ROLLOUT, Needs::Content("content")), Ok(()));
+    }
+
+    #[test]
+    fn older_agents_and_games_block_a_targeted_release_but_not_a_rollback() {
+        let (_, record) = change(None, 1, ROLLOUT);
+        let check = |view: &ChannelView, writer, needs| {
+            view.check_readers(&change(Some(&record), 2, writer).0, Some(&record), needs)
+        };
+        let games = ChannelView { outdated_games: vec!["game".into()], ..ChannelView::default() };
+        let agents = ChannelView { without_targeting: vec!["old-1".into()], ..games.clone() };
+        for (view, name) in [(games, "yet: game"), (agents, "yet: old-1")] {
+            assert!(
+                check(&view, BRIDGE, Needs::Targeting).unwrap_err().to_string().ends_with(name)
+            );
+            assert_eq!(check(&view, ROLLBACK, Needs::Targeting), Ok(()));
+            assert_eq!(check(&view, ROLLOUT, Needs::Templates), Ok(()));
+        }
+        assert_eq!(check(&ChannelView::default(), ROLLOUT, Needs::Targeting), Ok(()));
     }
 
     #[test]

@@ -31,6 +31,9 @@ const ALLOW_HINT: &str = "add --allow-breaking to deploy it anyway";
 pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay on their current \
     version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
     agents and games first";
+/// The warning for a version with targeting. Admission sees only the games that are connected and report.
+pub(super) const TARGETING: &str = "games linked with an SDK before 0.6 stay on their current \
+    version: this one has values by time or player\n  hint: upgrade agents and games first";
 
 /// Waits until the agent knows the members that a release of `target` affects, and returns its status. Also
 /// refreshes the generation floor of the channel, which depends on those members.

@@ -125,6 +125,9 @@ pub(super) fn compatibility_warning(
     manifest: &Manifest,
     blobs: &BTreeMap<Digest, Vec<u8>>,
 ) -> Option<String> {
+    if cairn_ruleset::content::chunk::has_targeting(manifest) {
+        return Some(super::preflight::TARGETING.to_owned());
+    }
     let of_kind = |kind| {
         let entry = manifest.fragments.iter().find(|entry| entry.kind == kind);
         entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[][..], Vec::as_slice)

@@ -55,7 +55,7 @@ impl AgentHandle {
         let is_scoped = authority::is_scoped(verifier, &signed);
         let mut proposal = Proposal { is_scoped, signed, expected, needs: None, signers: None };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
-        if !view.before_0_6.is_empty() {
+        if !view.without_targeting.is_empty() || !view.outdated_games.is_empty() {
             proposal.needs = self.needs(target.digest).await;
         }
         let keyring = verifier.keyring();
@@ -72,7 +72,9 @@ impl AgentHandle {
             view.admit(&proposal, stored, verifier).map_err(|refusal| match refusal {
                 Refusal::Conflict { actual } => conflict(actual),
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
-                Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
+                Refusal::Outdated { .. } | Refusal::OutdatedGames { .. } => {
+                    ProposeError::Outdated(refusal)
+                }
                 Refusal::NoContent { .. } => ProposeError::NoContent(refusal),
                 Refusal::UnknownGate { .. } => ProposeError::UnknownGate(refusal),
                 Refusal::Unapproved { .. } => ProposeError::Unapproved(refusal),
@@ -149,6 +151,9 @@ impl AgentHandle {
             let envelope = store.envelope(&digest).map_err(|error| with_sources(&error))?;
             let envelope = envelope.ok_or("it is not stored")?;
             let manifest = verifier.open_envelope(&digest, &envelope)?;
+            if chunk::has_targeting(&manifest) {
+                return Ok(Some(Needs::Targeting));
+            }
             if verifier.has_scoped_publisher(&envelope) {
                 return Ok(Some(Needs::ScopedPublisher));
             }

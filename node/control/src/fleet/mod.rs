@@ -16,7 +16,7 @@ pub use self::discovery::REDIAL_PERIOD;
 pub(crate) use self::lag::Lag;
 pub(crate) use self::queries::Queries;
 use crate::games::{History, Tally};
-use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, Report};
+use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_TARGETING, Report};
 
 /// Maximum lead over a valid record at which a member's generation still raises the generation floor. Reports
 /// are not signed, so one member must not be able to use up a channel's generations.
@@ -309,6 +309,12 @@ impl Fleet {
     /// Returns the active members that run a release before 0.6.
     pub(crate) fn before_0_6(&self) -> impl Iterator<Item = &Member> {
         self.active().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_GAMES))
+    }
+
+    /// Returns the active members that reject values by time and player.
+    pub(crate) fn without_targeting(&self) -> impl Iterator<Item = &Member> {
+        self.active()
+            .filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_TARGETING))
     }
 
     /// Returns the members that may serve a channel and run a release before 0.5.
