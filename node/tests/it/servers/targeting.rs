@@ -90,7 +90,7 @@ fn every_interface_resolves_players_as_the_sdks_do() {
     assert!(reasons.contains(&json!("SPLIT")) && reasons.contains(&json!("TARGETING_MATCH")));
     assert_eq!(flags(&dev, "/banner", &json!({"targetingKey": UUID}))["value"], "Hello, tester");
 
-    let read = |query: &str| dev.request(&format!("GET /v1/params/spawns?{query}")).send();
+    let read = |query: &str| dev.request(&format!("GET /v1/params/spawns?{query}")).call();
     let tag = |player: u64, now: i64| {
         read(&format!("player={player}&now_ms={now}")).header("etag").unwrap().to_owned()
     };
@@ -98,7 +98,7 @@ fn every_interface_resolves_players_as_the_sdks_do() {
     assert_ne!(tag(17, FRIDAY_MS), tag(17, FRIDAY_MS - 1));
     assert_ne!(tag(17, FRIDAY_MS), tag(18, FRIDAY_MS));
     assert_eq!(read("now_ms=-1").status, 400);
-    assert_eq!(dev.request("GET /v1/params/audience.testers").send().status, 404);
+    assert_eq!(dev.request("GET /v1/params/audience.testers").call().status, 404);
 
     let at = FRIDAY_MS.to_string();
     let eval = dev.cli.args(&["eval", "param.spawns", "--player", "zoë", "--at", &at]);
@@ -124,7 +124,7 @@ fn reads_watches_and_sockets_follow_the_clock() {
         assert!(next_change(&param) > before, "{param}");
         assert_eq!(param["value"], next_change(&param) % 2_000 == 1_000);
 
-        let old = dev.request(&format!("GET {path}")).send();
+        let old = dev.request(&format!("GET {path}")).call();
         let watch = dev.request(&format!("GET {path}?wait=20s"));
         let new = watch.header("if-none-match", old.header("etag").unwrap()).json();
         assert!(next_change(&new) > next_change(&old.json().unwrap()));
