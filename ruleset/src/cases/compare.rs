@@ -98,6 +98,9 @@ impl Checker<'_> {
 
     /// Reports the differences of the closest candidate outcome, unless one matches completely.
     fn outcome(&self, expectation: &Wanted, found: &mut Vec<Difference>) {
+        if let Some([what, expected, actual]) = expectation.as_unmet() {
+            return found.push(Difference { what, expected, actual, span: expectation.span });
+        }
         let mut nearest: Option<Vec<Difference>> = None;
         for candidate in &expectation.options {
             if !(self.keep_going)() {

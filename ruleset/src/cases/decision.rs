@@ -10,17 +10,12 @@ use crate::layout::OutShape;
 use crate::loot::{self, Drop, LootError, Roll, Tables};
 use crate::meta::FragmentMeta;
 use crate::pity::Misses;
-use crate::schedule;
 
 /// Encodes a case's context, in the layout that every back end reads.
 #[must_use]
 pub fn context(program: &Program, case: &Case) -> Vec<u8> {
     let given = &case.given;
-    let timers = program.timers.iter().zip(0_u16..).map(|(timer, index)| {
-        let explicit = given.active.iter().find(|(of, _)| *of == index).map(|(_, active)| *active);
-        let active = |now| schedule::active_at(&program.ruleset, timer, now);
-        i64::from(explicit.unwrap_or_else(|| given.now_ms.is_some_and(active)))
-    });
+    let timers = (0..program.timers.len() as u16).map(|at| i64::from(given.is_active(program, at)));
     let slots: Vec<i64> = given.fields.iter().chain(&given.rates).copied().chain(timers).collect();
     let (On::Trigger(index) | On::Timer(index)) = case.on;
     let mut bytes = Vec::new();

@@ -1,14 +1,20 @@
 //! A test case: one seed's rule set, inputs, expected outputs and compiled code.
 
+use cairn_ruleset::content::chunk;
 use cairn_ruleset::context::ContextView;
 use cairn_ruleset::ir::{On, Program};
 use cairn_ruleset::layout::OutShape;
+use cairn_ruleset::manifest::Provenance;
 use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::scope::Scope;
-use cairn_ruleset::{emit, interp};
+use cairn_ruleset::targeting::{Query, Targeting};
+use cairn_ruleset::{emit, image, interp};
+use cairn_sdk::Version;
 
 use crate::draft::Draft;
 use crate::input::{Input, inputs};
+use crate::oracle::Oracle;
+use crate::random::Rng;
 
 /// The output slots of one evaluation; `None` if it trapped.
 pub type Output = Option<Vec<i64>>;
@@ -36,6 +42,9 @@ pub struct Case {
     pub subject: Program,
     /// The zone and shard that select parameter overrides.
     pub scope: Scope,
+    pub targeting: Targeting,
+    /// The content stream, which carries the targeting to the SDK.
+    content: Vec<u8>,
     /// The emitted Rust source.
     pub rust: String,
     pub units: Vec<Unit>,
@@ -81,15 +90,26 @@ impl Case {
     ) -> Case {
         let scope = Draft::scope(seed);
         let params = program.page(&scope).values;
+        let compiled = draft.oracle.as_ref().map(|_| draft.compiled());
+        let (targeting, content) =
+            compiled.map(|one| (one.targeting, one.content)).unwrap_or_default();
         let mut subject = program.clone();
         mutate(&mut subject);
         let units = program.fragments.iter().zip(&subject.fragments).enumerate().map(
             |(index, (def, mutated))| {
                 let meta = FragmentMeta::of(program, def);
-                let inputs = inputs(program, index, input_count, seed);
+                let mut inputs = inputs(program, index, input_count, seed);
+                if draft.oracle.is_some() {
+                    let mut rng = Rng::new(seed, u64::MAX);
+                    inputs.iter_mut().for_each(|input| Oracle::aim(&mut rng, input));
+                }
                 let expected = inputs.iter().map(|input| {
                     let bytes = input.context(def.on);
                     let view = ContextView::new(&bytes, meta.slots())?;
+                    let mut params = params.clone();
+                    if let Some(oracle) = &draft.oracle {
+                        oracle.patch(program, &scope, input, &mut params);
+                    }
                     interp::run(def, &meta, &view, &params).ok()
                 });
                 let expected = expected.collect();
@@ -99,8 +119,8 @@ impl Case {
             },
         );
         let units = units.collect();
-        let rust = emit::rust::module(&subject);
-        Case { seed, draft, subject, scope, rust, units, input_count }
+        let rust = emit::rust::module_with_targeting(&subject, &targeting);
+        Case { seed, draft, subject, scope, targeting, content, rust, units, input_count }
     }
 
     #[must_use]
@@ -120,9 +140,27 @@ impl Case {
         self.units.iter().map(|unit| unit.inputs.len()).sum()
     }
 
-    /// Returns the parameter values in the case's scope.
+    /// Returns the parameter values for an input in the case's scope, by the product's resolver.
     #[must_use]
-    pub fn params(&self) -> Vec<i64> {
-        self.subject.page(&self.scope).values
+    pub fn params(&self, input: &Input) -> Vec<i64> {
+        let mut page = self.subject.page(&self.scope).values;
+        let query = Query { scope: &self.scope, player: input.player, now_ms: input.now_ms };
+        let timers = &input.slots[input.slots.len() - self.subject.timers.len()..];
+        self.targeting.patch(&mut page, query, |timer| timers[usize::from(timer)] != 0);
+        page
+    }
+
+    /// Returns `None` for a case without targeting.
+    #[must_use]
+    pub fn oracle(&self) -> Option<&Oracle> {
+        self.draft.oracle.as_ref()
+    }
+
+    /// Builds a bundle and opens its image as a game does.
+    pub fn version(&self) -> Result<Version, Box<dyn std::error::Error>> {
+        let mut built = emit::bundle(&self.subject, "1.0.0", Provenance::default())?;
+        chunk::attach(&self.content, &mut built.manifest, &mut built.blobs)?;
+        let image = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned())?;
+        Ok(Version::open_at(1, image, self.scope.clone())?)
     }
 }

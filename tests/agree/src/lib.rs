@@ -9,6 +9,9 @@
 //! - the emitted Rust, compiled by `rustc` as `no_std` with every warning an error;
 //! - Node's own WebAssembly.
 //!
+//! Odd seeds also have audiences, an experiment and targeted overrides. The reference takes their values from an
+//! independent [`Oracle`]; the SDK and the emitted Rust resolve them themselves.
+//!
 //! All outputs must be bit-identical. A failing case is shrunk, and printed with its seed and a command that
 //! reproduces it. `cargo xtask agree` is the long run. The tests do a short run, and check that seeded
 //! miscompilations are detected.
@@ -19,11 +22,13 @@ mod backend;
 mod case;
 mod draft;
 mod input;
+mod oracle;
 mod random;
 mod run;
 
 pub use backend::{Backend, BackendError};
 pub use case::{Case, Output, Unit};
 pub use input::{Input, inputs};
+pub use oracle::Oracle;
 pub use random::Rng;
 pub use run::{Difference, compare, shrink};

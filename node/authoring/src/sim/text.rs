@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_cli::output;
 use cairn_ruleset::reads::Reads;
 use cairn_ruleset::sim::plot::percent;
-use cairn_ruleset::value;
+use cairn_ruleset::{targeted, value};
 use cairn_types::duration;
 use cairn_types::failure::Failure;
 
@@ -57,11 +57,12 @@ fn flag_hint(report: &Report, version: &Version) -> String {
     for out in report.left_out.iter().filter(|out| out.evaluated) {
         let Some(reads) = &out.reads else {
             // A bundle has no source conditions to inspect.
-            return "conditions can depend on --context, --counter, --active, --at, --zone and --shard"
+            return "conditions can depend on --context, --counter, --active, --at, --player, --zone and --shard"
                 .to_owned();
         };
         all.join(reads);
     }
+    let has_player = targeted::extend_reads(&version.contents.targeting(), &mut all);
     let (schema, timers) = (&version.contents.schema, &version.contents.timers);
     let mut flags = Vec::new();
     if let Some(fields) = report.trigger.as_deref().and_then(|on| version.fields(on)) {
@@ -78,6 +79,7 @@ fn flag_hint(report: &Report, version: &Version) -> String {
     if all.now || !all.timers.is_empty() {
         flags.push("--at TIME".to_owned());
     }
+    flags.extend(has_player.then(|| "--player ID".to_owned()));
     let differs = |at: &u16| version.contents.params.overrides.iter().any(|one| one.param == *at);
     if all.params.iter().any(differs) {
         flags.push("--zone and --shard for overrides".to_owned());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ir::On;
+use crate::ir::{On, Program};
 use crate::lang::Span;
 use crate::scope::Scope;
 
@@ -31,7 +31,7 @@ pub struct Case {
     pub row: Option<String>,
     /// The test's first line, or the row.
     pub span: Span,
-    /// The trigger or timer to evaluate.
+    /// The trigger or timer to evaluate. A test without `on` has a trigger index that does not exist.
     pub on: On,
     /// The inputs of the evaluation.
     pub given: Given,
@@ -75,7 +75,8 @@ pub struct Given {
     pub fields: Vec<i64>,
     /// Slots of the omitted fields.
     pub left_out: Vec<u16>,
-    /// Parameter values that replace those of `scope`, at most one per slot.
+    /// Parameter values that replace those of `scope`, at most one per slot: the test's own, and those of the
+    /// targeted overrides that match.
     pub params: Vec<(u16, i64)>,
     /// The value of every counter; 0 if omitted.
     pub rates: Vec<i64>,
@@ -83,7 +84,7 @@ pub struct Given {
     pub active: Vec<(u16, bool)>,
     /// The seed for random draws.
     pub seed: u64,
-    /// The player id, which `bucket` uses.
+    /// The player id, for `bucket`, audiences and experiments.
     pub player: u64,
     /// The game's zone and shard.
     pub scope: Scope,
@@ -91,6 +92,17 @@ pub struct Given {
     pub pity: Vec<(usize, u32)>,
     /// The time in milliseconds. If `None`, only timers forced by `active` are active.
     pub now_ms: Option<i64>,
+}
+
+impl Given {
+    pub(crate) fn is_active(&self, program: &Program, timer: u16) -> bool {
+        let explicit = self.active.iter().find(|(of, _)| *of == timer).map(|(_, active)| *active);
+        let scheduled = program.timers.get(usize::from(timer)).zip(self.now_ms);
+        explicit.unwrap_or_else(|| {
+            scheduled
+                .is_some_and(|(def, now)| crate::schedule::active_at(&program.ruleset, def, now))
+        })
+    }
 }
 
 /// The position of a rule in the program.
@@ -115,7 +127,7 @@ pub struct Expect {
     pub outcomes: Vec<Wanted>,
 }
 
-/// An expected outcome: one `expect` block.
+/// An expected outcome: one `expect` block. Without candidates, it is an unmet entry of `values` or `variants`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
     /// The outcome's name.
@@ -124,6 +136,18 @@ pub struct Wanted {
     pub span: Span,
     /// The candidate outcomes with this name. At least one must be produced with the expected values.
     pub options: Vec<Meant>,
+}
+
+impl Wanted {
+    /// Stores a subject with its expected and actual values. The released structs have no other field for them.
+    pub(crate) fn unmet(lines: [String; 3], span: Span) -> Wanted {
+        Wanted { label: lines.join("\n"), span, options: Vec::new() }
+    }
+
+    /// The inverse of [`Wanted::unmet`].
+    pub(crate) fn as_unmet(&self) -> Option<[String; 3]> {
+        self.label.splitn(3, '\n').map(str::to_owned).collect::<Vec<_>>().try_into().ok()
+    }
 }
 
 /// A candidate outcome for an `expect` block, with its expected values.

@@ -73,9 +73,11 @@ impl<'c> Reader<'c, '_> {
 
     fn on_text(&self, on: On) -> String {
         match on {
-            On::Trigger(index) => {
-                self.program.triggers.get(usize::from(index)).map_or("?".into(), |t| t.name.clone())
-            }
+            On::Trigger(index) => self
+                .program
+                .triggers
+                .get(usize::from(index))
+                .map_or("no trigger".into(), |t| t.name.clone()),
             On::Timer(index) => (self.program.timers.get(usize::from(index)))
                 .map_or("?".into(), |timer| format!("timer.{}", timer.name)),
         }

@@ -1,4 +1,4 @@
-//! A test's inputs: fields, parameters, counters, timers, seed, player, scope and time.
+//! A test's inputs: fields, parameters, counters, timers, seed, scope and time.
 
 use super::{Given, Reader};
 use crate::ir::{INSTANT_MAX, On, Slot, Type};
@@ -48,7 +48,7 @@ impl Reader<'_, '_> {
                 continue;
             }
             let Some(index) = program.params.iter().position(|param| param.name == name) else {
-                let known = program.params.iter().map(|param| param.name.as_str());
+                let known = scope.params.iter().map(|param| param.name.as_str());
                 self.report_unknown(name_at, "parameter", name, known);
                 continue;
             };
@@ -103,12 +103,6 @@ impl Reader<'_, '_> {
             && let Some(seed) = self.read_u64(at, "seed")
         {
             given.seed = seed;
-        }
-        if let Some(at) = block.value("player")
-            && let Some(player) = self.read_u64(at, "player")
-            && !self.reject_in_timer(on, at, "a player")
-        {
-            given.player = player;
         }
         for (attribute, name) in
             [("zone", &mut given.scope.zone), ("shard", &mut given.scope.shard)]
@@ -206,7 +200,7 @@ impl Reader<'_, '_> {
     }
 
     /// Reads a seed or player id. Values above `i64::MAX` exceed the `int` type and must be quoted.
-    fn read_u64(&mut self, at: At, name: &str) -> Option<u64> {
+    pub(super) fn read_u64(&mut self, at: At, name: &str) -> Option<u64> {
         if self.session.kind(at) != NodeKind::Text {
             let range = Slot { ty: Type::Int, min: 0, max: i64::MAX };
             return self.literal_in_range(at, &range, name).map(i64::unsigned_abs);
@@ -220,7 +214,7 @@ impl Reader<'_, '_> {
                 Code::TestValueRange,
                 at,
                 format!("`{name}` is \"{snippet}\", its range is 0 to {}", u64::MAX),
-                "a seed and a player are 64 bits, read as a whole number that is not negative",
+                "a seed is 64 bits, read as a whole number that is not negative",
                 "write only digits; up to 9223372036854775807 no quotes are needed",
             );
         }
@@ -228,7 +222,7 @@ impl Reader<'_, '_> {
     }
 
     /// Reports `subject` as unavailable, and returns true, if the test is on a timer.
-    fn reject_in_timer(&mut self, on: On, at: At, subject: &str) -> bool {
+    pub(super) fn reject_in_timer(&mut self, on: On, at: At, subject: &str) -> bool {
         let timer = matches!(on, On::Timer(_));
         if timer {
             self.session.error(

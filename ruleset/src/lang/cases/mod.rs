@@ -6,6 +6,7 @@
 mod case;
 pub(crate) mod expect;
 mod inputs;
+mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -18,6 +19,7 @@ use super::session::{At, Session};
 use super::syntax::tree::{NodeKind, Tree};
 use super::{Code, Diagnostic, Span, TEST_SUFFIX};
 use crate::ir::{On, Program};
+use values::Values;
 
 pub use case::{
     CASE_COUNT_MAX, CASES_READ_MAX, CASES_SIZE_MAX, Case, EXPECT_COUNT_MAX, Expect, Given, Meant,
@@ -35,6 +37,8 @@ pub(crate) const TEST: Schema = Schema {
         "active",
         "seed",
         "player",
+        "audience",
+        "arm",
         "zone",
         "shard",
         "pity",
@@ -42,10 +46,23 @@ pub(crate) const TEST: Schema = Schema {
         "fired",
         "not_fired",
         "fired_exactly",
+        "values",
+        "variants",
         "cases",
     ],
     open: false,
     blocks: &["expect"],
+};
+
+/// A test of parameters only, which needs no `on`.
+const PARAM_TEST: Schema = Schema {
+    required: &[],
+    optional: &[
+        "active", "player", "audience", "arm", "zone", "shard", "now", "values", "variants",
+        "cases",
+    ],
+    blocks: &[],
+    ..TEST
 };
 
 pub(crate) const ROW: Schema = Schema {
@@ -60,6 +77,8 @@ pub(crate) const ROW: Schema = Schema {
         "active",
         "seed",
         "player",
+        "audience",
+        "arm",
         "zone",
         "shard",
         "pity",
@@ -67,6 +86,8 @@ pub(crate) const ROW: Schema = Schema {
         "fired",
         "not_fired",
         "fired_exactly",
+        "values",
+        "variants",
         "payload",
         "rolls",
         "loot",
@@ -236,16 +257,23 @@ impl<'c, 'a> Reader<'c, 'a> {
         }
         self.errors_before = self.session.error_count();
         (self.pending, self.expects_valid) = (0, true);
-        let block = shape::read(self.session, at, &TEST);
+        let keys = self.session.children(at).into_iter().filter_map(|at| self.session.child(at, 0));
+        let has_rules =
+            keys.map(|key| self.session.text(key)).any(|key| !PARAM_TEST.optional.contains(&key));
+        let needs_on = has_rules || !values::are_expected(self.session, at);
+        let block = shape::read(self.session, at, if needs_on { &TEST } else { &PARAM_TEST });
         let name = block.labels.first().and_then(|label| self.read_name(*label, seen));
         let Some(on) = block
             .value("on")
             .and_then(|at| super::lower::program::resolve_on(self.session, self.scope, at))
+            .or((!needs_on).then_some(On::Trigger(u16::MAX)))
         else {
             return Ok(());
         };
         let mut given = self.default_inputs(on);
         self.read_inputs(&block, on, &mut given);
+        let mut values = Values::default();
+        self.read_targeting(&block, on, &mut given, &mut values);
         let mut expect = Expect::default();
         self.read_fired(&block, on, &mut expect);
         if let Some((_, excess)) = block.blocks.get(EXPECT_COUNT_MAX) {
@@ -266,9 +294,9 @@ impl<'c, 'a> Reader<'c, 'a> {
                 if block.incomplete {
                     return Ok(());
                 }
-                self.push(Case { test, row: None, span: block.header, on, given, expect })
+                self.push(Case { test, row: None, span: block.header, on, given, expect }, &values)
             }
-            Some(rows) => self.read_rows(rows, &test, on, &given, &expect),
+            Some(rows) => self.read_rows(rows, &test, on, &given, &expect, &values),
         }
     }
 
@@ -279,6 +307,7 @@ impl<'c, 'a> Reader<'c, 'a> {
         on: On,
         given: &Given,
         expect: &Expect,
+        values: &Values,
     ) -> Result<(), LimitReached> {
         let rows = self.session.children(at);
         let is_table = self.session.kind(at) == NodeKind::List
@@ -311,6 +340,8 @@ impl<'c, 'a> Reader<'c, 'a> {
             let row = shape::object(self.session, row_at, &ROW);
             let (mut given, mut expect) = (given.clone(), expect.clone());
             self.read_inputs(&row, on, &mut given);
+            let mut values = values.clone();
+            self.read_targeting(&row, on, &mut given, &mut values);
             self.read_fired(&row, on, &mut expect);
             // A wrong number of `expect` blocks is reported for the first row only.
             if unambiguous {
@@ -327,17 +358,19 @@ impl<'c, 'a> Reader<'c, 'a> {
             };
             let name = name.unwrap_or_else(|| (number + 1).to_string());
             let (test, span) = (test.to_owned(), self.session.span(row_at));
-            self.push(Case { test, row: Some(name), span, on, given, expect })?;
+            self.push(Case { test, row: Some(name), span, on, given, expect }, &values)?;
         }
         Ok(())
     }
 
-    fn push(&mut self, case: Case) -> Result<(), LimitReached> {
+    fn push(&mut self, mut case: Case, values: &Values) -> Result<(), LimitReached> {
+        self.resolve_values(&mut case, values);
         let expect = &case.expect;
         let is_empty = expect.fired.is_empty()
             && expect.not_fired.is_empty()
             && expect.exactly.is_none()
-            && expect.outcomes.is_empty();
+            && expect.outcomes.is_empty()
+            && values.expected.is_empty();
         if is_empty && !self.failed() {
             self.session.report(
                 Diagnostic::error(Code::NoExpectation, case.span, "this test expects nothing")
@@ -345,7 +378,7 @@ impl<'c, 'a> Reader<'c, 'a> {
                     .help("add `fired = […]`, `not_fired = […]`, `fired_exactly = […]` or an `expect` block"),
             );
         }
-        self.size = self.size.saturating_add(case.size());
+        self.size = self.size.saturating_add(case.size() + values.expected.len());
         let message = if self.cases.len() == CASE_COUNT_MAX {
             format!("one case more than the limit of {CASE_COUNT_MAX}")
         } else if self.size > CASES_SIZE_MAX {

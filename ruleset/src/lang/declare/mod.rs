@@ -17,7 +17,7 @@ pub(super) mod ruleset_block;
 pub(super) mod scope;
 pub(super) mod shape;
 pub(crate) mod table_options;
-mod targeted;
+pub(crate) mod targeted;
 pub(super) mod timers;
 pub(super) mod triggers;
 pub(super) mod until;

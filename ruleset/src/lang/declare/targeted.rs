@@ -18,7 +18,7 @@ pub(super) fn is_targeted(block: &Block) -> bool {
 }
 
 /// Reads all conditions but the zone and shard. Returns `None` after a reported error.
-pub(super) fn condition(
+pub(crate) fn condition(
     session: &mut Session<'_>,
     scope: &Scope,
     block: &Block,

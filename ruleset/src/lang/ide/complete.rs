@@ -305,7 +305,7 @@ impl Analysis {
                     }
                 }
             }
-            ("test", "params") => {
+            ("test", "params" | "values" | "variants") => {
                 for param in &scope.params {
                     self.key(&param.name, &self.slot_text(param.slot), out);
                 }

@@ -453,6 +453,8 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
     ),
     ("test", "seed", "whole number", "The seed for random draws. Default 0."),
     ("test", "player", "number or \"id\"", "The player. Default 0, which is in no audience."),
+    ("test", "audience", "audience", "Instead of `player`: picks a player of this audience."),
+    ("test", "arm", "experiment.arm", "Instead of `player`: picks a player of this arm."),
     ("test", "zone", "\"name\"", "The game's zone, for parameters with overrides."),
     ("test", "shard", "\"name\"", "The game's shard, for parameters with overrides."),
     (
@@ -465,6 +467,8 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
     ("test", "fired", "[rule, …]", "Rules that fire."),
     ("test", "not_fired", "[rule, …]", "Rules that do not fire."),
     ("test", "fired_exactly", "[rule, …]", "All rules that fire, and no other."),
+    ("test", "values", "{ name = value, … }", "Expected parameter values; they need no `on`."),
+    ("test", "variants", "{ name = \"text\", … }", "Expected variants of parameters."),
     ("test", "cases", "[{ … }, …]", "Rows that each override the test's inputs and expectations."),
     (
         "expect",

@@ -13,9 +13,9 @@ const FAULT: u32 = u32::MAX;
 pub(super) fn requests(cases: &[Case]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (index, case) in cases.iter().enumerate() {
-        let params = case.params();
         for (fragment, unit) in case.units.iter().enumerate() {
             for input in &unit.inputs {
+                let params = case.params(input);
                 let counts = [index, fragment, input.slots.len(), params.len(), unit.slots];
                 for count in counts {
                     bytes.extend_from_slice(&(count as u32).to_le_bytes());

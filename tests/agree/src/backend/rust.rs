@@ -40,6 +40,13 @@ fn library(cases: &[Case]) -> String {
         let _ = writeln!(text, "/// A case.\npub mod case_{index} {{\n{}}}", case.rust);
         let rules = emit::rust::module_name(&case.subject);
         let (zone, shard) = case.scope.names();
+        let params = match case.targeting.slots.is_empty() {
+            true => format!("Params::at({zone:?}, {shard:?})"),
+            false => format!(
+                "Params::resolve({zone:?}, {shard:?}, player, now_ms, |timer| \
+                 if timer == \"night\" {{ context.active_night }} else {{ context.active_pulse }}).0"
+            ),
+        };
         for (fragment, name) in emit::rust::fragment_names(&case.subject).iter().enumerate() {
             let path = format!("case_{index}::{rules}");
             let _ = writeln!(
@@ -50,7 +57,7 @@ fn library(cases: &[Case]) -> String {
             let header = Header {{ now_ms, seed, player }};
             let context = Context::from_slots(slots.try_into().ok()?);
             let given = Params::from_slots(params.try_into().ok()?);
-            let params = Params::at({zone:?}, {shard:?});
+            let params = {params};
             if params != given {{ return None; }}
             let out: &mut [i64; OUT] = out.get_mut(..OUT)?.try_into().ok()?;
             Some(eval(&header, &context, &params, out).is_ok())

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use cairn_ruleset::layout::{CTX_OFFSET, OUT_OFFSET, PARAMS_OFFSET};
-use cairn_ruleset::manifest::Provenance;
-use cairn_ruleset::{emit, image};
-use cairn_sdk::{Error, Evaluator, Version};
+use cairn_sdk::{Error, Evaluator};
 use wasmtime::{Engine, Instance, Module, Store};
 
 use crate::case::{Case, Output};
@@ -19,7 +17,6 @@ pub(super) fn wasmtime(cases: &[Case]) -> Result<Vec<Output>, String> {
     let engine = Engine::new(&cairn_sdk::engine::config()).map_err(|error| format!("{error:#}"))?;
     let mut outputs = Vec::new();
     for case in cases {
-        let params: Vec<u8> = case.params().iter().flat_map(|value| value.to_le_bytes()).collect();
         for unit in &case.units {
             let failed = |error: wasmtime::Error| format!("{}: {error:#}", unit.name);
             let missing = |item| format!("{} has no {item}", unit.name);
@@ -31,11 +28,13 @@ pub(super) fn wasmtime(cases: &[Case]) -> Result<Vec<Output>, String> {
                 instance.get_memory(&mut store, "memory").ok_or_else(|| missing("memory"))?;
             let eval =
                 instance.get_typed_func::<(u32, u32), ()>(&mut store, "eval").map_err(failed)?;
-            memory
-                .write(&mut store, PARAMS_OFFSET as usize, &params)
-                .map_err(|_| missing("space for parameters"))?;
             let mut out = vec![0; unit.slots * 8];
             for input in &unit.inputs {
+                let params: Vec<u8> =
+                    case.params(input).iter().flat_map(|value| value.to_le_bytes()).collect();
+                memory
+                    .write(&mut store, PARAMS_OFFSET as usize, &params)
+                    .map_err(|_| missing("space for parameters"))?;
                 let context = input.context(unit.on);
                 memory
                     .write(&mut store, CTX_OFFSET as usize, &context)
@@ -58,14 +57,7 @@ pub(super) fn wasmtime(cases: &[Case]) -> Result<Vec<Output>, String> {
 pub(super) fn opcodes(cases: &[Case]) -> Result<Vec<Output>, String> {
     let mut outputs = Vec::new();
     for case in cases {
-        let provenance = Provenance { revision: "agree".into(), builder: "agree".into() };
-        let built = emit::bundle(&case.subject, "1.0.0", provenance);
-        let built = built.map_err(|error| error.to_string())?;
-        let image = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
-        let image = image.map_err(|error| error.to_string())?;
-        let version = Version::open_at(1, image, case.scope.clone());
-        let version = version.map_err(|error| error.to_string())?;
-        let version = Arc::new(version);
+        let version = Arc::new(case.version().map_err(|error| error.to_string())?);
         let mut evaluator = Evaluator::interpreted(&version).map_err(|error| error.to_string())?;
         for (fragment, unit) in (0u16..).zip(&case.units) {
             for input in &unit.inputs {

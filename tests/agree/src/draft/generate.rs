@@ -10,6 +10,7 @@ use cairn_ruleset::value::{decimal_text, duration_text, instant_text};
 use super::Draft;
 use super::node::{Kind, Node, Ty};
 use super::rule::{Emit, Rule};
+use crate::oracle::{GROUPS, Oracle};
 use crate::random::Rng;
 
 /// Largest magnitude of an intermediate value.
@@ -164,6 +165,12 @@ pub(super) fn draft(seed: u64) -> Draft {
     let mut params = Vec::new();
     // A separate RNG keeps overrides from changing the rest of a seed's rule set.
     let mut override_rng = Rng::new(seed, OVERRIDES);
+    let mut oracle = (seed % 2 == 1).then(|| Oracle::new(&mut override_rng));
+    if let Some(oracle) = &oracle {
+        blocks.push(oracle.declarations());
+        // Like fields, they are not available to the rules of a timer.
+        fields.extend(GROUPS.map(|name| Input { ty: Ty::Bool, text: name.into(), min: 0, max: 1 }));
+    }
     for (name, ty) in [
         ("least", Ty::Int),
         ("most", Ty::Int),
@@ -176,7 +183,13 @@ pub(super) fn draft(seed: u64) -> Draft {
         let (min, max) = range(&mut rng, ty);
         let default = literal(ty, rng.within(min, max));
         let ty_text = type_text(ty, min, max);
-        let overrides = overrides(&mut override_rng, ty, min, max);
+        let mut overrides = overrides(&mut override_rng, ty, min, max);
+        if let Some(oracle) = &mut oracle {
+            for _ in 0..override_rng.below(6) {
+                let value = override_rng.within(min, max);
+                overrides += &oracle.add(&mut override_rng, name, value, &literal(ty, value));
+            }
+        }
         blocks.push(format!(
             "param \"{name}\" {{\n  type = {ty_text}\n  default = {default}\n{overrides}}}"
         ));
@@ -204,7 +217,7 @@ pub(super) fn draft(seed: u64) -> Draft {
     generator.conditions = conditions.len();
     let count = 1 + generator.rng.below(RULES.len());
     let rules = RULES.iter().take(count).map(|name| generator.rule(name, depth)).collect();
-    Draft { blocks, conditions, entries, loot_flags: seed, rules }
+    Draft { blocks, conditions, entries, loot_flags: seed, rules, oracle }
 }
 
 impl Generator {

@@ -5,11 +5,14 @@ mod node;
 mod rule;
 
 use std::fmt::Write;
+use std::sync::Arc;
 
+use cairn_ruleset::data::{FileSet, Files, Grid, Inputs, Problem};
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::lang::{self, Source};
 use cairn_ruleset::scope::Scope;
 
+use crate::oracle::Oracle;
 use node::Node;
 use rule::Rule;
 
@@ -25,6 +28,17 @@ pub(crate) struct Draft {
     /// Bit flags for optional loot table features; see [`Draft::text`].
     loot_flags: u64,
     rules: Vec<Rule>,
+    pub(crate) oracle: Option<Oracle>,
+}
+
+impl Inputs for Draft {
+    fn table(&self, _: &str, _: Option<&str>) -> Result<Arc<Grid>, Problem> {
+        unreachable!("drafts have no data tables")
+    }
+
+    fn files(&self, _: &FileSet) -> Files {
+        Files::default()
+    }
 }
 
 impl Draft {
@@ -41,6 +55,7 @@ impl Draft {
             loot_flags: draft.loot_flags,
             rules: Vec::new(),
             blocks: draft.blocks.clone(),
+            oracle: draft.oracle.clone(),
         };
         for condition in &draft.conditions {
             kept.conditions.push(condition.clone());
@@ -116,7 +131,11 @@ impl Draft {
 
     /// Returns `None` if the compiler rejects the draft.
     pub(crate) fn compile(&self) -> Option<Program> {
-        lang::check(&[self.source()]).program
+        self.compiled().tested.checked.program
+    }
+
+    pub(crate) fn compiled(&self) -> lang::Compiled {
+        lang::compile(&[self.source()], self, lang::Options::default())
     }
 
     fn source(&self) -> Source {
@@ -124,7 +143,7 @@ impl Draft {
     }
 
     fn diagnostics(&self) -> String {
-        format!("{:?}", lang::check(&[self.source()]).diagnostics)
+        format!("{:?}", self.compiled().tested.checked.diagnostics)
     }
 
     pub(crate) fn text(&self) -> String {

@@ -5,3 +5,4 @@ mod agree;
 mod lookups;
 mod loot;
 mod mutation;
+mod targeting;

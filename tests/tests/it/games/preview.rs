@@ -97,6 +97,32 @@ rule "loot""#;
     let preview = cli.json("preview 5.0.0 --max-odds-change 3x").await?;
     ensure!(preview["items_added"] == json!(["token"]), "{preview}");
     ensure!(preview["items_removed"] == json!(["coin"]), "{preview}");
+
+    // Overrides see the players and times of the inputs. A later one is listed, and counts for the limit on odds.
+    let added = r#"
+audience "testers" { players = [3] }
+param "rolls" {
+  type    = int(0, 50)
+  default = 1
+  override {
+    audience = testers
+    from     = "2027-01-15T08:00:00Z"
+    until    = "2027-01-15T08:00:01Z"
+    value    = 0
+  }
+  override {
+    from  = "2999-01-01T00:00:00Z"
+    value = 20
+  }
+}
+rule "loot""#;
+    publish(&cluster, "6.0.0", &[("rule \"loot\"", added), ("count = 1", "count = param.rolls")])
+        .await?;
+    let preview = cli.json("preview 6.0.0").await?;
+    let testers = both[0].iter().skip(3).step_by(7).filter(|one| !items(one).is_empty()).count();
+    ensure!(testers > 0 && preview["differing"] == testers, "{testers}: {preview}");
+    assert_contains(&preview["scheduled"].to_string(), &["param.rolls = 20 from 2999-01-01"])?;
+    cli.exits(exit::FINDINGS, "preview 6.0.0 --max-odds-change 3x").await?;
     cli.exits(exit::USAGE, "preview 9.0.0").await?;
     cluster.assert_live(PROD, "1.0.0").await
 }
