@@ -120,6 +120,9 @@ pub(super) async fn check(
     if is_extended(&new) && !is_extended(&old) {
         output::note(&format!("warning: {EXTENDED_LOOT}"));
     }
+    if !new.targeting().is_empty() && old.targeting().is_empty() {
+        output::note(&format!("warning: {TARGETING}"));
+    }
     let breaks = compare::breaking_changes(&old, &new)?;
     let version = |contents, bundle: &BundleRef| Version {
         label: bundle.version.clone(),
