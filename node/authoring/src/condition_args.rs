@@ -22,6 +22,9 @@ pub(crate) struct ConditionArgs {
     /// table's conditions read; a bundle needs all
     #[arg(long, value_name = "JSON|FILE")]
     pub(crate) context: Option<String>,
+    /// Player ID for audiences, experiments and buckets [default: none, which is in no audience]
+    #[arg(long, value_name = "ID", allow_negative_numbers = true, value_parser = cairn_types::bits::player)]
+    player: Option<u64>,
     #[command(flatten)]
     scope: ScopeArgs,
     /// Evaluation time for conditions: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
@@ -37,7 +40,8 @@ impl ConditionArgs {
         let (context, at) = (self.context.is_some(), self.at.is_some());
         let [counter, active] = self.state.options();
         let [zone, shard] = self.scope.options();
-        let options = [("--context", context), ("--at", at), counter, active, zone, shard];
+        let player = ("--player", self.player.is_some());
+        let options = [("--context", context), ("--at", at), player, counter, active, zone, shard];
         needs_trigger(self.trigger.as_deref(), &options)
     }
 
@@ -75,6 +79,7 @@ impl ConditionArgs {
         fields.insert("trigger".to_owned(), trigger.into());
         fields.insert("seed".to_owned(), seed.into());
         fields.insert("now_ms".to_owned(), at_ms.into());
+        fields.insert("player".to_owned(), self.player.unwrap_or(0).into());
         self.scope.add_to(&mut fields);
         self.state.add_to(&mut fields);
         let text = request_json(&fields, &[("context", context)])?;

@@ -37,7 +37,7 @@ pub const IMAGE_FORMAT_IDS: u32 = 4;
 /// Version of the format with [extended](crate::ir::TableDef::is_extended) loot tables.
 const IMAGE_FORMAT_LOOT: u32 = 5;
 /// Version of the format whose content has [`crate::targeting`], which older SDKs would ignore.
-const IMAGE_FORMAT_TARGETING: u32 = 6;
+pub const IMAGE_FORMAT_TARGETING: u32 = 6;
 /// The newest format that this build reads. All formats from [`IMAGE_FORMAT_IDS`] on have the same sections.
 pub const IMAGE_FORMAT_NEWEST: u32 = IMAGE_FORMAT_TARGETING;
 

@@ -185,11 +185,11 @@ impl Analysis {
             ("test", "fired" | "not_fired" | "fired_exactly") | ("expect", "rule") => {
                 self.names(&scope.rule_names, "rule", out);
             }
-            ("override", "audience") => {
+            ("override" | "test", "audience") => {
                 self.names(&scope.targeting.audience_names, "audience", out)
             }
             ("override", "during") => self.names(&scope.timer_names, "timer", out),
-            ("override", "arm") => self.arms(prefix, out),
+            ("override" | "test", "arm") => self.arms(prefix, out),
             ("counter", "per") => out.add(CompletionKind::Value, "player", "", ""),
             ("entry" | "emit" | "broadcast", "table") => {
                 self.names(&scope.table_names, "loot_table", out);
