@@ -10,6 +10,7 @@ mod load;
 mod loot;
 mod release;
 mod scopes;
+mod targeting;
 mod transfer;
 
 use anyhow::{Context, Result, ensure};
