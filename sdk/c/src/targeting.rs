@@ -4,7 +4,6 @@ use std::ffi::c_char;
 use std::ptr::null_mut;
 
 use cairn_bundle::ir::INSTANT_MAX;
-use cairn_sdk::targeting::{self, Query};
 
 use crate::abi::{cairn_status, cairn_text, cairn_value};
 use crate::calls::{handle, write_out};
@@ -26,7 +25,7 @@ pub unsafe extern "C" fn cairn_player_id(
         let text = str::from_utf8(unsafe { args::list(text.cast(), length) });
         let text = text.map_err(|_| Failure::refused("the player is not UTF-8"))?;
         // SAFETY: The output pointer is writable or null.
-        unsafe { write_out(player, targeting::player_id(text)) };
+        unsafe { write_out(player, cairn_sdk::player_id(text)) };
         Ok(())
     })
 }
@@ -81,10 +80,9 @@ pub unsafe extern "C" fn cairn_content_param_for(
     variant: *mut cairn_text,
 ) -> cairn_status {
     call(|| {
-        let now_ms = if now_ms == 0 { targeting::now_ms() } else { checked_time(now_ms)? };
         // SAFETY: The game passes pinned content, and NUL-terminated strings or null.
-        let (param, scope) = unsafe { find_param(content, name, expected_type) }?;
-        let found = param.resolve(Query { scope, player, now_ms });
+        let (param, version) = unsafe { find_param(content, name, expected_type) }?;
+        let found = version.resolve_cell(param, player, checked_time(now_ms)?);
         // SAFETY: The output pointers are writable or null.
         unsafe {
             write_out(cell, cairn_cell::of(found.value));

@@ -4,9 +4,9 @@ use std::ffi::c_char;
 use std::ptr::null;
 use std::sync::Arc;
 
+use cairn_sdk::Version;
 use cairn_sdk::content::{Key, Kind, Param, Table};
 use cairn_sdk::report::Read;
-use cairn_sdk::{Scope, Version};
 
 use super::abi::{cairn_cell, cairn_column, cairn_content, cairn_file, cairn_row, cairn_table};
 use crate::abi::cairn_status;
@@ -79,14 +79,14 @@ pub unsafe extern "C" fn cairn_content_param(
 ) -> cairn_status {
     call(|| {
         // SAFETY: The game passes pinned content, and NUL-terminated strings or null.
-        let (param, scope) = unsafe { find_param(content, name, expected_type) }?;
+        let (param, version) = unsafe { find_param(content, name, expected_type) }?;
         // SAFETY: The output pointer is writable or null.
-        unsafe { write_out(cell, cairn_cell::of(param.at(scope).0)) };
+        unsafe { write_out(cell, cairn_cell::of(param.at(version.scope()).0)) };
         Ok(())
     })
 }
 
-/// Finds a text or list parameter, and the scope in which to read it.
+/// Finds a text or list parameter, and its version.
 ///
 /// # Safety
 /// `content` is as [`version`] requires. The strings are NUL-terminated or null.
@@ -94,7 +94,7 @@ pub(crate) unsafe fn find_param<'a>(
     content: *const cairn_content,
     name: *const c_char,
     expected_type: *const c_char,
-) -> Result<(Param<'a>, &'a Scope)> {
+) -> Result<(Param<'a>, &'a Version)> {
     // SAFETY: As above.
     let (version, name, ty) = unsafe {
         let name = args::text(name, "the parameter's name")?;
@@ -104,7 +104,7 @@ pub(crate) unsafe fn find_param<'a>(
         Some(param) if ty.is_empty() => Ok(param),
         _ => version.content().expect_param(name, ty),
     };
-    Ok((version.counted(Read::Param, param)?, version.scope()))
+    Ok((version.counted(Read::Param, param)?, version))
 }
 
 /// Reads a plain file, by a path such as `config/server.yaml`.
