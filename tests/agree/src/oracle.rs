@@ -84,7 +84,9 @@ impl Oracle {
             ("shard", &["\"7\""], 6),
         ];
         let facts: Vec<_> = (choices.into_iter())
-            .filter_map(|(key, values, odds)| rng.one_in(odds).then(|| (key, *rng.choose(values))))
+            .filter_map(|(key, values, odds)| {
+                Some((key, *values.get(rng.below(values.len() * odds))?))
+            })
             .collect();
         let [from, until] = [(); 2].map(|()| rng.one_in(3).then(|| *rng.choose(&DATES)));
         let window = from.unwrap_or(0)..until.unwrap_or(i64::MAX);
