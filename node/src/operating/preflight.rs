@@ -33,7 +33,8 @@ pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay
     agents and games first";
 /// The warning for a version with targeting. Admission sees only the games that are connected and report.
 pub(super) const TARGETING: &str = "games linked with an SDK before 0.6 stay on their current \
-    version: this one has values by time or player\n  hint: upgrade agents and games first";
+    version: this one has values by time or player. Go and Node packages before 0.6 follow it, but \
+    fail to read scheduled parameters\n  hint: upgrade agents and games first";
 
 /// Waits until the agent knows the members that a release of `target` affects, and returns its status. Also
 /// refreshes the generation floor of the channel, which depends on those members.

@@ -246,7 +246,7 @@ impl Control {
                 before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
                 before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
                 without_targeting: self.fleet.without_targeting().map(Member::name).collect(),
-                outdated_games: (self.fleet.active().filter_map(|member| member.report.as_ref()))
+                outdated_games: (self.fleet.active().filter_map(|member| member.report.as_deref()))
                     .chain([&self.own])
                     .flat_map(|report| outdated_games(report, channel))
                     .collect(),

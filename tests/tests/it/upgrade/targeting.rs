@@ -1,12 +1,11 @@
 //! Values by time and player, which agents and SDKs before 0.6 cannot read.
 
 use anyhow::{Result, ensure};
-use cairn_harness::poll::eventually;
-use cairn_harness::{deadline, exit};
+use cairn_harness::{deadline, eventually, exit};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use super::cluster::{Cluster, Release, Via};
+use super::cluster::{Cluster, HOSTS, Release, Via};
 use super::release::PREVIOUS;
 
 const RULES: &str = r#"param "is_open" {
@@ -34,7 +33,7 @@ async fn targeting_is_refused_until_agents_and_games_are_upgraded() -> Result<()
     let expected = ["an SDK before 0.6", "time or player needs Cairn 0.6", cluster.name(0)];
     ensure!(expected.iter().all(|part| error.contains(part)), "{error}");
 
-    for host in [0, 2] {
+    for host in (0..HOSTS).filter(|host| *host != via.host) {
         cluster.restart(host, Release::Current).await?;
     }
     cluster.release(via).await?;
