@@ -128,7 +128,7 @@ fn console_commits_and_publishes_what_the_plan_showed() {
     let ready = fleet.process.ready_file();
     cli.ok(&[
         "context",
-        "add",
+        "set",
         "here",
         "--addr",
         &fleet.api,
