@@ -288,6 +288,24 @@ typedef struct cairn_backend {
 } cairn_backend;
 
 /**
+ * A player's pity counter: the number of times a loot table entry did not drop.
+ */
+typedef struct cairn_misses {
+    /**
+     * The loot table.
+     */
+    struct cairn_text table;
+    /**
+     * The entry.
+     */
+    struct cairn_text entry;
+    /**
+     * The number of misses.
+     */
+    uint32_t misses;
+} cairn_misses;
+
+/**
  * A parameter, or a value of an outcome.
  */
 typedef struct cairn_value {
@@ -308,24 +326,6 @@ typedef struct cairn_value {
      */
     struct cairn_text text;
 } cairn_value;
-
-/**
- * A player's pity counter: the number of times a loot table entry did not drop.
- */
-typedef struct cairn_misses {
-    /**
-     * The loot table.
-     */
-    struct cairn_text table;
-    /**
-     * The entry.
-     */
-    struct cairn_text entry;
-    /**
-     * The number of misses.
-     */
-    uint32_t misses;
-} cairn_misses;
 
 /**
  * An item dropped by a loot table.
@@ -704,8 +704,8 @@ enum cairn_status cairn_idle(struct cairn_rules *rules);
 
 /**
  * Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`
- * reports whether the version or the kill switches changed. On failure, the handle keeps its current
- * version.
+ * reports whether the version or the kill switches changed, or a scheduled override may have begun or
+ * ended; only a version with such overrides reads the clock. On failure, the handle keeps its version.
  */
 enum cairn_status cairn_tick(struct cairn_rules *rules,
                              bool *changed);
@@ -728,13 +728,6 @@ enum cairn_status cairn_live(struct cairn_rules *rules, struct cairn_version *ve
  * Reports whether the handle's version runs as machine code or is interpreted, and why.
  */
 enum cairn_status cairn_rules_backend(struct cairn_rules *rules, struct cairn_backend *backend);
-
-/**
- * Reads a parameter's value in the handle's zone and shard. For text and lists, see `cairn_pin`.
- */
-enum cairn_status cairn_param(struct cairn_rules *rules,
-                              const char *name,
-                              struct cairn_value *value);
 
 /**
  * Evaluates the rules on the bytes of a generated context (`cairn codegen`). `misses` holds the
@@ -826,8 +819,8 @@ enum cairn_status cairn_pin(struct cairn_rules *rules, const struct cairn_conten
 void cairn_unpin(const struct cairn_content *content);
 
 /**
- * Reads a text or list parameter in the handle's zone and shard. Unless `expected_type` is null, the
- * parameter must have that type, such as `text` or `list(int)`.
+ * Reads a text or list parameter's current value in the handle's zone and shard, without a player.
+ * Unless `expected_type` is null, the parameter must have that type, such as `text` or `list(int)`.
  */
 enum cairn_status cairn_content_param(const struct cairn_content *content,
                                       const char *name,
@@ -913,6 +906,47 @@ enum cairn_status cairn_row_cell(const struct cairn_row *row,
  */
 bool cairn_list_next(struct cairn_cell *list,
                      struct cairn_cell *item);
+
+/**
+ * Converts text to a player id, as audiences and the HTTP API do: a decimal number is itself, a UUID with
+ * hyphens is the XOR of its halves, and other text is hashed. Empty text is 0, which means no player.
+ * `text` need not be NUL-terminated. Allocates nothing.
+ */
+enum cairn_status cairn_player_id(const char *text,
+                                  size_t length,
+                                  uint64_t *player);
+
+/**
+ * Reads a parameter's current value in the handle's zone and shard, without a player. For text and
+ * lists, see `cairn_pin`.
+ */
+enum cairn_status cairn_param(struct cairn_rules *rules,
+                              const char *name,
+                              struct cairn_value *value);
+
+/**
+ * Like `cairn_param`, for a player and a time. Player 0 is in no audience or experiment. `now_ms` is
+ * milliseconds since 1970, or 0 for the system clock. `variant` names the override that supplied the
+ * value, or is `default`. Allocates nothing.
+ */
+enum cairn_status cairn_param_for(struct cairn_rules *rules,
+                                  const char *name,
+                                  uint64_t player,
+                                  int64_t now_ms,
+                                  struct cairn_value *value,
+                                  struct cairn_text *variant);
+
+/**
+ * Like `cairn_content_param`, with the player, time and variant of `cairn_param_for`. The variant stays
+ * valid until `cairn_unpin`.
+ */
+enum cairn_status cairn_content_param_for(const struct cairn_content *content,
+                                          const char *name,
+                                          const char *expected_type,
+                                          uint64_t player,
+                                          int64_t now_ms,
+                                          struct cairn_cell *cell,
+                                          struct cairn_text *variant);
 
 /**
  * Opens a publisher; the agent may start later. `agent` is the directory of `cairn_open`, `unix:PATH`
