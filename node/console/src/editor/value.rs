@@ -174,12 +174,12 @@ fn quote(text: &str) -> String {
             '"' | '\\' => quoted.extend(['\\', c]),
             '\n' => quoted.push_str("\\n"),
             '\t' => quoted.push_str("\\t"),
-            // `${` and `%{` would start a template.
-            _ if is_hidden(c) || (c == '{' && quoted.ends_with(['$', '%'])) => {
+            _ if is_hidden(c) => {
                 quoted.push_str(&format!("\\u{:04x}", u32::from(c)));
             }
             _ => quoted.push(c),
         }
     }
-    quoted + "\""
+    // `${` and `%{` would start a template.
+    quoted.replace("${", "$${").replace("%{", "%%{") + "\""
 }

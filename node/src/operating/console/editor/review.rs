@@ -122,7 +122,7 @@ impl Editor {
                     section id="changes" {
                         h2 { "Changes" }
                         p class="soft" {
-                            @if let Some((old, name)) = old.zip(channels.first()) { "Compared with " (old.label) ", which is live on " (name) "." }
+                            @if let Some((old, name)) = old.zip(channels.first()) { "Compared with " (old.label) ", which is live on " (name) ". Times that end in Z are in UTC." }
                             @else { "There is no live version to compare with." }
                             @for name in channels.iter().skip(1) {
                                 " " a href=(format!("/edit/plan?channel={}", escape(name))) { "Compare with " (name) }
