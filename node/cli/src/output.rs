@@ -53,7 +53,7 @@ impl Output {
                 Err(Failure::usage("only `cairn check` supports -o github and -o sarif")
                     .hint("use -o table or -o json"))
             }
-            Output::Csv => Err(Failure::usage("only `cairn sim` supports -o csv").hint(
+            Output::Csv => Err(Failure::usage("only `cairn sim` and `cairn export` support -o csv").hint(
                 "use -o table or -o json; `cairn export table` writes loot tables for a spreadsheet",
             )),
         }

@@ -194,7 +194,10 @@ fn run(
         Cmd::Sim(args) => return runtime()?.block_on(sim::run(&args, cli.output)),
         cmd => cmd,
     };
-    let format = cli.output.format()?;
+    let format = match (&cmd, cli.output) {
+        (Cmd::Export(_), Output::Csv) => Format::Table,
+        (_, output) => output.format()?,
+    };
     match cmd {
         Cmd::Serving(cmd) => serve(*cmd, format),
         Cmd::Init(args) => init::run(&args, format),

@@ -78,10 +78,10 @@ fn outputs_name_the_version_and_conditions_and_keep_items_as_text() {
     cli.ok("build . --version 1.2.3 --out a.bundle");
     // With pity: 0.006 / (1 - 0.994⁹⁰).
     assert_eq!(
-        cli.ok("export odds --rules a.bundle --page odds.html"),
+        cli.ok("export odds -o csv --rules a.bundle --page odds.html"),
         "Ruleset,Version,Table,Item,Base chance,Chance with pity,Note\n\
-         hunt,1.2.3,banner,'=1+1<script>,0.994,0.985652757313,Applies while crown cannot drop.\n\
-         hunt,1.2.3,banner,rare,0.006,0.014347242687,Applies while crown cannot drop.\n"
+         hunt,1.2.3,banner,'=1+1<script>,0.994,0.985652757313,Applies while crown cannot drop. Rounded to 12 decimals.\n\
+         hunt,1.2.3,banner,rare,0.006,0.014347242687,Applies while crown cannot drop. Rounded to 12 decimals.\n"
     );
     let shared = ["version 1.2.3", "=1+1&lt;script&gt;", ">0.6 %", "rare is due after 89 misses"];
     check_page(&dir, &shared);

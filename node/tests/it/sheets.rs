@@ -159,7 +159,7 @@ fn sim_writes_odds_as_csv() {
         rows[1].starts_with("coin,coin,0.5,") && rows[2].starts_with("sum,'=SUM(A1:A9),0.3,"),
         "{out}"
     );
-    cairn().dir(dir).fails(2, "status -o csv", &["only `cairn sim` supports"]);
+    cairn().dir(dir).fails(2, "status -o csv", &["only `cairn sim` and `cairn export` support"]);
 }
 
 #[test]

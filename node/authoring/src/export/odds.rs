@@ -178,6 +178,7 @@ pub(super) async fn run(args: &OddsArgs, format: Format) -> Result<Exit, Failure
     let mut rows = Vec::new();
     for table in &tables {
         let note = table.note();
+        let caveats = format!("{note} Rounded to {DECIMALS} decimals.");
         for item in &table.items {
             let [base, with_pity] = [item.base_chance, item.chance_with_pity]
                 .map(|chance| chance.map_or_else(String::new, |chance| chance.to_string()));
@@ -188,7 +189,7 @@ pub(super) async fn run(args: &OddsArgs, format: Format) -> Result<Exit, Failure
                 item.item,
                 &base,
                 &with_pity,
-                &note,
+                caveats.trim_start(),
             ];
             rows.push(cells.map(str::to_owned).to_vec());
         }

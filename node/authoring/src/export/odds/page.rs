@@ -14,7 +14,7 @@ pub(super) fn write(path: &Path, version: &Version, tables: &[Table<'_>]) -> Res
         p class="soft" {
             "Each figure is the chance that one roll gives the item at least once. The base chance ignores pity. "
             "The chance with pity is the long-run average for a player who keeps rolling the same table. "
-            "Figures are computed to ten decimal places; ≈ marks those that are shown with fewer."
+            "Figures are rounded to ten decimal places; ≈ marks those that are shown with fewer."
         }
         @for table in tables {
             h2 { (table.table) }

@@ -92,10 +92,10 @@ export async function look(name) {
   await page.setViewportSize({ width: 1280, height: 900 });
 }
 
-/** Writes the top of the page, for the README. @param {string} path */
-export async function screenshot(path) {
+/** Writes the top of the page, for the README. @param {string} path @param {number} height */
+export async function screenshot(path, height = 700) {
   await page.emulateMedia({ colorScheme: "light" });
-  await page.screenshot({ path, fullPage: true, clip: { x: 0, y: 0, width: 1280, height: 700 } });
+  await page.screenshot({ path, fullPage: true, clip: { x: 0, y: 0, width: 1280, height } });
 }
 
 /** Runs in the page. */

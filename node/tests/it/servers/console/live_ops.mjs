@@ -37,7 +37,7 @@ for (const [field, text] of Object.entries({ value: "2", new_audience: "early", 
   await page.keyboard.type(text);
 }
 await look("override");
-if (given.screenshot) await screenshot(given.screenshot);
+if (given.screenshot) await screenshot(given.screenshot, 735);
 await follow("Save", "Review and publish");
 await page.locator("#changes", { hasText: /spawn_rate.*early/s }).waitFor();
 await look("plan");
