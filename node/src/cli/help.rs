@@ -54,7 +54,7 @@ fn additional_formats(command: &str) -> &'static [Output] {
     match command {
         "check" => &[Output::Github, Output::Sarif],
         "test" => &[Output::Junit],
-        "sim" => &[Output::Csv],
+        "sim" | "export" => &[Output::Csv],
         _ => &[],
     }
 }
