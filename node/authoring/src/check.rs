@@ -7,6 +7,7 @@ use cairn_cli::output::{self, Output};
 use cairn_ruleset::cost::Cost;
 use cairn_ruleset::image::{self, Image};
 use cairn_ruleset::lang::Options;
+use cairn_ruleset::targeting::is_synthetic;
 use cairn_sources::{Overlooked, Which};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -108,7 +109,7 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         context: program.context.clone(),
         rules: program.fragments.iter().map(|fragment| fragment.rules.len()).sum(),
         fragments: program.fragments.len(),
-        params: program.params.len() + params,
+        params: program.params.iter().filter(|param| !is_synthetic(&param.name)).count() + params,
         tables: program.tables.len(),
         timers: program.timers.len(),
         cases: compiled.cases.len(),

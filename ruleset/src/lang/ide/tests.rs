@@ -156,7 +156,10 @@ fn completions_depend_on_context() {
         ),
         ("param \"p\" {\n  type = zone\n  override {\n    value = \"$0\"\n  }\n}", "meadow crypt"),
         ("param \"p\" {\n  type = bool\n  override {\n    value = $0\n  }\n}", "true false"),
-        ("param \"p\" {\n  override {\n    $0\n  }\n}", "value zone shard"),
+        (
+            "param \"p\" {\n  override {\n    $0\n  }\n}",
+            "value zone shard audience arm from until during variant",
+        ),
         (
             "param \"q\" {\n  type = bool\n  default = true\n  override {\n    zone = \"eu\"\n    value = false\n  }\n}\n\
              param \"p\" {\n  type = bool\n  override {\n    zone = \"$0\"\n  }\n}",
