@@ -281,7 +281,12 @@ fn parse(expression: &str) -> Result<Cron, ScheduleError> {
         CronError::Malformed(reason) => fail(reason),
         CronError::Never => ScheduleError::Never { expression: expression.to_owned() },
     })?;
-    let cron = CronParser::new().parse(&plain).map_err(|error| fail(error.to_string()))?;
+    let mut cron = CronParser::new().parse(&plain).map_err(|error| fail(error.to_string()))?;
+    // Without this flag, every search allocates to classify the job. The class affects only the library's DST
+    // handling, and we search in UTC.
+    for field in [&mut cron.pattern.seconds, &mut cron.pattern.minutes, &mut cron.pattern.hours] {
+        field.from_wildcard = true;
+    }
     // Any possible date occurs within eight years, the longest gap between leap days.
     let probe = DateTime::<Utc>::from_timestamp_millis(0)
         .map(|start| cron.find_next_occurrence(&start, true));
