@@ -2,23 +2,29 @@ ruleset "live" {
   dialect = 1
   context = "live@1"
 }
+
 trigger "wave" { fields = {} }
+
 timer "night" {
   cron     = "0 20 * * FRI"
   zone     = "Europe/Paris"
   duration = "2h"
   except   = ["2027-12-24"]
 }
+
 timer "era" {
   cron     = "0 0 * * *"
   zone     = "Asia/Tokyo"
   duration = "24h"
 }
+
 audience "testers" { players = [17, "9f1c2d3e-0000-4000-8000-00805f9b34fb"] }
+
 experiment "gift" {
   share = 0.5
   arms  = { control = 1, generous = 3 }
 }
+
 param "spawns" {
   type    = int
   default = 1
@@ -42,6 +48,7 @@ param "spawns" {
     value  = 5
   }
 }
+
 param "season" {
   type    = int
   default = 1
@@ -52,6 +59,7 @@ param "season" {
     value  = 2
   }
 }
+
 param "motd" {
   type    = text
   default = "old"
@@ -64,6 +72,7 @@ param "motd" {
     value = "new"
   }
 }
+
 loot_table "chest" {
   on = wave
   entry "coin" { weight = 1 }
@@ -72,6 +81,7 @@ loot_table "chest" {
     when   = audience.testers
   }
 }
+
 rule "spawn" {
   on = wave
   emit "spawn" { code = param.season * 10 + param.spawns }
