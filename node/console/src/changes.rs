@@ -25,9 +25,10 @@ pub fn changes(comparison: &Comparison<'_>) -> Markup {
 }
 
 fn rule_change(change: &Change) -> Markup {
+    let (kind, name) = change.title();
     html! {
         li {
-            (head(change.action, change.kind.word(), &change.name))
+            (head(change.action, kind, name))
             @for one in change.details.iter().take(DETAILS_MAX) { (detail(&Extent::Brief.detail(one))) }
             @if change.details.len() > DETAILS_MAX {
                 p class="soft" { "and " (change.details.len() - DETAILS_MAX) " more details" }

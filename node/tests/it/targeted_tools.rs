@@ -80,7 +80,11 @@ fn run(text: &str, commands: &[&str]) -> Output {
 fn plan_reports_every_change_of_targeting() {
     run(RULES, &["plan old new"]).exits(0);
     for (old, new, expected) in [
-        ("0.05", "0.25", "20 % of all players join, 0 % leave"),
+        (
+            "0.05",
+            "0.25",
+            "~ audience early\n    players 5 % → 25 %\n    20 % of all players join, 0 % leave",
+        ),
         ("900017", "18", "1 joining: 18\n    1 leaving: 900017"),
         ("share = 0.2\n", "share = 0.5\n", "    0 % of the players who stay enrolled move"),
         ("generous = 1", "generous = 3", "25 % of the players who stay enrolled move"),
@@ -155,7 +159,7 @@ test "rules" {
   ]
 }
 "#;
-    run(&text, &["test new --coverage"]).exits(0).prints(&["8 passed"]);
+    run(&text, &["test new --coverage"]).exits(0).prints(&["8 cases of hunt passed"]);
     for (old, new, expected) in [
         ("{ rolls = 2 }", "{ rolls = 5 }", "param.rolls"),
         ("{ rolls = \"double\" }", "{ rolls = \"x\" }", "param.rolls variant"),

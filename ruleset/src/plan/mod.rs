@@ -155,6 +155,15 @@ impl Change {
         self.kind == Kind::Condition && crate::targeting::is_synthetic(&self.name)
     }
 
+    /// Returns the keyword and the name of the item's declaration.
+    #[must_use]
+    pub fn title(&self) -> (&str, &str) {
+        self.name
+            .split_once('.')
+            .filter(|_| self.is_audience())
+            .unwrap_or((self.kind.word(), &self.name))
+    }
+
     /// Whether any detail is outside the scope of the witness search.
     fn has_unsearched_details(&self) -> bool {
         self.details.iter().any(|detail| {

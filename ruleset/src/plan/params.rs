@@ -161,11 +161,12 @@ fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>) -> Vec<Detail>
     }
     // The first match wins, so positions matter. Skipping the common suffix keeps an insertion to one line.
     let [old, new] = [prev, curr].map(|param| param.map_or(&[][..], |param| &param.targeted));
+    let default = curr.or(prev).map(|param| param.default.to_string()).unwrap_or_default();
     let common = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
     for at in 0..old.len().max(new.len()) - common {
         let [old, new] = [old, new].map(|all| all[..all.len() - common].get(at).cloned());
         details.extend((old != new).then(|| Detail {
-            what: format!("override #{}", at + 1),
+            what: format!("override #{} (default {default})", at + 1),
             old,
             new,
         }));

@@ -92,7 +92,8 @@ pub fn outside_rules(comparison: &Comparison<'_>) -> Vec<String> {
             Kind::Counter => "how games count it",
             _ => return None,
         };
-        Some(format!("{} {}: {effect}", change.kind.word(), change.name))
+        let (kind, name) = change.title();
+        Some(format!("{kind} {name}: {effect}"))
     });
     let content = comparison.content(Extent::Brief);
     declared

@@ -29,7 +29,8 @@ impl<W: Write> Text<W> {
     }
 
     fn change(&mut self, change: &Change) -> io::Result<()> {
-        self.head(change.action, change.kind.word(), &change.name)?;
+        let (kind, name) = change.title();
+        self.head(change.action, kind, name)?;
         let shown = self.limit(DETAIL_COUNT_SHOWN);
         for detail in change.details.iter().take(shown) {
             self.detail(&self.extent.detail(detail), change.action, "")?;

@@ -14,6 +14,8 @@ fn sdk_reads_return_the_oracles_value_and_variant() {
     for case in cases() {
         let (version, plain) = (case.version().unwrap(), case.subject.page(&case.scope));
         for mut input in case.units[0].inputs.clone() {
+            // Cron schedules end in the year 5000.
+            input.now_ms %= 3_000 * 365 * 24 * HOUR;
             // Reads follow the schedules: Fridays from 20:00 to 22:00, and 10 s of every 30 s. 1970 began on a Thursday.
             let night = (44..46).contains(&(input.now_ms / HOUR % 168));
             input.slots = vec![night.into(), (input.now_ms % 30_000 < 10_000).into()];
