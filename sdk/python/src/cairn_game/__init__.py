@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from types import TracebackType
     from uuid import UUID
 
-__version__ = "0.5.1"
+__version__ = "0.6.0"
 __all__ = [
     "Agent",
     "Answer",
