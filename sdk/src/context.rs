@@ -35,6 +35,8 @@ pub struct Context {
     /// Whether the game overrode each timer's schedule.
     overridden: Vec<bool>,
     has_overrides: bool,
+    /// See [`Context::audience_id`].
+    pub(crate) audience_id: Option<u64>,
     /// `None` until the game sets the time.
     now_ms: Option<i64>,
     /// The cached timer states from the last schedule lookup.
@@ -90,6 +92,7 @@ impl Context {
             counters: (0..counters as u16).filter_map(|at| image.counter_max(at)).collect(),
             overridden: vec![false; timers],
             has_overrides: false,
+            audience_id: None,
             now_ms: None,
             windows: None,
             shape: 0,
@@ -100,12 +103,8 @@ impl Context {
         Ok(context)
     }
 
-    /// Resets every slot for the next evaluation. Keeps the time, and the timer states derived from it.
-    /// If the version has audiences or experiments, it also resets the player.
+    /// Resets every slot for the next evaluation. Keeps the player, the time, and the timer states derived from it.
     pub fn clear(&mut self) {
-        if self.version.image().targeting().has_players() {
-            self.player(0);
-        }
         self.set.fill(false);
         self.unset = self.fields.len();
         self.rejected_fields = 0;
@@ -135,6 +134,14 @@ impl Context {
     #[inline]
     pub fn player(&mut self, player: u64) -> &mut Context {
         self.put(PLAYER_AT as usize, player.to_le_bytes());
+        self
+    }
+
+    /// Sets the id that audiences and experiments use instead of the player, until the next call. The agent needs
+    /// this for OpenFeature, whose keys have other ids in `bucket`.
+    #[doc(hidden)]
+    pub fn audience_id(&mut self, id: Option<u64>) -> &mut Context {
+        self.audience_id = id;
         self
     }
 

@@ -306,7 +306,7 @@ impl Evaluator {
         if let Some(patch) = patch {
             patch.apply(
                 version,
-                (bytes, context.timer_overrides()),
+                (bytes, Some(context)),
                 fragments,
                 (&mut *sandbox, &mut units[..]),
             );
@@ -390,7 +390,7 @@ impl Evaluator {
         }
         let (fragments, _) = self.fragments.on(context.on());
         if let Some(patch) = &self.patch {
-            let input = (bytes, context.timer_overrides());
+            let input = (bytes, Some(context));
             patch.apply(&version, input, fragments, (&mut self.sandbox, &mut self.units));
         }
         for &fragment in fragments {
@@ -434,7 +434,7 @@ impl Evaluator {
         if let Some(patch) = &self.patch {
             patch.apply(
                 &self.version,
-                (context, &[]),
+                (context, None),
                 &[fragment],
                 (&mut self.sandbox, &mut self.units),
             );

@@ -4,9 +4,9 @@ use cairn_bundle::context::ContextView;
 use cairn_bundle::scope::Scope;
 use cairn_bundle::targeting::{Override, Query};
 
-use crate::Version;
 use crate::runner::Sandbox;
 use crate::unit::Unit;
+use crate::{Context, Version};
 
 /// An evaluator's state for a version with targeted overrides.
 pub(crate) struct Patch {
@@ -26,20 +26,22 @@ impl Patch {
     }
 
     /// Overwrites every targeted slot of `fragments`, which share a trigger, so that no value of the previous
-    /// player remains. `overridden` marks the timers that the game has set, unless the context's header does.
+    /// player remains. A raw context has only `bytes`.
     #[inline(never)]
     pub(crate) fn apply(
         &self,
         version: &Version,
-        (context, overridden): (&[u8], &[bool]),
+        (bytes, context): (&[u8], Option<&Context>),
         fragments: &[u16],
         (sandbox, units): (&mut Sandbox, &mut [Unit]),
     ) {
         let meta = fragments.first().and_then(|at| version.fragments().get(usize::from(*at)));
         // The evaluation reports an invalid context.
-        let (Some(meta), Some(view)) = (meta, ContextView::new(context, 0)) else { return };
+        let (Some(meta), Some(view)) = (meta, ContextView::new(bytes, 0)) else { return };
         let targeting = version.image().targeting();
-        let query = Query { scope: &self.scope, player: view.player(), now_ms: view.now_ms() };
+        let overridden = context.map_or(&[][..], Context::timer_overrides);
+        let player = context.and_then(|context| context.audience_id).unwrap_or(view.player());
+        let query = Query { scope: &self.scope, player, now_ms: view.now_ms() };
         let query = query.or_now(targeting.slots.values().flatten());
         // A generated context, and one without a time, hold only the timers that the game has set.
         let has_all_timers = view.now_ms() != 0 && view.made_for().is_none();

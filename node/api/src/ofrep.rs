@@ -140,23 +140,25 @@ impl FlagContext {
             }
             Failure::from_problem(&problem)
         })?;
-        // Audiences must identify a player as the SDKs do. Without them, negative numbers and UUIDs are hashed
+        // Audiences identify a key as the SDKs do. For `bucket` and the seed, negative numbers and UUIDs are hashed
         // like any text, which keeps existing players in their buckets.
-        let targeted = live.image().targeting();
-        let has_players = !targeted.audiences.is_empty() || !targeted.experiments.is_empty();
-        let key = text("targetingKey")?.map_or(0, |key| match has_players {
-            true => player_id(&key),
-            false => key.parse().unwrap_or(name_hash(&key)),
-        });
-        let Player(player) = attribute(&attributes, "cairn.player")?.unwrap_or(Player(key));
+        let (player, audience_id) =
+            match (text("targetingKey")?, attribute(&attributes, "cairn.player")?) {
+                (_, Some(Player(player))) => (player, None),
+                (Some(key), None) => {
+                    (key.parse().unwrap_or(name_hash(&key)), Some(player_id(&key)))
+                }
+                (None, None) => (0, None),
+            };
         let now_ms: Option<JsonInt<u64>> = attribute(&attributes, "cairn.now_ms")?;
         let mut now_ms = now_ms.map(|JsonInt(now)| i64::try_from(now).unwrap_or(i64::MAX));
-        if !targeted.is_empty() {
+        if !live.image().targeting().is_empty() {
             now_ms =
                 targeting::time(now_ms).map_err(|problem| Failure::context(problem.to_string()))?;
         }
         let request = EvalRequest {
             player,
+            audience_id,
             // Seeding with the player varies random draws between players, but keeps each flag stable.
             seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
             // One time for all flags of a response.
@@ -168,8 +170,12 @@ impl FlagContext {
     }
 
     fn query<'a>(&self, scope: &'a Scope) -> Query<'a> {
-        let EvalRequest { player, now_ms, .. } = self.request;
-        Query { scope, player, now_ms: now_ms.unwrap_or_else(wall_ms) }
+        let EvalRequest { player, audience_id, now_ms, .. } = self.request;
+        Query {
+            scope,
+            player: audience_id.unwrap_or(player),
+            now_ms: now_ms.unwrap_or_else(wall_ms),
+        }
     }
 
     /// Returns the attributes that are fields of the trigger.

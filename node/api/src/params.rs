@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::response::Response;
-use cairn_bundle::targeting::{Query as Target, player_id};
+use cairn_bundle::targeting::Query as Target;
 use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{Live, Location, ParamInfo};
 use cairn_sdk::report;
@@ -179,7 +179,7 @@ async fn respond(
     };
     // The tag includes the scope, so that caches and clients never confuse two zones.
     let tag = |live: &Live| scope(live).map(|scope| (live.etag_at(&scope), scope));
-    let player = query.player.as_deref().map_or(0, player_id);
+    let player = targeting::player(query.player.as_deref().unwrap_or_default())?;
     let time = targeting::time(query.now_ms)?;
     let (read, now_ms) =
         etag::poll_values(api, channel, &request.headers, max_wait, (player, time), tag).await?;

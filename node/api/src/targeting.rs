@@ -61,6 +61,15 @@ pub(crate) fn time(now_ms: Option<i64>) -> Result<Option<i64>, Problem> {
     }
 }
 
+/// Parses the player of a query. Empty text is no player.
+pub(crate) fn player(text: &str) -> Result<u64, Problem> {
+    cairn_types::bits::player(if text.is_empty() { "0" } else { text }).map_err(|reason| {
+        let detail = format!("`player` is {text:?}, {reason}");
+        let problem = Problem::bad("out-of-range", "the player is invalid", detail);
+        problem.field("player").hint("a UUID has groups of 8, 4, 4, 4 and 12 digits")
+    })
+}
+
 /// The times for which values that were resolved once still hold. The default is all times.
 #[derive(Default)]
 pub(crate) struct Validity(Option<Range<i64>>);

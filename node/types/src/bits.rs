@@ -8,7 +8,8 @@ use serde_json::value::RawValue;
 use crate::number::parse_int;
 
 const NOT_A_SEED: &str = "not an integer from -2^63 to 2^64-1";
-const NOT_A_PLAYER: &str = "not an integer from -2^63 to 2^64-1, a name or a UUID";
+const NOT_A_PLAYER: &str =
+    "not an integer from -2^63 to 2^64-1, a name without surrounding spaces or a UUID";
 
 /// A seed in JSON: a number or a string, as [`seed`] reads it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,9 +24,14 @@ pub fn seed(text: &str) -> Result<u64, &'static str> {
     text.parse().or_else(|_| text.parse().map(i64::cast_unsigned)).map_err(|_| NOT_A_SEED)
 }
 
-/// Parses a player as [`player_id`] does, but rejects empty text, which is usually an unset variable.
+/// Parses a player as [`player_id`] does, but rejects likely mistakes: empty text, surrounding spaces and a
+/// malformed UUID.
 pub fn player(text: &str) -> Result<u64, &'static str> {
-    if text.is_empty() { Err(NOT_A_PLAYER) } else { Ok(player_id(text)) }
+    let resembles_uuid = (34..=38).contains(&text.len())
+        && text.matches('-').count() == 4
+        && text.bytes().filter(u8::is_ascii_hexdigit).count() >= 30;
+    let is_name = !text.is_empty() && text.trim() == text && !resembles_uuid;
+    parse_player(text).or_else(|| is_name.then(|| player_id(text))).ok_or(NOT_A_PLAYER)
 }
 
 impl<'de> Deserialize<'de> for Seed {
@@ -84,6 +90,10 @@ mod tests {
             ("123e4567-e89b-12d3-a456-426614174000", Some(0xb668_0701_fc8c_52d3)),
             ("123E4567-E89B-12D3-A456-426614174000", Some(0xb668_0701_fc8c_52d3)),
             ("zo\\u00eb", Some(cairn_bundle::rng::name_hash("zoë"))),
+            ("123e4567e89b12d3a456426614174000", Some(0xb668_0701_fc8c_52d3)),
+            ("123e4567-e89b-12d3-a456-42661417400", None),
+            ("123e4567-e89b-12d3-a456-4266141740é", None),
+            ("17 ", None),
             ("", None),
         ] {
             check(&format!("\"{text}\""), None, bits);

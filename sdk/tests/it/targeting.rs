@@ -80,7 +80,8 @@ fn an_evaluation_follows_its_context_and_keeps_nothing_of_the_previous_one() {
         check(evaluator, context.active_named("era", false).unwrap(), 11);
         check(evaluator, context.player(17), 14);
         context.clear();
-        check(evaluator, context, 21);
+        check(evaluator, context, 24);
+        check(evaluator, context.player(0), 21);
         for (now_ms, code) in [(1, 11), (NIGHT_MS - 1, 21), (NIGHT_MS, 25), (END_MS, 21)] {
             check(evaluator, context.now_ms(now_ms).unwrap(), code);
         }

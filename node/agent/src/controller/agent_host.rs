@@ -106,6 +106,7 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
         context: BTreeMap::new(),
         seed: seed(&instant.digest, &instant.timer, instant.at_ms),
         player: 0,
+        audience_id: None,
         // Unscoped, so that the broadcast does not depend on the leader's location.
         location: Location::unscoped(),
         now_ms: Some(instant.at_ms),

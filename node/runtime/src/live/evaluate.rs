@@ -48,6 +48,8 @@ pub struct EvalRequest<S = String> {
     /// Seed for all random draws.
     pub seed: u64,
     pub player: u64,
+    /// The id for audiences and experiments, if it is not `player`.
+    pub audience_id: Option<u64>,
     pub location: Location,
     /// Milliseconds since the Unix epoch. Defaults to this host's current time.
     pub now_ms: Option<i64>,
@@ -264,7 +266,7 @@ impl Live {
     ) -> Result<(), EvalError> {
         let from_sdk = |error: cairn_sdk::Error| EvalError::from_sdk(&error);
         let image = self.image();
-        context.seed(request.seed).player(request.player);
+        context.seed(request.seed).player(request.player).audience_id(request.audience_id);
         // Collect all errors, so that the caller can fix them in one pass.
         let mut errors = Vec::new();
         let fields: Vec<_> = match on {

@@ -70,6 +70,7 @@ fn request<S, C>(
         context,
         seed: body.seed.0,
         player: body.player.0,
+        audience_id: None,
         location: Location { zone: body.zone, shard: body.shard },
         now_ms: body.now_ms.map(|now_ms| now_ms.0),
         counters: number::int_map(body.counters),

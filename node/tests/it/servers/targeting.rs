@@ -75,6 +75,36 @@ fn check_case(dev: &Server, words: &str, answer: &str) -> Value {
 }
 
 #[test]
+fn an_audience_does_not_move_openfeature_keys_to_other_buckets() {
+    let (home, rules) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let source = format!(
+        r#"{TICKING}
+audience "testers" {{ players = ["{UUID}"] }}
+trigger "login" {{ fields = {{}} }}
+rule "split" {{
+  on = login
+  emit "split" {{
+    part   = bucket(10000)
+    listed = audience.testers
+  }}
+}}
+"#
+    );
+    std::fs::write(rules.path().join("all.rules.hcl"), source).unwrap();
+    let dev = Server::dev(home.path(), rules.path().to_str().unwrap(), "--nodes 1");
+    let [key, hashed, folded] = [
+        json!({"targetingKey": UUID}),
+        json!({"cairn.player": cairn_ruleset::rng::name_hash(UUID).to_string()}),
+        json!({"cairn.player": UUID}),
+    ]
+    .map(|context| {
+        flags(&dev, "/split.outcomes", &context)["value"]["outcomes"][0]["payload"].take()
+    });
+    assert_eq!(key, json!({"part": hashed["part"], "listed": true}));
+    assert_ne!(key["part"], folded["part"]);
+}
+
+#[test]
 fn every_interface_resolves_players_as_the_sdks_do() {
     let (home, rules) = (tempfile::tempdir().unwrap(), format!("{CASES}/rules"));
     let dev = Server::dev(home.path(), &rules, "--nodes 1");
@@ -98,6 +128,7 @@ fn every_interface_resolves_players_as_the_sdks_do() {
     assert_ne!(tag(17, FRIDAY_MS), tag(17, FRIDAY_MS - 1));
     assert_ne!(tag(17, FRIDAY_MS), tag(18, FRIDAY_MS));
     assert_eq!(read("now_ms=-1").status, 400);
+    assert_eq!(read(&format!("player={}", &UUID[1..])).status, 400);
     assert_eq!(dev.request("GET /v1/params/audience.testers").call().status, 404);
 
     let at = FRIDAY_MS.to_string();

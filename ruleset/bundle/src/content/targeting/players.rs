@@ -107,11 +107,14 @@ pub fn player_id(text: &str) -> u64 {
     parse_player(text).unwrap_or_else(|| if text.is_empty() { 0 } else { rng::name_hash(text) })
 }
 
-/// Parses a 64-bit integer, signed or unsigned, or a UUID with hyphens, which maps to the XOR of its halves.
+/// Parses a 64-bit integer, signed or unsigned, or else a UUID with or without hyphens, which maps to the XOR of
+/// its halves.
 #[must_use]
 pub fn parse_player(text: &str) -> Option<u64> {
-    if !text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) {
-        return text.parse().or_else(|_| text.parse().map(i64::cast_unsigned)).ok();
+    let number = text.parse().or_else(|_| text.parse().map(i64::cast_unsigned)).ok();
+    let groups = || text.split('-').map(str::len);
+    if number.is_some() || !(groups().eq([8, 4, 4, 4, 12]) || groups().eq([32])) {
+        return number;
     }
     let mut digits = text.chars().filter(|c| *c != '-');
     let bits = digits.try_fold(0_u128, |bits, c| Some(bits << 4 | u128::from(c.to_digit(16)?)))?;
