@@ -3,6 +3,8 @@
 //! This is part of admission and not of a record's validity, so a new rule invalidates nothing that is live or
 //! archived. A change is classified by its effect, because its signer chooses its writer and flags.
 
+use std::collections::BTreeSet;
+
 use cairn_bundle::key::KeyId;
 use cairn_bundle::trust::Keyring;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Rollout};
@@ -33,6 +35,13 @@ impl Signers {
         if !is_release(directive, base)? {
             return Ok(());
         }
+        self.check_releaser(directive, bridges).map_err(|reason| {
+            let state = Channel::of(&directive.channel, base);
+            reason + &state.map(|state| alternatives(&state, base)).unwrap_or_default()
+        })
+    }
+
+    fn check_releaser(&self, directive: &Directive, bridges: &[KeyId]) -> Result<(), String> {
         if directive.delegation.is_some() {
             // A bridge releases whatever it is asked to, so its holder has approved nothing.
             return match bridges.contains(&self.releaser) {
@@ -80,21 +89,70 @@ fn is_release(directive: &Directive, base: Option<&ChannelRecord>) -> Result<boo
             version.version
         ));
     }
-    if state.digest != Some(directive.target.digest) {
-        return Ok(!is_earlier(&directive.target));
+    let target = &directive.target;
+    let current = directives(base).next().filter(|_| state.digest == Some(target.digest));
+    let continues_rollback = current.as_ref().is_some_and(is_staged_rollback);
+    if is_staged_rollback(directive) && !is_earlier(target) && !continues_rollback {
+        return Err(format!(
+            "the change is a staged rollback, but {} is not an earlier version",
+            target.version
+        ));
     }
-    let current =
-        base.and_then(ChannelRecord::newest).and_then(|one| Directive::decode(&one.body).ok());
-    let running = current.filter(|one| !is_staged_rollback(one)).and_then(|one| one.rollout);
-    let Some(running) = running.filter(|_| !directive.deleted) else { return Ok(false) };
+    let Some(current) = current else {
+        // Steps towards a version outside the line would be recorded as a release, which the publisher cannot promote.
+        let is_exempt =
+            rollback_targets(&state, base).iter().any(|one| one.digest == target.digest);
+        return Ok(!is_exempt || (directive.rollout.is_some() && !is_earlier(target)));
+    };
+    let running = current.rollout.filter(|_| !continues_rollback && !directive.deleted);
+    let Some(running) = running else { return Ok(false) };
     // The second person approved these steps and gates. The publisher may only pause them.
     let paused = Rollout { paused: true, ..running.clone() };
-    Ok(![Some(running), Some(paused)].contains(&directive.rollout) || is_staged_rollback(directive))
+    Ok(![Some(running), Some(paused)].contains(&directive.rollout))
 }
 
+/// Only a rollback drops its baseline from the line. Every later step keeps the line, however long the rollout is.
 fn is_staged_rollback(directive: &Directive) -> bool {
-    let baseline = directive.rollout.as_ref().map(|rollout| rollout.baseline.digest);
-    directive.quarantined.iter().any(|one| Some(one.version.digest) == baseline)
+    let Some(rollout) = &directive.rollout else { return false };
+    directive.line().iter().all(|one| one.digest != rollout.baseline.digest)
+}
+
+fn directives(record: Option<&ChannelRecord>) -> impl Iterator<Item = Directive> {
+    record.into_iter().flat_map(|record| &record.chain).flat_map(|one| Directive::decode(&one.body))
+}
+
+/// Returns the versions to which any holder may return. Each was once live on the whole channel.
+fn rollback_targets(state: &Channel, base: Option<&ChannelRecord>) -> Vec<BundleRef> {
+    let mut targets: Vec<_> = state.rollout.iter().map(|rollout| rollout.from.clone()).collect();
+    // The target of an interrupted staged rollback has left the line, but still precedes that rollback's baseline.
+    let is_in_line = |digest| state.digest == Some(digest) || line::is_earlier(state, &digest);
+    let mut seen = BTreeSet::from_iter(state.digest);
+    let latest = directives(base).filter(|one| seen.insert(one.target.digest));
+    for one in latest.filter(|one| is_staged_rollback(one) && !state.frozen) {
+        if one.rollout.is_some_and(|rollout| is_in_line(rollout.baseline.digest)) {
+            targets.push(one.target);
+        }
+    }
+    for version in state.line() {
+        let is_quarantined = state.quarantined.iter().any(|one| one.digest == version.digest);
+        if !is_quarantined && !targets.contains(version) {
+            targets.push(version.clone());
+        }
+    }
+    targets
+}
+
+/// Returns the end of a refusal: what the operator can still do alone.
+fn alternatives(state: &Channel, base: Option<&ChannelRecord>) -> String {
+    if state.digest.is_none() {
+        return String::new();
+    }
+    let targets = rollback_targets(state, base).into_iter().take(3);
+    let mut commands: Vec<_> =
+        targets.map(|one| format!("rollback --to {}", one.version)).collect();
+    commands.extend(state.rollout.as_ref().map(|_| "rollout pause".to_owned()));
+    commands.push("kill RULE".to_owned());
+    format!("; no approval is needed for `cairn {}`", commands.join("`, `cairn "))
 }
 
 #[cfg(test)]
@@ -105,9 +163,10 @@ mod tests {
     use cairn_gossip::rollout::RolloutAction;
 
     use super::*;
-    use crate::command::fixture::{History, version};
+    use crate::command::fixture::{CALLER, History, version};
     use crate::command::{
-        Author, BRIDGE, Change, ROLLBACK, ROLLOUT, delete, freeze, pause, promote,
+        Author, BRIDGE, Change, ROLLBACK, ROLLOUT, abort, delete, freeze, pause, promote, rollback,
+        rollback_target,
     };
 
     fn next(history: &History, change: &Change) -> Directive {
@@ -155,6 +214,92 @@ mod tests {
     }
 
     #[test]
+    fn a_long_staged_rollback_stays_promotable_and_can_be_repeated_after_an_abort() {
+        let mut history = History::released(3);
+        history.stage(2, ROLLBACK);
+        for paused in [true, false].repeat(3) {
+            history.apply(&pause(&history.current(), paused).unwrap()).unwrap();
+        }
+        history.leader_step(RolloutAction::Advance);
+        assert!(!releases(&history, &promote(&history.current(), true).unwrap()));
+        history.set(3, ROLLBACK);
+        for is_provable in [true, true, true, false] {
+            assert_eq!(releases(&history, &Change::to(version(2), ROLLBACK)), !is_provable);
+            let text = alternatives(&history.current(), history.record.as_ref());
+            assert!(text.contains("--to 1") && text.contains("--to 2") == is_provable, "{text}");
+            history.set(3, ROLLOUT);
+        }
+    }
+
+    const EVERYWHERE: u8 = u8::MAX;
+
+    /// What is known about one version, independently of the record.
+    #[derive(Clone, Copy, Default)]
+    struct Model {
+        /// The furthest step, from 1, that the second holder has approved.
+        approved: u8,
+        /// Whether a rollback replaced it while it was live everywhere, and it has not returned since.
+        is_rolled_back: bool,
+    }
+
+    /// Tries every command as the publisher, and as the second holder if she is refused.
+    fn explore(history: &History, model: [Model; 4], path: &str, depth: u8) {
+        let state = Channel { needs_approval: true, ..history.current() };
+        let number = |version: &BundleRef| usize::from(version.digest.0[0]);
+        let (live, stable) = (number(&state.versions[0]), number(&state.stable_versions()[0]));
+        let back = |target| rollback(&state, target, None, false).unwrap();
+        let mut commands = vec![
+            ("rollback", rollback_target(&state, &CALLER, None, None).ok().and_then(back)),
+            ("rollback", crate::command::previous(&state).ok().and_then(back)),
+            ("abort", abort(&state, &CALLER).ok().and_then(back)),
+            ("pause", pause(&state, true).ok()),
+            ("resume", pause(&state, false).ok()),
+            ("promote", promote(&state, false).ok()),
+            ("promote --all", promote(&state, true).ok()),
+        ];
+        commands.dedup();
+        let steps = history.steps();
+        for target in (1..=3).map(version).filter(|one| number(one) != live) {
+            for writer in [ROLLOUT, ROLLBACK] {
+                let change = Change::to(target.clone(), writer);
+                let staged = Change { rollout: Some(steps.clone()), ..change.clone() };
+                commands.push((writer, Some(change)));
+                commands.push((writer, (number(&target) != stable).then_some(staged)));
+            }
+        }
+        let author =
+            Author { actor: CALLER.actor.into(), reason: CALLER.reason.into(), time_ms: 0 };
+        for (name, change) in commands {
+            let Some(change) = change else { continue };
+            let directive = change.directive(&state, &author, None).unwrap();
+            let (target, mut model) = (number(&change.target), model);
+            let reach = change.rollout.map_or(EVERYWHERE, |rollout| rollout.step + 1);
+            let path = format!("{path}; {name} to {target}, step {reach}");
+            if is_release(&directive, history.record.as_ref()).expect(&path) {
+                assert!(!["rollback", "abort", "pause"].contains(&name), "refused{path}");
+                model[target].approved = model[target].approved.max(reach);
+            } else {
+                assert!(reach <= model[target].approved, "not approved{path}");
+                assert!(target == stable || !model[target].is_rolled_back, "rolled back{path}");
+            }
+            model[live].is_rolled_back |= change.writer == ROLLBACK && live == stable;
+            model[target].is_rolled_back = false;
+            if depth > 1 {
+                let mut next = History { record: history.record.clone(), receipt: None };
+                next.push(&directive);
+                explore(&next, model, &path, depth - 1);
+            }
+        }
+    }
+
+    #[test]
+    fn in_any_four_commands_the_publisher_can_retreat_but_not_exceed_an_approval() {
+        let (new, released) =
+            (Model::default(), Model { approved: EVERYWHERE, is_rolled_back: false });
+        explore(&History::released(2), [new, released, released, new], "", 4);
+    }
+
+    #[test]
     fn an_invented_past_is_refused() {
         let mut history = History::released(2);
         history.stage(3, ROLLOUT);
@@ -168,10 +313,7 @@ mod tests {
         assert_eq!(check(|one| one.prior.push(version(9))), None);
         assert_eq!(check(|one| one.lineage.line = Some(vec![version(9)])), None);
         assert_eq!(check(|one| one.rollout.as_mut().unwrap().baseline = version(9)), None);
-        assert_eq!(
-            check(|one| one.quarantined.push(Quarantined::new(&version(2), ""))),
-            Some(true)
-        );
+        assert_eq!(check(|one| one.quarantined.push(Quarantined::new(&version(2), ""))), None);
     }
 
     #[test]

@@ -52,7 +52,12 @@ impl History {
 
     /// Starts a rollout with two steps.
     pub(crate) fn stage(&mut self, number: u8, writer: &'static str) {
-        let rollout = Some(Rollout {
+        let rollout = Some(self.steps());
+        self.apply(&Change { rollout, ..Change::to(version(number), writer) }).unwrap();
+    }
+
+    pub(crate) fn steps(&self) -> Rollout {
+        Rollout {
             baseline: self.current().stable_versions().remove(0),
             steps: vec![Step::BasisPoints(1), Step::BasisPoints(10_000)],
             step: 0,
@@ -62,8 +67,7 @@ impl History {
             paused: false,
             limits: Limits::default(),
             widened: 0,
-        });
-        self.apply(&Change { rollout, ..Change::to(version(number), writer) }).unwrap();
+        }
     }
 
     pub(crate) fn leader_step(&mut self, action: RolloutAction) {

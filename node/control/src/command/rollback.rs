@@ -25,6 +25,7 @@ impl Caller<'_> {
     /// Returns whether this caller's earlier rollback is in effect, and was never reported as done.
     pub fn is_retry(&self, current: &Channel) -> bool {
         !is_releasing(current)
+            && baseline_under_approval(current).is_none()
             && current
                 .rollbacks
                 .iter()
@@ -68,6 +69,13 @@ fn automatic_rollback(current: &Channel) -> Option<&Step> {
 
 fn is_releasing(current: &Channel) -> bool {
     current.rollout.is_some() && !is_rolling_back(current)
+}
+
+/// Returns the baseline of a rollout that the [two-person rule](crate::approval) treats as a release. A plain
+/// rollback must not try to complete it, even if `rollback --to` started it.
+fn baseline_under_approval(current: &Channel) -> Option<&BundleRef> {
+    let baseline = &current.rollout.as_ref()?.from;
+    (current.needs_approval && current.line().contains(&baseline)).then_some(baseline)
 }
 
 /// Returns the target of `cairn rollback`. It is the live version if the rollback has already happened.
@@ -151,6 +159,9 @@ pub fn previous(current: &Channel) -> Result<BundleRef, Failure> {
         ))
         .hint("specify one with --to"));
     };
+    if let Some(baseline) = baseline_under_approval(current) {
+        return Ok(current.previous().unwrap_or(baseline).clone());
+    }
     if is_rolling_back(current) {
         return Ok(live.clone());
     }

@@ -89,7 +89,26 @@ async fn publisher_can_stop_and_roll_back_but_not_release() -> Result<()> {
 
     // The leader completes an approved rollout.
     bob.ok("rollout 3.0.0 --steps label=node-1,100% --bake 1s --watch --reason test").await?;
-    cluster.assert_live(PROD, "3.0.0").await
+    cluster.assert_live(PROD, "3.0.0").await?;
+
+    // An aborted staged rollback does not block an emergency rollback to its target.
+    let steps = "--steps label=node-1,100% --manual --reason staged";
+    alice.ok(&format!("rollback {steps}")).await?;
+    alice.ok("rollout abort --reason test").await?;
+    alice.ok("rollback --to 1.0.0 --break-glass --reason test").await?;
+    alice.ok("rollout unfreeze --reason test").await?;
+
+    // A rollout that interrupts a staged rollback is still a release.
+    bob.ok("rollout 2.0.0 --override --reason test").await?;
+    alice.ok(&format!("rollback {steps}")).await?;
+    bob.ok(&format!("rollout 3.0.0 --override {steps}")).await?;
+    refused(&alice, "rollout promote --all", "alice published 3.0.0").await?;
+    bob.ok("rollout promote --all --reason test").await?;
+    let reason = "alice published 2.0.0, and cannot also release it; \
+                  no approval is needed for `cairn rollback --to 1.0.0`";
+    refused(&alice, "rollback --to 2.0.0", reason).await?;
+    alice.ok("rollback --to 1.0.0 --reason test").await?;
+    cluster.assert_live(PROD, "1.0.0").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
