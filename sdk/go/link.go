@@ -145,6 +145,7 @@ func (link *link) greet(options Options, host string, progress func()) error {
 	request.Header.Set("Connection", "Upgrade")
 	request.Header.Set("Upgrade", protocol)
 	identify(request.Header)
+	request.Header.Set("Cairn-Schedules", "1")
 	request.Header.Set("Cairn-Content", "*")
 	if options.Content != nil {
 		request.Header.Set("Cairn-Content", strings.Join(options.Content, ","))

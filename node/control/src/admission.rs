@@ -44,8 +44,6 @@ pub struct ChannelView {
     pub before_0_6: Vec<String>,
     /// The live nodes that reject values by time and player. Includes `before_0_6`.
     pub without_targeting: Vec<String>,
-    /// The channel's connected games whose SDK cannot read such values.
-    pub outdated_games: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel and retains.
     pub available: BTreeSet<Digest>,
     /// The versions that this node is fetching, or has only just begun to search for.
@@ -64,7 +62,7 @@ pub struct Proposal {
     pub expected: u64,
     /// See [`crate::authority::is_scoped`].
     pub is_scoped: bool,
-    /// The version's newest feature. Relevant only while there are older agents or games.
+    /// The version's newest feature. Relevant only while there are older agents.
     pub needs: Option<Needs>,
     /// Present if the channel requires a second person.
     pub signers: Option<Signers>,
@@ -104,13 +102,6 @@ pub enum Refusal {
         release: &'static str,
         nodes: Vec<String>,
     },
-    /// Some games could not read the version.
-    #[error(
-        "{} needs SDK 0.6 in every game of the channel; not upgraded yet: {}",
-        TARGETING,
-        name_list(games)
-    )]
-    OutdatedGames { games: Vec<String> },
     /// No node is known to have the version.
     #[error("the content of {version} is missing: it is no longer retained, or was lost")]
     NoContent { version: String, is_fetching: bool },
@@ -307,16 +298,6 @@ impl ChannelView {
         let (feature, release, nodes) = match needs {
             Needs::Content(feature) => (feature, "0.5", &self.without_content_support),
             Needs::ScopedPublisher => (SCOPED_PUBLISHER, "0.6", &self.before_0_6),
-            Needs::Targeting
-                if is_release
-                    && self.without_targeting.is_empty()
-                    && !self.outdated_games.is_empty() =>
-            {
-                let mut games = self.outdated_games.clone();
-                // Every controller must give a bridge the same message.
-                games.sort();
-                return Err(Refusal::OutdatedGames { games });
-            }
             Needs::Targeting => (TARGETING, "0.6", &self.without_targeting),
             Needs::Templates => ("a version with templates", "0.6", &self.before_0_6),
         };
@@ -579,20 +560,17 @@ mod tests {
     }
 
     #[test]
-    fn older_agents_and_games_block_a_targeted_release_but_not_a_rollback() {
+    fn older_agents_block_a_targeted_release_but_not_a_rollback() {
         let (_, record) = change(None, 1, ROLLOUT);
         let check = |view: &ChannelView, writer, needs| {
             view.check_readers(&change(Some(&record), 2, writer).0, Some(&record), needs)
         };
-        let games = ChannelView { outdated_games: vec!["game".into()], ..ChannelView::default() };
-        let agents = ChannelView { without_targeting: vec!["old-1".into()], ..games.clone() };
-        for (view, name) in [(games, "yet: game"), (agents, "yet: old-1")] {
-            assert!(
-                check(&view, BRIDGE, Needs::Targeting).unwrap_err().to_string().ends_with(name)
-            );
-            assert_eq!(check(&view, ROLLBACK, Needs::Targeting), Ok(()));
-            assert_eq!(check(&view, ROLLOUT, Needs::Templates), Ok(()));
-        }
+        let view =
+            ChannelView { without_targeting: vec!["old-1".into()], ..ChannelView::default() };
+        let refusal = check(&view, BRIDGE, Needs::Targeting).unwrap_err();
+        assert!(refusal.to_string().ends_with("yet: old-1"));
+        assert_eq!(check(&view, ROLLBACK, Needs::Targeting), Ok(()));
+        assert_eq!(check(&view, ROLLOUT, Needs::Templates), Ok(()));
         assert_eq!(check(&ChannelView::default(), ROLLOUT, Needs::Targeting), Ok(()));
     }
 

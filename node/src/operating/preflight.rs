@@ -31,10 +31,10 @@ const ALLOW_HINT: &str = "add --allow-breaking to deploy it anyway";
 pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay on their current \
     version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
     agents and games first";
-/// The warning for a version with targeting. Admission sees only the games that are connected and report.
-pub(super) const TARGETING: &str = "games linked with an SDK before 0.6 stay on their current \
-    version: this one has values by time or player. Go and Node packages before 0.6 follow it, but \
-    fail to read scheduled parameters\n  hint: upgrade agents and games first";
+/// The warning for a version with targeting.
+pub(super) const TARGETING: &str = "games linked with an SDK before 0.6 cannot load a version with \
+    values by time or player, and stay on their current one. Go and Node packages before 0.6 follow \
+    it, but miss scheduled changes while their agent is down\n  hint: upgrade agents and games";
 
 /// Waits until the agent knows the members that a release of `target` affects, and returns its status. Also
 /// refreshes the generation floor of the channel, which depends on those members.
@@ -121,7 +121,13 @@ pub(super) async fn check(
     if is_extended(&new) && !is_extended(&old) {
         output::note(&format!("warning: {EXTENDED_LOOT}"));
     }
-    if !new.targeting().is_empty() && old.targeting().is_empty() {
+    let has_targeting = !new.targeting().is_empty();
+    let outdated = breaking::outdated_games(status, &current.channel);
+    // A download without content does not show whether the version has targeting.
+    if let Some(games) = outdated.filter(|_| has_targeting || rules_only) {
+        let caveat = if rules_only { "this version is too large to check; " } else { "" };
+        output::note(&format!("warning: {caveat}{TARGETING}; not upgraded yet: {games}"));
+    } else if has_targeting && old.targeting().is_empty() {
         output::note(&format!("warning: {TARGETING}"));
     }
     let breaks = compare::breaking_changes(&old, &new)?;

@@ -188,6 +188,7 @@ function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Socket;
     connection: "Upgrade",
     upgrade: PROTOCOL,
     "cairn-content": options.content?.join(",") ?? "*",
+    "cairn-schedules": "1",
     "cairn-sdk": SDK,
     "cairn-process": PROCESS,
     "cairn-program": encodeURIComponent(basename(process.argv[1] ?? "node")),

@@ -258,7 +258,6 @@ fn refusal_failure(refusal: Refusal) -> Failure {
     let exit = match refusal {
         Refusal::Conflict { .. } | Refusal::InUse { .. } => Exit::Conflict,
         Refusal::Outdated { .. }
-        | Refusal::OutdatedGames { .. }
         | Refusal::NoContent { .. }
         | Refusal::UnknownGate { .. }
         | Refusal::Unapproved { .. }

@@ -55,7 +55,7 @@ impl AgentHandle {
         let is_scoped = authority::is_scoped(verifier, &signed);
         let mut proposal = Proposal { is_scoped, signed, expected, needs: None, signers: None };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
-        if !view.without_targeting.is_empty() || !view.outdated_games.is_empty() {
+        if !view.without_targeting.is_empty() {
             proposal.needs = self.needs(target.digest).await;
         }
         let keyring = verifier.keyring();
@@ -72,9 +72,7 @@ impl AgentHandle {
             view.admit(&proposal, stored, verifier).map_err(|refusal| match refusal {
                 Refusal::Conflict { actual } => conflict(actual),
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
-                Refusal::Outdated { .. } | Refusal::OutdatedGames { .. } => {
-                    ProposeError::Outdated(refusal)
-                }
+                Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
                 Refusal::NoContent { .. } => ProposeError::NoContent(refusal),
                 Refusal::UnknownGate { .. } => ProposeError::UnknownGate(refusal),
                 Refusal::Unapproved { .. } => ProposeError::Unapproved(refusal),

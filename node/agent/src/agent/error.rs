@@ -391,9 +391,6 @@ impl ProposeError {
             ProposeError::Conflict { .. } => {
                 Some("read the channel's current state, then retry if the change still applies")
             }
-            ProposeError::Outdated(admission::Refusal::OutdatedGames { .. }) => {
-                Some("upgrade or stop these games first, or do not use the feature")
-            }
             ProposeError::Outdated(_) => {
                 Some("upgrade these agents first, or do not use the feature")
             }

@@ -81,11 +81,21 @@ pub async fn open(
         Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "connection state is missing")
     })?;
     let feed = Feed::from_headers(request.headers());
+    let follows_schedules = request.headers().contains_key("cairn-schedules");
     let (presence, game) =
         (live.channel_usage().map(ChannelUsage::connect), game(request.headers()));
     let (validity, outbox) = (Validity::default(), Vec::new());
-    let mut connection =
-        Connection { api, location, live, session: None, validity, feed, presence, outbox };
+    let mut connection = Connection {
+        api,
+        location,
+        live,
+        session: None,
+        validity,
+        follows_schedules,
+        feed,
+        presence,
+        outbox,
+    };
     let shared = state.clone();
     let upgraded = hyper::upgrade::on(request);
     state.set_upgrade(async move {
@@ -147,6 +157,8 @@ struct Connection {
     session: Option<EvalSession>,
     /// Of the values that were last announced.
     validity: Validity,
+    /// Whether the client applies the schedules in [`Values`] itself.
+    follows_schedules: bool,
     feed: Option<Feed>,
     presence: Option<Presence>,
     outbox: Vec<u8>,
@@ -235,8 +247,14 @@ impl Connection {
             sent => sent.flatten(),
         };
         let now_ms = wall_ms();
-        let session =
-            announce(self.live.clone(), &self.location, now_ms, listing, &mut self.outbox);
+        let session = announce(
+            self.live.clone(),
+            &self.location,
+            now_ms,
+            listing,
+            self.follows_schedules,
+            &mut self.outbox,
+        );
         self.validity = Validity::of(&self.live, session.scope(), now_ms);
         self.session = Some(session);
     }
@@ -321,13 +339,19 @@ fn announce(
     location: &Location,
     now_ms: i64,
     listing: Option<&Listing>,
+    follows_schedules: bool,
     outbox: &mut Vec<u8>,
 ) -> EvalSession {
     // The scope was validated at connection time, and its validity does not depend on the version.
     let scope = live
         .scope(location)
         .map_or_else(|_| live.default_scope().clone(), |scope| scope.into_owned());
-    let info = VersionInfo::of(&live, Target { scope: &scope, player: 0, now_ms }, listing);
+    let info = VersionInfo::of(
+        &live,
+        Target { scope: &scope, player: 0, now_ms },
+        listing,
+        follows_schedules,
+    );
     let mut writer = Writer::new(outbox, frame::VERSION);
     writer.bytes(&serde_json::to_vec(&info).unwrap_or_default());
     writer.finish();

@@ -23,7 +23,7 @@ pub struct VersionInfo<'a> {
     scope: Scope,
     schema: String,
     /// Rules and fragments disabled by a kill switch, including names from other versions.
-    off: &'a [String],
+    off: Vec<String>,
     params: Vec<Param<'a>>,
     #[serde(skip_serializing_if = "Values::is_empty")]
     values: Values<'a>,
@@ -131,11 +131,19 @@ impl<'a> VersionInfo<'a> {
         live: &'a Live,
         query: Query<'_>,
         listing: Option<&'a Listing>,
+        follows_schedules: bool,
     ) -> VersionInfo<'a> {
         let image = live.image();
         let (page, values) = (image.page_for(query), Values::scheduled(live, query));
-        // Clients before 0.6 ignore `values`. Their read must fail rather than return an outdated value.
-        let is_listed = |name: &str| !values.may_change(name);
+        // A client whose schedule has run out must not fall back on an outdated value.
+        let is_listed = |name: &str| !(follows_schedules && values.may_change(name));
+        let mut off = live.kills().names().to_vec();
+        if !follows_schedules {
+            // Within a generation, packages before 0.6 notify their game only if `off` changes.
+            off.extend(
+                image.next_change(query.scope, query.now_ms).map(|at| format!("@until:{at}")),
+            );
+        }
         let params = image.params().zip(&page.values).filter(|(param, _)| is_listed(param.name));
         let params = params.map(|(param, raw)| {
             let (name, kind) = (param.name, Kind::of(param.slot.ty));
@@ -171,7 +179,7 @@ impl<'a> VersionInfo<'a> {
             served: live.served(),
             scope: Scope::of(query.scope),
             schema: live.schema_hash().to_string(),
-            off: live.kills().names(),
+            off,
             params: params.collect(),
             enums: enums.collect(),
             symbols: (0..).map_while(|at| image.symbol(at)).collect(),

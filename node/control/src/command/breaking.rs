@@ -90,6 +90,16 @@ pub fn refusal(
     Some(sanitize(&text).into_owned())
 }
 
+/// Lists the channel's games that use SDK 0.5, if any. Earlier SDKs do not identify themselves.
+pub fn outdated_games(status: &Status, channel: &str) -> Option<String> {
+    let games = usage_by_node(status, channel).flat_map(|(node, usage)| {
+        let outdated = usage.games.iter().filter(|one| one.sdk.contains(" 0.5."));
+        outdated.map(move |one| format!("{} ({}) on {node}", one.program, one.sdk))
+    });
+    let games: Vec<String> = games.collect();
+    (!games.is_empty()).then(|| sanitize(&name_list(&games)).into_owned())
+}
+
 /// Returns the name and the games of each node that has any on a channel. A node that has just gone down
 /// counts, because its games keep running.
 fn usage_by_node<'a>(

@@ -246,10 +246,6 @@ impl Control {
                 before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
                 before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
                 without_targeting: self.fleet.without_targeting().map(Member::name).collect(),
-                outdated_games: (self.fleet.active().filter_map(|member| member.report.as_deref()))
-                    .chain([&self.own])
-                    .flat_map(|report| outdated_games(report, channel))
-                    .collect(),
                 without_content_support: self
                     .fleet
                     .without_content_support(channel)
@@ -318,16 +314,6 @@ impl Control {
             .map(progress)
             .collect()
     }
-}
-
-/// Describes a node's games on `channel` that use SDK 0.5. Earlier SDKs do not identify themselves.
-fn outdated_games(report: &Report, channel: &str) -> impl Iterator<Item = String> {
-    // An SDK of this agent's own release reads whatever the agent reads.
-    let is_outdated =
-        |sdk: &str| sdk.contains(" 0.5.") && !sdk.ends_with(env!("CARGO_PKG_VERSION"));
-    let usage = report.usage.iter().filter(move |usage| usage.channel == channel);
-    let games = usage.flat_map(|usage| &usage.games).filter(move |one| is_outdated(&one.sdk));
-    games.map(move |one| format!("{} ({}) on {}", one.program, one.sdk, report.name))
 }
 
 /// Returns the findings of `status --check` about a node's games.

@@ -22,10 +22,14 @@ pub(super) struct Frames<S>(S);
 
 impl<S: Read + Write> Frames<S> {
     /// Upgrades the connection and returns it with the initial version frame.
-    pub(super) fn open(mut stream: S, query: &str) -> (Frames<S>, Value) {
+    pub(super) fn open(stream: S, query: &str) -> (Frames<S>, Value) {
+        Frames::open_with(stream, query, "")
+    }
+
+    pub(super) fn open_with(mut stream: S, query: &str, headers: &str) -> (Frames<S>, Value) {
         let head = format!(
             "GET /v1/socket{query} HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\n\
-             upgrade: cairn/1\r\n\r\n"
+             upgrade: cairn/1\r\n{headers}\r\n"
         );
         stream.write_all(head.as_bytes()).unwrap();
         let mut response = Vec::new();

@@ -1,5 +1,6 @@
 //! Values by player and time, over HTTP, OFREP, the socket and the command line.
 
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use cairn_ruleset::targeting::now_ms;
@@ -41,6 +42,12 @@ param "settled" {
   }
 }
 "#;
+
+fn connect(dev: &Server) -> TcpStream {
+    let stream = TcpStream::connect(dev.api.trim_start_matches("http://")).unwrap();
+    stream.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
+    stream
+}
 
 fn flags(dev: &Server, path: &str, context: &Value) -> Value {
     let body = json!({"context": context}).to_string();
@@ -144,9 +151,7 @@ fn reads_watches_and_sockets_follow_the_clock() {
     std::fs::write(rules.path().join("clock.rules.hcl"), TICKING).unwrap();
     let dev = Server::dev(home.path(), rules.path(), "--nodes 1");
     let next_change = |body: &Value| body["next_change_ms"].as_i64().unwrap();
-    let stream = TcpStream::connect(dev.api.trim_start_matches("http://")).unwrap();
-    stream.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
-    let (mut frames, first) = Frames::open(stream, "");
+    let (mut frames, first) = Frames::open(connect(&dev), "");
 
     for path in ["/v1/params/is_even", "/v1/ruleset", "/v1/params"] {
         // The first of these reads fills the response cache.
@@ -161,8 +166,35 @@ fn reads_watches_and_sockets_follow_the_clock() {
         assert!(next_change(&new) > next_change(&old.json().unwrap()));
     }
 
-    // A client before 0.6 reads only `params`, which must have no value that can become outdated.
-    assert_eq!(first["params"], json!([{"name": "settled", "type": "int", "raw": "2"}]));
     let second: Value = serde_json::from_slice(&frames.next().1).unwrap();
     assert!(next_change(&second["values"]) > next_change(&first["values"]));
+    // A client before 0.6 reads only `params`, and notifies its game if `off` differs.
+    assert_ne!(first["off"], second["off"]);
+    for version in [first, second] {
+        let raw = (next_change(&version["values"]) % 2_000 / 1_000).to_string();
+        assert_eq!(version["params"][0], json!({"name": "is_even", "type": "bool", "raw": raw}));
+    }
+    let (_, version) = Frames::open_with(connect(&dev), "", "cairn-schedules: 1\r\n");
+    assert_eq!(version["params"], json!([{"name": "settled", "type": "int", "raw": "2"}]));
+    assert_eq!(version["off"], json!([]));
+}
+
+#[test]
+fn socket_values_match_the_golden_files() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/socket");
+    let golden = |name: &str| std::fs::read(format!("{folder}/{name}")).unwrap();
+    let home = tempfile::tempdir().unwrap();
+    let dev = Server::dev(home.path(), folder, "--nodes 1");
+    let mut stream = connect(&dev);
+    let (_, mut version) = Frames::open(&mut stream, "");
+    let values: Value = serde_json::from_slice(&golden("values.json")).unwrap();
+    assert!(version["values"]["now_ms"].is_i64());
+    version["values"]["now_ms"] = values["now_ms"].clone();
+    assert_eq!(version["values"], values);
+
+    stream.write_all(&golden("frame-5.bin")).unwrap();
+    let expected = golden("frame-21.bin");
+    let mut actual = vec![0; expected.len()];
+    stream.read_exact(&mut actual).unwrap();
+    assert_eq!(actual.escape_ascii().to_string(), expected.escape_ascii().to_string());
 }

@@ -20,7 +20,7 @@ const RULES: &str = r#"param "is_open" {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and the previous release"]
-async fn targeting_is_refused_until_agents_and_games_are_upgraded() -> Result<()> {
+async fn older_agents_block_targeting_and_older_games_cause_a_warning() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::start(PREVIOUS).await?;
     cluster.restart(1, Release::Current).await?;
@@ -39,17 +39,15 @@ async fn targeting_is_refused_until_agents_and_games_are_upgraded() -> Result<()
     cluster.release(via).await?;
     let mut game = TcpStream::connect(cluster.fleet.agents[0].api()?).await?;
     let request = "GET /v1/socket HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\n\
-        upgrade: cairn/1\r\ncairn-program: lobby\r\ncairn-sdk: go 0.5.0\r\n\r\n";
+        upgrade: cairn/1\r\ncairn-program: lobby\r\ncairn-sdk: go 0.5.1\r\n\r\n";
     game.write_all(request.as_bytes()).await?;
-    let game_is_listed = async |expected: bool| -> Result<()> {
+    eventually(async || -> Result<()> {
         let status = cli.ok("status").await?;
-        ensure!(status.contains("go 0.5.0") == expected, "{status}");
+        ensure!(status.contains("go 0.5.1"), "{status}");
         Ok(())
-    };
-    eventually(async || game_is_listed(true).await).await?;
-    let error = cli.stderr(exit::USAGE, "rollout 2.0.0 --reason test").await?;
-    ensure!(error.contains(&format!("lobby (go 0.5.0) on {}", cluster.name(0))), "{error}");
-    drop(game);
-    eventually(async || game_is_listed(false).await).await?;
-    cluster.change(via, "rollout 2.0.0").await
+    })
+    .await?;
+    let warning = cli.stderr(exit::OK, "rollout 2.0.0 --reason test").await?;
+    ensure!(warning.contains(&format!("lobby (go 0.5.1) on {}", cluster.name(0))), "{warning}");
+    Ok(())
 }
