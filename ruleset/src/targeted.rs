@@ -35,13 +35,18 @@ pub fn extend_reads(targeting: &Targeting, reads: &mut Reads) -> bool {
 /// Returns players who are in both the audience and the arm of `when`, in ascending order.
 pub(crate) fn players(targeting: &Targeting, when: &Condition) -> impl Iterator<Item = u64> {
     let audience = when.audience.map(|at| &targeting.audiences[usize::from(at)]);
-    let arm = when.arm.map(|(at, arm)| (&targeting.experiments[usize::from(at)], arm));
     let (listed, last) = match audience.map(|one| &one.members) {
         Some(Members::Players(ids)) => (&ids[..], 0),
         _ => (&[][..], PLAYER_SEARCH_MAX),
     };
-    listed.iter().copied().take(PLAYER_SEARCH_MAX as usize).chain(1..=last).filter(move |id| {
-        audience.is_none_or(|one| one.contains(*id))
-            && arm.is_none_or(|(experiment, arm)| experiment.arm(*id) == Some(arm))
-    })
+    let ids = listed.iter().copied().take(PLAYER_SEARCH_MAX as usize).chain(1..=last);
+    ids.filter(move |id| includes(targeting, when, *id))
+}
+
+/// Whether a player is in both the audience and the arm of `when`.
+pub(crate) fn includes(targeting: &Targeting, when: &Condition, id: u64) -> bool {
+    when.audience.is_none_or(|at| targeting.audiences[usize::from(at)].contains(id))
+        && when
+            .arm
+            .is_none_or(|(at, arm)| targeting.experiments[usize::from(at)].arm(id) == Some(arm))
 }

@@ -152,15 +152,25 @@ fn print(
 }
 
 /// Returns a plan's summary line, the players who move, and up to `odds_max` of its largest odds changes. Samples
-/// fewer inputs than `cairn plan`, and estimates odds that are expensive to compute.
+/// fewer inputs than `cairn plan`, and estimates odds that are expensive to compute. With `rules_only`, the versions
+/// lack their content and targeting, so equal ones may still differ.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
-pub fn summary(old: &Version, new: &Version, odds_max: usize) -> Result<Vec<String>, Failure> {
+pub fn summary(
+    old: &Version,
+    new: &Version,
+    odds_max: usize,
+    rules_only: bool,
+) -> Result<Vec<String>, Failure> {
     let comparison = quick_compare(old, new)?;
     let odds = Odds::quick(&old.contents, &new.contents, comparison.plan()).changes;
     let odds = odds.iter().take(odds_max).map(|change| format!("  {}", odds::line(change)));
-    let first = format!("{} → {}. {}", old.label, new.label, comparison.summary());
+    let verdict = match rules_only && comparison.is_empty() {
+        true => "Plan: incomplete".to_owned(),
+        false => comparison.summary(),
+    };
+    let first = format!("{} → {}. {verdict}", old.label, new.label);
     let audiences = comparison.plan().changes.iter().filter(|change| change.is_audience());
     let moves = audiences.flat_map(|change| {
         let notes = change.details.iter().filter(|one| one.old.is_none() && one.new.is_none());

@@ -24,7 +24,9 @@ pub(super) struct Summary {
 pub(super) async fn print(summary: Option<Summary>, timeout: Duration) {
     let Some(Summary { old, new, rules_only }) = summary else { return };
     let history = format!("`cairn history {} {}`", old.label, new.label);
-    let computed = run_detached(timeout.min(TIMEOUT), move || plan::summary(&old, &new, SHOWN_MAX));
+    let computed = run_detached(timeout.min(TIMEOUT), move || {
+        plan::summary(&old, &new, SHOWN_MAX, rules_only)
+    });
     let lines = match computed.await {
         Some(Ok(mut lines)) => {
             lines.extend(rules_only.then(|| {
@@ -51,6 +53,18 @@ async fn run_detached<T: Send + 'static>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn equal_rules_alone_do_not_mean_no_change() {
+        let text = "ruleset \"r\" {\ndialect = 1\ncontext = \"r@1\"\n}\n\
+            trigger \"t\" { fields = {} }\nrule \"a\" {\non = t\nemit \"b\" {}\n}\n";
+        let dir = cairn_harness::files::folder(&[("a.rules.hcl", text)]);
+        let version = Version::open(dir.path()).unwrap();
+        for (rules_only, verdict) in [(false, "no change in meaning"), (true, "incomplete")] {
+            let lines = plan::summary(&version, &version, SHOWN_MAX, rules_only).unwrap();
+            assert!(lines[0].ends_with(verdict), "{lines:?}");
+        }
+    }
 
     #[test]
     fn unfinished_work_delays_neither_the_command_nor_its_exit() {

@@ -87,6 +87,7 @@ fn plan_reports_every_change_of_targeting() {
         ),
         ("900017", "18", "1 joining: 18\n    1 leaving: 900017"),
         ("share = 0.2\n", "share = 0.5\n", "    0 % of the players who stay enrolled move"),
+        ("generous", "lavish", "    0 % of the players who stay enrolled move"),
         ("generous = 1", "generous = 3", "25 % of the players who stay enrolled move"),
         ("control = 1, generous = 1", "generous = 1, control = 1", "100 % of the players who stay"),
         ("share = 0.2\n", "share = 0.2\nid = \"again\"\n", "16 % of all players join, 16 % leave"),
@@ -110,6 +111,31 @@ fn odds_limit_applies_within_a_small_audience_at_a_later_date() {
     run(&RULES.replace("value    = 2", "value = 4"), &plan).exits(0);
     let output = run(&RULES.replace("value    = 2", "value = 20"), &plan).exits(3);
     output.prints(&["coin drop rate rises 10.00x for audience early from 2027-01-08T17:00:00Z"]);
+}
+
+#[test]
+fn odds_limit_applies_to_players_who_join_or_leave() {
+    let plan = |old: &str, new: &str| {
+        let dir = files::folder(&[("old/a.rules.hcl", old), ("new/a.rules.hcl", new)]);
+        cairn().dir(dir.path()).run("plan old new --at 2027-01-01 --max-odds-change 2x")
+    };
+    let share = RULES.replace("value    = 2", "value = 10");
+    let arm = share.replace("audience = early", "arm = gift.generous");
+    let list = |last: u32| {
+        share.replace("share = 0.05", &format!("players = {:?}", Vec::from_iter(1..=last)))
+    };
+    for (small, large) in [
+        (&list(300), list(301)),
+        (&list(300), list(5_000).replace("early", "pioneers")),
+        (&share, share.replace("0.05", "0.06")),
+        (&arm, arm.replace("generous = 1", "generous = 2")),
+    ] {
+        plan(small, &large).exits(3).prints(&["rises 10.00x", "(players who join"]);
+        plan(&large, small).exits(3).prints(&["(players who leave"]);
+    }
+    plan(&arm, &arm.replace("control", "plain")).exits(0);
+    let tiny = plan(&share, &share.replace("0.05", "0.050001"));
+    tiny.exits(0).prints(&["not examined: drops for audience early"]);
 }
 
 #[test]

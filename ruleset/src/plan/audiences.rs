@@ -72,11 +72,15 @@ impl Group<'_> {
         [Some(players), (!arms.is_empty()).then(|| arms.join(", "))]
     }
 
-    /// The part of the unit interval that selects an arm; empty for an unknown one.
-    fn interval(&self, arm: &str) -> (f64, f64) {
+    fn position(&self, arm: &str) -> Option<usize> {
+        self.arms.iter().position(|one| one.0 == arm)
+    }
+
+    /// The part of the unit interval that selects an arm.
+    fn interval(&self, at: usize) -> (f64, f64) {
         let sum = |count| self.arms.iter().take(count).map(|arm| f64::from(arm.1)).sum::<f64>();
-        let (at, total) = (self.arms.iter().position(|one| one.0 == arm), sum(self.arms.len()));
-        at.map_or((0.0, 0.0), |at| (sum(at) / total, sum(at + 1) / total))
+        let total = sum(self.arms.len());
+        (sum(at) / total, sum(at + 1) / total)
     }
 }
 
@@ -98,9 +102,14 @@ fn movement(old: &Group<'_>, new: &Group<'_>) -> Vec<String> {
     let [joining, leaving] = [after - staying, before - staying].map(percent);
     let mut notes = vec![format!("{cause}{joining} of all players join, {leaving} leave")];
     if !new.arms.is_empty() && staying > 0.0 {
-        let kept = new.arms.iter().map(|(arm, _)| match (old.interval(arm), new.interval(arm)) {
-            (a, b) if is_stable => (a.1.min(b.1) - a.0.max(b.0)).max(0.0),
-            (a, b) => (a.1 - a.0) * (b.1 - b.0),
+        let kept = new.arms.iter().enumerate().filter_map(|(at, (arm, _))| {
+            // A new name in the place of a removed one is a rename.
+            let is_vacant = old.arms.get(at).is_some_and(|prev| new.position(&prev.0).is_none());
+            let prev = old.position(arm).or(is_vacant.then_some(at))?;
+            Some(match (old.interval(prev), new.interval(at)) {
+                (a, b) if is_stable => (a.1.min(b.1) - a.0.max(b.0)).max(0.0),
+                (a, b) => (a.1 - a.0) * (b.1 - b.0),
+            })
         });
         let moved = percent(1.0 - kept.sum::<f64>());
         notes.push(format!("{moved} of the players who stay enrolled move to another arm"));

@@ -141,6 +141,21 @@ fn times_are_unambiguous() {
 }
 
 #[test]
+fn kept_offset_must_agree_with_the_zone() {
+    for (typed, zone, is_accepted) in [
+        ("2027-07-08 18:00:00+01:00", "Europe/Paris", false),
+        ("2027-01-09 18:00:00+01:00", "Asia/Tokyo", false),
+        ("2027-01-09 18:00:00+01:00", "Europe/Paris", true),
+        ("2027-10-31 02:30:00+01:00", "Europe/Paris", true),
+        ("2027-07-08 18:00:00-05:00", "Europe/Paris", true),
+        ("2027-07-08 18:00:00+01:00", "", true),
+    ] {
+        let result = Kind::Instant.literal(typed, "\"2027-01-08T18:00:00+01:00\"", zone);
+        assert_eq!(result.is_ok(), is_accepted, "{typed} in {zone}: {result:?}");
+    }
+}
+
+#[test]
 fn imported_file_has_no_form() {
     let files = [Source { name: "../shared/a.rules.hcl".to_owned(), text: RULES.to_owned() }];
     assert!(Rules::scan(&files).form("param", "rate", None).is_none());

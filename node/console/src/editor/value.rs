@@ -58,7 +58,7 @@ impl Kind {
                 Ok(percent @ 0.0..=100.0) => decimal(&rounded(percent / 100.0), 6),
                 _ => Err(format!("`{word}` is outside 0 to 100")),
             },
-            Kind::Instant => instant(word, zone).map(|time| quote(&time)),
+            Kind::Instant => instant(word, old, zone).map(|time| quote(&time)),
             Kind::Player
                 if word.parse::<i64>().is_ok_and(|id| id > 0 && id.to_string() == word) =>
             {
@@ -139,8 +139,9 @@ fn decimal(text: &str, places_max: usize) -> Result<String, String> {
     Ok(format!("{sign}{:0>1}.{places:0>1}", whole.trim_start_matches('0')))
 }
 
-/// Converts `2027-01-08 18:00` in `zone` to RFC 3339. An explicit offset takes precedence over the zone.
-fn instant(text: &str, zone: &str) -> Result<String, String> {
+/// Converts `2027-01-08 18:00` in `zone` to RFC 3339. An explicit offset takes precedence over the zone,
+/// unless it is left over from the literal `old`: then they must agree.
+fn instant(text: &str, old: &str, zone: &str) -> Result<String, String> {
     let invalid = || format!("`{text}` is not a time such as 2027-01-08 18:00");
     let (date, time) = text.split_once([' ', 'T']).ok_or_else(invalid)?;
     let (clock, offset) = time.split_at(time.find(['Z', '+', '-']).unwrap_or(time.len()));
@@ -148,6 +149,20 @@ fn instant(text: &str, zone: &str) -> Result<String, String> {
     let local = format!("{date}T{}{seconds}", clock.trim());
     let parsed = local.parse().map_err(|_| invalid())?;
     if !offset.is_empty() {
+        let is_kept = old.trim_end_matches('"').ends_with(offset);
+        let agrees = |zone: Zone| {
+            let offset = offset.replace('Z', "+00:00");
+            let fits = |ms| zone.local(ms).is_some_and(|at| at.to_rfc3339().ends_with(&offset));
+            match zone.instants(parsed) {
+                Local::Once(ms) | Local::Skipped(ms) => fits(ms),
+                Local::Twice(first, second) => fits(first) || fits(second),
+            }
+        };
+        if is_kept && !Zone::named(zone).is_none_or(agrees) {
+            return Err(format!(
+                "`{offset}` is not the offset of {zone} at that time; remove it to use {zone}, or clear the time zone to keep it"
+            ));
+        }
         return Ok(local + offset);
     }
     let named = Zone::named(zone).ok_or_else(|| {

@@ -327,6 +327,12 @@ impl<'a> Parser<'a> {
             return Ok(id);
         }
         let span = self.span(start, end);
+        let help = match self.text.get(self.attribute.0 as usize..self.attribute.1 as usize) {
+            Some("players") if self.in_brackets => {
+                "a file holds about 6,500 players; split the list into audiences in separate files, each with its own override, or use a `share`"
+            }
+            _ => "move some declarations to another file; the rule set stays the same",
+        };
         self.report(
             Diagnostic::error(
                 Code::TreeTooLarge,
@@ -336,7 +342,7 @@ impl<'a> Parser<'a> {
                 ),
             )
             .cause("the compiler's memory is bounded for every file")
-            .help("move some declarations to another file; the rule set stays the same"),
+            .help(help),
         );
         self.stopped = true;
         self.token = self.eof_token();

@@ -95,6 +95,14 @@ fn truncated_declaration_reports_no_missing_attributes() {
 }
 
 #[test]
+fn long_list_of_players_has_its_own_hint() {
+    let text = format!("audience \"a\" {{ players = {:?} }}\n", Vec::from_iter(1..7_000));
+    let checked = check_with_base(&text);
+    let error = checked.errors().find(|found| found.code == Code::TreeTooLarge).unwrap();
+    assert!(error.help.contains("split the list into audiences"), "{error:?}");
+}
+
+#[test]
 fn truncated_declaration_yields_one_error() {
     // Attributes and declarations after the cut are not reported as missing.
     for extra in 0..16 {
