@@ -33,8 +33,9 @@ pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay
     agents and games first";
 /// The warning for a version with targeting.
 pub(super) const TARGETING: &str = "games linked with an SDK before 0.6 cannot load a version with \
-    values by time or player, and stay on their current one. Go and Node packages before 0.6 follow \
-    it, but miss scheduled changes while their agent is down\n  hint: upgrade agents and games";
+    values by time or player: they keep their current version and kill switches. Go and Node \
+    packages before 0.6 follow it, but miss scheduled changes while their agent is down\n  \
+    hint: upgrade agents and games";
 
 /// Waits until the agent knows the members that a release of `target` affects, and returns its status. Also
 /// refreshes the generation floor of the channel, which depends on those members.
