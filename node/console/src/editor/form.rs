@@ -50,8 +50,6 @@ pub(super) struct Input<'a> {
     pub(super) label: String,
     pub(super) help: String,
     pub(super) kind: Kind,
-    /// The inclusive minimum and maximum, or empty.
-    pub(super) range: Vec<String>,
     /// Whether an empty input removes the attribute.
     pub(super) optional: bool,
     /// `None` in a new override.
@@ -68,7 +66,7 @@ impl<'a> Input<'a> {
         help: &str,
     ) -> Input<'a> {
         let (name, label, help) = (attribute.to_owned(), label.to_owned(), help.to_owned());
-        Input { name, label, help, kind, range: Vec::new(), optional: true, block, attribute }
+        Input { name, label, help, kind, optional: true, block, attribute }
     }
 
     pub(super) fn source(&self) -> Option<&'a str> {
@@ -172,7 +170,7 @@ impl<'a> Rules<'a> {
         help.extend(param.get("unit").map(|unit| format!(", in {}", raw::text(unit))));
         help += if is_list { "; one per line." } else { "." };
         let kind = if is_list { Kind::List(Box::new(kind)) } else { kind };
-        Input { range, optional: false, ..Input::new(block, attribute, label, kind, &help) }
+        Input { optional: false, ..Input::new(block, attribute, label, kind, &help) }
     }
 
     fn override_inputs(&'a self, param: Block<'a>, block: Option<Block<'a>>) -> Vec<Input<'a>> {
@@ -231,7 +229,6 @@ fn share(audience: Block<'_>) -> Input<'_> {
 fn weight(entry: Block<'_>) -> Option<Input<'_>> {
     entry.get("weight").map(|_| Input {
         name: format!("weight-{}", entry.raw.label),
-        range: vec!["1".to_owned(), cairn_ruleset::lang::limits::WEIGHT_SUM_MAX.to_string()],
         optional: false,
         ..Input::new(Some(entry), "weight", &entry.raw.label, Kind::Int, "")
     })

@@ -120,6 +120,21 @@ pub fn form(form: &Form<'_>, token: &str, typed: &Fields, error: Option<&Failure
     page(&title, &body)
 }
 
+/// Renders a form whose submission was based on another text of the file. Saving the submitted values again
+/// would undo the concurrent change, so they are only listed, except in a new override.
+pub fn conflict(current: &Form<'_>, token: &str, sent: &Fields, mut error: Failure) -> String {
+    if let Part::NewOverride = current.part {
+        return form(current, token, sent, Some(&error.hint("check your input, and save again")));
+    }
+    let differences = current.inputs.iter().filter_map(|input| {
+        let typed = sent.get(&input.name)?.replace("\r\n", "\n");
+        (typed != input.current()?).then(|| format!("\n{}: {typed}", input.label))
+    });
+    let differences = Some(differences.collect::<String>()).filter(|text| !text.is_empty());
+    error.rendered = differences.map(|text| format!("You submitted{text}"));
+    form(current, token, &Fields::new(), Some(&error.hint("the form now shows the file's values")))
+}
+
 fn override_fields(form: &Form<'_>, typed: &Fields) -> Markup {
     let fields = |names: &[&str]| {
         html! {
@@ -230,11 +245,6 @@ fn control(input: &Input<'_>, typed: &Fields) -> Markup {
     let value = typed.get(name).map_or(current, |text| text.replace("\r\n", "\n"));
     let help = (!input.help.is_empty()).then(|| format!("{name}-help"));
     let focus = typed.is_empty() && ["value", "default"].contains(&name);
-    let (min, max) = match &input.range[..] {
-        [min, max] => (Some(min.as_str()), Some(max.as_str())),
-        _ if input.kind == Kind::Percent => (Some("0"), Some("100")),
-        _ => (None, None),
-    };
     html! {
         @match &input.kind {
             Kind::Enum(options) | Kind::Name(options) => {
@@ -247,11 +257,8 @@ fn control(input: &Input<'_>, typed: &Fields) -> Markup {
                 // Browsers drop the first line break.
                 textarea id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] rows="5" { "\n" (value) }
             }
-            Kind::Int | Kind::Decimal | Kind::Percent => {
-                input id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] required[required] value=(value)
-                    type="number" min=[min] max=[max] step=[(input.kind != Kind::Int).then_some("any")];
-            }
-            Kind::Instant | Kind::Word | Kind::Player => {
+            // Not `type="number"`: Chromium ignores keys that it does not expect, so `0,5` would become 5.
+            Kind::Int | Kind::Decimal | Kind::Percent | Kind::Instant | Kind::Word | Kind::Player => {
                 input id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] required[required] value=(value)
                     list=[(name == "time_zone").then_some("zones")];
             }

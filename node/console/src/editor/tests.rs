@@ -50,7 +50,7 @@ fn check(form: &str, pairs: &[(&str, &str)], old: &str, new: &str) {
 #[test]
 fn edits_change_only_their_spans() {
     check("param rate", &[("default", "-.5")], "1.50", "-0.5");
-    check("param rate 0", &[("value", "2"), ("from", ""), ("share", "7")], "0.05", "0.07");
+    check("param rate 0", &[("value", "2"), ("from", ""), ("share", "7 %")], "0.05", "0.07");
     check("audience early", &[("share", "0.0001")], "0.05", "0.000001");
     check(
         "param rate 0",

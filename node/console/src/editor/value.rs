@@ -54,7 +54,7 @@ impl Kind {
                 Err(_) => Err(format!("`{word}` is not a whole number")),
             },
             Kind::Decimal => decimal(word, 6),
-            Kind::Percent => match decimal(word, 4)?.parse::<f64>() {
+            Kind::Percent => match decimal(word.trim_end_matches(['%', ' ']), 4)?.parse::<f64>() {
                 Ok(percent @ 0.0..=100.0) => decimal(&rounded(percent / 100.0), 6),
                 _ => Err(format!("`{word}` is outside 0 to 100")),
             },

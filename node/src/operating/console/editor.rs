@@ -176,7 +176,8 @@ impl Editor {
                 "{} has changed since this form was opened, or the form is from another console",
                 file.name
             );
-            return Err(Failure::new(Exit::Conflict, message).hint("this submission was not saved"));
+            let page = pages::conflict(&form, &token, sent, Failure::new(Exit::Conflict, message));
+            return Ok((StatusCode::CONFLICT, Html(page)).into_response());
         }
         let message = format!("Change {kind} {name}");
         Ok(match form.apply(sent).and_then(|text| self.save(&sources, file, &text, &message)) {

@@ -109,8 +109,10 @@ fn dev_saves_only_valid_current_and_authorized_edits() {
     assert_eq!(fs::read_to_string(&file).unwrap(), RULES);
 
     let stale = browser.fill(PARAM, "default=5");
+    let stale_override = browser.fill(&format!("{PARAM}?override=new"), "value=7&zone=eu");
     browser.fill(PARAM, "default=4").returns(303);
-    stale.returns(409);
+    contains(&stale.returns(409).text(), &["Default value: 5", "value=\"4\""]);
+    contains(&stale_override.returns(409).text(), &["value=\"7\"", "value=\"eu\""]);
     assert_eq!(fs::read_to_string(&file).unwrap(), RULES.replace("= 3", "= 4"));
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
     fleet.process.until(&["activated", "0.0.2"]);
