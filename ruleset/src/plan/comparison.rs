@@ -89,6 +89,7 @@ impl<'a> Comparison<'a> {
         let params = params::changes(
             &params::collect(old.0, Some(prev)),
             &params::collect(new.0, Some(curr)),
+            at_ms,
         );
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };

@@ -230,8 +230,11 @@ fn summary(count: impl Fn(Action) -> usize, differing: usize, breaking: usize) -
 /// The cost is linear in the size of both versions, plus a bounded number of evaluations per changed rule or
 /// condition. The total is bounded too, and skipped searches are reported as [`Decision::NotCompared`].
 pub fn plan<'v>(old: Version<'v>, new: Version<'v>, at_ms: i64) -> Plan {
-    let params =
-        params::changes(&params::collect(old.contents, None), &params::collect(new.contents, None));
+    let params = params::changes(
+        &params::collect(old.contents, None),
+        &params::collect(new.contents, None),
+        at_ms,
+    );
     let findings = breaking::compare(old.contents, new.contents);
     assemble(old, new, at_ms, params, findings, Lookups::default(), Budget::FULL)
 }

@@ -18,8 +18,35 @@ pub(super) struct Param<'a> {
     doc: &'a str,
     default: Setting<'a>,
     overrides: BTreeMap<&'a Scope, Setting<'a>>,
-    /// Descriptions of the targeted overrides, in order of precedence.
-    targeted: Vec<String>,
+    /// In order of precedence.
+    targeted: Vec<Targeted>,
+}
+
+#[derive(PartialEq)]
+struct Targeted {
+    description: String,
+    from_ms: Option<i64>,
+    until_ms: Option<i64>,
+}
+
+impl Targeted {
+    /// Describes the window relative to `at_ms`, which exposes a mistyped date or time zone.
+    fn timing(&self, at_ms: i64) -> Option<String> {
+        let distance = |instant: i64| match instant.abs_diff(at_ms).div_ceil(60_000) {
+            minutes @ ..120 => format!("{minutes} min"),
+            minutes @ ..2880 => format!("{} h {} min", minutes / 60, minutes % 60),
+            minutes => format!("{} days", minutes / 1440),
+        };
+        if let Some(until) = self.until_ms.filter(|until| *until <= at_ms) {
+            return Some(format!("ended {} ago, so it has no effect", distance(until)));
+        }
+        let start = self.from_ms.map(|from| match from > at_ms {
+            true => format!("starts in {}", distance(from)),
+            false => format!("already started {} ago", distance(from)),
+        });
+        let end = self.until_ms.map(|until| format!("ends in {}", distance(until)));
+        start.into_iter().chain(end).reduce(|start, end| format!("{start} and {end}"))
+    }
 }
 
 enum Setting<'a> {
@@ -105,16 +132,20 @@ pub(super) fn collect<'a>(contents: &'a Contents, content: Option<Content<'a>>) 
     params.retain(|param| !is_synthetic(param.name));
     for one in contents.targeted_overrides() {
         if let Some(param) = params.iter_mut().find(|param| param.name == one.param) {
-            param.targeted.push(format!("{} {} (variant {})", one.value, one.phrase, one.variant));
+            param.targeted.push(Targeted {
+                description: format!("{} {} (variant {})", one.value, one.phrase, one.variant),
+                from_ms: one.when.from_ms,
+                until_ms: one.when.until_ms,
+            });
         }
     }
     params
 }
 
-pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>]) -> Vec<Change> {
+pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>], at_ms: i64) -> Vec<Change> {
     let mut found = Vec::new();
     for (name, prev, curr) in join_by_name(old, new, |param| param.name) {
-        let mut details = values(prev, curr);
+        let mut details = values(prev, curr, at_ms);
         let action = match (prev, curr) {
             (None, Some(curr)) => {
                 details.insert(1, Detail::added("type", &curr.ty));
@@ -139,7 +170,7 @@ pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>]) -> Vec<Change> {
 }
 
 /// The changes to the default, and then to the overrides.
-fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>) -> Vec<Detail> {
+fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>, at_ms: i64) -> Vec<Detail> {
     let scopes = prev.into_iter().chain(curr).flat_map(|param| param.overrides.keys().copied());
     let scopes: BTreeSet<Option<&Scope>> = scopes.map(Some).chain([None]).collect();
     let mut details = Vec::new();
@@ -164,12 +195,15 @@ fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>) -> Vec<Detail>
     let default = curr.or(prev).map(|param| param.default.to_string()).unwrap_or_default();
     let common = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
     for at in 0..old.len().max(new.len()) - common {
-        let [old, new] = [old, new].map(|all| all[..all.len() - common].get(at).cloned());
-        details.extend((old != new).then(|| Detail {
-            what: format!("override #{} (default {default})", at + 1),
-            old,
-            new,
-        }));
+        let [old, new] = [old, new].map(|all| all[..all.len() - common].get(at));
+        if old == new {
+            continue;
+        }
+        let name = format!("override #{}", at + 1);
+        let timing = new.and_then(|one| one.timing(at_ms)).map(|text| format!("{name} {text}"));
+        let [old, new] = [old, new].map(|side| side.map(|one| one.description.clone()));
+        details.push(Detail { what: format!("{name} (default {default})"), old, new });
+        details.extend(timing.map(|what| Detail { what, old: None, new: None }));
     }
     details
 }

@@ -15,6 +15,7 @@ use crate::lang::limits::{NAME_BYTES_MAX, PARAM_COUNT_MAX};
 use crate::lang::session::{At, Session};
 use crate::lang::syntax::tree::NodeKind;
 use crate::lang::{Code, Diagnostic};
+use crate::scope::is_hidden;
 use crate::targeting::{
     self, ARMS_MAX, AUDIENCES_MAX, Audience, Condition, EXPERIMENTS_MAX, Experiment, Override,
     SHARE_ALL, Targeting, WEIGHT_MAX,
@@ -131,22 +132,38 @@ fn player(session: &mut Session<'_>, at: At) -> Option<u64> {
         _ => constant::integer(session, at, "a player")?.to_string(),
     };
     let (id, snippet) = (targeting::player_id(&text), shorten(session.text(at)));
-    let resembles_uuid = text.len() > 30
-        && text.matches('-').count() >= 3
-        && text.bytes().all(|byte| byte.is_ascii_hexdigit() || b"-{}".contains(&byte));
     if id == 0 {
         let message = format!("{snippet} is the id 0, which means no player");
         let cause = "a read without a player matches no audience";
         session.error(Code::OutOfRange, at, message, cause, "write the player's id, or remove it");
-    } else if targeting::parse_player(&text).is_none() && (resembles_uuid || text.trim() != text) {
+    } else if let Some(help) = mistyped_id_help(&text) {
         let message = format!("{snippet} looks like a mistyped id");
         session.report(
             Diagnostic::warning(Code::WrongShape, session.span(at), message)
                 .cause("it is neither a number nor a UUID, so it matches only this exact text")
-                .help("remove surrounding spaces; a UUID has groups of 8, 4, 4, 4 and 12 digits"),
+                .help(help),
         );
     }
     Some(id)
+}
+
+/// Recognizes ids that were damaged by typing or pasting. They would be hashed as names, and match nobody.
+fn mistyped_id_help(text: &str) -> Option<&'static str> {
+    let is_id = |part: &str| targeting::parse_player(part).is_some();
+    let is_hex = text.bytes().all(|byte| byte.is_ascii_hexdigit() || b"-{}".contains(&byte));
+    let is_padding = |c: char| c.is_whitespace() || is_hidden(c) || "\"'“”".contains(c);
+    if is_id(text) {
+        None
+    } else if text.trim_matches(is_padding) != text {
+        Some("remove the spaces, quotes or invisible characters around it")
+    } else if text.contains(['.', '+']) && text.replace(',', ".").parse::<f64>().is_ok() {
+        Some("a spreadsheet may have rounded it; format the column as text, and get the ids again")
+    } else if text.contains([',', ';', '\t']) || text.split_whitespace().all(is_id) {
+        Some("write each id as its own item without separators; in the console, one per line")
+    } else {
+        (is_hex && text.len() > 30 && text.matches('-').count() >= 3)
+            .then_some("a UUID has groups of 8, 4, 4, 4 and 12 digits, and no braces")
+    }
 }
 
 /// Reads the names and weights of an experiment's arms. Returns `None` after a reported error.

@@ -101,6 +101,14 @@ fn invalid_declarations_are_reported_once() {
         ("players = [0]", "C0609 no player"),
         ("players = [\"00000000-0000-0000-0000-000000000000\"]", "C0609 no player"),
         ("players = [\"9f1c2d3e-0000-4000-8000-00805f9b34f\"]", "C0307 mistyped"),
+        (r#"players = ["Ada 2", "STEAM_0:1:17", "a.b+c@example.org", "12e4", "O'Neil"]"#, ""),
+        (r#"players = ["17, 18, 19"]"#, "C0307 its own item"),
+        (r#"players = ["ada;bo"]"#, "C0307 its own item"),
+        (r#"players = ["17 18"]"#, "C0307 its own item"),
+        (r#"players = ["17\tAda"]"#, "C0307 its own item"),
+        (r#"players = ["\"17\""]"#, "C0307 quotes"),
+        (r#"players = ["7.65612E+16"]"#, "C0307 spreadsheet"),
+        (r#"players = ["7,65612E+16"]"#, "C0307 spreadsheet"),
         ("share = 5", "C0609 0.05 for 5 %"),
     ] {
         check(&format!("audience \"a\" {{\n{body}\n}}\n{}", rule("r", "audience.a")), expected);

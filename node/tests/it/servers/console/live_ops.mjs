@@ -38,8 +38,17 @@ for (const [field, text] of Object.entries({ value: "2", new_audience: "early", 
 }
 await look("override");
 if (given.screenshot) await screenshot(given.screenshot, 735);
+// A decimal comma is refused, and the other fields keep their input.
+await tabTo("new_share");
+await page.keyboard.type("0,5");
+await follow("Save", "spawn_rate");
+await page.locator("[role=alert]", { hasText: /0,5.* is not a number/ }).waitFor();
+check(wrong.pop()?.includes("status of 400") === true, "the browser logs the refusal");
+await look("invalid");
+await tabTo("new_share");
+await page.keyboard.type("5");
 await follow("Save", "Review and publish");
-await page.locator("#changes", { hasText: /spawn_rate.*early/s }).waitFor();
+await page.locator("#changes", { hasText: /spawn_rate.*early.*starts in/s }).waitFor();
 await look("plan");
 await follow("Publish", "Published hunt 1.0.1");
 await look("published");
