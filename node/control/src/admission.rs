@@ -42,7 +42,7 @@ pub struct ChannelView {
     pub without_content_support: Vec<String>,
     /// The live nodes that run a release before 0.6: their report's level is below `LEVEL_GAMES`.
     pub before_0_6: Vec<String>,
-    /// The live nodes that reject values by time and player. Includes `before_0_6`.
+    /// The live nodes that reject values by time and player, and cannot follow approval rules. Includes `before_0_6`.
     pub without_targeting: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel and retains.
     pub available: BTreeSet<Digest>,
@@ -371,20 +371,18 @@ impl ChannelView {
 
     /// Checks that all live nodes accept the versions of a publisher that is limited to some rule sets.
     pub fn admit_scoped_publisher(&self) -> Result<(), Refusal> {
-        self.require_0_6(SCOPED_PUBLISHER)
+        Self::require_0_6(SCOPED_PUBLISHER, &self.before_0_6)
     }
 
     /// Checks that all live nodes can follow a key list with an approval rule.
     pub fn admit_approval_rule(&self) -> Result<(), Refusal> {
-        self.require_0_6("an approval rule")
+        Self::require_0_6("an approval rule", &self.without_targeting)
     }
 
-    fn require_0_6(&self, feature: &'static str) -> Result<(), Refusal> {
-        match self.before_0_6.is_empty() {
+    fn require_0_6(feature: &'static str, older: &[String]) -> Result<(), Refusal> {
+        match older.is_empty() {
             true => Ok(()),
-            false => {
-                Err(Refusal::Outdated { feature, release: "0.6", nodes: self.before_0_6.clone() })
-            }
+            false => Err(Refusal::Outdated { feature, release: "0.6", nodes: older.to_vec() }),
         }
     }
 

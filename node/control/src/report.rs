@@ -30,7 +30,7 @@ pub(crate) const LEVEL_ARCHIVE: u8 = 2;
 pub(crate) const LEVEL_CONTENT: u8 = 3;
 /// The feature level of release 0.6: game gates, and the confirmation of steps.
 pub(crate) const LEVEL_GAMES: u8 = 4;
-/// The final feature level of release 0.6: values by time and player.
+/// The final feature level of release 0.6: values by time and player, and approval rules.
 pub(crate) const LEVEL_TARGETING: u8 = 5;
 /// The feature level of this release.
 pub(crate) const LEVEL: u8 = LEVEL_TARGETING;

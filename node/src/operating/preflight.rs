@@ -6,6 +6,7 @@ use cairn_authoring::version::Version;
 use cairn_cli::output::{self, Format};
 use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_client::{Client, channel};
+use cairn_control::approval::enforcement;
 use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::{line, lockout};
 use cairn_gossip::BundleRef;
@@ -79,6 +80,20 @@ pub(super) async fn await_membership(
         }
         tokio::time::sleep(ARRIVAL_POLL).await;
     }
+}
+
+/// Applies [`enforcement::check_installed`] to the operator's own key list. Most key directories have none.
+pub(super) fn check_key_list(
+    operation: &Operation<'_>,
+    status: &Status,
+    target: &BundleRef,
+) -> Result<(), Failure> {
+    let Some(dir) = operation.keys.path() else { return Ok(()) };
+    let Ok(own) = cairn_trust::directory::open_with(dir, None) else { return Ok(()) };
+    enforcement::check_installed(&own, &status.keys, &operation.current, target).map_err(|reason| {
+        Failure::usage(reason)
+            .hint(format!("nothing was changed; run `cairn keys send {}` first", dir.display()))
+    })
 }
 
 /// Warns about breaking changes in `target`. Returns the summary to print once the release is recorded.

@@ -188,6 +188,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = operation.client.clone();
     let target = channel::find_published(&client, &operation.current.channel, requested).await?;
     let status = preflight::await_membership(&mut operation, &target, args.node.timeout).await?;
+    preflight::check_key_list(&operation, &status, &target)?;
     let strategy =
         steps.map(|steps| Planner { strategy: steps, status: &status, seed: channel::seed() });
     let decide = |current: &Channel| {

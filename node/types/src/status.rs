@@ -504,6 +504,9 @@ pub struct KeysStatus {
     /// Set if the last received key list belongs to another cluster or root key: this node and the sender do
     /// not trust the same keys.
     pub refused: Option<String>,
+    /// The channels that require a second person, as `<ruleset>/<name>` or `<ruleset>/*`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub approval: Vec<String>,
 }
 
 /// The coordinator as this node sees it.

@@ -129,6 +129,7 @@ impl Keys {
             root: keyring.root().id().to_string(),
             serial: keyring.list().serial,
             refused: self.verifier.rejection(),
+            approval: keyring.approvals().rules.keys().cloned().collect(),
             controller: self.controller().map(|key| key.public().id().to_string()),
         }
     }

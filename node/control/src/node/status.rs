@@ -13,6 +13,7 @@ use cairn_types::status::{ChannelStatus, Status};
 
 use super::{Control, NodeRole};
 use crate::admission::ChannelView;
+use crate::approval::enforcement;
 use crate::command::breaking::AWAITS_MEMBERS;
 use crate::deviation::Deviation;
 use crate::fleet::{Member, members};
@@ -67,6 +68,7 @@ impl Control {
         }
         status.warnings.extend(members::pending(&status));
         status.warnings.extend(members::unreleased(&status, core.replica()));
+        enforcement::add_findings(&mut status, &self.fleet);
         // This node's last report may be older than `status.channels`.
         for own in self.profile.channels.iter().filter_map(|name| Deviation::of(host, name, false))
         {

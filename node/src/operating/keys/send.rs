@@ -10,6 +10,7 @@ use cairn_cli::flags::NodeArgs;
 use cairn_cli::output;
 use cairn_client::Client;
 use cairn_client::keys::to_failure;
+use cairn_control::approval::enforcement;
 use cairn_trust::directory;
 use cairn_types::channels::{Channel, Channels};
 use cairn_types::durability::StateKind;
@@ -51,7 +52,8 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.admin_client(&args.dir)?;
     let Report { response, durable } = runtime()?.block_on(async {
-        if !keyring.approvals().rules.is_empty() {
+        let has_rules = !keyring.approvals().rules.is_empty();
+        if has_rules {
             check_agent(&client).await?;
         }
         let kills = client.read::<Kills>("/v1/kills").await.ok();
@@ -59,6 +61,11 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         let response = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
         let durable = durable::confirm(&client, StateKind::Keys).await;
         warn_revoked(&client, kills).await;
+        if has_rules && let Ok(status) = client.read("/v1/status").await {
+            for finding in enforcement::findings(&status) {
+                output::note(&format!("warning: {}", sanitize(finding)));
+            }
+        }
         Ok::<_, Failure>(Report { response, durable })
     })?;
     let outcome = match response.result {

@@ -137,3 +137,27 @@ async fn rule_outlasts_key_rotation_and_exempts_only_named_bridges() -> Result<(
     change_keys(&cluster, "approval keys --channel hunt/prod --off").await?;
     alice.ok("rollout 3.0.0 --reason test").await.map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mistyped_or_missing_rule_is_reported() -> Result<()> {
+    let _serial = deadline::lock();
+    let cluster = start().await?;
+    let alice = cluster.cli(0)?.channel(STAGING);
+    cluster.offline_cli().ok("keys approval keys --channel hunt/stagin").await?;
+    let warnings = cluster.cli(0)?.stderr(0, "keys send keys").await?;
+    ensure!(warnings.matches("no node serves").count() == 1, "{warnings}");
+    ensure!(warnings.contains("hunt/stagin; did you mean `hunt/staging`"), "{warnings}");
+    let status = cluster.cli(0)?.json("status").await?;
+    ensure!(status["keys"]["approval"] == json!([PROD, "hunt/stagin"]), "{status}");
+    cluster.release(STAGING, "1.0.0").await?;
+    cluster.release(STAGING, "2.0.0").await?;
+
+    // The controller's list is now older than Alice's, as after a restore.
+    cluster.offline_cli().ok("keys approval keys --channel hunt/*").await?;
+    let error = alice.stderr(exit::USAGE, "rollout 3.0.0 --reason test").await?;
+    ensure!(error.contains("cairn keys send"), "{error}");
+    alice.ok("rollback --reason test").await?;
+    let warnings = cluster.cli(0)?.stderr(0, "keys send keys").await?;
+    ensure!(!warnings.contains("hunt/*"), "{warnings}");
+    refused(&alice, "rollout 3.0.0", "alice published 3.0.0").await
+}

@@ -1,7 +1,7 @@
 //! Publishers that are limited to rule sets, and approval rules, which releases before 0.6 do not know.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{deadline, exit};
+use cairn_harness::{deadline, eventually, exit};
 
 use super::cluster::{Cluster, Release, Via};
 use super::release::PREVIOUS;
@@ -54,5 +54,17 @@ async fn older_releases_neither_drop_nor_ignore_an_approval_rule() -> Result<()>
     old.ok("keys send keys").await?;
     let error = old.stderr(exit::USAGE, "rollout 2.0.0 --reason test").await?;
     ensure!(error.contains("does not have the role"), "{error}");
-    old.exits(exit::FINDINGS, "status --check").await.map(drop)
+    old.exits(exit::FINDINGS, "status --check").await?;
+
+    // An upgraded agent names the older ones, running or not.
+    cluster.fleet.agents[3].stop().await?;
+    eventually(async || -> Result<()> {
+        let warnings = new.stderr(0, "keys send keys").await?;
+        for (host, advice) in [(0, "upgrade these:"), (3, "before they start again")] {
+            let line = warnings.lines().find(|line| line.contains(advice));
+            ensure!(line.is_some_and(|line| line.contains(cluster.name(host))), "{warnings}");
+        }
+        Ok(())
+    })
+    .await
 }

@@ -3,6 +3,8 @@
 //! This is part of admission and not of a record's validity, so a new rule invalidates nothing that is live or
 //! archived. A change is classified by its effect, because its signer chooses its writer and flags.
 
+pub mod enforcement;
+
 use std::collections::BTreeSet;
 
 use cairn_bundle::key::KeyId;
