@@ -35,7 +35,7 @@ impl Targeted {
         let distance = |instant: i64| match instant.abs_diff(at_ms).div_ceil(60_000) {
             minutes @ ..120 => format!("{minutes} min"),
             minutes @ ..2880 => format!("{} h {} min", minutes / 60, minutes % 60),
-            minutes => format!("{} days", minutes / 1440),
+            minutes => format!("{} days {} h", minutes / 1440, minutes / 60 % 24),
         };
         if let Some(until) = self.until_ms.filter(|until| *until <= at_ms) {
             return Some(format!("ended {} ago, so it has no effect", distance(until)));
