@@ -34,7 +34,7 @@ pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay
     agents and games first";
 /// The warning for a version with targeting.
 pub(super) const TARGETING: &str = "games linked with an SDK before 0.6 cannot load a version with \
-    values by time or player: they keep their current version and kill switches. Go and Node \
+    values by time or player: they keep their version, and have none on a new host. Go and Node \
     packages before 0.6 follow it, but miss scheduled changes while their agent is down\n  \
     hint: upgrade agents and games";
 
