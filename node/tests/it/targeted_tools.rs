@@ -96,7 +96,11 @@ fn plan_reports_every_change_of_targeting() {
         ("\"double\"", "\"twice\"", "(variant twice)"),
         ("01-08T18", "01-01T18", "override #1 starts in 17 h 0 min"),
         ("2027-01-08T18", "2026-01-08T18", "override #1 already started 357 days 7 h ago"),
-        ("2027-01-08T21", "2026-01-08T21", "override #2 ended 357 days 3 h ago, so it has no effect"),
+        (
+            "2027-01-08T21",
+            "2026-01-08T21",
+            "override #2 ended 357 days 3 h ago, so it has no effect",
+        ),
         ("T21", "T22", "override #2 ends in 7 days 22 h"),
         ("Enjoy", "Welcome", "→ \"Welcome\" in arm gift.generous"),
         ("level = 1", "level = 2", "decides differently on open with active(night), player "),
