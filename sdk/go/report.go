@@ -14,7 +14,7 @@ import (
 )
 
 // sdk is this package's name in `cairn status`.
-const sdk = "go 0.6.0"
+const sdk = "go 0.7.0"
 
 // processID groups the connections of this process. Without randomness, Open fails before it is used.
 var processID, _ = newGameID()
