@@ -110,9 +110,11 @@ impl Proxy {
         self.address
     }
 
-    /// Sends new connections to another target. Open connections are unaffected.
-    pub fn retarget(&self, target: SocketAddr) {
-        self.settings.send_if_modified(|current| current.target.replace(target) != Some(target));
+    /// Sends new connections to another target, or closes them. Open connections are unaffected.
+    pub fn retarget(&self, target: impl Into<Option<SocketAddr>>) {
+        let target = target.into();
+        self.settings
+            .send_if_modified(|current| std::mem::replace(&mut current.target, target) != target);
     }
 
     /// Cuts about this many connections a second from now on; zero stops.

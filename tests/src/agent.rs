@@ -186,10 +186,15 @@ impl Agent {
     async fn terminate(&mut self, signal: Signal) -> Result<ExitStatus> {
         let Some(mut process) = self.process.take() else { bail!("{} is not running", self.name) };
         self.api.send_replace(None);
-        match process.try_wait()? {
-            Some(status) => Ok(status),
-            None => Ok(process.stop(signal).await?.status),
+        let status = match process.try_wait()? {
+            Some(status) => status,
+            None => process.stop(signal).await?.status,
+        };
+        if let Link::Proxy(proxy) = &self.link {
+            // Another test may get the agent's port.
+            proxy.retarget(None);
         }
+        Ok(status)
     }
 
     /// Sends a GET request that must succeed.

@@ -4,12 +4,13 @@
 //! To avoid writing to an unrelated etcd on the same port, nothing is written until the child
 //! process has responded with the expected member name.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use cairn_harness::Port;
 use cairn_harness::signal::{self, Signal};
 use etcd_client::{Client, CompactionOptions, ConnectOptions};
 use futures::future::try_join_all;
@@ -20,18 +21,15 @@ use tokio::time::{Instant, sleep};
 /// Startup takes a few seconds on a loaded machine.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Maximum number of start attempts when another process takes a chosen port.
-const PORT_ATTEMPTS_MAX: usize = 10;
-
 /// Interval for polling a starting server, which has no readiness notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// One etcd server. Dropping it kills the process and removes its data.
 pub struct EtcdServer {
     name: String,
-    client_port: u16,
-    secure_port: u16,
-    peer_port: u16,
+    client_port: Port,
+    secure_port: Port,
+    peer_port: Port,
     /// The value of `--initial-cluster`, or `None` for a standalone server.
     members: Option<String>,
     arguments: Vec<String>,
@@ -53,18 +51,12 @@ impl EtcdServer {
     }
 
     pub async fn start_three(arguments: &[&str]) -> Result<[EtcdServer; 3]> {
-        for attempt in 1.. {
-            let new_server = || EtcdServer::prepare(directory()?, arguments);
-            let mut servers = [new_server()?, new_server()?, new_server()?];
-            let members = servers.each_ref().map(EtcdServer::member).join(",");
-            servers.iter_mut().for_each(|server| server.members = Some(members.clone()));
-            match try_join_all(servers.iter_mut().map(EtcdServer::start_again)).await {
-                Ok(_) => return Ok(servers),
-                Err(error) if attempt < PORT_ATTEMPTS_MAX && error.is::<PortTaken>() => {}
-                Err(error) => return Err(error),
-            }
-        }
-        bail!("no free ports")
+        let new_server = || EtcdServer::prepare(directory()?, arguments);
+        let mut servers = [new_server()?, new_server()?, new_server()?];
+        let members = servers.each_ref().map(EtcdServer::member).join(",");
+        servers.iter_mut().for_each(|server| server.members = Some(members.clone()));
+        try_join_all(servers.iter_mut().map(EtcdServer::start_again)).await?;
+        Ok(servers)
     }
 
     /// Like [`Self::start`], but takes over (moves) the data directory of a single-member cluster. The name
@@ -79,12 +71,11 @@ impl EtcdServer {
     /// Configures a server without starting it.
     fn prepare(directory: TempDir, arguments: &[&str]) -> Result<EtcdServer> {
         let unique: u64 = rand::random();
-        let [client_port, secure_port, peer_port] = free_ports()?;
         Ok(EtcdServer {
             name: format!("cairn-test-{}-{unique:016x}", std::process::id()),
-            client_port,
-            secure_port,
-            peer_port,
+            client_port: Port::reserve()?,
+            secure_port: Port::reserve()?,
+            peer_port: Port::reserve()?,
             members: None,
             arguments: arguments.iter().map(|&argument| argument.to_owned()).collect(),
             generation: 0,
@@ -95,22 +86,13 @@ impl EtcdServer {
 
     async fn start_in(directory: TempDir, arguments: &[&str]) -> Result<EtcdServer> {
         let mut server = EtcdServer::prepare(directory, arguments)?;
-        for attempt in 1.. {
-            match server.start_again().await {
-                Ok(()) => break,
-                // Another process took a port before etcd could bind it.
-                Err(error) if attempt < PORT_ATTEMPTS_MAX && error.is::<PortTaken>() => {
-                    [server.client_port, server.secure_port, server.peer_port] = free_ports()?;
-                }
-                Err(error) => return Err(error),
-            }
-        }
+        server.start_again().await?;
         Ok(server)
     }
 
     /// Returns this server's entry in `--initial-cluster`.
     fn member(&self) -> String {
-        format!("{}=http://127.0.0.1:{}", self.name, self.peer_port)
+        format!("{}=http://{}", self.name, self.peer_port.address())
     }
 
     /// The client endpoint, `http://127.0.0.1:PORT`.
@@ -122,12 +104,12 @@ impl EtcdServer {
     /// The HTTPS endpoint, if the server was started with a certificate.
     #[must_use]
     pub fn secure_endpoint(&self) -> String {
-        format!("https://127.0.0.1:{}", self.secure_port)
+        format!("https://{}", self.secure_port.address())
     }
 
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.client_port))
+        self.client_port.address()
     }
 
     #[must_use]
@@ -153,7 +135,7 @@ impl EtcdServer {
         if self.arguments.iter().any(|argument| argument == "--cert-file") {
             listen = format!("{listen},{}", self.secure_endpoint());
         }
-        let peer = format!("http://127.0.0.1:{}", self.peer_port);
+        let peer = format!("http://{}", self.peer_port.address());
         let members = self.members.clone().unwrap_or_else(|| self.member());
         let mut command = Command::new(&program);
         for (variable, _) in std::env::vars_os() {
@@ -278,16 +260,11 @@ impl EtcdServer {
                 && let Some(status) = child.try_wait().context("poll etcd")?
             {
                 let log = std::fs::read_to_string(self.log()).unwrap_or_default();
-                if log.contains("address already in use") {
-                    return Err(anyhow!(PortTaken));
-                }
                 bail!("etcd exited with {status}:\n{log}");
             }
             let reason = match self.member_names().await {
                 Ok(names) if names.contains(&self.name) => return Ok(()),
-                // An unrelated server has the port, so the child cannot have bound it.
-                Ok(names) if !names.is_empty() => return Err(anyhow!(PortTaken)),
-                Ok(_) => "no members yet".to_owned(),
+                Ok(names) => format!("its members are {names:?}"),
                 Err(error) => error.to_string(),
             };
             if Instant::now() > deadline {
@@ -316,31 +293,8 @@ async fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Another process bound a port that was chosen for etcd.
-#[derive(Debug)]
-struct PortTaken;
-
-impl std::fmt::Display for PortTaken {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("a port of etcd was taken by another process")
-    }
-}
-
-impl std::error::Error for PortTaken {}
-
 fn directory() -> Result<TempDir> {
     TempDir::with_prefix("cairn-etcd-").context("temporary directory")
-}
-
-fn free_ports() -> Result<[u16; 3]> {
-    let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("a free port");
-    // Keep all listeners open together, so that the ports are distinct.
-    let listeners = [bind()?, bind()?, bind()?];
-    let mut ports = [0; 3];
-    for (port, listener) in ports.iter_mut().zip(&listeners) {
-        *port = listener.local_addr()?.port();
-    }
-    Ok(ports)
 }
 
 /// Finds the etcd binary in `CAIRN_ETCD`, then on `PATH`, then among the tools of `cargo xtask verify`.

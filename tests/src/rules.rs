@@ -1,10 +1,10 @@
-//! Copies of the example rule set, for publishing versions that differ in one loot weight.
+//! Copies of a rule set, for publishing versions that differ in one loot weight.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::fleet::example;
+use crate::fleet::{example, small_rules};
 
 /// The loot table's file, and the text to replace.
 const TABLE: (&str, &str) = ("bosses.rules.hcl", "{ weight = 400 }");
@@ -32,13 +32,14 @@ pub struct Rules {
 }
 
 impl Rules {
-    pub fn example(folder: PathBuf) -> Result<Rules> {
-        copy(&example(), folder)
+    /// Copies [`small_rules`] to `folder`.
+    pub fn small(folder: PathBuf) -> Result<Rules> {
+        copy(&small_rules(), folder)
     }
 
     /// Copies the example to `folder`, with its one-second timer slowed to an hour.
     pub fn idle(folder: PathBuf) -> Result<Rules> {
-        let rules = Rules::example(folder)?;
+        let rules = copy(&example(), folder)?;
         rules.replace(TIMER, r#""1h""#)?;
         Ok(rules)
     }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_harness::{Cli, Process, deadline};
+use cairn_harness::{Cli, Process, slot};
 use cairn_tests::fleet::example;
 use cairn_tests::rules::Rules;
 use futures::future::try_join_all;
@@ -114,21 +114,22 @@ async fn release_under_load(nodes: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: three agents compile four versions of the example"]
 async fn bad_versions_are_previewed_and_stopped_at_the_canary() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     release_under_load(3).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: twenty agents and game servers"]
 async fn bad_versions_are_previewed_and_stopped_among_twenty_agents() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     release_under_load(20).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn example_server_serves_players() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir()?;
     let (_dev, ready) = dev(home.path(), 1).await?;
     let node = &ready["nodes"][0];

@@ -23,6 +23,14 @@ pub(crate) struct Release {
 /// The latest release.
 pub(crate) const PREVIOUS: Release = Release {
     variable: "CAIRN_PREVIOUS",
+    version: "0.6.0",
+    commit: "f55d73f56c4e04c94e100212ed16033fb1ecdc85",
+    profile: ("cross", "cross"),
+};
+
+/// The last release without targeting, approval rules and publishers' scopes.
+pub(crate) const BEFORE_0_6: Release = Release {
+    variable: "CAIRN_BEFORE_0_6",
     version: "0.5.1",
     commit: "50f541c53fdde0d6a6c5b54ce086ab39235e5e46",
     profile: ("cross", "cross"),

@@ -3,10 +3,10 @@
 use cairn_harness::blocking::Cli;
 use cairn_harness::files::copy;
 
-use crate::{EXAMPLE, cairn};
+use crate::{EXAMPLE, HUNT, cairn};
 
 fn codegen() -> Cli {
-    cairn().args(&["codegen", EXAMPLE])
+    cairn().args(&["codegen", HUNT])
 }
 
 #[test]
@@ -34,8 +34,8 @@ fn every_language_includes_the_schema_and_detects_stale_output() {
         let printed = codegen().run(&["--lang", lang]);
         assert_eq!(printed.stdout, std::fs::read_to_string(file).unwrap(), "{lang}");
         let text = printed.stdout;
-        assert!(text.contains("treasure_hunt") && text.contains("schema"), "{lang}");
-        std::fs::write(file, text.replace("treasure_hunt", "other_hunt")).unwrap();
+        assert!(text.contains("hunt") && text.contains("schema"), "{lang}");
+        std::fs::write(file, text.replace("hunt", "other_hunt")).unwrap();
         let stale = codegen().run(&["--lang", lang, "--out", file, "--check"]).exits(3);
         assert!(stale.stdout.contains("out of date"));
     }

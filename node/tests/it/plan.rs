@@ -128,7 +128,7 @@ loot_table "gift" {
   rolls = [2, 3]
   entry "coin" { weight = 965 }
   entry "wolf" { weight = 5 }
-  pity "wolf" { after = 100 }
+  pity "wolf" { after = 60 }
 }
 rule "gift" {
   on   = open
@@ -141,7 +141,7 @@ rule "gift" {
 fn plan_matches_sim_odds_and_formats_timers_and_instants() {
     let dir = tempfile::tempdir().unwrap();
     let edited = EVENT
-        .replace("after = 100", "after = 10")
+        .replace("after = 60", "after = 5")
         .replace("0 19 * *", "0 18 * *")
         .replace("\"1d\"", "\"2d\"");
     let [old, new] = [("old", EVENT.to_owned()), ("new", edited)].map(|(name, text)| {
@@ -170,7 +170,7 @@ fn plan_matches_sim_odds_and_formats_timers_and_instants() {
         "{line}: {before} {after}"
     );
     for part in [
-        "wolf pity after 100 misses → after 10 misses",
+        "wolf pity after 60 misses → after 5 misses",
         // Timers are shown in their own time zone, not in UTC.
         "next Fri 2026-12-04 19:00 +01:00",
         "→ Fri 2026-12-04 18:00 +01:00",

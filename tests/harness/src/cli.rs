@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use crate::{Args, Output, Process, TIMEOUT, exit};
+use crate::{Args, Output, Process, TIMEOUT, exit, signal};
 
 pub type Cli = Runner<Async>;
 
@@ -58,6 +58,17 @@ impl<Mode: Clone> Runner<Mode> {
     /// Replaces the program, for example with another release.
     pub fn program(&self, program: impl AsRef<OsStr>) -> Self {
         self.with(|cli| cli.program = program.as_ref().to_owned())
+    }
+
+    /// Lets the program receive SIGHUP even if the tests run under `nohup`.
+    pub fn with_hangup(&self) -> Self {
+        if !signal::ignores_hangup() {
+            return self.clone();
+        }
+        self.with(|cli| {
+            let program = std::mem::replace(&mut cli.program, "env".into());
+            cli.leading_args.splice(..0, ["--default-signal=HUP".into(), program]);
+        })
     }
 
     /// Adds one argument before those of each command.

@@ -10,16 +10,17 @@ mod args;
 pub mod blocking;
 mod capture;
 mod cli;
-pub mod deadline;
 pub mod descriptors;
 pub mod exit;
 pub mod files;
 pub mod http;
 mod output;
 mod poll;
+mod port;
 mod process;
 pub mod receiver;
 pub mod signal;
+pub mod slot;
 
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ pub use args::Args;
 pub use cli::{Async, Cli, Runner};
 pub use output::Output;
 pub use poll::{eventually, eventually_within, until};
+pub use port::Port;
 pub use process::Process;
 
 /// Default timeout. It only bounds a hang, so it allows for a debug build on a busy machine.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::chaos::scenario::Scenario;
 use cairn_tests::etcd;
 use tempfile::TempDir;
@@ -91,7 +91,7 @@ fn output_text(output: &Output) -> String {
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
 async fn small_scenario_passes_and_writes_report() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let (output, report) = run(dir.path(), SCENARIO, None).await?;
     let text = output_text(&output);
@@ -108,7 +108,7 @@ async fn small_scenario_passes_and_writes_report() -> Result<()> {
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
 async fn scenario_detects_seeded_defect() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let (output, report) = run(dir.path(), SCENARIO, Some("dedupe-per-connection")).await?;
     let text = output_text(&output);
@@ -121,7 +121,7 @@ async fn scenario_detects_seeded_defect() -> Result<()> {
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
 async fn staged_rollout_tolerates_loss_of_leader_and_canary() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let options = "bake = \"3s\"\nmax_failing = 2\nexpect = \"completed\"";
     check_canary_scenario(options, "for = \"8s\"", "live everywhere after").await
 }
@@ -130,7 +130,7 @@ async fn staged_rollout_tolerates_loss_of_leader_and_canary() -> Result<()> {
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
 async fn new_leader_rolls_back_after_leader_and_canary_are_killed() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let options = "bake = \"1m\"\nexpect = \"rolled_back\"";
     check_canary_scenario(options, "until_detected = true", "rolled back after").await
 }
@@ -151,7 +151,7 @@ async fn check_canary_scenario(options: &str, down: &str, expected: &str) -> Res
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
 async fn roaming_consumer_survives_lost_zone_and_replaced_hosts() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let scenario = include_str!("../../../chaos/scenarios/lost-zone.toml");
     let (output, report) = run(dir.path(), scenario, None).await?;

@@ -11,7 +11,7 @@ use cairn::coordinator::{
 };
 use cairn_chaos::proxy::Proxy;
 use cairn_gossip::NodeId;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::conformance::{generation_of, record, suite, until, version, with_timeout};
 use cairn_tests::etcd::EtcdServer;
 use etcd_client::Permission;
@@ -65,7 +65,7 @@ fn leader_term(event: Leadership) -> Option<u64> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn passes_conformance_suite() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     suite(&|space| connect(server.endpoint(), &format!("/suite/{space}"))).await;
     Ok(())
@@ -94,7 +94,7 @@ async fn pair_of_keys_is_read_whatever_lies_between() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn watch_survives_etcd_restart() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut server = EtcdServer::start().await?;
     let store = connect(server.endpoint(), "/cairn");
     let first = store.propose(CHANNEL, None, record(1, "x")).await?;
@@ -123,7 +123,7 @@ async fn watch_survives_etcd_restart() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn watch_survives_compaction_while_disconnected() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     let proxy = Proxy::start(server.address(), 7).await?;
     let store = connect(server.endpoint(), "/cairn");
@@ -154,7 +154,7 @@ async fn watch_survives_compaction_while_disconnected() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn data_loss_is_detected_and_records_can_be_rewritten() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut server = EtcdServer::start().await?;
     let store = connect(server.endpoint(), "/cairn");
     let mut revision = None;
@@ -177,7 +177,7 @@ async fn data_loss_is_detected_and_records_can_be_rewritten() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn suspended_etcd_is_unreachable_in_bounded_time() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     let store = connect(server.endpoint(), "/cairn");
     let first = store.propose(CHANNEL, None, record(1, "x")).await?;
@@ -211,7 +211,7 @@ async fn suspended_etcd_is_unreachable_in_bounded_time() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn corrupt_values_are_reported_and_skipped() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     let store = connect(server.endpoint(), "/cairn");
     let mut raw = server.client().await?;
@@ -272,7 +272,7 @@ async fn corrupt_values_are_reported_and_skipped() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn partitioned_leader_steps_down_before_successor_is_elected() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     let proxy = Proxy::start(server.address(), 11).await?;
     let proxied = connect(format!("http://{}", proxy.address()), "/cairn");
@@ -325,12 +325,10 @@ async fn partitioned_leader_steps_down_before_successor_is_elected() -> Result<(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn dead_endpoint_fails_no_request() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
-    let dead = {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
-        format!("http://{}", listener.local_addr()?)
-    };
+    let port = cairn_harness::Port::reserve()?;
+    let dead = format!("http://{}", port.address());
     let store = Etcd::new(EtcdConfig::new(vec![dead, server.endpoint()]))?;
     for patch in 0..30 {
         let record = version("hunt", &format!("1.0.{patch}"), b"a");
@@ -343,7 +341,7 @@ async fn dead_endpoint_fails_no_request() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn agent_needs_only_permissions_on_its_prefix() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     let mut raw = server.client().await?;
     // As docs/install.md specifies.
@@ -386,7 +384,7 @@ async fn agent_needs_only_permissions_on_its_prefix() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn missing_or_wrong_credentials_are_refused() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     let mut raw = server.client().await?;
     raw.user_add("root", "secret", None).await?;

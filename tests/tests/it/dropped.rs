@@ -1,7 +1,7 @@
 //! Metadata of evicted events survives upgrades. Uses the format 3 state directory in `tests/samples/3`.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use cairn_tests::agent::Agent;
 use cairn_tests::fleet::{Fleet, Node, Role};
 use cairn_tests::sample;
@@ -21,7 +21,7 @@ async fn request(agent: &Agent, path: &str, key: &str, body: &Value) -> Result<V
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs tar"]
 async fn evicted_event_metadata_survives_upgrade() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let expected: Value = sample::expected("3")?;
     let mut fleet = Fleet::builder(BINARY).directory(sample::unpack("3").await?).build().await?;
     fleet.prepare(Node::new(Role::AllKeys, &["hunt/prod"]).name("alpha")).await?;

@@ -11,7 +11,7 @@ use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{Coordinator, CoordinatorError, Leadership, NodeRecord, WatchEvent};
 use cairn_chaos::proxy::Proxy;
 use cairn_gossip::NodeId;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::conformance::{generation_of, record, until, version, with_timeout};
 use cairn_tests::etcd::EtcdServer;
 use cairn_tests::fleet::{CHANNEL, Fleet};
@@ -83,7 +83,7 @@ async fn publish_error(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn fleet_survives_etcd_leader_quorum_and_data_loss() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let [first, second, third] = EtcdServer::start_three(&[]).await?;
     let endpoints = [&first, &second, &third].map(EtcdServer::endpoint).join(",");
     let fleet =
@@ -135,7 +135,7 @@ async fn fleet_survives_etcd_leader_quorum_and_data_loss() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn fleet_updates_etcd_restored_from_old_backup() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(72).start(2).await?;
     fleet.deploy(&rules(&fleet, 1)?, "1.0.0").await?;
     fleet.etcd()?.stop().await?;
@@ -155,7 +155,7 @@ async fn fleet_updates_etcd_restored_from_old_backup() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn watch_reports_leaderless_member_and_recovers() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let [mut first, mut second, third] = EtcdServer::start_three(&[]).await?;
     let store = Etcd::new(EtcdConfig::new(vec![third.endpoint()]))?;
     let revision = store.propose(CHANNEL, None, record(1, "x")).await?;
@@ -202,7 +202,7 @@ fn active_proxy(proxies: &[Proxy; 2]) -> Result<&Proxy> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn unresponsive_endpoint_delays_only_one_request() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     let (proxies, endpoints) = two_endpoints(&server).await?;
     let store = Etcd::new(EtcdConfig {
@@ -225,7 +225,7 @@ async fn unresponsive_endpoint_delays_only_one_request() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn idle_watch_stays_connected_and_fails_over_silently() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start().await?;
     let (proxies, endpoints) = two_endpoints(&server).await?;
     let mut watch = Etcd::new(EtcdConfig::new(endpoints))?.watch();
@@ -260,7 +260,7 @@ async fn add_users(raw: &mut Client, password: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn auth_tokens_are_renewed() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let files = tempfile::tempdir()?;
     let path = |name: &str| files.path().join(name);
     std::fs::write(path("token.key"), "only this etcd knows it")?;
@@ -314,7 +314,7 @@ async fn auth_tokens_are_renewed() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn refused_registration_is_retried() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let server = EtcdServer::start_with(&["--bcrypt-cost", "4"]).await?;
     let mut raw = server.client().await?;
     add_users(&mut raw, "secret").await?;
@@ -368,7 +368,7 @@ impl Ca {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn client_certificates_are_reloaded() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let files = tempfile::tempdir()?;
     let path = |name: &str| files.path().join(name);
     let text = |name: &str| path(name).display().to_string();

@@ -8,10 +8,10 @@ use cairn::agent::WATCHERS;
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{Coordinator, WatchEvent};
 use cairn_gossip::Directive;
-use cairn_harness::{deadline, exit, http};
+use cairn_harness::{exit, http, slot};
 use cairn_tests::conformance::until;
 use cairn_tests::consumer::Consumer;
-use cairn_tests::fleet::{CHANNEL, Fleet, example};
+use cairn_tests::fleet::{CHANNEL, Fleet, small_rules};
 use cairn_tests::recorder::Recorder;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -21,11 +21,11 @@ use crate::BINARY;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn agent_restarted_without_etcd_serves_and_gossips() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(6).start(3).await?;
     // The rollback target.
-    fleet.deploy(&example(), "0.9.0").await?;
-    fleet.deploy(&example(), "1.0.0").await?;
+    fleet.deploy(&small_rules(), "0.9.0").await?;
+    fleet.deploy(&small_rules(), "1.0.0").await?;
     let digest = fleet.ruleset(1, CHANNEL).await?["digest"].clone();
 
     fleet.etcd()?.stop().await?;
@@ -45,7 +45,7 @@ async fn agent_restarted_without_etcd_serves_and_gossips() -> Result<()> {
     ensure!(served["version"] == "1.0.0" && served["digest"] == digest, "serves {served}");
 
     // Publishing a bundle needs the coordinator, and fails with a clear message and a distinct exit code.
-    let rules = example();
+    let rules = small_rules();
     let publish = fleet.cli(1)?.arg("publish").arg(&rules);
     let message = publish.stderr(exit::UNAVAILABLE, "--version 1.0.1").await?;
     ensure!(
@@ -93,10 +93,10 @@ async fn agent_restarted_without_etcd_serves_and_gossips() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn break_glass_rollback_at_non_watcher_reaches_etcd_later() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(60).start(WATCHERS + 2).await?;
-    fleet.deploy(&example(), "0.9.0").await?;
-    fleet.deploy(&example(), "1.0.0").await?;
+    fleet.deploy(&small_rules(), "0.9.0").await?;
+    fleet.deploy(&small_rules(), "1.0.0").await?;
     let agent = non_watcher(&fleet).await?;
 
     fleet.etcd()?.stop().await?;
@@ -126,7 +126,7 @@ async fn break_glass_rollback_at_non_watcher_reaches_etcd_later() -> Result<()> 
     // A break-glass rollback freezes the channel, so that automation cannot redeploy the bad version.
     let unfreeze = ["rollout", "unfreeze", "--reason", "fixed", "--channel", CHANNEL];
     fleet.cli(agent)?.ok(&unfreeze).await?;
-    fleet.deploy(&example(), "1.0.1").await?;
+    fleet.deploy(&small_rules(), "1.0.1").await?;
     ensure!(fleet.ruleset(agent, CHANNEL).await?["version"] == "1.0.1", "1.0.1 is not live");
     Ok(())
 }

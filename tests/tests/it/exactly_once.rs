@@ -17,10 +17,10 @@ use anyhow::{Context, Result, ensure};
 use cairn_chaos::history::{History, Observation};
 use cairn_chaos::invariant;
 use cairn_gossip::{Dot, VersionVector};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::consumer::{Consumer, Delivery};
 use cairn_tests::etcd::EtcdServer;
-use cairn_tests::fleet::{CHANNEL, Fleet, example};
+use cairn_tests::fleet::{CHANNEL, Fleet, small_rules};
 use cairn_tests::publisher::{Plan, publish};
 use cairn_tests::recorder::{Recorder, vector};
 use cairn_tests::seed::seed;
@@ -92,7 +92,7 @@ impl Coordinator for Embedded {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn every_event_exactly_once_through_kills_cuts_and_restarts() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let seed = seed()?;
     let fleet = Fleet::builder(BINARY).etcd(&[]).seed(seed).start(NODE_COUNT as usize).await?;
     exactly_once::<EtcdServer>(fleet, seed, EVENT_COUNT).await
@@ -100,7 +100,7 @@ async fn every_event_exactly_once_through_kills_cuts_and_restarts() -> Result<()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_event_exactly_once_with_the_embedded_coordinator() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let seed = seed()?;
     let fleet = Fleet::builder(BINARY).seed(seed).start(NODE_COUNT as usize).await?;
     exactly_once::<Embedded>(fleet, seed, SMALL_EVENT_COUNT).await
@@ -123,7 +123,7 @@ async fn exactly_once<C: Coordinator>(fleet: Fleet, seed: u64, event_count: usiz
 /// Mutation test: the checkers must detect a node that deduplicates only per connection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deduplication_per_connection_is_caught() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let seed = seed()?;
     let builder = Fleet::builder(BINARY).settings(&["CAIRN_TEST_DEFECT=dedupe-per-connection"]);
     let fleet = builder.seed(seed).start(NODE_COUNT as usize).await?;
@@ -137,7 +137,7 @@ async fn deduplication_per_connection_is_caught() -> Result<()> {
 }
 
 async fn run_with_faults<C: Coordinator>(mut fleet: Fleet, event_count: usize) -> Result<Run> {
-    fleet.deploy(&example(), "1.0.0").await?;
+    fleet.deploy(&small_rules(), "1.0.0").await?;
     let recorder = Recorder::default();
     let mut consumers: Vec<_> = (0..)
         .zip(&fleet.agents)
@@ -219,7 +219,7 @@ async fn await_progress(done: &AtomicUsize, count: usize, consumer: &mut Consume
     Ok(())
 }
 
-/// The example's `every = "1s"` timer.
+/// The rule set's `every = "1s"` timer.
 const TICK_TIMER: &str = "tide_tick";
 
 /// Returns the scheduled time of a tick in milliseconds, or `None` for other events.

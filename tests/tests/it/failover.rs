@@ -1,7 +1,7 @@
 //! The command line with several addresses.
 
 use anyhow::Result;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::check::until;
 use cairn_tests::fleet::{CHANNEL, Fleet, Role};
 
@@ -12,7 +12,7 @@ const RULES: &str = "ruleset \"treasure_hunt\" {\n  dialect = 1\n  context = \"h
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_continue_at_the_next_address_when_an_agent_dies() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).start(2).await?;
     let rules = fleet.path("hunt.rules.hcl");
     std::fs::write(&rules, RULES)?;

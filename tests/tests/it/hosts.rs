@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::{Cli, Process, deadline, exit};
+use cairn_harness::{Cli, Process, exit, slot};
 use cairn_tests::agent::Agent;
 use cairn_tests::check::until;
 use cairn_tests::etcd;
-use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role, example};
+use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role, small_rules};
 use cairn_tests::network::Network;
 use cairn_tests::rules::Rules;
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
@@ -140,7 +140,7 @@ fn package_binary(into: &Path) -> Result<PathBuf> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root, etcd and ip"]
 async fn hosts_with_secret_join_and_outsider_receives_nothing() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut hosts = Hosts::new().await?;
     let capture = hosts.network.enter(None).arg(env!("CARGO_BIN_EXE_capture"));
     let mut capture = capture.spawn(&[hosts.fleet.path("captured")])?;
@@ -165,8 +165,8 @@ async fn hosts_with_secret_join_and_outsider_receives_nothing() -> Result<()> {
         hosts.cli(2)?.ok(&["publish", rules, "--version", version]).await?;
         hosts.cli(3)?.ok(&["rollout", version, "--reason", "test"]).await
     };
-    release(&hosts, &example(), "1.0.0").await?;
-    let rules = Rules::example(hosts.fleet.path("rules"))?.with_weight(800)?;
+    release(&hosts, &small_rules(), "1.0.0").await?;
+    let rules = Rules::small(hosts.fleet.path("rules"))?.with_weight(800)?;
     release(&hosts, rules.folder(), "1.0.1").await?;
     hosts.cli(4)?.ok("rollback --reason test").await?;
     for host in 1..=HOSTS {

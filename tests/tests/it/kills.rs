@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::check::until;
 use cairn_tests::fleet::{CHANNEL, Fleet};
 use serde_json::Value;
@@ -35,7 +35,7 @@ async fn await_confirmed(fleet: &Fleet, agent: usize, kills: usize) -> Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn rejoining_agent_applies_kill_switches_before_new_version() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(3).await?;
     let folder = fleet.path("rules");
     std::fs::create_dir(&folder)?;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_harness::{deadline, exit, http};
+use cairn_harness::{exit, http, slot};
 use cairn_tests::agent::Agent;
 use cairn_tests::fleet::Fleet;
 use cairn_tests::sample;
@@ -82,14 +82,14 @@ struct Fixture {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and tar"]
 async fn initial_build_state_is_readable() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     check_sample("1947fc9").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and tar"]
 async fn format_2_state_is_readable() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     check_sample("2").await
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use cairn_chaos::proxy::Proxy;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::agent::Agent;
 use cairn_tests::check::until;
 use cairn_tests::fleet::Fleet;
@@ -63,7 +63,7 @@ struct Cluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and tar"]
 async fn control_plane_state_of_0_1_0_is_readable() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let expected: Expected = sample::expected(SAMPLE)?;
     let channels: Vec<_> = expected.channels.keys().collect();
     let (fleet, coordinator) = sample::fleet(BINARY, SAMPLE, AGENTS, &channels).await?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_harness::http::{self, Connection};
-use cairn_harness::{deadline, exit};
+use cairn_harness::{exit, slot};
 use cairn_tests::check::until;
 use cairn_tests::fleet::{CHANNEL, Fleet};
 use serde_json::Value;
@@ -139,7 +139,7 @@ async fn history(fleet: &Fleet) -> Result<Value> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn incompatible_version_rolls_back_in_first_step() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(AGENTS).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     await_live(&fleet, "1.0.0").await?;
@@ -199,7 +199,7 @@ async fn incompatible_version_rolls_back_in_first_step() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn dead_canary_triggers_rollback() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(20).start(3).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     await_live(&fleet, "1.0.0").await?;
@@ -226,7 +226,7 @@ async fn dead_canary_triggers_rollback() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn superseded_break_glass_is_reapplied_and_freezes_channel() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(21).start(2).await?;
     for (amount, version) in [("+ 2", "1.0.0"), ("+ 3", "1.1.0")] {
         fleet.deploy(&rules(&fleet, version, ("+ 1", amount))?, version).await?;
@@ -258,7 +258,7 @@ async fn superseded_break_glass_is_reapplied_and_freezes_channel() -> Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn rollout_continues_after_leader_dies() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(19).start(4).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     await_live(&fleet, "1.0.0").await?;

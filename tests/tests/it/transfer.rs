@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use cairn_chaos::proxy::Proxy;
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use cairn_ruleset::upload::Upload;
 use cairn_tests::catalog::Catalog;
 
@@ -40,7 +40,7 @@ async fn assert_content(cluster: &Cluster, agent: usize, file: &str) -> Result<(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn content_travels_compressed_and_an_edit_costs_one_chunk() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add(Role::Controller, &[PROD], &[]).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
@@ -74,7 +74,7 @@ async fn content_travels_compressed_and_an_edit_costs_one_chunk() -> Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn edits_of_a_version_that_nearly_fills_the_etcd_budget_fit_and_are_restored() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &["CAIRN_ETCD_BUDGET=4MiB"]).await?;
     let mut catalog = Catalog::generate(ROWS);

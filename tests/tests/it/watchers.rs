@@ -6,9 +6,9 @@ use cairn::coordinator::Coordinator;
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::{identity, trust};
 use cairn_gossip::{ChannelRecord, Directive};
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use cairn_ruleset::trust::Role;
-use cairn_tests::fleet::{CHANNEL, Fleet, example};
+use cairn_tests::fleet::{CHANNEL, Fleet, small_rules};
 use serde_json::Value;
 
 use crate::BINARY;
@@ -91,7 +91,7 @@ fn rollback_record(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelReco
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and twelve agents"]
 async fn five_of_twelve_agents_watch_etcd_and_releases_survive_their_loss() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(AGENTS).await?;
     let watchers = await_watchers(&fleet).await?;
 
@@ -114,7 +114,7 @@ async fn five_of_twelve_agents_watch_etcd_and_releases_survive_their_loss() -> R
         status["members"].as_array().is_some_and(|all| all.iter().any(has_clock_skew)),
         "{status:#}"
     );
-    let rules = example();
+    let rules = small_rules();
     let rules = rules.to_str().context("a path in UTF-8")?;
     for version in ["1.0.0", "1.1.0"] {
         fleet.cli(agent)?.ok(&["publish", rules, "--version", version]).await?;

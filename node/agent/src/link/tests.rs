@@ -344,7 +344,6 @@ async fn protocol_violation_closes_only_offending_connection() {
 
 #[tokio::test]
 async fn idle_link_stays_open_until_released() {
-    let _serial = cairn_harness::deadline::lock();
     let idle = LinkLimits { idle_timeout: Duration::from_secs(2), ..limits() };
     let (mut one, mut two) = (endpoint(1, idle.clone()).await, endpoint(2, idle).await);
     one.join(&mut two).await;
@@ -374,7 +373,6 @@ async fn incomplete_frame_times_out() {
 
 #[tokio::test]
 async fn idle_unauthenticated_connections_do_not_block_peers() {
-    let _serial = cairn_harness::deadline::lock();
     // Both ends of 400 connections share the descriptors of this process with other tests.
     crate::descriptors::raise_limit();
     let mut one = endpoint(1, limits()).await;

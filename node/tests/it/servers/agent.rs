@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use cairn_harness::deadline;
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 use serde_json::Value;
 
 use super::launch::{Server, solo};
@@ -20,7 +20,7 @@ fn start(home: &Path) -> Server {
 
 #[test]
 fn a_release_survives_kill_9_and_only_listed_keys_may_sign() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let mut agent = start(home);

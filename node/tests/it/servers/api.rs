@@ -10,9 +10,9 @@ use cairn::secure::{CredentialFiles, Credentials, HttpsServer};
 use cairn::trust;
 use cairn_gossip::Address;
 use cairn_harness::http::Request;
-use cairn_harness::{TIMEOUT, deadline};
+use cairn_harness::{TIMEOUT, slot};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::{TcpListener, TcpStream, UnixStream};
+use tokio::net::{TcpStream, UnixStream};
 
 use crate::cairn;
 
@@ -40,7 +40,7 @@ fn loopback_api() -> ApiConfig {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_listener_serves_only_its_intended_clients() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let agent = config(home.path(), "solo", Vec::new());
     let secret = home.path().join("keys/cluster.key");
@@ -93,7 +93,7 @@ async fn each_listener_serves_only_its_intended_clients() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotency_key_reuse_with_a_different_event_is_rejected() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let node = Node::start(config(home.path(), "solo", Vec::new()), loopback_api()).await.unwrap();
     let api = node.info().api;
@@ -115,7 +115,7 @@ async fn idempotency_key_reuse_with_a_different_event_is_rejected() {
 /// Models two browser tabs that share a consumer name, each reconnecting when its stream ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replaced_event_stream_cannot_reconnect() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let node = Node::start(config(home.path(), "solo", Vec::new()), loopback_api()).await.unwrap();
     let api = node.info().api;
@@ -159,9 +159,10 @@ async fn replaced_event_stream_cannot_reconnect() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_reports_fleet_problems_until_they_are_resolved() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
-    let dead_seed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let port = cairn_harness::Port::reserve().unwrap();
+    let dead_seed = port.address();
     let seeds = vec![Address::from(dead_seed)];
     let node = Node::start(config(home.path(), "one", seeds), loopback_api()).await.unwrap();
     // Gossip updates raise no notification, so poll as the CLI does.
@@ -200,7 +201,7 @@ async fn status_reports_fleet_problems_until_they_are_resolved() {
 /// Peers may send records signed by newer keys before the host has received those keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_host_with_an_old_key_list_raises_no_alarm() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let [home, new_host] = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let _ = config(home.path(), "one", Vec::new());
     let keys = home.path().join("keys");

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use cairn_harness::deadline;
 use cairn_harness::http::Request;
+use cairn_harness::slot;
 use cairn_merkle::Digest;
 use serde_json::{Value, json};
 
@@ -96,7 +96,7 @@ fn plan_and_breaking_count_content_as_a_change() {
 
 #[test]
 fn history_rollback_and_the_console_show_the_same_changes() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let [old, new] = &versions(home.path());
     let dev = Server::dev(home.path(), old, "--nodes 1");

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use cairn_harness::blocking::Cli;
 use cairn_harness::files::copy;
-use cairn_harness::{TIMEOUT, deadline};
+use cairn_harness::{TIMEOUT, slot};
 use serde_json::json;
 
 use super::launch::{Server, apis};
@@ -75,7 +75,7 @@ fn scripts(home: &Path) -> [PathBuf; 2] {
 #[test]
 #[ignore = "needs chromium and node"]
 fn release_rollback_and_kill_work_by_keyboard_alone() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let fleet = Server::dev(home.path(), EXAMPLE, "--nodes 20 --zone eu-west,us-east");
     let hostile = home.path().join("hostile");

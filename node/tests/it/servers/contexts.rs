@@ -2,15 +2,15 @@
 
 use std::fs;
 
-use cairn_harness::deadline;
 use cairn_harness::http::Request;
+use cairn_harness::slot;
 
 use super::launch::{Server, solo};
 use crate::{HUNT, cairn};
 
 #[test]
 fn context_applies_only_to_commands_that_name_no_other_agent() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let cli = cairn().dir(&home).env("CAIRN_CONTEXTS", "config/contexts.toml");
     cli.ok("keys make me/publisher.key");
@@ -46,7 +46,7 @@ fn context_applies_only_to_commands_that_name_no_other_agent() {
 
 #[test]
 fn one_key_file_and_one_address_run_every_operation() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let cli = cairn().dir(home).env("CAIRN_CONTEXTS", "config/contexts.toml");

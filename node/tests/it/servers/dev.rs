@@ -9,10 +9,10 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 use cairn_harness::blocking::Process;
-use cairn_harness::deadline;
 use cairn_harness::files::copy;
 use cairn_harness::http::Request;
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 use serde_json::Value;
 
 use super::launch::{self, apis};
@@ -74,7 +74,7 @@ fn live_versions(apis: &[String]) -> BTreeSet<String> {
 
 #[test]
 fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut dev = Dev::start(&[]);
     dev.process.until(&["activated", "0.0.1", "5/5"]);
     dev.process.until(&["ready", "CAIRN_ADDR=", "CAIRN_KEYS="]);
@@ -158,7 +158,7 @@ fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
 
 #[test]
 fn warnings_of_an_edit_that_goes_live_are_shown() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut dev = Dev::start(&[]);
     dev.process.until(&["ready"]);
     assert!(!dev.process.stdout().contains("warned"), "{}", dev.process.stdout());
@@ -175,7 +175,7 @@ fn warnings_of_an_edit_that_goes_live_are_shown() {
 
 #[test]
 fn valid_edits_of_plain_files_and_table_sources_go_live() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut dev = Dev::start(&[]);
     dev.process.until(&["ready"]);
     let api = apis(&dev.process.ready_file()).pop().unwrap();
@@ -200,7 +200,7 @@ fn valid_edits_of_plain_files_and_table_sources_go_live() {
 
 #[test]
 fn cli_and_api_follow_their_contract() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut dev = Dev::start(&[]);
     dev.process.until(&["ready"]);
     let ready = dev.process.ready_file();
@@ -370,7 +370,7 @@ fn cli_and_api_follow_their_contract() {
 
 #[test]
 fn exit_after_ready_leaves_the_ready_file_and_nothing_else() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut dev = Dev::start(&["--exit-after-ready", "-o", "json"]);
     dev.process.until(&["\"step\":\"stopped\""]);
     dev.process.wait().ok();

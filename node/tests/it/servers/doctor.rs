@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use cairn_harness::{Output, deadline};
+use cairn_harness::{Output, slot};
 use serde_json::Value;
 
 use crate::cairn;
@@ -30,7 +30,7 @@ fn findings(settings: &Path, more: &[&str]) -> Vec<(String, String, String)> {
 
 #[test]
 fn doctor_passes_a_healthy_host_and_reports_each_fault_with_a_fix() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let [keys, state, socket, settings] =
         ["keys", "state", "socket", "cairn.toml"].map(|name| home.path().join(name));

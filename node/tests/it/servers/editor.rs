@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_harness::blocking::{Process, until};
-use cairn_harness::deadline;
 use cairn_harness::http::Request;
+use cairn_harness::slot;
 
 use super::launch::Server;
 use crate::cairn;
@@ -86,7 +86,7 @@ fn contains(page: &str, parts: &[&str]) {
 
 #[test]
 fn dev_saves_only_valid_current_and_authorized_edits() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let file = rules(home.path(), "rules");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
@@ -121,7 +121,7 @@ fn dev_saves_only_valid_current_and_authorized_edits() {
 
 #[test]
 fn console_commits_and_publishes_what_the_plan_showed() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let [_, file] = ["live", "draft"].map(|folder| rules(home.path(), folder));
     let fleet = Server::dev(home.path(), "live", "--nodes 1");

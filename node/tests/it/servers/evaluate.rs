@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_ruleset::context::{self, ContextView};
 use cairn_ruleset::ir::{Audience, INSTANT_MAX, On, Program, Slot, Type};
 use cairn_ruleset::layout::OutShape;
@@ -21,10 +21,6 @@ use serde_json::value::RawValue;
 use super::launch::Server;
 use crate::{EXAMPLE, cairn};
 
-/// Number of random contexts per interface.
-const CONTEXTS: usize = 10_000;
-/// Number of contexts also evaluated with one `cairn eval` process each.
-const PROCESSES: usize = 64;
 /// The agent's maximum batch size.
 const BATCH: usize = 1_024;
 
@@ -265,7 +261,18 @@ fn eval_batch(arguments: &[&str], requests: &[String], exit: i32) -> Vec<String>
 
 #[test]
 fn http_and_cli_match_the_interpreter() {
-    let _serial = deadline::lock();
+    check_interfaces(BATCH + 100, 4);
+}
+
+#[test]
+#[ignore = "long: 10,000 contexts"]
+fn http_and_cli_match_the_interpreter_on_many_contexts() {
+    check_interfaces(10_000, 64);
+}
+
+/// Evaluates random contexts in batches, and the first few also with one `cairn eval` process each.
+fn check_interfaces(contexts_count: usize, processes_count: usize) {
+    let _slot = slot::take();
     let compiled = cairn::compile::check(Path::new(EXAMPLE)).unwrap();
     let program = compiled.program.expect("the example compiles");
     let metas: Vec<_> =
@@ -277,7 +284,7 @@ fn http_and_cli_match_the_interpreter() {
     });
     triggers.dedup();
     let mut random = Rng(20_261_121);
-    let cases: Vec<Case> = (0..CONTEXTS)
+    let cases: Vec<Case> = (0..contexts_count)
         .map(|at| random_case(&program, triggers[at % triggers.len()], &mut random))
         .collect();
     let requests: Vec<String> = cases.iter().map(|case| case.request.clone()).collect();
@@ -317,7 +324,7 @@ fn http_and_cli_match_the_interpreter() {
     assert_eq!(eval_batch(&["--addr", &node.api], &mixed, 2), responses);
 
     // Also check the interactive form, with one evaluation per process.
-    for (case, expected) in cases.iter().zip(&expected).take(PROCESSES) {
+    for (case, expected) in cases.iter().zip(&expected).take(processes_count) {
         assert_eq!(eval_single(&node.api, case), *expected, "{}", case.request);
     }
 }

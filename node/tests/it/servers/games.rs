@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use cairn_harness::blocking::{Cli, until};
-use cairn_harness::{TIMEOUT, deadline};
+use cairn_harness::{TIMEOUT, slot};
 use cairn_sdk::{Agent as AgentState, Context, Outcome, Reader};
 
 use super::host::{Agent, command};
@@ -26,7 +26,7 @@ fn coins(reader: &mut Reader) -> Option<i64> {
 
 #[test]
 fn games_receive_updates_through_the_state_and_games_directories() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let (state, games) = (home.path().join("state"), home.path().join("games"));
     let start = || Agent::start(home.path(), &state, cairn().env("CAIRN_GAMES", &games));
@@ -82,7 +82,7 @@ fn games_receive_updates_through_the_state_and_games_directories() {
 
 #[test]
 fn games_keep_updating_when_the_agent_loses_its_state() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let games = home.path().join("games");
     let cli = cairn().env("CAIRN_GAMES", &games);
@@ -111,7 +111,7 @@ fn games_keep_updating_when_the_agent_loses_its_state() {
 
 #[test]
 fn games_directory_cannot_be_a_state_directory() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let state = home.path().join("state");
     let _agent = Agent::start(home.path(), &state, cairn());
@@ -169,7 +169,7 @@ const INITIAL_COMMIT: &str = "1947fc9";
 #[test]
 #[ignore = "long: builds two games, one against the SDK of the first release; needs git"]
 fn games_built_with_other_sdk_releases_load_new_versions() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().unwrap();
     let first = home.path().join("first");

@@ -1,8 +1,8 @@
 //! Tests that commands and console forms reject stale state, on a controller that serves no channel.
 
 use cairn_harness::blocking::{Cli, Process, until};
-use cairn_harness::deadline;
 use cairn_harness::http::Request;
+use cairn_harness::slot;
 use tempfile::TempDir;
 
 use super::launch::{Server, agent};
@@ -117,7 +117,7 @@ impl Console {
 
 #[test]
 fn a_stale_or_repeated_form_changes_nothing() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let fleet = Fleet::start("hunt/prod");
     let cli = &fleet.controller.cli;
     cli.ok("rollout 1.0.0 --reason first");
@@ -161,7 +161,7 @@ fn a_stale_or_repeated_form_changes_nothing() {
 
 #[test]
 fn explicit_channel_and_from_guard_pipeline_commands() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let fleet = Fleet::start("hunt/prod,hunt/test");
     let cli = fleet.controller.cli.dir(fleet.home.path());
     let (prod, test) = (cli.channel("hunt/prod"), cli.channel("hunt/test"));

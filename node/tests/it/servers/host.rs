@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use cairn_harness::blocking::{Cli, until};
 use cairn_harness::http::Request;
 use cairn_harness::signal::Signal;
-use cairn_harness::{Args, Output, deadline};
+use cairn_harness::{Args, Output, slot};
 
 use super::launch::{self, Server};
 use super::socket::Frames;
@@ -72,7 +72,7 @@ fn version_string(version: u32) -> String {
 
 #[test]
 fn agent_survives_its_binary_becoming_non_executable_or_replaced() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let program = home.path().join("cairn");
     copy_program(&program);
@@ -105,7 +105,7 @@ fn agent_survives_its_binary_becoming_non_executable_or_replaced() {
 
 #[test]
 fn sighup_stays_ignored_under_nohup() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let nohup = Cli::new("nohup").arg(CAIRN);
     let agent = Agent::start(home.path(), &home.path().join("state"), nohup);
@@ -119,7 +119,7 @@ fn sighup_stays_ignored_under_nohup() {
 
 #[test]
 fn startup_removes_only_a_stale_ready_file() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let (state, ready) = (home.path().join("state"), home.path().join("ready.json"));
     let agent = Agent::start(home.path(), &state, cairn());
@@ -140,7 +140,7 @@ pub(super) fn with_few_descriptors() -> Cli {
 
 #[test]
 fn probes_are_answered_while_clients_stall_on_every_listener() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let socket = home.path().join("api.sock");
     let limited =
@@ -175,7 +175,7 @@ fn probes_are_answered_while_clients_stall_on_every_listener() {
 
 #[test]
 fn idle_connections_do_not_exhaust_file_descriptors() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let agent = Agent::start(home.path(), &home.path().join("state"), with_few_descriptors());
     let addr = agent.server.api.trim_start_matches("http://");
@@ -206,7 +206,7 @@ fn fill(disk: &Path, agent: &Agent) -> PathBuf {
 #[test]
 #[ignore = "needs root and unshare"]
 fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let mut first = Agent::start(home.path(), &home.path().join("state"), cairn());
     let other = home.path().join("other");
@@ -243,7 +243,7 @@ fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
 #[test]
 #[ignore = "needs root, unshare and nsenter"]
 fn reads_continue_on_a_full_disk_and_after_a_restart() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let disk = home.path().join("disk");
     let mut agent = Agent::start(home.path(), &disk.join("state"), on_small_disk(&disk));
@@ -285,7 +285,7 @@ fn an_agent_starts_while_the_name_of_etcd_does_not_resolve() {
         echo 'nameserver 127.0.0.1' > resolv.conf
         mount --bind resolv.conf /etc/resolv.conf
         exec "$@""#;
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let host = Cli::new("unshare").args(&["--net", "--mount", "sh", "-c", HOST, "sh", CAIRN]);
     let agent = command(home.path(), &home.path().join("state"), &host.dir(&home));

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use cairn_harness::blocking::Cli;
-use cairn_harness::{Output, deadline};
+use cairn_harness::{Output, slot};
 
 use super::host::copy_program;
 use crate::CAIRN;
@@ -30,7 +30,7 @@ fn shell(home: &Path, line: &str) -> Output {
 
 #[test]
 fn readme_commands_work_on_a_new_rule_set() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = home();
     let readme = fs::read_to_string("../README.md").unwrap();
     let lines: Vec<&str> = readme

@@ -5,7 +5,7 @@ use std::fs;
 use cairn_api::routes::ROUTES;
 use cairn_harness::blocking::{Cli, Process};
 use cairn_harness::http::Request;
-use cairn_harness::{deadline, files};
+use cairn_harness::{files, slot};
 use cairn_merkle::Digest;
 use cairn_trust::directory;
 use cairn_trust::key_auth::KeyClient;
@@ -92,7 +92,7 @@ fn agent(cli: &Cli, name: &str, flags: &str) -> (Process, String) {
 
 #[test]
 fn each_key_is_authorized_only_for_its_role_and_scope() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let fleet = Fleet::start();
     // Local clients still use plain HTTP on the same port.
     let live = Request::new(&format!("http://{}", fleet.host), "GET /v1/ruleset").json();
@@ -157,7 +157,7 @@ fn each_key_is_authorized_only_for_its_role_and_scope() {
 
 #[test]
 fn one_key_operates_the_fleet_through_rotations_until_it_is_revoked() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let fleet = Fleet::start();
     let [ci, alice, deploy, admin] = ["ci", "alice", "deploy", "keys"].map(|name| fleet.user(name));
     ci.ok(&["plan", HUNT]);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cairn::trust;
 use cairn_harness::blocking::{Cli, until};
 use cairn_harness::signal::Signal;
-use cairn_harness::{Args, deadline};
+use cairn_harness::{Args, slot};
 use cairn_ruleset::trust::{Keyring, Role, SignedKeyList, digest_of};
 use serde_json::Value;
 
@@ -223,21 +223,23 @@ fn a_secret_is_rotated_in_three_steps_and_never_printed() {
 /// Starts an agent for `hunt/prod`. Every start uses the same state directory.
 fn start(keys: &Keys, trust: &str) -> Server {
     let agent = keys.cli().args("agent --embedded --api 127.0.0.1:0 --gossip 127.0.0.1:0 -o json");
-    let mut process = agent.spawn(&format!("--channel hunt/prod --state state --trust {trust}"));
+    let mut process =
+        agent.with_hangup().spawn(&format!("--channel hunt/prod --state state --trust {trust}"));
     let api = process.next_json()["api"].as_str().unwrap().to_owned();
     Server { process, cli: keys.cli().agent(&api), api }
 }
 
 #[test]
 fn rotation_shows_the_hosts_that_lack_the_new_secret() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let keys = Keys::new();
     keys.copy_for_agent("game");
     let Server { process: controller, cli, .. } = &start(&keys, "keys");
     let seed = cli.json("status")["gossip"].as_str().unwrap().to_owned();
     let agent = keys.cli().args("agent --api 127.0.0.1:0 --gossip 127.0.0.1:0 --name game-1");
-    let game =
-        agent.serve(&format!("--channel hunt/prod --state game/state --trust game --seed {seed}"));
+    let game = agent
+        .with_hangup()
+        .serve(&format!("--channel hunt/prod --state game/state --trust game --seed {seed}"));
     let secret = cli.args("keys secret keys");
     let reaches = |state: &str| {
         controller.signal(Signal::HUP);
@@ -262,7 +264,7 @@ fn rotation_shows_the_hosts_that_lack_the_new_secret() {
 
 #[test]
 fn running_agent_persists_a_new_key_list_and_keeps_its_live_version() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let keys = Keys::new();
     keys.copy_for_agent("agent");
     let agent = start(&keys, "agent");
@@ -316,7 +318,7 @@ fn running_agent_persists_a_new_key_list_and_keeps_its_live_version() {
 
 #[test]
 fn bridge_releases_within_its_policy_and_rolls_back() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let keys = Keys::new();
     keys.ok("add keys bridge --role bridge --out bridge/bridge.key");
     let out = ["--out", "bridge/bridge.policy"];
@@ -356,7 +358,7 @@ fn bridge_releases_within_its_policy_and_rolls_back() {
 
 #[test]
 fn bridge_releases_repeatedly_as_the_leader_confirms_each_change() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let keys = Keys::new();
     keys.ok("add keys bridge --role bridge --out bridge/bridge.key");
     let allow = ["allow", "keys", "bridge", "--channel", "hunt/prod"];
@@ -389,7 +391,7 @@ fn bridge_releases_repeatedly_as_the_leader_confirms_each_change() {
 
 #[test]
 fn every_command_of_the_manual_works() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let keys = Keys { home: tempfile::tempdir().unwrap() };
     let program = Path::new(CAIRN).parent().unwrap();
     let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cairn_harness::blocking::until;
 use cairn_harness::http::Request;
 use cairn_harness::signal::Signal;
-use cairn_harness::{Args, deadline};
+use cairn_harness::{Args, slot};
 use cairn_sdk::live::{GENERATION_BITS, generation_path, record_path};
 use cairn_sdk::{Code, Context, Engine, Evaluator, Pity, Reader};
 use serde_json::Value;
@@ -186,7 +186,7 @@ fn release(agent: &Agent, version: &str, more: &str) {
 
 #[test]
 fn disabled_rule_is_reported_by_every_interface_until_unkill() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let agent = start_and_deploy(home.path());
     agent.expect(&["drop", "cheer"], &[]);
@@ -251,7 +251,7 @@ fn disabled_rule_is_reported_by_every_interface_until_unkill() {
 
 #[test]
 fn leader_expires_a_temporary_kill_switch() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let agent = start_and_deploy(home.path());
     let kill = ["kill", "drop", "--reason", "peak hour", "--for", "2s"];
@@ -271,7 +271,7 @@ fn leader_expires_a_temporary_kill_switch() {
 
 #[test]
 fn invalid_kill_commands_change_nothing_and_give_a_hint() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let agent = start_and_deploy(home.path());
     let kill = |arguments: &[&str], parts: &[&str]| {
@@ -307,7 +307,7 @@ fn invalid_kill_commands_change_nothing_and_give_a_hint() {
 
 #[test]
 fn disabled_timer_rule_does_not_broadcast() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let agent = start_and_deploy(home.path());
     let beat = "timer \"beat\" { every = \"1s\" }\n\

@@ -10,7 +10,7 @@ use cairn::coordinator::embedded::Embedded;
 use cairn::identity::{Offer, Package, blobs_of, seal_head};
 use cairn::node::Node;
 use cairn::{compile, trust};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
@@ -40,7 +40,7 @@ async fn put_with_length(api: &str, length: usize, body: &[u8]) -> (u16, String)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn truncated_or_corrupted_bundle_is_rejected() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let keys = home.path().join("keys");
     let trusted = trust::create(&keys).unwrap();

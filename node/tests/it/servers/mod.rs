@@ -1,4 +1,4 @@
-//! Tests that start agents or other servers. Each takes `cairn_harness::deadline::lock` first.
+//! Tests that start agents or other servers. Each takes a `cairn_harness::slot` first.
 
 mod agent;
 mod api;

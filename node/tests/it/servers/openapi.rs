@@ -1,7 +1,7 @@
 //! Checks `/openapi.json` against the API: it lists every route, and responses have only documented fields.
 
 use cairn_api::{openapi, routes};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::{Map, Value, json};
 
 use super::launch::Server;
@@ -23,7 +23,7 @@ fn deny_unknown_fields(schema: &mut Value) {
 
 #[test]
 fn every_route_and_response_is_documented() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let document: Value = serde_json::from_str(openapi::DOCUMENT).unwrap();
     let operations = document["paths"].as_object().unwrap().iter().flat_map(|(path, item)| {
         let verbs = item.as_object().unwrap().keys();

@@ -9,7 +9,7 @@ mod releases;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use tokio::net::TcpListener;
 
 use self::collector::{Span, Spans, collect_grpc};
@@ -17,7 +17,7 @@ use crate::{HUNT, cairn};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_trace_runs_from_publish_to_activation_on_every_node() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let seen = Spans::default();

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use cairn_harness::deadline;
 use cairn_harness::http::{HttpResponse, Request};
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 use serde_json::{Value, json};
 
 use super::launch::{Server, apis, solo};
@@ -102,7 +102,7 @@ fn bonus(api: &str, query: &str) -> (f64, String) {
 
 #[test]
 fn agent_resolves_overrides_for_its_own_and_requested_scopes() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let rules = home.join("rules");
@@ -315,7 +315,7 @@ fn every_subcommand_supports_overrides() {
 /// regardless of the leader's zone.
 #[test]
 fn edit_reaches_agents_in_two_zones() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let rules = home.path().join("rules");
     std::fs::create_dir(&rules).unwrap();

@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use cairn_harness::deadline;
 use cairn_harness::files::copy;
+use cairn_harness::slot;
 
 use crate::{CAIRN, EXAMPLE, cairn};
 
@@ -192,7 +192,7 @@ fn packages(kinds: &[&str]) -> tempfile::TempDir {
 #[test]
 #[ignore = "needs root, unshare and mmdebstrap"]
 fn packages_install_run_and_uninstall() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let dir = packages(&["deb", "tar"]);
     let dir = dir.path();
     std::fs::write(dir.join("steps"), STEPS).unwrap();
@@ -213,7 +213,7 @@ fn packages_install_run_and_uninstall() {
 #[test]
 #[ignore = "needs root, podman and ip"]
 fn packages_run_as_a_container() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let dir = packages(&["image"]);
     cairn().dir(&dir).ok("keys new keys");
     run_ok(

@@ -1,6 +1,6 @@
 //! Tests of `plan` and `sim` against an agent's live version, and of `GET /v1/bundle`.
 
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::launch::Server;
 use crate::cairn;
@@ -8,7 +8,7 @@ use crate::plan::{EDITS, VersionPair};
 
 #[test]
 fn directory_is_compared_with_the_live_version() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let versions = VersionPair::new(&EDITS);
     let (old, new) = (versions.arg("old"), versions.arg("new"));
     let dev = Server::dev(versions.dir.path(), &old, "--nodes 1");

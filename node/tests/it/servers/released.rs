@@ -11,7 +11,7 @@ use cairn_api::cursor;
 use cairn_harness::blocking::{Cli, Process};
 use cairn_harness::http::Request;
 use cairn_harness::signal::Signal;
-use cairn_harness::{TIMEOUT, deadline};
+use cairn_harness::{TIMEOUT, slot};
 use cairn_sdk::Reader;
 use cairn_store::StateDir;
 use cairn_trust::directory;
@@ -98,7 +98,7 @@ fn golden_token_verifies_and_is_reproduced() {
 #[test]
 #[ignore = "needs tar"]
 fn killed_controller_recovers_peers_dead_letters_and_cursors() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = unpack();
     let read = |path| fs::read_to_string(home.path().join(path)).unwrap();
     assert!(StateDir::open(&unpack().path().join("alpha")).unwrap().mark_running(), "no crash");
@@ -130,7 +130,7 @@ fn killed_controller_recovers_peers_dead_letters_and_cursors() {
 #[test]
 #[ignore = "needs tar"]
 fn derived_files_are_rebuilt_byte_for_byte() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (golden, home) = (unpack(), unpack());
     fs::remove_file(home.path().join("alpha/peers")).unwrap();
     let derived = ["alpha/images", "alpha/live"];
@@ -154,7 +154,7 @@ fn derived_files_are_rebuilt_byte_for_byte() {
 #[test]
 #[ignore = "needs tar"]
 fn socket_gives_the_recorded_responses() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = unpack();
     fs::remove_file(home.path().join("alpha/peers")).unwrap();
     let (_agent, api) = start(home.path());

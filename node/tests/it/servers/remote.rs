@@ -14,8 +14,8 @@ use cairn::node::Node;
 use cairn::secure::{CredentialFiles, Credentials, HttpsClient, HttpsServer};
 use cairn::token::{self, TokenRole};
 use cairn::trust;
-use cairn_harness::deadline;
 use cairn_harness::http::Request;
+use cairn_harness::slot;
 use cairn_ruleset::trust::Role;
 use tokio::net::TcpStream;
 
@@ -68,7 +68,7 @@ async fn start(home: &Path, channel: &str) -> (Node, HttpsClient) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cached_reads_are_current_counted_and_local() {
     const READ: &str = "GET /v1/params/drop_bonus";
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let (node, client) = start(home.path(), "places/prod").await;
     let (info, rules) = (node.info(), home.path().join("rules"));
@@ -110,7 +110,7 @@ async fn cached_reads_are_current_counted_and_local() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_role_is_authorized_only_for_its_routes() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join("keys");
     let (node, client) = start(home.path(), "hunt/prod").await;
@@ -211,7 +211,7 @@ fn write_self_signed_cert(dir: &Path) {
 
 #[test]
 fn probe_evicts_stalled_tls_handshakes() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     write_self_signed_cert(home);
@@ -237,7 +237,7 @@ fn probe_evicts_stalled_tls_handshakes() {
 
 #[test]
 fn release_over_https_with_a_custom_certificate() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let path = |name: &str| home.join(name).display().to_string();

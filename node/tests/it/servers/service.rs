@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_harness::blocking::Process;
-use cairn_harness::deadline;
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 
 use crate::{HUNT, cairn};
 
@@ -35,6 +35,7 @@ impl Agent {
         write_settings(home, "log = \"error\"");
         socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         let process = cairn()
+            .with_hangup()
             .env("NOTIFY_SOCKET", address)
             .env("WATCHDOG_USEC", "400000")
             .env_remove("HOSTNAME")
@@ -52,7 +53,7 @@ impl Agent {
             // Watchdog messages keep the read timeout from ever expiring.
             assert!(
                 received.len() < MESSAGES_COUNT_MAX,
-                "no {needle:?} in {MESSAGES_COUNT_MAX} messages; under nohup the agent ignores SIGHUP"
+                "no {needle:?} in {MESSAGES_COUNT_MAX} messages"
             );
             let length = self.socket.recv(&mut buffer).unwrap_or_else(|error| {
                 panic!("{needle:?} was not sent: {error}; received {received:?}");
@@ -67,7 +68,7 @@ impl Agent {
 
 #[test]
 fn agent_notifies_the_supervisor_throughout_its_life_cycle() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let path = home.join("notify");
@@ -110,7 +111,7 @@ fn agent_notifies_the_supervisor_throughout_its_life_cycle() {
 
 #[test]
 fn notify_socket_may_be_abstract() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let name = home.path().display().to_string();
     let address = SocketAddr::from_abstract_name(&name).unwrap();

@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use cairn_harness::blocking::Cli;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use tempfile::TempDir;
 
 use super::launch::Server;
@@ -161,7 +161,7 @@ fn join_string_has_three_sources_and_stays_private() {
 
 #[test]
 fn new_fleet_starts_at_generation_one_and_admits_only_its_current_string() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (home, cli) = set_up();
     fs::copy(home.path().join("cairn.join"), home.path().join("old.join")).unwrap();
     let secret = cairn_trust::directory::new_cluster_key();
@@ -191,7 +191,7 @@ fn new_fleet_starts_at_generation_one_and_admits_only_its_current_string() {
 
 #[test]
 fn join_retries_and_configures_the_host_without_a_controller() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (home, cli) = set_up();
     let seed = TcpListener::bind("127.0.0.1:0").unwrap();
     let join = cli.args(JOIN).args(&format!("cairn.join --seed {}", seed.local_addr().unwrap()));

@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_ruleset::context;
 use serde_json::{Value, json};
 
@@ -167,7 +167,7 @@ rule "drop" {{
 
 #[test]
 fn socket_evaluates_batches_and_pushes_new_versions() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("rules/hunt.rules.hcl");
     std::fs::create_dir(file.parent().unwrap()).unwrap();

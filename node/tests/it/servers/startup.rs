@@ -8,8 +8,8 @@ use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
 use cairn_harness::blocking::{Cli, until};
-use cairn_harness::deadline;
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 use cairn_merkle::Digest;
 use tempfile::TempDir;
 
@@ -36,7 +36,7 @@ fn snapshot(path: &Path) -> BTreeMap<PathBuf, (u32, Digest)> {
 
 #[test]
 fn config_fails_exactly_when_the_agent_does_and_changes_nothing() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (used, cli) = host();
     cli.serve("agent").stop(Signal::KILL);
     let (other, cli) = host();
@@ -104,7 +104,7 @@ fn config_fails_exactly_when_the_agent_does_and_changes_nothing() {
 
 #[test]
 fn config_accepts_only_what_the_running_agent_itself_holds() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (_home, cli) = host();
     let mut agent = cli.spawn("agent --files files --socket socket -o json");
     let own = agent.next_json()["gossip"].as_str().unwrap().to_owned();
@@ -136,7 +136,7 @@ fn config_as_root_rejects_files_that_the_agents_user_cannot_read() {
 #[test]
 #[ignore = "needs root and ip"]
 fn wildcard_gossip_advertises_the_only_address_or_that_of_the_default_route() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let one = "ip addr add 10.9.0.2/24 dev eth0";
     let two = format!("{one}; ip addr add 10.8.0.2/24 dev eth0");
     let route = "ip route add default via 10.9.0.1";
@@ -173,7 +173,7 @@ fn wildcard_gossip_advertises_the_only_address_or_that_of_the_default_route() {
 
 #[test]
 fn status_warns_of_a_channel_that_never_had_a_release() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (home, cli) = host();
     let mut controller = cli.spawn("agent -o json");
     let ready = controller.next_json();

@@ -1,7 +1,7 @@
 //! Runs the shell blocks of `docs/tutorial.md` unchanged, each in the namespaces of the machines that it names.
 
 use cairn_harness::blocking::Cli;
-use cairn_harness::{TIMEOUT, deadline};
+use cairn_harness::{TIMEOUT, slot};
 
 use crate::CAIRN;
 
@@ -46,7 +46,7 @@ fn first_release_takes_five_commands_and_copies_only_the_join_string() {
 #[test]
 #[ignore = "needs root, unshare and ip"]
 fn tutorial_runs_verbatim() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut script = format!(". '{PACKAGE}/tests/it/servers/tutorial/hosts.sh'\n");
     for (machine, text) in steps() {
         script.push_str(&format!("on {machine} <<'BLOCK'\n{text}BLOCK\n"));

@@ -3,16 +3,16 @@
 use std::net::TcpListener;
 
 use cairn_harness::blocking::until;
-use cairn_harness::deadline;
 use cairn_harness::receiver::{Receiver, SECRET};
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 
 use super::launch::{Server, solo};
 use crate::{HUNT, cairn};
 
 #[test]
 fn new_webhook_gets_no_history_and_its_queue_survives_a_crash() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let mut agent = Server::agent(home, &solo(home, "hunt/prod"));

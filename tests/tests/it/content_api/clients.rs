@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
@@ -92,7 +92,7 @@ fn program(variable: &str, name: &str) -> Command {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs go"]
 async fn go_snapshot_keeps_its_content() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     let project = agent.fleet.path("game");
     std::fs::create_dir(&project)?;
@@ -114,7 +114,7 @@ async fn go_snapshot_keeps_its_content() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs node, and the TypeScript compiler that `cargo xtask tools` fetches"]
 async fn node_snapshot_keeps_its_content() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     let project = agent.fleet.path("game");
     let modules = Path::new(WORKSPACE).join("target/tools/node-package/node_modules");

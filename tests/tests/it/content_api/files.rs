@@ -1,7 +1,7 @@
 //! `/v1/files`.
 
 use anyhow::Result;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_merkle::Digest;
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use super::{ContentAgent, PAGE, header, map_bytes};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_are_served_verbatim_and_never_as_html() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     let files = [
         ("config/empty", Vec::new()),
@@ -48,7 +48,7 @@ async fn files_are_served_verbatim_and_never_as_html() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_poll_returns_only_when_its_file_changes() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     let first = agent.get("/v1/files/config/server.txt", &[]).await?;
     let known = [("if-none-match", header(&first, "etag")?)];

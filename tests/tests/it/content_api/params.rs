@@ -1,7 +1,7 @@
 //! Text and list parameters over HTTP, over OFREP and on the command line.
 
 use anyhow::{Context, Result};
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use serde_json::json;
 
 use super::{ContentAgent, header};
@@ -10,7 +10,7 @@ const MOTD: &str = "=1+1 <b>\u{1b}[31m\n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn text_and_lists_are_resolved_by_scope_over_http_and_ofrep() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     let all = agent.read("/v1/params?zone=eu", "Params").await?;
     let expected = json!({
@@ -53,7 +53,7 @@ async fn text_and_lists_are_resolved_by_scope_over_http_and_ofrep() -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn text_is_escaped_for_terminals_and_spreadsheets() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     let rules = agent.rules();
     let local = ["--rules", rules.to_str().context("a path in UTF-8")?];

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_merkle::Digest;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -58,7 +58,7 @@ async fn next_version(stream: &mut TcpStream) -> Result<(Value, Vec<String>)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_receives_only_selected_and_missing_content() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     // Older clients send no `cairn-content` header, and fail on unknown frames and parameter types.
     let mut old_client = open(&agent, "").await?;

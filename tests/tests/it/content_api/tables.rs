@@ -1,14 +1,14 @@
 //! `/v1/tables`.
 
 use anyhow::{Context, Result};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::json;
 
 use super::{ContentAgent, LEVELS, header};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_are_read_by_key_and_encoded_like_parameters() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     let weapons = &agent.read("/v1/tables", "Tables").await?["tables"]["weapons"];
     assert_eq!((&weapons["key"], &weapons["row_count"]), (&json!("id"), &json!(3)));
@@ -55,7 +55,7 @@ async fn rows_are_read_by_key_and_encoded_like_parameters() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_are_bounded_and_never_mix_versions() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let agent = ContentAgent::start().await?;
     // The second limit exceeds the table, so only the size ends that page.
     for (limit, page_count) in [(1_000, 3), (10_000, 2)] {

@@ -1,7 +1,7 @@
 //! `keys approval`: a version's publisher cannot release it.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::json;
 
 use super::fixture::{Cli, Cluster, PROD, exit, items};
@@ -35,7 +35,7 @@ async fn refused(cli: &Cli, command: &str, reason: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn publisher_can_stop_and_roll_back_but_not_release() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = start().await?;
     // What was released before the rule stays valid for a new node.
     cluster.add_agent(&[PROD], &[]).await?;
@@ -113,7 +113,7 @@ async fn publisher_can_stop_and_roll_back_but_not_release() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rule_outlasts_key_rotation_and_exempts_only_named_bridges() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = start().await?;
     let bridge = cluster.cli(0)?.channel(PROD).keys("bridge");
     refused(&bridge, "rollout 2.0.0", "the bridge `bridge` is not exempt").await?;
@@ -140,7 +140,7 @@ async fn rule_outlasts_key_rotation_and_exempts_only_named_bridges() -> Result<(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mistyped_or_missing_rule_is_reported() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = start().await?;
     let alice = cluster.cli(0)?.channel(STAGING);
     cluster.offline_cli().ok("keys approval keys --channel hunt/stagin").await?;

@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 
 use super::fixture::{Cluster, PROD};
@@ -26,7 +26,7 @@ async fn start(cluster: &mut Cluster, settings: &[&str]) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn unreachable_etcd_is_a_blocker() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     start(&mut cluster, &[]).await?;
 
@@ -40,7 +40,7 @@ async fn unreachable_etcd_is_a_blocker() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn full_etcd_is_a_blocker_and_break_glass_still_works() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&["--quota-backend-bytes", "1000000"]).await?;
     start(&mut cluster, &[]).await?;
 
@@ -61,7 +61,7 @@ async fn full_etcd_is_a_blocker_and_break_glass_still_works() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_controller_key_is_a_blocker_only_when_no_agent_has_one() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     let (installed, removed) = (cluster.path("keys/controller.key"), cluster.path("removed.key"));
     std::fs::rename(&installed, &removed)?;
@@ -87,7 +87,7 @@ async fn missing_controller_key_is_a_blocker_only_when_no_agent_has_one() -> Res
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_controller_key_is_a_blocker() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     start(&mut cluster, &[]).await?;
     cluster.revoke(0, "controller", "--keep-live").await?;
@@ -96,7 +96,7 @@ async fn revoked_controller_key_is_a_blocker() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_record_is_a_blocker_until_it_is_superseded() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("leaked", "operator", "").await?;
     start(&mut cluster, &[]).await?;
@@ -112,7 +112,7 @@ async fn revoked_record_is_a_blocker_until_it_is_superseded() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expiring_certificate_is_a_blocker_until_it_is_renewed() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     const EXPIRY: &str = "cairn_certificate_expiry_timestamp_seconds";
     let mut cluster = Cluster::embedded().await?;
     let file = |variable: &str, name: &str| format!("{variable}={}", cluster.path(name).display());

@@ -1,7 +1,7 @@
 //! A bridge key can roll back after any number of its own releases: `helm rollback` depends on it.
 
 use anyhow::Result;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cli, Cluster, PROD};
 
@@ -30,7 +30,7 @@ async fn release_all(bridge: &Cli, flags: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bridge_rolls_back_after_staged_releases_that_replace_each_other() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     let bridge = start(&mut cluster, 1).await?;
     release_all(&bridge, LONG_CANARY).await?;
@@ -41,7 +41,7 @@ async fn bridge_rolls_back_after_staged_releases_that_replace_each_other() -> Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bridge_rolls_back_after_completed_staged_releases() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     let bridge = start(&mut cluster, 1).await?;
     release_all(&bridge, "--steps 100% --bake 1ms --watch").await?;
@@ -52,7 +52,7 @@ async fn bridge_rolls_back_after_completed_staged_releases() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bridge_rolls_back_ten_versions_at_once_despite_a_freeze_and_its_policy() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("bridge", "bridge", "").await?;
     let allow = "keys allow keys bridge --channel hunt/* --out bridge/bridge.policy";
@@ -70,7 +70,7 @@ async fn bridge_rolls_back_ten_versions_at_once_despite_a_freeze_and_its_policy(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bridge_rolls_back_without_a_controller_key() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     std::fs::remove_file(cluster.path("keys/controller.key"))?;
     let bridge = start(&mut cluster, 1).await?;
@@ -86,7 +86,7 @@ async fn bridge_rolls_back_without_a_controller_key() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bridge_rolls_back_with_break_glass_while_the_coordinator_is_down() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     let bridge = start(&mut cluster, 2).await?;
     bridge.ok("rollout 2.0.0 --reason test").await?;

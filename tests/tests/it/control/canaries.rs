@@ -1,7 +1,7 @@
 //! Canary selection, and the handling of canaries that are scaled down or crash.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{
     Cluster, NO_GAMES, PROD, Role, assert_contains, eventually, exit, find, items,
@@ -53,7 +53,7 @@ async fn await_replacement(cluster: &Cluster, spare: usize) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_replaces_a_canary_that_stops_gracefully() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (mut cluster, canary, spare) = start_single_canary().await?;
     cluster.stop(canary).await?;
     await_replacement(&cluster, spare).await
@@ -61,7 +61,7 @@ async fn leader_replaces_a_canary_that_stops_gracefully() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn canary_is_not_replaced_until_a_paused_rollout_resumes() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (mut cluster, canary, spare) = start_single_canary().await?;
     let cli = cluster.cli(0)?.channel(PROD);
     cli.ok("rollout pause --reason test").await?;
@@ -91,7 +91,7 @@ async fn rejoin(cluster: &mut Cluster, canary: usize) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn canary_survives_graceful_restarts_and_one_crash_but_not_a_second() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (mut cluster, canary, _) = start_single_canary().await?;
     for _ in 0..2 {
         cluster.agents[canary].stop().await?;
@@ -113,7 +113,7 @@ async fn canary_survives_graceful_restarts_and_one_crash_but_not_a_second() -> R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (mut cluster, canary, _) = start_single_canary().await?;
     let cli = cluster.cli(0)?.channel(PROD);
     cli.ok("rollout freeze --reason test").await?;
@@ -131,7 +131,7 @@ async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Resul
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_gate_survives_restarts_of_the_canary_and_the_only_controller() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     for _ in 0..2 {
         cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
@@ -156,7 +156,7 @@ async fn failed_gate_survives_restarts_of_the_canary_and_the_only_controller() -
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bake_time_counts_only_while_a_canary_serves() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     const BAKE_MS: u64 = 5_000;
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[PROD, REFERENCE], &[]).await?;
@@ -187,7 +187,7 @@ async fn bake_time_counts_only_while_a_canary_serves() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn agent_without_games_stays_on_the_baseline_until_the_rollout_completes() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[PROD], &["--no-games"]).await?;
     cluster.add_agent(&[PROD], &[]).await?;

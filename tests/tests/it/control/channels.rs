@@ -1,7 +1,7 @@
 //! Listing the channels of a cluster, and deleting unused ones.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cluster, PROD, eventually, exit, find, items};
 
@@ -23,7 +23,7 @@ async fn await_listed(cluster: &Cluster, expected: &[(&str, &str)]) -> Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn unused_channel_is_deleted_and_can_be_created_again() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add_agent(&[PROD], &[]).await?;
     cluster.add_agent(&[EVENT], &[]).await?;

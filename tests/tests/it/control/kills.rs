@@ -1,7 +1,7 @@
 //! An unkill re-enables a rule only if it causally follows the kill.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cluster, PROD, eventually, items};
 
@@ -13,7 +13,7 @@ async fn assert_fired(cluster: &Cluster, agent: usize, expected: &[&str]) -> Res
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kill_wins_over_concurrent_unkill() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(2).await?;
     cluster.publish_files("hunt", "1.0.0", &[("rewards", "pay"), ("chat", "greet")]).await?;
     cluster.release(PROD, "1.0.0").await?;
@@ -40,7 +40,7 @@ async fn kill_wins_over_concurrent_unkill() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_fragment_stays_disabled_when_its_file_is_renamed() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.publish_files("hunt", "1.0.0", &[("rewards", "pay"), ("chat", "greet")]).await?;
     cluster.publish_files("hunt", "2.0.0", &[("loot", "pay"), ("chat", "greet")]).await?;

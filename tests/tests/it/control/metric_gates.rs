@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::receiver::Receiver;
-use cairn_harness::{Process, deadline};
+use cairn_harness::{Process, slot};
 use serde_json::json;
 
 use super::fixture::{Cli, Cluster, NO_GAMES, PROD, Role, eventually, exit};
@@ -42,7 +42,7 @@ async fn prometheus(cluster: &Cluster) -> Result<(Process, String)> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and Prometheus"]
 async fn breach_rolls_back_and_is_announced_although_the_leader_is_killed() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     const CANARY: usize = 2;
     let (mut cluster, receiver) = (Cluster::with_etcd(&[]).await?, Receiver::start()?);
     receiver.respond(503);
@@ -99,7 +99,7 @@ async fn breach_rolls_back_and_is_announced_although_the_leader_is_killed() -> R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn command_holds_passes_and_its_breach_outlives_the_leader() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     let gold = format!(
         "[gates.gold]\ncommand = 'cat \"{}\"'\nmin = 1\ninterval = '100ms'\n",

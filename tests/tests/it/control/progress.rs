@@ -1,7 +1,7 @@
 //! A rollout ends: it completes, rolls back when too many nodes fail, or is reported as stalled.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cluster, PROD, eventually, exit, find};
 
@@ -14,7 +14,7 @@ async fn cluster_with_baseline(agents: usize) -> Result<Cluster> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn step_is_reported_as_stalled_after_its_progress_deadline() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = cluster_with_baseline(2).await?;
     let cli = cluster.cli(0)?;
     // The rollout starts paused, so that the step cannot pass before its only node has stopped.
@@ -40,7 +40,7 @@ async fn step_is_reported_as_stalled_after_its_progress_deadline() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn progress_deadline_does_not_include_bake_time() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(1).await?;
     let rollout = "rollout 2.0.0 --steps 100% --bake 4s --progress-deadline 3s --watch";
     cluster.cli(0)?.ok(&format!("{rollout} --reason test")).await?;
@@ -49,7 +49,7 @@ async fn progress_deadline_does_not_include_bake_time() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn max_failing_percentage_is_a_share_of_the_step_rounded_down() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(3).await?;
     let cli = cluster.cli(0)?;
     let gates = "--max-failing 50% --bake 10m --reason test";

@@ -1,7 +1,7 @@
 //! Rollout reporting in `status`, `history` and the leader's log.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cluster, PROD, eventually, find, items};
 
@@ -9,7 +9,7 @@ const QUICK_ROLLOUT: &str = "rollout 2.0.0 --steps 1%,100% --bake 1ms --watch --
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_shows_the_version_of_each_member_during_a_canary() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::with_agents(3).await?;
     cluster.publish(2).await?;
     cluster.release(PROD, "1.0.0").await?;
@@ -32,7 +32,7 @@ async fn status_shows_the_version_of_each_member_during_a_canary() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn history_shows_signing_key_and_actor() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("alice", "operator", "").await?;
     cluster.add_agent(&[PROD], &[]).await?;
@@ -67,7 +67,7 @@ async fn history_shows_signing_key_and_actor() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_logs_each_outcome_of_a_step() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::with_agents(1).await?;
     cluster.publish(3).await?;
     cluster.release(PROD, "1.0.0").await?;

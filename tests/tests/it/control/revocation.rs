@@ -1,7 +1,7 @@
 //! A revoked key or a new root neither locks a channel nor takes its live version away.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cluster, PROD, eventually};
 
@@ -70,14 +70,14 @@ async fn supersede_all(cluster: &Cluster, generations: &[u64]) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn valid_keys_supersede_revoked_records() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (cluster, generations) = revoked_releases().await?;
     supersede_all(&cluster, &generations).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn valid_keys_supersede_revoked_records_after_a_restart() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (mut cluster, generations) = revoked_releases().await?;
     cluster.stop_all().await?;
     cluster.start_all().await?;
@@ -86,7 +86,7 @@ async fn valid_keys_supersede_revoked_records_after_a_restart() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollout_goes_live_under_a_new_root() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(2).await?;
     cluster.publish(2).await?;
     cluster.release(PROD, "1.0.0").await?;
@@ -108,7 +108,7 @@ async fn rollout_goes_live_under_a_new_root() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keep_live_covers_channels_that_the_queried_agent_does_not_serve() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     const STAGING: &str = "hunt/staging";
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("pipeline", "operator", "").await?;

@@ -1,8 +1,8 @@
 //! `cairn rollback` reaches the intended version, and a retry does not roll back twice.
 
 use anyhow::{Context as _, Result, ensure};
-use cairn_harness::deadline;
 use cairn_harness::signal::{self, Signal};
+use cairn_harness::slot;
 
 use super::fixture::{Cluster, PROD, assert_contains, eventually, exit, find};
 
@@ -27,14 +27,14 @@ async fn assert_no_change(cluster: &Cluster, code: i32, command: &str) -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_to_the_live_version_succeeds_and_changes_nothing() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_releases(1, 2).await?;
     assert_no_change(&cluster, exit::OK, "rollback --to 2.0.0 --reason test").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_after_an_automatic_rollback_keeps_the_good_version() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_releases(1, 2).await?;
     cluster.start_canary(0, "3.0.0").await?;
     cluster.signal_failure(0, PROD).await?;
@@ -50,7 +50,7 @@ async fn rollback_after_an_automatic_rollback_keeps_the_good_version() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_to_the_baseline_aborts_a_running_rollout() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_releases(2, 2).await?;
     cluster.start_canary(1, "3.0.0").await?;
 
@@ -62,7 +62,7 @@ async fn rollback_to_the_baseline_aborts_a_running_rollout() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_abandons_later_versions_and_freeze_allows_only_rollbacks() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_releases(1, 4).await?;
     let cli = cluster.cli(0)?;
     cli.ok("rollback --from 4.0.0 --to 2.0.0 --reason test").await?;
@@ -94,7 +94,7 @@ async fn interrupt(cluster: &Cluster, command: &str, target: &str) -> Result<()>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_completes_rollback_but_second_rollback_goes_further() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = cluster_with_releases(2, 4).await?;
     cluster.start_canary(1, "5.0.0").await?;
     for (command, retried_at, target) in [

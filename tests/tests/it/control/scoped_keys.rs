@@ -1,7 +1,7 @@
 //! `keys add --channel` limits an operator or bridge key to some channels, and `--ruleset` a publisher.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cli, Cluster, PROD, exit, items};
 
@@ -40,7 +40,7 @@ async fn assert_out_of_scope(cluster: &Cluster, cli: &Cli, channel: &str) -> Res
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operator_key_works_only_within_its_scope() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("team", "operator", "--channel hunt/* --channel hunter/staging").await?;
     // `hunter` starts with `hunt`, but `hunt/*` does not cover it.
@@ -59,7 +59,7 @@ async fn operator_key_works_only_within_its_scope() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bridge_key_works_only_within_its_scope() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_bridge_key("bridge", "--channel hunt/staging").await?;
     start(&mut cluster, &["hunt"], &[PROD, "hunt/staging"]).await?;
@@ -71,7 +71,7 @@ async fn bridge_key_works_only_within_its_scope() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scope_requires_the_operator_or_bridge_role() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::embedded().await?;
     cluster.add_key("both", "publisher", "--role operator --channel hunt/*").await?;
 
@@ -86,7 +86,7 @@ async fn scope_requires_the_operator_or_bridge_role() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn publisher_key_works_only_within_its_scope() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("team", "publisher", "--ruleset hunt").await?;
     for flags in ["operator --ruleset hunt", "publisher --ruleset hunt/*"] {

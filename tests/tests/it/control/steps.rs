@@ -1,13 +1,13 @@
 //! A staged rollout that could not work as written is a usage error and changes nothing.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cluster, NO_GAMES, PROD, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn step_that_matches_no_live_node_with_games_is_refused() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[PROD], &["CAIRN_ZONE=eu"]).await?;
     cluster.add_agent(&[PROD], &["CAIRN_ZONE=control", NO_GAMES]).await?;
@@ -32,7 +32,7 @@ async fn step_that_matches_no_live_node_with_games_is_refused() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn step_flags_require_steps() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     const FLAGS: [&str; 6] = [
         "--manual",
         "--bake 10m",

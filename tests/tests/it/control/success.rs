@@ -1,7 +1,7 @@
 //! A command exits with 0 only if its own version went live, and counts every node of the channel.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::fixture::{Cluster, PROD, eventually, exit, items};
 
@@ -17,7 +17,7 @@ async fn cluster_with_baseline() -> Result<Cluster> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_and_failures_are_counted_on_all_of_64_channels() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let names: Vec<_> = (1..=64).map(|number| format!("hunt/region-{number:02}")).collect();
     let channels: Vec<_> = names.iter().map(String::as_str).collect();
     let mut cluster = Cluster::embedded().await?;
@@ -52,7 +52,7 @@ async fn nodes_and_failures_are_counted_on_all_of_64_channels() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waits_end_with_the_last_activation_and_name_a_dead_node() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(2).await?;
     cluster.publish(2).await?;
     cluster.release(PROD, "1.0.0").await?;
@@ -75,7 +75,7 @@ async fn waits_end_with_the_last_activation_and_name_a_dead_node() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_exits_with_a_conflict_when_another_rollout_replaces_its_own() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline().await?;
     let cli = cluster.cli(0)?;
     let watch = cli.spawn(&format!("{CANARY} --watch"))?;
@@ -88,7 +88,7 @@ async fn watch_exits_with_a_conflict_when_another_rollout_replaces_its_own() -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeating_a_rollout_command_follows_the_running_rollout() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline().await?;
     let cli = cluster.cli(0)?;
     cli.ok(CANARY).await?;

@@ -1,7 +1,7 @@
 //! The documented backup and restore procedures: an etcd snapshot, and an embedded controller's state directory.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use tokio::process::Command;
 
 use super::decisions::{self, Decisions};
@@ -27,7 +27,7 @@ async fn restore_snapshot(cluster: &mut Cluster) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and etcdctl"]
 async fn etcd_snapshot_restores_a_fleet_and_survivors_add_what_is_newer() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;
     let backed_up = Decisions::make(&cluster).await?;
     etcdctl(&cluster, "snapshot save snapshot.db").await?;
@@ -58,7 +58,7 @@ async fn etcd_snapshot_restores_a_fleet_and_survivors_add_what_is_newer() -> Res
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copy_of_an_embedded_controller_restores_a_fleet() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::embedded().await?, 1, 2).await?;
     let backed_up = Decisions::make(&cluster).await?;
     cluster.stop(0).await?;
@@ -126,7 +126,7 @@ async fn check_returning_host(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and etcdctl"]
 async fn returning_host_undoes_no_release_after_an_etcd_restore() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 0).await?;
     decisions::release(&cluster, "1.0.0").await?;
     cluster.await_durable().await?;
@@ -145,7 +145,7 @@ async fn returning_host_undoes_no_release_after_an_etcd_restore() -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn returning_host_undoes_no_release_after_an_embedded_restore() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::embedded().await?, 1, 0).await?;
     decisions::release(&cluster, "1.0.0").await?;
     cluster.stop(0).await?;

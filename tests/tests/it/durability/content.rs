@@ -1,7 +1,7 @@
 //! The content of versions in etcd: chunks, deduplication and the budget.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::{Value, json};
 
 use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, exit};
@@ -29,7 +29,7 @@ async fn await_usage(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn large_fragment_is_stored_once_and_read_only_when_no_peer_has_it() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     // Exceeds etcd's request size limit.
     const KIB: usize = 1_600;
     let mut cluster = Cluster::with_etcd(&[]).await?;
@@ -72,7 +72,7 @@ async fn large_fragment_is_stored_once_and_read_only_when_no_peer_has_it() -> Re
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn version_over_budget_needs_two_controllers_or_the_only_one() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     const BUDGET: &str = "CAIRN_ETCD_BUDGET=64KiB";
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &[BUDGET]).await?;
@@ -107,7 +107,7 @@ async fn version_over_budget_needs_two_controllers_or_the_only_one() -> Result<(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn switching_between_two_large_versions_keeps_both_in_etcd() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &["CAIRN_ETCD_BUDGET=64KiB"]).await?;
     let cli = cluster.cli(0)?;

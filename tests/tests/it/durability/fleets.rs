@@ -1,7 +1,7 @@
 //! Fleets do not merge, and a fleet is not locked out of its own etcd.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::decisions::{self, Decisions};
 use crate::control::fixture::{
@@ -39,7 +39,7 @@ async fn start_production() -> Result<Cluster> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     const FIX: &str = "delete its state directory";
     let mut prod = start_production().await?;
     // The same keys and channel, at a higher generation.
@@ -93,7 +93,7 @@ async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn second_cluster_on_a_prefix_is_refused() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let first = start_production().await?;
     first.await_durable().await?;
     let stored = first.etcd_entries("/cairn/v2/notice/").await?;
@@ -116,7 +116,7 @@ async fn second_cluster_on_a_prefix_is_refused() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn fleet_with_all_new_keys_continues_on_an_emptied_prefix() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = start_production().await?;
     cluster.stop_all().await?;
     std::fs::remove_dir_all(cluster.path("keys"))?;
@@ -140,7 +140,7 @@ async fn fleet_with_all_new_keys_continues_on_an_emptied_prefix() -> Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn new_controller_on_an_emptied_etcd_does_not_lock_its_fleet_out() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;
     let decided = Decisions::make(&cluster).await?;
     cluster.stop_all().await?;

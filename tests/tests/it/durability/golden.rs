@@ -4,7 +4,7 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use cairn_tests::sample;
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ fn from_hex(text: &str) -> Result<Vec<u8>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and tar"]
 async fn archive_of_0_3_0_restores_a_fleet() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let expected: Value = sample::expected(SAMPLE)?;
     let data = sample::unpack(SAMPLE).await?;
     let mut cluster = Cluster::with_etcd(&[]).await?;

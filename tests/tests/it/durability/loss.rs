@@ -1,7 +1,7 @@
 //! Three controllers and five seeds-only agents lose all their disks, or etcd's data.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::decisions::{self, Decisions};
 use crate::control::fixture::{Cluster, PROD, Role, eventually};
@@ -9,7 +9,7 @@ use crate::control::fixture::{Cluster, PROD, Role, eventually};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn fleet_survives_the_loss_of_every_disk() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 3, 5).await?;
     let decided = Decisions::make(&cluster).await?;
 
@@ -22,7 +22,7 @@ async fn fleet_survives_the_loss_of_every_disk() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn rollback_works_as_soon_as_a_controller_with_an_empty_disk_listens() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &[]).await?;
     decisions::release(&cluster, "1.0.0").await?;
@@ -57,7 +57,7 @@ async fn stored_keys(cluster: &Cluster) -> Result<Vec<String>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn fleet_refills_an_emptied_etcd_and_then_survives_the_loss_of_every_disk() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 3, 5).await?;
     let decided = Decisions::make(&cluster).await?;
     let before = stored_keys(&cluster).await?;

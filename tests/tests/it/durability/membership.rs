@@ -1,7 +1,7 @@
 //! A controller that is replaced or rebuilt does not mistake itself for the whole fleet.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::json;
 
 use super::decisions;
@@ -47,7 +47,7 @@ async fn start_cluster() -> Result<Cluster> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn replaced_controller_checks_for_breaking_changes() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = start_cluster().await?;
     let request = json!({"requests": [{"trigger": "kill", "context": {}}]});
     cluster.agents[1].post("/v1/evaluate", request).await?;
@@ -64,7 +64,7 @@ async fn replaced_controller_checks_for_breaking_changes() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd, and waits for the redial period"]
 async fn replaced_controller_reports_absent_hosts_as_down() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = start_cluster().await?;
     cluster.release(PROD, "2.0.0").await?;
     cluster.await_durable().await?;
@@ -78,7 +78,7 @@ async fn replaced_controller_reports_absent_hosts_as_down() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rebuilt_controller_locks_its_hosts_out_unless_it_is_given_their_fleet() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::embedded().await?, 1, 1).await?;
     decisions::release(&cluster, "1.0.0").await?;
     let fleet = cluster.status(1).await?["fleet"].as_str().context("no fleet")?.to_owned();
@@ -130,7 +130,7 @@ async fn rebuilt_controller_locks_its_hosts_out_unless_it_is_given_their_fleet()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn release_after_a_total_loss_outranks_a_host_that_returns() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::embedded().await?, 1, 1).await?;
     decisions::release(&cluster, "1.0.0").await?;
     decisions::release(&cluster, "2.0.0").await?;

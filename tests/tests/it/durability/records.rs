@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::{Output, deadline};
+use cairn_harness::{Output, slot};
 use serde_json::{Value, json};
 
 use super::decisions::{self, Decisions};
@@ -14,7 +14,7 @@ use crate::control::fixture::{
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn decisions_at_an_agent_during_an_etcd_outage_are_stored_when_it_ends() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;
     decisions::release(&cluster, "1.0.0").await?;
     decisions::release(&cluster, "2.0.0").await?;
@@ -79,7 +79,7 @@ async fn await_skipped(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn junk_oversized_and_foreign_records_are_skipped_reported_and_kept() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;
     let mut other = cluster.neighbour("/other").await?;
     other.add(Role::Controller, &[PROD], &[]).await?;

@@ -1,7 +1,7 @@
 //! Retention per rule set, garbage collection, and versions whose content is gone.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::json;
 
 use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, exit, items};
@@ -37,7 +37,7 @@ async fn await_only_content_pending(cluster: &Cluster) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn builds_of_one_rule_set_evict_only_its_own_versions() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     const BUSY: &str = "busy/prod";
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD, BUSY], &[]).await?;
@@ -74,7 +74,7 @@ async fn builds_of_one_rule_set_evict_only_its_own_versions() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn lost_content_is_reported_and_repaired_by_publishing_again() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &["CAIRN_ETCD_BUDGET=64KiB"]).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;

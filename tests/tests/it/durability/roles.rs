@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use crate::control::fixture::{Cluster, NO_GAMES, Node, PROD, Role, assert_contains, exit, find};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn agents_fetch_only_their_own_channels_even_if_no_neighbour_has_them() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     // A node has at most eight neighbors, so some agents are not connected to the controller. Each agent
     // serves a different version, so no other agent can supply it.
     const AGENTS: usize = 10;
@@ -41,7 +41,7 @@ async fn agents_fetch_only_their_own_channels_even_if_no_neighbour_has_them() ->
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn agent_refers_to_controller_that_operates_unserved_channel() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &["hunt/control"], &[NO_GAMES]).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;

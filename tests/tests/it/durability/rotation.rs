@@ -1,7 +1,7 @@
 //! Rotating `controller.key` while agents run. The agent's own tests cover forged epochs.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use crate::control::fixture::{Cluster, NO_GAMES, Node, PROD, Role, eventually};
 
@@ -21,7 +21,7 @@ async fn await_signer(cluster: &Cluster, channel: &str, key: &str) -> Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn controller_key_is_rotated_in_the_middle_of_a_rollout() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     /// A channel whose rollout was completed with the old key.
     const DONE: &str = "hunt/done";
     let mut cluster = Cluster::with_etcd(&[]).await?;

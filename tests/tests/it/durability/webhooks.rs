@@ -1,22 +1,22 @@
 //! Notifications need either the controllers' disks or etcd, but not both.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
 use cairn_harness::receiver::Receiver;
+use cairn_harness::slot;
 use cairn_tests::check::until;
-use cairn_tests::fleet::{Fleet, example};
+use cairn_tests::fleet::{Fleet, small_rules};
 
 use crate::BINARY;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn notifications_survive_the_loss_of_all_disks_and_then_of_etcd() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let receiver = Receiver::start()?;
     receiver.respond(503);
     let settings = ["--webhooks".to_owned(), receiver.setting()];
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).settings(&settings).start(3).await?;
-    fleet.deploy(&example(), "1.0.0").await?;
+    fleet.deploy(&small_rules(), "1.0.0").await?;
     fleet.cli(0)?.ok("kill one --unchecked --reason lifted-soon").await?;
     until("etcd has the message", async || {
         let outboxes = fleet.etcd_entries("/cairn/v2/notice-outbox/").await?;

@@ -1,14 +1,14 @@
 //! Consumer names, and the start position of a new consumer.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use serde_json::json;
 
 use crate::control::fixture::{Cluster, Node, PROD, Role, eventually, exit, find, items};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_are_flagged_when_new_and_can_be_listed_and_deleted() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     for name in ["game", "match-1"] {
         assert_eq!(cluster.subscribe(0, name).await?["new_consumer"], true);
@@ -28,7 +28,7 @@ async fn names_are_flagged_when_new_and_can_be_listed_and_deleted() -> Result<()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_host_refuses_consumers_until_synced_and_replays_nothing() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.publish_event(0, "old").await?;
     cluster.agents[0].proxy().pause();

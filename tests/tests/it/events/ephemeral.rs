@@ -1,7 +1,7 @@
 //! Agents with `--ephemeral` publish through controllers.
 
 use anyhow::Result;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::json;
 
 use crate::control::fixture::{Cluster, PROD, Role};
@@ -10,7 +10,7 @@ const SIDECAR: usize = 2;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn publishes_survive_the_loss_of_either_controller_and_are_delivered_once() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     for _ in 0..SIDECAR {
         cluster.add(Role::Controller, &[PROD], &[]).await?;
@@ -54,7 +54,7 @@ async fn publishes_survive_the_loss_of_either_controller_and_are_delivered_once(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn multi_frame_batch_arrives_complete_and_in_order() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;
     cluster.subscribe(0, "game").await?;

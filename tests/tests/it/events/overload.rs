@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, Lines,
 };
@@ -35,7 +35,7 @@ async fn stream<S: AsyncRead + AsyncWrite + Unpin>(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_limit_does_not_block_short_requests() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     cairn_harness::descriptors::raise_limit()?;
     let cluster = Cluster::with_agents(1).await?;
     let api = cluster.api(0)?;
@@ -57,7 +57,7 @@ async fn stream_limit_does_not_block_short_requests() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs nginx"]
 async fn stream_works_through_nginx_with_default_buffering() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::with_agents(1).await?;
     let (home, api) = (cluster.path("nginx"), cluster.api(0)?);
     fs::create_dir(&home)?;

@@ -1,7 +1,7 @@
 //! Batches, and the channels of events.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::{Value, json};
 
 use crate::control::fixture::{Cluster, Node, PROD, Role, eventually, items};
@@ -12,7 +12,7 @@ fn batch(payloads: &[&str]) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_is_idempotent_ordered_and_atomic() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::with_agents(1).await?;
     cluster.subscribe(0, "game").await?;
     let post = async |key, body| cluster.post(0, "/v1/events/batch", key, &body).await;
@@ -37,7 +37,7 @@ async fn batch_is_idempotent_ordered_and_atomic() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn channel_event_reaches_only_that_channels_consumers() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[PROD, "hunt/staging"], &[]).await?;
     cluster.add_agent(&[PROD], &[]).await?;
@@ -69,7 +69,7 @@ async fn channel_event_reaches_only_that_channels_consumers() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn publish_with_cursor_ahead_is_retryable() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     let behind = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     cluster.start(behind).await?;

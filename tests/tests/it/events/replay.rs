@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use cairn::api::cursor;
 use cairn::identity::Verifier;
 use cairn_gossip::Dot;
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use cairn_tests::check::until;
 use cairn_tests::subscriber::Subscriber;
 use serde_json::json;
@@ -52,7 +52,7 @@ fn mark_lost(consumer: &mut Subscriber) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
 async fn timers_neither_repeat_nor_drop_instants_when_every_disk_is_lost() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &[]).await?;
     let mut online = Subscriber::new(&cluster.agents[0], "online").await?;
@@ -88,7 +88,7 @@ async fn timers_neither_repeat_nor_drop_instants_when_every_disk_is_lost() -> Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_sidecar_knows_keys_and_topics_of_evicted_events() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[PROD], &["CAIRN_EVENT_LOG=1MiB"]).await?;
     let controller = &cluster.agents[0];
@@ -123,7 +123,7 @@ async fn new_sidecar_knows_keys_and_topics_of_evicted_events() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn agent_started_alone_delivers_only_events_since_subscription() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.publish_event(0, "history").await?;
     let second = now_ms()? / 1_000;
@@ -148,7 +148,7 @@ async fn agent_started_alone_delivers_only_events_since_subscription() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_ages_instances_and_scopes_get_400() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::with_agents(1).await?;
     let api = cluster.api(0)?;
     let check =

@@ -5,8 +5,8 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_harness::deadline;
 use cairn_harness::signal::{self, Signal};
+use cairn_harness::slot;
 use serde_json::{Value, json};
 
 use crate::control::fixture::{Cluster, PROD, Role};
@@ -29,7 +29,7 @@ pub(super) fn instant_ms(event: &Value) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn staging_timer_does_not_reach_production() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[STAGING], &[]).await?;
     cluster.add_agent(&[PROD], &[]).await?;
@@ -45,7 +45,7 @@ async fn staging_timer_does_not_reach_production() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_controller_the_long_lived_agent_fires_the_timers() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
     for _ in 0..3 {
@@ -63,7 +63,7 @@ async fn without_a_controller_the_long_lived_agent_fires_the_timers() -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
     const PAUSE: Duration = Duration::from_secs(8);
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::with_agents(1).await?;
     cluster.subscribe(0, "game").await?;
     release_timer(&cluster, PROD, "").await?;
@@ -85,7 +85,7 @@ async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_memory_per_fragment_is_bounded() -> Result<()> {
     const FRAGMENTS: u64 = 300;
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::with_agents(1).await?;
     cluster.subscribe(0, "game").await?;
     let status = format!("/proc/{}/status", cluster.agents[0].process().context("the agent runs")?);

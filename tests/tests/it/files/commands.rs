@@ -1,8 +1,8 @@
 //! The effect of `--check-files` and `--on-activate` on rollouts, rollbacks and the status.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
 use cairn_harness::signal::{self, Signal};
+use cairn_harness::slot;
 
 use super::{CANARY, await_exit};
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit, find};
@@ -19,7 +19,7 @@ async fn cluster(motds: &[&str], timeout: &str) -> Result<Cluster> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster(&["one", "two", "three"], "1m").await?;
     let cli = cluster.cli(0)?;
     cluster.set_script(1, "reload", "seq 1000; echo port in use >&2; exit 7")?;
@@ -62,7 +62,7 @@ async fn failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Resu
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hung_reload_blocks_step_until_timeout_kills_process_group() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster(&["one", "two"], "2s").await?;
     let cli = cluster.cli(0)?;
     cluster.hang_next_reload(1)?;
@@ -80,7 +80,7 @@ async fn hung_reload_blocks_step_until_timeout_kills_process_group() -> Result<(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_bypasses_hung_reload_and_broken_check() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster(&["one", "two", "three"], "10m").await?;
     let cli = cluster.cli(0)?;
     cluster.hang_next_reload(1)?;
@@ -101,7 +101,7 @@ async fn rollback_bypasses_hung_reload_and_broken_check() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_to_unchecked_files_obeys_only_a_working_check() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.publish_motds(&["one", "two", "three"]).await?;
     for version in ["1.0.0", "2.0.0", "3.0.0"] {
@@ -123,7 +123,7 @@ async fn rollback_to_unchecked_files_obeys_only_a_working_check() -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reloads_are_coalesced_and_skipped_for_unchanged_files() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster(&["one", "two", "three", "four", "four"], "10m").await?;
     let cli = cluster.cli(0)?;
     cluster.hang_next_reload(1)?;

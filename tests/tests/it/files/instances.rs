@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use notify::{RecursiveMode, Watcher as _};
 
 use super::files_containing;
@@ -12,7 +12,7 @@ use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_instances_get_their_own_files_and_keep_their_saves() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     let reloaded = "variables = { port = 1 }\nmode = '0664'\ncheck = 'grep -q \"a 1\" server.cfg'\n\
         reload = 'echo $CAIRN_NODE_NAME $CAIRN_INSTANCE $CAIRN_VAR_port $CAIRN_ROLLBACK \
@@ -61,7 +61,7 @@ async fn two_instances_get_their_own_files_and_keep_their_saves() -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_reloads_but_fails_while_an_added_file_remains() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.add_instances(&[("a", "reload = 'echo * $(cat motd) > ../loaded'")]).await?;
     cluster.publish_config("1.0.0", &[("motd", "one")]).await?;
@@ -81,7 +81,7 @@ async fn rollback_reloads_but_fails_while_an_added_file_remains() -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drift_is_reported_and_restored_without_a_reload() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     let settings =
         "rewritten = ['bans.*']\nstop = 'true'\nreload = 'echo reload >> ../host-1.calls'";

@@ -9,8 +9,8 @@ use std::sync::mpsc::{self, TryRecvError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
 use cairn_harness::signal::{self, Signal};
+use cairn_harness::slot;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -106,7 +106,7 @@ fn read_until(links: &[PathBuf], stop: &mpsc::Receiver<()>) -> Result<BTreeSet<S
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs nginx"]
 async fn nginx_applies_good_config_and_bad_config_stops_at_canary() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     for agent in 0..AGENTS {
         let [home, scratch] = ["nginx", "scratch"].map(|name| cluster.host_path(agent, name));
@@ -184,7 +184,7 @@ async fn documented_sidecar_starts_on_a_new_pod_and_reloads_nginx() -> Result<()
         mount --bind "$1" "$1"; mount -o remount,bind,ro /"#;
     const GET: &str =
         r"exec 3<>/dev/tcp/127.0.0.1/8080; printf 'GET / HTTP/1.0\r\n\r\n' >&3; cat <&3";
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (pod, mut cluster) = (Namespace::new().await?, Cluster::embedded().await?);
     let enter = pod.enter().env("PATH", format!("/run/bin:{}", std::env::var("PATH")?));
     let program = std::env::var("CAIRN_NGINX").context("set CAIRN_NGINX")?;

@@ -3,13 +3,13 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     let files = format!("CAIRN_FILES={}", cluster.host_path(1, "files").display());
     let probe = "CAIRN_HEALTH_COMMAND=! grep broken config/motd";
@@ -39,7 +39,7 @@ async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
 /// As with Agones: no server is restarted, and each pod is deleted before its probe reaches the threshold.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_that_are_deleted_after_a_crash_fail_the_canary() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     for pod in 1..=3 {
         let log = cluster.host_path(pod, "probes").display().to_string();

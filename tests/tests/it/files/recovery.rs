@@ -4,14 +4,14 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::{await_channel, files_containing};
 use crate::control::fixture::{Cluster, PROD, Role};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.add_scripted(1, "10m").await?;
     cluster.publish_motds(&["one"]).await?;
@@ -56,7 +56,7 @@ async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_that_cannot_be_written_are_retried_and_reject_nothing() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.add_scripted(1, "1m").await?;
     cluster.publish_motds(&["one"]).await?;
@@ -72,7 +72,7 @@ async fn files_that_cannot_be_written_are_retried_and_reject_nothing() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn foreign_folder_survives_restart_and_blocks_no_rollback() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.add_scripted(1, "1m").await?;
     cluster.publish_motds(&["one", "two"]).await?;
@@ -94,7 +94,7 @@ async fn foreign_folder_survives_restart_and_blocks_no_rollback() -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_host_serves_last_good_version_if_its_check_rejects_the_desired_one() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     cluster.publish_motds(&["one", "broken", "three"]).await?;
     cluster.release(PROD, "1.0.0").await?;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::{CANARY, await_channel, files_containing};
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
@@ -19,7 +19,7 @@ async fn cluster(settings: &str) -> Result<Cluster> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_reload_is_retried() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster("reload = 'test ! -e broken && cp motd loaded'").await?;
     fs::write(cluster.path("lobby/broken"), "")?;
     cluster.cli(0)?.exits(exit::ROLLED_BACK, "rollout 2.0.0 --reason test").await?;
@@ -30,7 +30,7 @@ async fn failed_reload_is_retried() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_server_holds_the_canary_and_is_named_by_rollback() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let settings = "busy_exit_code = 75\n\
         reload = 'if test -e players; then echo busy >> refusals; exit 75; fi; cp motd loaded'";
     let cluster = cluster(settings).await?;
@@ -62,7 +62,7 @@ async fn busy_server_holds_the_canary_and_is_named_by_rollback() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hook_learns_that_a_rollback_only_undoes_a_postponed_version() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let settings = "busy_exit_code = 75\n\
         reload = 'grep -q one motd || exit 75; printf $CAIRN_ROLLBACK$CAIRN_SAME_AS_LOADED > flags'";
     let cluster = cluster(settings).await?;
@@ -75,7 +75,7 @@ async fn hook_learns_that_a_rollback_only_undoes_a_postponed_version() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_are_installed_again_after_the_server_rewrites_them_on_exit() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let settings = "rewritten = ['motd']\nreload = 'cp motd loaded'\n\
         stop = 'test ! -e loaded || echo \"rewritten $(cat loaded)\" > motd'";
     let cluster = cluster(settings).await?;
@@ -87,7 +87,7 @@ async fn files_are_installed_again_after_the_server_rewrites_them_on_exit() -> R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn background_server_can_log_after_an_agent_restart() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     // The server also exits when the test's directory is deleted.
     let settings = "reload = '''echo start >> ../host-1.calls
         (while test -e motd && test ! -e player; do sleep 0.1; done

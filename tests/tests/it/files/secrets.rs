@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::{CANARY, files_containing};
 use crate::control::fixture::{Cluster, PROD, assert_contains, exit};
@@ -37,7 +37,7 @@ fn assert_rendered(cluster: &Cluster, major: u32) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn secret_that_commands_print_stays_in_private_files_on_its_host() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster =
         cluster("check = '! grep ^2 server.cfg'\nreload = '! grep ^3 server.cfg'").await?;
     let cli = cluster.cli(0)?;
@@ -72,7 +72,7 @@ async fn secret_that_commands_print_stays_in_private_files_on_its_host() -> Resu
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_secret_rejects_a_release_but_not_a_rollback() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = cluster("").await?;
     let cli = cluster.cli(0)?;
     cluster.release(PROD, "2.0.0").await?;

@@ -1,7 +1,7 @@
 //! Pre-release checks, and the gates based on game reports.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{Output, deadline, http};
+use cairn_harness::{Output, http, slot};
 use serde_json::json;
 
 use super::{ADD_FIELD, Game, await_progress, await_users, cluster_with_baseline, publish};
@@ -9,7 +9,7 @@ use crate::control::fixture::{PROD, assert_contains, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn breaking_change_to_used_trigger_is_refused_or_fails_canary() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[]]).await?;
     let (cli, mut game) = (cluster.cli(0)?, Game::connect(&cluster, 1)?);
     ensure!(game.play(0..20) == 0);
@@ -34,7 +34,7 @@ async fn breaking_change_to_used_trigger_is_refused_or_fails_canary() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forced_canary_does_not_exempt_unstaged_release() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[], &[]]).await?;
     let (cli, mut game) = (cluster.cli(0)?, Game::connect(&cluster, 2)?);
     game.play(0..20);
@@ -52,7 +52,7 @@ async fn forced_canary_does_not_exempt_unstaged_release() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unused_breaking_change_warns_and_rollback_is_never_refused() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[]]).await?;
     let (cli, mut game) = (cluster.cli(0)?, Game::connect(&cluster, 1)?);
     game.play(0..20);
@@ -76,7 +76,7 @@ async fn unused_breaking_change_warns_and_rollback_is_never_refused() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_step_waits_for_its_own_traffic() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[]]).await?;
     let (mut other, mut canary) = (Game::connect(&cluster, 0)?, Game::connect(&cluster, 1)?);
     publish(&cluster, "2.0.0", &[]).await?;
@@ -102,7 +102,7 @@ async fn each_step_waits_for_its_own_traffic() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn alarm_is_cleared_only_by_its_game_and_survives_agent_restart() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = cluster_with_baseline(&[&[], &[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     publish(&cluster, "3.0.0", &[]).await?;

@@ -1,7 +1,7 @@
 //! The gates on games that crash, hang and exit, and their persistence across agent restarts.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::{Game, await_evaluations, await_progress, cluster_with_baseline, publish};
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
@@ -37,7 +37,7 @@ async fn crash_until(cluster: &Cluster, check: impl AsyncFn() -> Result<()>) -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crash_loop_fails_canary_despite_freeze_and_agent_restarts() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     cluster.start_canary(1, "2.0.0").await?;
@@ -61,7 +61,7 @@ async fn crash_loop_fails_canary_despite_freeze_and_agent_restarts() -> Result<(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_game_gates_a_crash_loop_is_only_a_finding() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     let cli = cluster.cli(0)?;
@@ -79,7 +79,7 @@ async fn without_game_gates_a_crash_loop_is_only_a_finding() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_game_blocks_step_until_marked_idle() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     let (cli, mut game) = (cluster.cli(0)?, start_game(&cluster).await?);
@@ -96,7 +96,7 @@ async fn stalled_game_blocks_step_until_marked_idle() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clean_exits_pass_and_evaluations_accumulate() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     cluster.cli(0)?.ok(&format!("{STAGED} --bake 1s --min-evaluations 40")).await?;
@@ -122,7 +122,7 @@ async fn clean_exits_pass_and_evaluations_accumulate() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pinned_match_holds_a_canary_obeys_kills_and_is_named_by_rollback() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[("rule \"loot\"", "rule \"spoils\"")]).await?;
     let (cli, mut lobby) = (cluster.cli(0)?, start_game(&cluster).await?);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::{Value, json};
 
 use super::{
@@ -25,7 +25,7 @@ fn dropped_items(outcomes: &Value) -> BTreeSet<&str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn preview_totals_match_batch_evaluation() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[], &["--no-sampling"]]).await?;
     let cli = cluster.cli(0)?;
     publish(&cluster, "2.0.0", &[("weight = 2 ", "weight = 2000 "), (">= 10", ">= 20")]).await?;

@@ -1,7 +1,7 @@
 //! The agent's handling of game reports, including malformed reports.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use cairn_sdk::report::{self, Batch, Count, Report, socket_path};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -11,7 +11,7 @@ use crate::control::fixture::{PROD, assert_contains, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let shared = tempfile::tempdir()?;
     // Exceeds the length limit of a Unix socket path.
     let games = shared.path().join("g".repeat(120));
@@ -50,7 +50,7 @@ async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn garbage_closes_connection_and_label_cardinality_is_bounded() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = cluster_with_baseline(&[]).await?;
     let (socket, mut game) = (socket_path(&cluster.path("node-0")), Game::connect(&cluster, 0)?);
     for garbage in

@@ -1,8 +1,8 @@
 //! The bridge as a Kubernetes controller: replicas, restarts and missing permissions.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
-use cairn_tests::fleet::{CHANNEL, example};
+use cairn_harness::slot;
+use cairn_tests::fleet::{CHANNEL, small_rules};
 
 use super::Helm;
 use super::fixture::{OBJECT, TestEnv, VERSIONS, condition, current_reason};
@@ -31,7 +31,7 @@ async fn start_pods(env: &mut TestEnv, object: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn three_bridges_release_each_change_once_across_the_loss_of_all_pods() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut env = TestEnv::without_bridge(Helm::Four, true).await?;
     let [old, new] = VERSIONS;
     env.fleet.cli(0)?.ok(&["rollout", old, "--reason", "by hand"]).await?;
@@ -75,9 +75,9 @@ async fn three_bridges_release_each_change_once_across_the_loss_of_all_pods() ->
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn queued_release_survives_restart_unless_superseded_manually() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut env = TestEnv::start(Helm::Four, true).await?;
-    let ([old, new], rules) = (VERSIONS, example().display().to_string());
+    let ([old, new], rules) = (VERSIONS, small_rules().display().to_string());
     env.apply("helm install", env.release(old), old).await?;
     for (version, manual, reason) in [("2.0.0", None, "Live"), ("3.0.0", Some(new), "Superseded")] {
         env.patch(&format!(r#"{{"spec":{{"version":"{version}"}}}}"#)).await?;
@@ -98,7 +98,7 @@ async fn queued_release_survives_restart_unless_superseded_manually() -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn rollout_reverts_when_its_object_changes_or_is_deleted() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut env = TestEnv::start(Helm::Four, true).await?;
     let [old, new] = VERSIONS;
     env.apply("helm install", env.release(old), old).await?;
@@ -133,7 +133,7 @@ async fn rollout_reverts_when_its_object_changes_or_is_deleted() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn refused_status_update_is_logged_and_retried() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut env = TestEnv::without_bridge(Helm::Four, true).await?;
     let grant = async |env: &TestEnv, name: &str, verbs: &str, resource: &str| {
         env.kubectl(&["create", "role", name, "--verb", verbs, "--resource", resource]).await?;

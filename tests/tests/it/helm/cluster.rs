@@ -1,11 +1,11 @@
 //! A minimal Kubernetes control plane: a real API server and its etcd, with no running pods.
 
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use cairn_harness::Port;
 use cairn_tests::etcd::EtcdServer;
 use rcgen::KeyPair;
 use tempfile::TempDir;
@@ -17,15 +17,13 @@ use super::{Helm, program};
 /// Long enough that only a bug reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Maximum number of start attempts when another process takes the chosen port.
-const PORT_ATTEMPTS_MAX: usize = 10;
 const ADMIN_TOKEN: &str = "admin-of-this-test";
 
 /// An API server and its etcd. Dropping it kills both processes and removes all data.
 pub(super) struct Cluster {
     pub(super) etcd: EtcdServer,
     dir: TempDir,
-    port: u16,
+    port: Port,
     server: Option<Child>,
 }
 
@@ -40,18 +38,8 @@ impl Cluster {
             format!("{ADMIN_TOKEN},admin,1,\"system:masters\"\n"),
         )?;
         let etcd = EtcdServer::start().await?;
-        let mut cluster = Cluster { etcd, dir, port: 0, server: None };
-        for attempt in 1.. {
-            cluster.port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
-            match cluster.start_server().await {
-                Ok(()) => break,
-                // Another process took the port before the server could bind it.
-                Err(_)
-                    if attempt < PORT_ATTEMPTS_MAX && cluster.log().contains("already in use") => {}
-                Err(error) => return Err(error),
-            }
-        }
-        std::fs::write(cluster.path("config"), cluster.kubeconfig())?;
+        let mut cluster = Cluster { etcd, dir, port: Port::reserve()?, server: None };
+        cluster.start_server().await?;
         Ok(cluster)
     }
 
@@ -60,7 +48,7 @@ impl Cluster {
     }
 
     pub(super) fn url(&self) -> String {
-        format!("https://127.0.0.1:{}", self.port)
+        format!("https://{}", self.port.address())
     }
 
     /// Returns the CA file that verifies the API server's certificate.
@@ -87,7 +75,7 @@ impl Cluster {
     /// Starts the API server with its existing port and data, and waits until it is ready.
     pub(super) async fn start_server(&mut self) -> Result<()> {
         let log = std::fs::File::create(self.path("server.log"))?;
-        let port = self.port;
+        let port = self.port.address().port();
         let path = |name: &str| self.path(name).display().to_string();
         let mut command = Command::new(program("CAIRN_KUBE_APISERVER"));
         command

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use cairn_harness::signal::Signal;
 use cairn_harness::{Cli, Process, http};
 use cairn_tests::check::until;
-use cairn_tests::fleet::{CHANNEL, Fleet, example};
+use cairn_tests::fleet::{CHANNEL, Fleet, small_rules};
 use serde_json::Value;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
@@ -45,7 +45,7 @@ impl TestEnv {
         let gates = r#"CAIRN_GATES={"crashes":{"command":"echo 0","max":0}}"#;
         let fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).settings(&[gates]);
         let (cluster, fleet) = tokio::try_join!(Cluster::start(), fleet.start(3))?;
-        let rules = example().display().to_string();
+        let rules = small_rules().display().to_string();
         let trust = fleet.path("keys");
         let out = cluster.path("charts").display().to_string();
         for version in VERSIONS {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role};
 use cairn_tests::rules::Rules;
 use serde_json::{Value, json};
@@ -66,15 +66,14 @@ async fn health(script: &str, object: &Value) -> Result<String> {
 
 /// A version that adds a field to a trigger in use waits for `allowBreaking`.
 async fn break_running_games(env: &TestEnv) -> Result<()> {
-    let rules = Rules::idle(env.cluster.path("breaking"))?;
-    rules.add_chest_field()?;
+    let rules = Rules::small(env.cluster.path("breaking"))?;
+    rules
+        .replace(("bosses.rules.hcl", "level = int(1, 100)"), "level = int(1, 100), luck = bool")?;
     let folder = rules.folder().display().to_string();
     env.fleet.cli(0)?.ok(&["publish", &folder, "--version", "2.0.0"]).await?;
-    let chest = json!({"level": 5, "zone": "crypt", "chest": "crate", "tool": "shovel", "role": "mage",
-        "noise": 1, "trapped": false, "opened_today": 1});
-    let eval = ["eval", "--trigger", "chest_open", "--context", &chest.to_string()];
+    let eval = ["eval", "--trigger", "kill", "--context", r#"{"level": 5}"#];
     env.fleet.cli(0)?.ok(&eval).await?;
-    let is_used = |all: &[(usize, Value)]| all[0].1["usage"][0]["triggers"][0] == "chest_open";
+    let is_used = |all: &[(usize, Value)]| all[0].1["usage"][0]["triggers"][0] == "kill";
     env.fleet.until("the trigger is in use", is_used).await?;
     env.patch(r#"{"spec":{"version":"2.0.0"}}"#).await?;
     env.await_reason(OBJECT, "Breaking").await?;
@@ -88,7 +87,7 @@ async fn break_running_games(env: &TestEnv) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver, etcd and lua"]
 async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut env = TestEnv::without_bridge(Helm::Four, true).await?;
     let [old, new] = VERSIONS;
     env.release(old).await?;
@@ -157,7 +156,7 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn gate_dropped_by_outdated_crd_stops_release() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let env = TestEnv::start(Helm::Three, true).await?;
     let [old, new] = VERSIONS;
     env.apply("helm install", env.release(old), old).await?;
@@ -192,7 +191,7 @@ async fn gate_dropped_by_outdated_crd_stops_release() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn every_rule_set_name_gives_an_installable_chart() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cut_at_underscore = format!("{}_{}", "a".repeat(62), "b".repeat(7));
     let names = ["no", "null", "hunt_", &cut_at_underscore, &"m".repeat(128)];
     let (cluster, mut fleet) = tokio::try_join!(Cluster::start(), Fleet::builder(BINARY).build())?;

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::json;
 
 use super::nodes::KubeCluster;
@@ -315,7 +315,7 @@ fn follow_guide(nodes: &KubeCluster) -> Result<()> {
 #[test]
 #[ignore = "needs root and cgroup v1"]
 fn the_kubernetes_page_works_on_real_pods() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let nodes = KubeCluster::start()?;
     follow_guide(&nodes).inspect_err(|_| eprintln!("{}", nodes.describe()))
 }

@@ -1,7 +1,7 @@
 //! Rollouts and rollbacks with Helm and kubectl, through the bridge, to running agents.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use tokio::process::Command;
 
 use super::Helm;
@@ -122,27 +122,27 @@ impl TestEnv {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn all_rollback_methods_work_with_helm_3() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     check_rollback_methods(Helm::Three).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn all_rollback_methods_work_with_helm_4() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     check_rollback_methods(Helm::Four).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: repeats the test of Helm 4"]
 async fn helm_3_recovers_from_failures() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     check_recovery(Helm::Three).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn helm_4_recovers_from_failures() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     check_recovery(Helm::Four).await
 }

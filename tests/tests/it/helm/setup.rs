@@ -1,7 +1,7 @@
 //! Installs the chart with the output of `cairn setup --kubernetes`.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{Cli, deadline};
+use cairn_harness::{Cli, slot};
 
 use super::cluster::Cluster;
 use super::{Helm, charts};
@@ -10,7 +10,7 @@ use crate::BINARY;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
 async fn chart_accepts_the_secrets_and_values_of_setup() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = Cluster::start().await?;
     let path = |name: &str| cluster.path(name).display().to_string();
     let chart = charts().join("cairn").display().to_string();

@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::{Output, deadline, exit, files};
+use cairn_harness::{Output, exit, files, slot};
 use cairn_tests::check::{assert_contains, until};
 use cairn_tests::fleet::{Fleet, Node, Role};
 
@@ -116,7 +116,7 @@ impl Worlds {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root and Minetest"]
 async fn minetest_follows_releases_and_survives_faults() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut worlds = Worlds::new().await?;
     worlds.await_all("a boss appears", |server| Ok(server.report()?["boss_hp"] == 200.0)).await?;
     let first_bosses = worlds.first_bosses()?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use serde_json::{Value, json};
 
 use super::{monitoring_file, promtool};
@@ -76,7 +76,7 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = start().await?;
     await_samples(&cluster, AGENT, &["cairn_ready 0"]).await?;
     exercise(&cluster).await?;
@@ -135,7 +135,7 @@ async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs promtool"]
 async fn promtool_accepts_the_metrics_and_every_dashboard_query_has_a_result() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let cluster = start().await?;
     exercise(&cluster).await?;
     let mut input = Vec::new();

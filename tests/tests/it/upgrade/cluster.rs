@@ -1,7 +1,7 @@
 //! A fleet whose agents and CLIs are each of an old release or of the current one.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -45,6 +45,22 @@ pub(super) enum Release {
     Current,
 }
 
+impl Release {
+    pub(super) fn other(self) -> Release {
+        match self {
+            Release::Old => Release::Current,
+            Release::Current => Release::Old,
+        }
+    }
+
+    fn binary(self, old_binary: &Path) -> PathBuf {
+        match self {
+            Release::Old => old_binary.to_owned(),
+            Release::Current => BINARY.into(),
+        }
+    }
+}
+
 /// The CLI release that runs a command, and the host whose agent receives it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Via {
@@ -68,13 +84,18 @@ impl fmt::Display for Cluster {
 impl Cluster {
     /// Starts a fleet of an old release, with a first version live.
     pub(super) async fn start(old: OldRelease) -> Result<Cluster> {
+        Cluster::start_with(Release::Old, old).await
+    }
+
+    /// Like [`Cluster::start`], but `first` creates the keys and runs on every host.
+    pub(super) async fn start_with(first: Release, old: OldRelease) -> Result<Cluster> {
         let old_binary = old.binary().await?;
-        let builder = Fleet::builder(&old_binary).etcd(&[]).seed(seed()?).timeout(TIMEOUT);
-        let fleet = builder.start(HOSTS).await?;
+        let builder = Fleet::builder(first.binary(&old_binary));
+        let fleet = builder.etcd(&[]).seed(seed()?).timeout(TIMEOUT).start(HOSTS).await?;
         let mut cluster =
-            Cluster { fleet, old_binary, releases: [Release::Old; HOSTS], published_count: 0 };
+            Cluster { fleet, old_binary, releases: [first; HOSTS], published_count: 0 };
         cluster.leader().await?;
-        cluster.release(Via { cli: Release::Old, host: 0 }).await?;
+        cluster.release(Via { cli: first, host: 0 }).await?;
         Ok(cluster)
     }
 
@@ -89,7 +110,7 @@ impl Cluster {
         ensure!(status.success(), "host {host} exited with {status}");
         self.leader().await?;
         self.releases[host] = release;
-        let binary = self.binary(release);
+        let binary = release.binary(&self.old_binary);
         let agent = &mut self.fleet.agents[host];
         agent.set_binary(binary);
         agent.start().await?;
@@ -152,14 +173,7 @@ impl Cluster {
     }
 
     pub(super) fn cli(&self, via: Via) -> Result<Cli> {
-        Ok(self.fleet.cli(via.host)?.program(self.binary(via.cli)))
-    }
-
-    fn binary(&self, release: Release) -> PathBuf {
-        match release {
-            Release::Old => self.old_binary.clone(),
-            Release::Current => BINARY.into(),
-        }
+        Ok(self.fleet.cli(via.host)?.program(via.cli.binary(&self.old_binary)))
     }
 
     pub(super) async fn live_version(&self, host: usize) -> Result<String> {

@@ -1,7 +1,7 @@
 //! Upgrading is enough to make an old fleet's decisions durable.
 
 use anyhow::{Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use serde_json::Value;
 
 use super::cluster::{Cluster, HOSTS, Release, Via};
@@ -13,14 +13,14 @@ const CURRENT: Via = Via { cli: Release::Current, host: 0 };
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and the previous release"]
 async fn upgraded_fleet_survives_loss_of_all_disks() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     upgrade_and_lose_disks(&mut Cluster::start(PREVIOUS).await?).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
 async fn fleet_upgraded_from_oldest_release_survives_loss_of_all_disks() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     upgrade_and_lose_disks(&mut Cluster::start(OLDEST).await?).await
 }
 

@@ -1,20 +1,20 @@
 //! Event channels and cursors in a fleet of two releases.
 
 use anyhow::Result;
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role};
 use cairn_tests::subscriber::Subscriber;
 use serde_json::json;
 
 use super::cluster::{Cluster, Release};
-use super::release::{OLDEST, PREVIOUS};
+use super::release::{BEFORE_0_6, OLDEST, OldRelease, PREVIOUS};
 use crate::BINARY;
 use crate::control::fixture::{assert_contains, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
 async fn channel_event_is_refused_while_old_agents_remain() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut cluster = Cluster::start(OLDEST).await?;
     cluster.restart(1, Release::Current).await?;
     let api = cluster.fleet.agents[1].api()?;
@@ -30,8 +30,20 @@ async fn channel_event_is_refused_while_old_agents_remain() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the previous release"]
 async fn cursor_moves_between_releases_while_publishers_restart() -> Result<()> {
-    let _serial = deadline::lock();
-    let mut fleet = Fleet::builder(PREVIOUS.binary().await?).build().await?;
+    let _slot = slot::take();
+    move_cursors(PREVIOUS).await
+}
+
+/// Release 0.6 added an extension to cursors.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs release 0.5.1"]
+async fn cursor_moves_to_and_from_a_release_without_its_extension() -> Result<()> {
+    let _slot = slot::take();
+    move_cursors(BEFORE_0_6).await
+}
+
+async fn move_cursors(release: OldRelease) -> Result<()> {
+    let mut fleet = Fleet::builder(release.binary().await?).build().await?;
     let old = fleet.prepare(Node::new(Role::AllKeys, &[CHANNEL])).await?;
     let new = fleet.prepare(Node::new(Role::SeedsOnly, &[CHANNEL])).await?;
     fleet.agents[new].set_binary(BINARY.into());

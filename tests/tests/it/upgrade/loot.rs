@@ -1,7 +1,7 @@
 //! Loot tables that release 0.1.0 cannot roll.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{deadline, exit};
+use cairn_harness::{exit, slot};
 
 use super::cluster::{Cluster, HOSTS, Release, Via};
 use super::release::OLDEST;
@@ -9,7 +9,7 @@ use super::release::OLDEST;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
 async fn a_loot_chance_is_refused_until_every_agent_is_upgraded() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     roll_out(&mut Cluster::start(OLDEST).await?).await
 }
 

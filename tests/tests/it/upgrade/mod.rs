@@ -1,7 +1,7 @@
-//! Rolling upgrade: a fleet of an old release is upgraded to the binary under test, host by host.
+//! Rolling upgrades and downgrades: a fleet moves between an old release and the binary under test, host by host.
 //!
 //! [`release`] lists the old releases and the variables that name their binaries. `cargo xtask verify`
-//! provides the previous release, and with `--long` also the oldest.
+//! provides the previous release, and `cargo xtask nightly` the older ones.
 
 mod cluster;
 mod disks;
@@ -14,7 +14,7 @@ mod targeting;
 mod transfer;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use self::cluster::{Cluster, HOSTS, Release, Via};
 use self::load::Load;
@@ -23,21 +23,36 @@ use self::release::{OLDEST, PREVIOUS};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and the previous release"]
 async fn previous_release_upgrades_under_load() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     upgrade_under_load(&mut Cluster::start(PREVIOUS).await?).await
+}
+
+/// The old binary gets keys, state directories and etcd records that only the new one has written.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd and the previous release"]
+async fn fleet_downgrades_to_the_previous_release_under_load() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = &mut Cluster::start_with(Release::Current, PREVIOUS).await?;
+    let mut load = Load::start(&cluster.fleet);
+    for host in 0..HOSTS {
+        load.await_progress().await?;
+        replace_mid_rollout(cluster, host, (host + 1) % HOSTS, Release::Old).await?;
+    }
+    run_operations(cluster, &mut load, &[0]).await?;
+    load.verify(&cluster.fleet).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
 async fn oldest_release_upgrades_under_load() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     upgrade_under_load(&mut Cluster::start(OLDEST).await?).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
 async fn new_rollout_options_are_refused_until_every_agent_is_upgraded() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     gate_new_options(&mut Cluster::start(OLDEST).await?).await
 }
 
@@ -46,32 +61,38 @@ async fn upgrade_under_load(cluster: &mut Cluster) -> Result<()> {
     load.await_progress().await?;
     // The leader goes last, so that an old leader drives the rollouts of upgraded agents.
     let leader = cluster.leader().await?;
-    for host in (0..HOSTS).filter(|host| *host != leader) {
-        upgrade_mid_rollout(cluster, host, leader).await?;
-        run_operations(cluster, &mut load, &[host, leader]).await?;
-    }
-    // Now an upgraded leader drives an old agent, which restarts on records of the new binary.
     let upgraded = (leader + 1) % HOSTS;
+    for host in (0..HOSTS).filter(|host| *host != leader) {
+        replace_mid_rollout(cluster, host, leader, Release::Current).await?;
+        load.await_progress().await?;
+    }
+    run_operations(cluster, &mut load, &[upgraded, leader]).await?;
+    // Now an upgraded leader drives an old agent, which restarts on records of the new binary.
     cluster.restart(leader, Release::Old).await?;
     ensure!(cluster.leader().await? != leader, "the old agent is still the leader");
     run_operations(cluster, &mut load, &[upgraded, leader]).await?;
 
-    upgrade_mid_rollout(cluster, leader, upgraded).await?;
+    replace_mid_rollout(cluster, leader, upgraded, Release::Current).await?;
     run_operations(cluster, &mut load, &[leader]).await?;
     load.verify(&cluster.fleet).await
 }
 
-/// Upgrades `host` while a kill switch is set and a staged rollout is paused with `canary` in its step.
-async fn upgrade_mid_rollout(cluster: &mut Cluster, host: usize, canary: usize) -> Result<()> {
-    let before = Via { cli: Release::Old, host };
-    let after = Via { cli: Release::Current, host };
+/// Moves `host` to a release while a kill switch is set and a staged rollout is paused with `canary` in its step.
+async fn replace_mid_rollout(
+    cluster: &mut Cluster,
+    host: usize,
+    canary: usize,
+    to: Release,
+) -> Result<()> {
+    let before = Via { cli: to.other(), host };
+    let after = Via { cli: to, host };
     let baseline = cluster.live_version(host).await?;
     let version = cluster.publish(before).await?;
     let steps = format!("--steps label={},100% --bake 1s --manual", cluster.name(canary));
     cluster.change(before, &format!("rollout {version} {steps}")).await?;
     cluster.change(before, "kill bonus").await?;
 
-    cluster.restart(host, Release::Current).await?;
+    cluster.restart(host, to).await?;
     ensure!(cluster.live_version(host).await? == baseline, "host {host} left the baseline");
     ensure!(cluster.live_version(canary).await? == version, "the canary left {version}");
     cluster.assert_fired(&["reward"]).await?;
@@ -87,9 +108,9 @@ async fn upgrade_mid_rollout(cluster: &mut Cluster, host: usize, canary: usize) 
 /// next host.
 async fn run_operations(cluster: &mut Cluster, load: &mut Load, hosts: &[usize]) -> Result<()> {
     for (index, &host) in hosts.iter().enumerate() {
-        for (cli, other) in [(Release::Old, Release::Current), (Release::Current, Release::Old)] {
+        for cli in [Release::Old, Release::Current] {
             let via = Via { cli, host };
-            let undo = Via { cli: other, host: hosts[(index + 1) % hosts.len()] };
+            let undo = Via { cli: cli.other(), host: hosts[(index + 1) % hosts.len()] };
             let outcome = release_kill_and_roll_back(cluster, via, undo).await;
             outcome.with_context(|| format!("{via:?}, undone by {undo:?}; {cluster}"))?;
             load.await_progress().await?;

@@ -1,16 +1,16 @@
 //! Publishers that are limited to rule sets, and approval rules, which releases before 0.6 do not know.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{deadline, eventually, exit};
+use cairn_harness::{eventually, exit, slot};
 
 use super::cluster::{Cluster, Release, Via};
-use super::release::PREVIOUS;
+use super::release::BEFORE_0_6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and the previous release"]
+#[ignore = "long: needs etcd and release 0.5.1"]
 async fn older_releases_neither_drop_nor_ignore_a_publishers_scope() -> Result<()> {
-    let _serial = deadline::lock();
-    let mut cluster = Cluster::start(PREVIOUS).await?;
+    let _slot = slot::take();
+    let mut cluster = Cluster::start(BEFORE_0_6).await?;
     cluster.restart(1, Release::Current).await?;
     let via = Via { cli: Release::Current, host: 1 };
     let (old, new) = (cluster.cli(Via { cli: Release::Old, host: 0 })?, cluster.cli(via)?);
@@ -32,10 +32,10 @@ async fn older_releases_neither_drop_nor_ignore_a_publishers_scope() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and the previous release"]
+#[ignore = "long: needs etcd and release 0.5.1"]
 async fn older_releases_neither_drop_nor_ignore_an_approval_rule() -> Result<()> {
-    let _serial = deadline::lock();
-    let mut cluster = Cluster::start(PREVIOUS).await?;
+    let _slot = slot::take();
+    let mut cluster = Cluster::start(BEFORE_0_6).await?;
     cluster.restart(1, Release::Current).await?;
     let via = Via { cli: Release::Current, host: 1 };
     let version = cluster.release(via).await?;

@@ -1,12 +1,12 @@
 //! Values by time and player, which agents and SDKs before 0.6 cannot read.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{deadline, eventually, exit};
+use cairn_harness::{eventually, exit, slot};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
 use super::cluster::{Cluster, HOSTS, Release, Via};
-use super::release::PREVIOUS;
+use super::release::BEFORE_0_6;
 
 const RULES: &str = r#"param "is_open" {
   type    = bool
@@ -19,10 +19,10 @@ const RULES: &str = r#"param "is_open" {
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and the previous release"]
+#[ignore = "long: needs etcd and release 0.5.1"]
 async fn older_agents_block_targeting_and_older_games_cause_a_warning() -> Result<()> {
-    let _serial = deadline::lock();
-    let mut cluster = Cluster::start(PREVIOUS).await?;
+    let _slot = slot::take();
+    let mut cluster = Cluster::start(BEFORE_0_6).await?;
     cluster.restart(1, Release::Current).await?;
     let via = Via { cli: Release::Current, host: 1 };
     let before = cluster.release(via).await?;

@@ -1,7 +1,7 @@
 //! Large versions between releases: 0.1.0 reads neither compressed frames nor streamed uploads.
 
 use anyhow::Result;
-use cairn_harness::deadline;
+use cairn_harness::slot;
 
 use super::cluster::{Cluster, Release, Via};
 use super::release::{OLDEST, PREVIOUS};
@@ -9,14 +9,14 @@ use super::release::{OLDEST, PREVIOUS};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and the previous release"]
 async fn large_versions_travel_between_releases_in_both_directions() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     exchange(&mut Cluster::start(PREVIOUS).await?).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
 async fn large_versions_travel_to_and_from_the_oldest_release() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     exchange(&mut Cluster::start(OLDEST).await?).await
 }
 

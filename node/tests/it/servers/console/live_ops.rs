@@ -4,7 +4,7 @@
 //! the README's screenshot.
 
 use cairn_harness::files::folder;
-use cairn_harness::{TIMEOUT, deadline};
+use cairn_harness::{TIMEOUT, slot};
 use cairn_sdk::targeting::Audience;
 use serde_json::json;
 
@@ -38,7 +38,7 @@ const PLAYERS: u64 = 400;
 #[test]
 #[ignore = "needs chromium and node"]
 fn one_person_schedules_a_change_and_only_another_can_release_it() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = folder(&[("rules/hunt.rules.hcl", RULES)]);
     let home = home.path();
     let cli = cairn().dir(home);

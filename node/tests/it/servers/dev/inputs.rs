@@ -1,7 +1,7 @@
 //! Every interface reads a negative number or a UUID as the same 64 bits.
 
-use cairn_harness::deadline;
 use cairn_harness::http::Request;
+use cairn_harness::slot;
 use cairn_ruleset::rng::name_hash;
 use serde_json::{Value, json};
 
@@ -28,7 +28,7 @@ rule "probe" {
 
 #[test]
 fn signed_numbers_and_uuids_evaluate_like_their_unsigned_bits() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut dev = Dev::start(&["--nodes", "1"]);
     dev.process.until(&["watching"]);
     std::fs::write(dev.rules("probe.rules.hcl"), PROBE).unwrap();

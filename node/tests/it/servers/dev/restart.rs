@@ -5,9 +5,9 @@ use std::net::TcpListener;
 use std::path::Path;
 
 use cairn_harness::blocking::{Cli, until};
-use cairn_harness::deadline;
 use cairn_harness::http::Request;
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 use cairn_sdk::{Engine, Reader};
 
 use super::{Dev, get};
@@ -29,7 +29,7 @@ impl Dev {
 
 #[test]
 fn running_game_survives_a_dev_restart_and_crash() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut dev = Dev::start(&["--nodes", "2", "--state", STATE]);
     let exports = dev.process.until(&["ready", "CAIRN_GAMES='/"]);
     let ready = dev.process.ready_file();
@@ -71,7 +71,7 @@ fn running_game_survives_a_dev_restart_and_crash() {
 #[test]
 #[ignore = "needs tar"]
 fn state_directory_from_0_5_opens_intact() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/0.5.0/data.tar.gz");
     Cli::new("tar").dir(&home).ok(&["-xzf", sample]);
@@ -90,7 +90,7 @@ fn state_directory_from_0_5_opens_intact() {
 
 #[test]
 fn unusable_directories_and_addresses_are_refused() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let mut dev = Dev::start(&["--nodes", "1", "--state", STATE]);
     dev.process.until(&["watching"]);
     let (home, ready) = (dev.home.path().to_owned(), dev.process.ready_file());

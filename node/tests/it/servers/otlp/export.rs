@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cairn_harness::blocking::until;
-use cairn_harness::deadline;
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::server::WebPkiClientVerifier;
 use tokio::net::TcpListener;
@@ -93,21 +93,21 @@ async fn check_outage(protocol: &'static str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unsupported_protocol_falls_back_to_grpc_which_survives_an_outage() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let log = check_outage("http/json").await;
     assert!(log.contains("OTEL_EXPORTER_OTLP_PROTOCOL: `http/json` is not supported"), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn http_protobuf_survives_an_outage_and_logs_its_cause() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let log = check_outage("http/protobuf").await;
     assert!(!log.contains("network error") && !log.contains("OTEL_"), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disabled_export_does_not_connect_to_the_collector() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let home = home();
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use cairn_harness::blocking::until;
-use cairn_harness::deadline;
 use cairn_harness::signal::Signal;
+use cairn_harness::slot;
 use tokio::net::TcpListener;
 
 use super::agent::{event, home, isolated, start_agent};
@@ -69,7 +69,7 @@ fn activated_nodes<'a>(trace: &[&'a Span]) -> BTreeSet<&'a str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_release_has_one_root_span_above_the_spans_of_all_nodes() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (home, (endpoint, seen)) = (home(), collector().await);
     let home = home.path();
     std::fs::create_dir(home.join("bridge")).unwrap();
@@ -117,7 +117,7 @@ async fn each_release_has_one_root_span_above_the_spans_of_all_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_api_continues_the_trace_of_its_caller() {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let (home, (endpoint, seen)) = (home(), collector().await);
     let mut agent = start(home.path(), "solo", "--embedded", &endpoint);
     let sampled = traceparent();

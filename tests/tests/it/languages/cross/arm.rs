@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use cairn_harness::blocking::Cli;
-use cairn_harness::{deadline, http};
+use cairn_harness::{http, slot};
 use cairn_tests::fleet::Fleet;
 use serde_json::json;
 
@@ -49,7 +49,7 @@ fn install(into: &Path) -> Result<PathBuf> {
 async fn arm_agent_serves_in_x86_fleet() -> Result<()> {
     const X86: usize = 0;
     const ARM: usize = 2;
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let qemu = format!("{QEMU}={}", env_path(QEMU)?.display());
     let mut fleet = Fleet::builder(BINARY).settings(&[qemu]).start(3).await?;
     let binary = install(&fleet.path("arm"))?;
@@ -92,7 +92,7 @@ async fn arm_agent_serves_in_x86_fleet() -> Result<()> {
 #[test]
 #[ignore = "cross: qemu"]
 fn arm_game_passes_shared_cases() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let installed = tempfile::tempdir()?;
     let cli = Cli::new(install(installed.path())?).env(QEMU, env_path(QEMU)?);
     let project = Project::start_with(&cli, shared_rules)?;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::deadline;
+use cairn_harness::slot;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -218,7 +218,7 @@ fn windows_keeps_secret_keys_private() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cross: Wine"]
 async fn windows_releases_to_a_linux_agent() -> Result<()> {
-    let _serial = deadline::lock();
+    let _slot = slot::take();
     let windows = Workstation::new()?;
     let fleet = Fleet::builder(BINARY).seed(1).start(1).await?;
     windows.copy(&fleet.path("keys"), "keys")?;
