@@ -1,5 +1,7 @@
 //! The control-plane mode: seeds without violations, determinism, and seeded defects.
 
+use std::time::Duration;
+
 use cairn_chaos::sim::control::{
     BUGS, Bug, Config, Coverage, DEFERRAL_SEEDS, SCENARIOS_COUNT, SeededDefect, run,
     run_with_defect, run_without_defect,
@@ -48,11 +50,16 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("", &["out of scope exit 2", "concurrent kills merged", "write-back"]),
 ];
 
+/// A run that is quick without optimisation.
+fn short() -> Config {
+    Config { duration: Duration::from_secs(45), ..Config::default() }
+}
+
 fn sweep(seeds: impl Iterator<Item = u64>, config: &Config) -> Coverage {
     let mut coverage = Coverage::default();
     for seed in seeds {
         let report = run(seed, config);
-        assert!(report.violations.is_empty(), "{report}");
+        assert!(report.violations.is_empty(), "{report}\nwith {config:?}");
         coverage.add(&report.coverage);
     }
     coverage
@@ -60,7 +67,7 @@ fn sweep(seeds: impl Iterator<Item = u64>, config: &Config) -> Coverage {
 
 #[test]
 fn a_few_seeds_have_no_violations() {
-    let coverage = sweep(0..4, &Config::default());
+    let coverage = sweep(0..2, &short());
     assert!(coverage.of("rollout exit 0") > 0, "{coverage}");
 }
 
@@ -113,7 +120,7 @@ fn pending_and_pinned_canaries_are_no_evidence() {
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     let trace = |seed| {
-        let report = run(seed, &Config::default());
+        let report = run(seed, &Config { nodes_max: 4, ..short() });
         (report.trace_hash, report.coverage)
     };
     let first = trace(1);

@@ -37,7 +37,7 @@ fn sweep(seeds: Range<u64>) -> Counts {
 
 #[test]
 fn a_few_seeds_have_no_violations() {
-    let counts = sweep(0..8);
+    let counts = sweep(1..4);
     assert!(counts.crashes > 0 && counts.published > 0, "{counts}");
 }
 

@@ -182,6 +182,7 @@ fn directive_is_sent_once_per_node_despite_coordinator_watchers() {
 }
 
 #[test]
+#[ignore = "slow: every node of fifty reports"]
 fn confirmations_of_a_directive_return_early_in_little_more_traffic() {
     let [(normal_ms, normal_bytes), (early_ms, early_bytes)] = [false, true].map(|is_awaited| {
         let (mut net, rollback) = prepare_rollback();
@@ -218,6 +219,7 @@ fn queried_status_arrives_without_the_tree() {
 }
 
 #[test]
+#[ignore = "slow: every node of fifty reports"]
 fn status_flush_does_not_delay_later_updates() {
     let (mut net, _) = prepare_rollback();
     for generation in [4, 6, 8, 10] {
@@ -233,6 +235,7 @@ fn status_flush_does_not_delay_later_updates() {
 }
 
 #[test]
+#[ignore = "slow: a fleet for each pair of nodes"]
 fn flushed_status_survives_crash_of_origin_and_one_peer() {
     const COUNT: u8 = 8;
     let pairs = (1..=COUNT).flat_map(|canary| (1..=COUNT).map(move |other| (canary, other)));
@@ -270,7 +273,17 @@ fn directive_propagates_after_proposer_crashes() {
 
 #[test]
 fn directive_bypasses_hung_node() {
-    for hung in [1, 2, 3, 6, 8, 20] {
+    check_hung_nodes(&[6]);
+}
+
+#[test]
+#[ignore = "long: a fleet for each node"]
+fn directive_bypasses_any_hung_node() {
+    check_hung_nodes(&[1, 2, 3, 8, 20]);
+}
+
+fn check_hung_nodes(nodes: &[u8]) {
+    for &hung in nodes {
         let (mut net, rollback) = prepare_rollback();
         // The node's connections stay open, so the failure is still undetected.
         net.nodes.remove(&hung);

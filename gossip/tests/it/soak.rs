@@ -91,10 +91,16 @@ fn soak(seed: u64) {
 
 #[test]
 fn replicas_converge_after_random_faults() {
+    (0..8).for_each(soak);
+}
+
+#[test]
+#[ignore = "slow: more seeds"]
+fn replicas_converge_on_more_seeds() {
     let only = std::env::var("SOAK_SEED").ok().and_then(|seed| seed.parse().ok());
     let count = std::env::var("SOAK_SEEDS").ok().and_then(|count| count.parse().ok());
     match only {
         Some(seed) => soak(seed),
-        None => (0..count.unwrap_or(40)).for_each(soak),
+        None => (8..count.unwrap_or(40)).for_each(soak),
     }
 }

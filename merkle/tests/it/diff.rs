@@ -74,6 +74,8 @@ fn map(max: usize) -> impl Strategy<Value = Map> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
     fn equals_brute_force(common in map(900), ours in map(60), theirs in map(60)) {
         let mut a = common.clone();

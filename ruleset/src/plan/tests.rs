@@ -378,11 +378,11 @@ loot_table "chest" {
     when   = trigger.level >= 40
   }
   pity "crown" {
-    after     = 20
-    soft_from = 10
+    after     = 4
+    soft_from = 2
     soft_step = 10
   }
-  pity "pouch" { after = 6 }
+  pity "pouch" { after = 2 }
 }
 rule "drop" {
   on       = kill
@@ -425,14 +425,14 @@ fn every_attribute_change_is_reported() {
             "loot_table chest | pouch gives | loot_table gems → bag",
         ),
         (
-            "after     = 20",
-            "after     = 19",
-            "loot_table chest | crown pity | after 20 misses, from 10 on 10 heavier each → after 19 misses, from 10 on 10 heavier each",
+            "after     = 4",
+            "after     = 3",
+            "loot_table chest | crown pity | after 4 misses, from 2 on 10 heavier each → after 3 misses, from 2 on 10 heavier each",
         ),
         (
-            "pity \"pouch\" { after = 6 }",
+            "pity \"pouch\" { after = 2 }",
             "",
-            "loot_table chest | pouch pity | after 6 misses → none",
+            "loot_table chest | pouch pity | after 2 misses → none",
         ),
         ("\"fail\"", "\"skip\"", "rule drop | on_fault | fail → skip"),
         ("count = 2", "count = 3", "rule drop | emit drop: count | 2 → 3"),
@@ -463,15 +463,15 @@ fn pity_steps_are_relative_to_the_total_weight() {
         .replace("weight = 80", "weight = 160")
         .replace("weight = 20", "weight = 40");
     // The base odds are unchanged, but the pity step has half the effect.
-    let line = "loot_table chest | crown pity | after 20 misses, from 10 on 10 heavier each (1.0 % \
-                of all weights) → after 20 misses, from 10 on 10 heavier each (0.5 % of all weights)";
+    let line = "loot_table chest | crown pity | after 4 misses, from 2 on 10 heavier each (1.0 % \
+                of all weights) → after 4 misses, from 2 on 10 heavier each (0.5 % of all weights)";
     let found = diff(FULL, &doubled);
     assert!(found.iter().any(|known| known == line), "{found:#?}");
     let grown = doubled.replace("soft_step = 10", "soft_step = 20");
     assert_eq!(between(FULL, &grown, true).changes, []);
     let soft =
-        "  pity \"crown\" {\n    after     = 20\n    soft_from = 10\n    soft_step = 10\n  }\n";
-    let hard = "  pity \"pouch\" { after = 6 }\n";
+        "  pity \"crown\" {\n    after     = 4\n    soft_from = 2\n    soft_step = 10\n  }\n";
+    let hard = "  pity \"pouch\" { after = 2 }\n";
     let swapped = FULL.replace(&format!("{soft}{hard}"), &format!("{hard}{soft}"));
     assert_ne!(swapped, FULL);
     let line = "loot_table chest | order of pities | crown, pouch → pouch, crown";
@@ -491,7 +491,7 @@ fn added_items_are_described_in_full() {
         "timer night | exceptions | - → 2026-12-04 (Europe/Paris)",
         "loot_table chest | draws | - → 2 to 3",
         "loot_table chest | token | - → guaranteed",
-        "loot_table chest | pouch per draw | - → 8.0 % loot_table gems, at the latest after 6 misses",
+        "loot_table chest | pouch per draw | - → 8.0 % loot_table gems, at the latest after 2 misses",
     ] {
         assert!(report.iter().any(|known| known == line), "no {line:?} in {report:#?}");
     }

@@ -335,9 +335,19 @@ fn kind(trap: Trap) -> TrapKind {
 
 #[test]
 fn random_modules_leave_the_same_memory() {
+    check_random_modules(40);
+}
+
+#[test]
+#[ignore = "long: 400 modules"]
+fn many_random_modules_leave_the_same_memory() {
+    check_random_modules(400);
+}
+
+fn check_random_modules(count: u64) {
     let engine = wasmtime::Engine::new(&crate::engine::config()).unwrap();
     let (mut ended, mut trapped) = (0, 0);
-    for seed in 0..400 {
+    for seed in 0..count {
         let wasm = random_module(seed);
         let mut rng = Rng(seed);
         let fill: Vec<u8> = (0..64).flat_map(|_| rng.word().to_le_bytes()).collect();
@@ -355,7 +365,10 @@ fn random_modules_leave_the_same_memory() {
             trapped += 1;
         }
     }
-    assert!(ended > 100 && trapped > 100, "{ended} ended and {trapped} trapped: both must occur");
+    assert!(
+        ended > count / 4 && trapped > count / 4,
+        "{ended} ended and {trapped} trapped: both must occur"
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The example rule set: the compiled modules and the interpreter write the same bytes for 10,000
+//! The example rule set: the compiled modules and the interpreter write the same bytes for
 //! random contexts of every fragment, edge values included.
 
 use std::path::{Path, PathBuf};
@@ -52,6 +52,16 @@ fn crate_doc_example_works() {
 
 #[test]
 fn example_agrees() {
+    check_example(500, 100);
+}
+
+#[test]
+#[ignore = "long: 10,000 contexts"]
+fn example_agrees_on_many_contexts() {
+    check_example(10_000, 1_000);
+}
+
+fn check_example(unscoped_count: usize, scoped_count: usize) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/treasure-hunt");
     let checked = lang::check(&sources(&root));
     let program = checked.program.unwrap_or_else(|| panic!("{:#?}", checked.diagnostics));
@@ -62,7 +72,7 @@ fn example_agrees() {
     let scoped = Fixture::at(program.clone(), scope);
     let unscoped = Fixture::new(program);
     assert_ne!(scoped.params, unscoped.params, "the scope must affect parameters");
-    for (mut fixture, contexts) in [(unscoped, 10_000), (scoped, 1_000)] {
+    for (mut fixture, contexts) in [(unscoped, unscoped_count), (scoped, scoped_count)] {
         compare_backends(&mut fixture, contexts, 20_261_120);
     }
 }

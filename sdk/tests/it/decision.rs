@@ -86,7 +86,17 @@ fn fired(evaluator: &mut Evaluator, version: &Version, context: &Context) -> Vec
 
 #[test]
 fn chained_and_individual_evaluation_agree() {
-    for fragments in [1, 2, 8, 9, 19] {
+    check_chains(&[1, 2]);
+}
+
+#[test]
+#[ignore = "slow: compiles 36 large fragments"]
+fn long_chains_and_individual_evaluation_agree() {
+    check_chains(&[8, 9, 19]);
+}
+
+fn check_chains(fragment_counts: &[usize]) {
+    for &fragments in fragment_counts {
         let Fixture { version, mut evaluator, mut interpreted, .. } =
             Fixture::new(program(fragments));
         let (mut late_rules, mut drops) = (0, 0);

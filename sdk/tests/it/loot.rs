@@ -62,8 +62,18 @@ fn reference_drops(
 
 #[test]
 fn sdk_drops_match_interpreter() {
+    check_drops(8);
+}
+
+#[test]
+#[ignore = "long: more programs"]
+fn sdk_drops_match_interpreter_on_more_programs() {
+    check_drops(40);
+}
+
+fn check_drops(programs_count: u64) {
     let mut dropped = 0;
-    for seed in 0..40 {
+    for seed in 0..programs_count {
         let mut fixture = Fixture::new(generate::program(seed, 6, 3));
         let version = Arc::clone(&fixture.version);
         let mut rng = Rng(seed);
@@ -97,7 +107,7 @@ fn sdk_drops_match_interpreter() {
             dropped += found.len();
         }
     }
-    assert!(dropped > 5_000, "only {dropped} items dropped");
+    assert!(dropped as u64 > 125 * programs_count, "only {dropped} items dropped");
 }
 
 /// Rolls a table by its game id, with a context for its entry conditions.

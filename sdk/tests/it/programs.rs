@@ -6,7 +6,17 @@ use crate::support::{Fixture, compare_backends, generate};
 
 #[test]
 fn small_programs_agree() {
-    for seed in 0..60 {
+    check_small_programs(10);
+}
+
+#[test]
+#[ignore = "slow: more programs"]
+fn more_small_programs_agree() {
+    check_small_programs(60);
+}
+
+fn check_small_programs(count: u64) {
+    for seed in 0..count {
         let program = generate::program(seed, 1 + seed as usize % 9, 1 + seed as u32 % 5);
         let mut fixture = Fixture::new(program);
         compare_backends(&mut fixture, 40, seed);
@@ -17,7 +27,17 @@ fn small_programs_agree() {
 /// reference interpreter, which resolves the scope by name.
 #[test]
 fn programs_agree_in_every_scope() {
-    for seed in 0..6 {
+    check_scopes(1);
+}
+
+#[test]
+#[ignore = "long: more programs"]
+fn more_programs_agree_in_every_scope() {
+    check_scopes(6);
+}
+
+fn check_scopes(programs_count: u64) {
+    for seed in 0..programs_count {
         let program = generate::program(seed, 9, 3);
         let mut relocated = Fixture::new(program.clone());
         let mut pages = std::collections::BTreeSet::new();

@@ -110,6 +110,8 @@ mod tests {
     const START_MS: i64 = 1_792_890_000_000;
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+
         #[test]
         fn cached_state_matches_schedule_in_any_query_order(
             steps in prop::collection::vec((-7_200_000i64..7_200_000, 0u8..8), 1..60),

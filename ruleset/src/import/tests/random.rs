@@ -260,7 +260,17 @@ fn corrupted_table() -> impl Strategy<Value = Value> {
 
 #[test]
 fn odds_are_kept() {
-    let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(400) };
+    check_odds(64, 16);
+}
+
+#[test]
+#[ignore = "long: more tables"]
+fn odds_of_many_tables_are_kept() {
+    check_odds(400, 200);
+}
+
+fn check_odds(cases: u32, compared_min: u32) {
+    let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(cases) };
     let compared = Cell::new(0);
     let all = (table(0), table(1), table(2), 0..8_usize);
     let result = TestRunner::new(config).run(&all, |(a, b, c, bits)| {
@@ -313,7 +323,7 @@ fn odds_are_kept() {
         Ok(())
     });
     result.unwrap_or_else(|error| panic!("{error}"));
-    assert!(compared.get() > 200, "only {} of 400 could be compared", compared.get());
+    assert!(compared.get() > compared_min, "only {} of {cases} could be compared", compared.get());
 }
 
 proptest! {

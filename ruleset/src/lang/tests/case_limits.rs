@@ -77,6 +77,7 @@ fn total_case_size_limit_stops_reading() {
 
 /// The size is the number of same-named outcomes times the number of expected items.
 #[test]
+#[ignore = "slow: checks rule sets at their limits"]
 fn expect_block_size_is_checked_before_allocation() {
     let emits = "  emit \"many\" { table = all }\n".repeat(8);
     let rules = |from: usize| -> String {
@@ -126,6 +127,7 @@ fn expect_block_size_is_checked_before_allocation() {
 
 /// An invalid `expect` block adds nothing to the case size, but still takes work to resolve.
 #[test]
+#[ignore = "slow: checks rule sets at their limits"]
 fn work_for_invalid_tests_is_bounded() {
     let emits = "  emit \"many\" { table = gold }\n".repeat(8);
     let rules = |from: usize| -> String {

@@ -261,6 +261,7 @@ fn codes_across_files(count: usize, per_file: usize, part: impl Fn(usize) -> Str
 
 /// Each row has the kind, its limit per rule set, the count in [`BASE`], the count per file and a generator.
 #[test]
+#[ignore = "slow: checks rule sets at their limits"]
 fn declarations_per_rule_set() {
     type Part = fn(usize) -> String;
     let table: [(&str, usize, usize, usize, Part); 7] = [

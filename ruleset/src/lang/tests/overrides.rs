@@ -254,9 +254,10 @@ proptest! {
                 .collect();
             param(&lines)
         };
-        let page = |all: &[OverrideSpec], zone: Option<&str>, shard: Option<&str>| {
-            let sources = [source("a.rules.hcl", BASE), source("b.rules.hcl", &text(all))];
-            program(&sources).page(&Scope::new(zone, shard).unwrap()).values
+        let names = [None, Some("a"), Some("b"), Some("c"), Some("d")];
+        let pages = |all: &[OverrideSpec]| {
+            let program = program(&[source("a.rules.hcl", BASE), source("b.rules.hcl", &text(all))]);
+            names.map(|zone| names.map(|shard| program.page(&Scope::new(zone, shard).unwrap()).values))
         };
         let warned: Vec<u32> = check_with_base(&text(&all))
             .diagnostics
@@ -268,13 +269,11 @@ proptest! {
             .match_indices("override {")
             .map(|(at, _)| at as u32)
             .collect();
-        let names = [None, Some("a"), Some("b"), Some("c"), Some("d")];
+        let with_all = pages(&all);
         for (index, start) in starts.iter().enumerate() {
             let mut without = all.clone();
             without.remove(index);
-            let changed = names.iter().any(|zone| {
-                names.iter().any(|shard| page(&all, *zone, *shard) != page(&without, *zone, *shard))
-            });
+            let changed = pages(&without) != with_all;
             prop_assert_eq!(warned.contains(start), !changed, "override {} of\n{}", index, text(&all));
         }
     }

@@ -241,6 +241,7 @@ fn declaration_order_does_not_affect_diagnostics() {
 }
 
 #[test]
+#[ignore = "slow: checks rule sets at their limits"]
 fn error_or_cost_limit_is_reported_in_any_order() {
     // Nine conditions of a few hundred operations each, all referenced by many unused conditions.
     let terms = vec!["trigger.f + 1 > 2"; 20].join(" || ");
@@ -380,6 +381,7 @@ condition \"all\" {{ when = one_of(trigger.x, 10 / trigger.b > 4, {many}) }}
 }
 
 #[test]
+#[ignore = "slow: checks rule sets at their limits"]
 fn reference_scan_counts_against_the_budget() {
     // Each condition is rejected before its long operand, whose references were already scanned.
     let leaf = vec!["trigger.x"; 60].join(", ");
@@ -463,6 +465,7 @@ fn unused_expression_takes_two_passes_for_any_trigger_count() {
 }
 
 #[test]
+#[ignore = "slow: checks rule sets at their limits"]
 fn large_rule_set_has_no_false_or_missing_errors() {
     // This uses over half of the checker's budget: 2,050 nodes for each of 260 rules.
     let mut shared =

@@ -10,8 +10,6 @@ use crate::{doc, language_doc};
 use ebnf::Grammar;
 
 const REFERENCE: &str = include_str!("../../../../docs/reference.md");
-/// Number of generated inputs, and of mutated inputs.
-const ROUNDS: u64 = 3_000;
 
 fn grammar() -> Grammar {
     let blocks = doc::blocks("docs/reference.md", REFERENCE);
@@ -48,9 +46,19 @@ fn seeded_rng(seed: u64) -> impl FnMut(usize) -> usize {
 
 #[test]
 fn parser_accepts_generated_sentences() {
+    check_sentences(300);
+}
+
+#[test]
+#[ignore = "long: more sentences"]
+fn parser_accepts_many_generated_sentences() {
+    check_sentences(3_000);
+}
+
+fn check_sentences(rounds: u64) {
     let grammar = grammar();
     let mut tokens = 0;
-    for seed in 0..ROUNDS {
+    for seed in 0..rounds {
         let mut rng = seeded_rng(seed);
         let sentence = grammar.generate("file", 60, &mut rng);
         tokens += sentence.len();
@@ -58,7 +66,7 @@ fn parser_accepts_generated_sentences() {
         let text = render(&sentence, &mut rng);
         assert_eq!(syntax_errors(&text), [""; 0], "{text}");
     }
-    assert!(tokens as u64 > 20 * ROUNDS, "{tokens} tokens in {ROUNDS} texts");
+    assert!(tokens as u64 > 20 * rounds, "{tokens} tokens in {rounds} texts");
 }
 
 /// Renders tokens as source text, separated by spaces or comments wherever those are allowed.
@@ -84,6 +92,16 @@ fn render(tokens: &[String], rng: &mut impl FnMut(usize) -> usize) -> String {
 
 #[test]
 fn grammar_and_parser_agree_on_mutated_examples() {
+    check_mutants(600);
+}
+
+#[test]
+#[ignore = "long: more mutants"]
+fn grammar_and_parser_agree_on_many_mutants() {
+    check_mutants(3_000);
+}
+
+fn check_mutants(rounds: u64) {
     let grammar = grammar();
     let mut files = files(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../examples")));
     files.extend(language_doc::examples().into_iter().filter(|b| b.info == "hcl").map(|b| b.text));
@@ -95,7 +113,7 @@ fn grammar_and_parser_agree_on_mutated_examples() {
     }
     // Repeat with one token removed, duplicated or swapped with its neighbor.
     let small: Vec<&String> = files.iter().filter(|text| text.len() < 1_200).collect();
-    for seed in 0..ROUNDS {
+    for seed in 0..rounds {
         let mut rng = seeded_rng(seed);
         let text = small[rng(small.len())];
         let Some(mut parts) = tokens(text) else { continue };
@@ -117,7 +135,10 @@ fn grammar_and_parser_agree_on_mutated_examples() {
         );
         *(if derived { &mut accepted } else { &mut rejected }) += 1;
     }
-    assert!(accepted > 100 && rejected > 1_000, "{accepted} mutants accepted, {rejected} rejected");
+    assert!(
+        accepted > rounds / 30 && rejected > rounds / 3,
+        "{accepted} mutants accepted, {rejected} rejected"
+    );
 }
 
 fn names(tokens: &[(String, String)]) -> Vec<String> {

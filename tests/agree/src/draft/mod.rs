@@ -252,26 +252,3 @@ impl Draft {
         found
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tables_have_rolls_guaranteed_entries_and_pities() {
-        let mut seen = [0; 7];
-        for seed in 0..200 {
-            let (_, program) = Draft::of(seed);
-            let table = program.tables.iter().find(|table| table.name == "rare").expect("rare");
-            seen[0] += usize::from(table.rolls == (1, 3));
-            seen[1] += usize::from(table.entries.iter().any(|e| e.weight == 0 && !e.conditional));
-            seen[2] += usize::from(table.entries.iter().any(|e| e.weight == 0 && e.conditional));
-            seen[3] += usize::from(!table.pities.is_empty());
-            seen[4] += usize::from(table.draws().is_unique());
-            seen[5] +=
-                usize::from(table.entries.iter().any(|e| e.chance().is_some() && e.conditional));
-            seen[6] += usize::from(table.entries.iter().any(|e| e.count.0 == 0));
-        }
-        assert!(seen.iter().all(|count| *count >= 10), "{seen:?}");
-    }
-}

@@ -5,11 +5,31 @@ use std::collections::BTreeMap;
 use cairn_agree::Case;
 use cairn_ruleset::ir::{BinaryOp, Expr, Program, Type};
 
-#[test]
-fn most_rules_are_accepted() {
+/// A feature that is never generated would pass the comparison vacuously.
+pub(crate) fn assert_covers_the_language(cases: &[Case]) {
+    assert_most_rules_are_accepted(cases);
+    assert_every_feature_is_generated(cases);
+    assert_tables_have_rolls_guaranteed_entries_and_pities(cases);
+}
+
+fn assert_tables_have_rolls_guaranteed_entries_and_pities(cases: &[Case]) {
+    let mut seen = [0; 7];
+    for program in cases.iter().map(|case| &case.subject) {
+        let table = program.tables.iter().find(|table| table.name == "rare").expect("rare");
+        seen[0] += usize::from(table.rolls == (1, 3));
+        seen[1] += usize::from(table.entries.iter().any(|e| e.weight == 0 && !e.conditional));
+        seen[2] += usize::from(table.entries.iter().any(|e| e.weight == 0 && e.conditional));
+        seen[3] += usize::from(!table.pities.is_empty());
+        seen[4] += usize::from(table.draws().is_unique());
+        seen[5] += usize::from(table.entries.iter().any(|e| e.chance().is_some() && e.conditional));
+        seen[6] += usize::from(table.entries.iter().any(|e| e.count.0 == 0));
+    }
+    assert!(seen.iter().all(|count| *count >= 10), "{seen:?}");
+}
+
+fn assert_most_rules_are_accepted(cases: &[Case]) {
     let (mut generated, mut kept) = (0, 0);
-    for seed in 0..200 {
-        let (all, accepted) = Case::new(seed, 0).rule_counts();
+    for (all, accepted) in cases.iter().map(Case::rule_counts) {
         generated += all;
         kept += accepted;
     }
@@ -104,13 +124,9 @@ impl Coverage {
     }
 }
 
-/// A feature that is never generated would pass the comparison vacuously.
-#[test]
-fn every_language_feature_is_generated() {
+fn assert_every_feature_is_generated(cases: &[Case]) {
     let mut coverage = Coverage::default();
-    for seed in 0..200 {
-        coverage.program(&Case::new(seed, 0).subject);
-    }
+    cases.iter().for_each(|case| coverage.program(&case.subject));
     let mut required: Vec<String> = EXPRESSIONS.map(|name| format!("expression {name}")).into();
     required.extend(BinaryOp::ALL.map(|op| format!("operator {op:?}")));
     // Symbols occur only in payloads.
@@ -128,5 +144,5 @@ fn every_language_feature_is_generated() {
         .filter(|(count, _)| *count < 10)
         .map(|(count, feature)| format!("{feature}: {count}"))
         .collect();
-    assert!(rare.is_empty(), "fewer than ten uses in 200 rule sets:\n{}", rare.join("\n"));
+    assert!(rare.is_empty(), "fewer than ten uses:\n{}", rare.join("\n"));
 }

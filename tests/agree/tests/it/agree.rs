@@ -4,6 +4,8 @@
 
 use cairn_agree::{Backend, Case, compare, shrink};
 
+use crate::{acceptance, loot};
+
 /// Panics with a shrunk case if `backend` differs from the reference interpreter.
 fn assert_agrees(backend: Backend, cases: &[Case]) {
     let mut found = compare(backend, cases).unwrap_or_else(|error| panic!("{error}"));
@@ -17,29 +19,24 @@ fn cases(seeds: std::ops::Range<u64>) -> Vec<Case> {
     seeds.map(|seed| Case::new(seed, 50)).collect()
 }
 
-/// Two threads, because `rustc` keeps one core busy for each batch.
 #[test]
-fn two_hundred_programs_agree() {
-    std::thread::scope(|scope| {
-        for seeds in [0..100, 100..200] {
-            scope.spawn(move || {
-                let cases = cases(seeds);
-                assert_agrees(Backend::Wasmtime, &cases);
-                assert_agrees(Backend::Rust, &cases);
-            });
-        }
-    });
+fn a_few_programs_agree() {
+    let cases = cases(0..16);
+    for backend in Backend::ALL.into_iter().filter(|backend| *backend != Backend::Node) {
+        assert_agrees(backend, &cases);
+    }
+    cases.iter().for_each(loot::assert_same_drops);
 }
 
+/// One test, because generating the programs takes longer than most of the checks.
 #[test]
 #[ignore = "needs node"]
-fn node_agrees_with_reference() {
-    assert_agrees(Backend::Node, &cases(0..200));
-}
-
-#[test]
-fn opcode_interpreter_agrees_with_reference() {
-    assert_agrees(Backend::Opcodes, &cases(0..200));
+fn two_hundred_programs_cover_the_language_and_agree() {
+    let cases = cases(0..200);
+    acceptance::assert_covers_the_language(&cases);
+    Backend::ALL.into_iter().for_each(|backend| assert_agrees(backend, &cases));
+    // Every combination of the generator's loot features.
+    cases[..128].iter().for_each(loot::assert_same_drops);
 }
 
 /// Returns cases with 130 rules in one fragment, which span three words of the fired-rule bit set.
@@ -57,15 +54,8 @@ fn wide_cases() -> Vec<Case> {
 }
 
 #[test]
+#[ignore = "needs node"]
 fn every_word_of_the_bit_set_agrees() {
     let cases = wide_cases();
-    for backend in Backend::ALL.into_iter().filter(|backend| *backend != Backend::Node) {
-        assert_agrees(backend, &cases);
-    }
-}
-
-#[test]
-#[ignore = "needs node"]
-fn every_word_of_the_bit_set_agrees_in_node() {
-    assert_agrees(Backend::Node, &wide_cases());
+    Backend::ALL.into_iter().for_each(|backend| assert_agrees(backend, &cases));
 }

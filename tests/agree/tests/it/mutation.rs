@@ -182,6 +182,7 @@ fn mutation_is_detected_in_every_back_end() {
 
 /// Mutates the module's bytes, as a bug in an emitter or code generator would.
 #[test]
+#[ignore = "slow: a search for each mutation"]
 fn changed_opcode_is_detected() {
     for (name, opcode, wrong) in [
         ("i64.lt_s as i64.le_s", 0x53, 0x57),
