@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::bugs::{BUGS, Bug};
 use super::rng::Rng;
-use super::schedule::Fault;
+use super::schedule::{Fault, InjectedFault};
 
 /// Simulation parameters. The seed determines everything else.
 #[derive(Clone, Debug)]
@@ -27,6 +27,8 @@ pub struct SimConfig {
     pub clocks_jump: bool,
     /// The enabled seeded defect.
     pub bug: Option<Bug>,
+    /// Replaces the faults that the seed would schedule. They must be in time order.
+    pub script: Option<Arc<[InjectedFault]>>,
     /// Restricts injection to these indexes into the [`Report::injections`](super::Report::injections) of a full
     /// run.
     pub only: Option<Arc<[usize]>>,
@@ -46,6 +48,7 @@ impl Default for SimConfig {
             has_leader: true,
             clocks_jump: true,
             bug: None,
+            script: None,
             only: None,
             verbose: false,
         }

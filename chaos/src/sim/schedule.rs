@@ -74,13 +74,14 @@ pub struct InjectedFault {
     pub at: Time,
     pub fault: Fault,
     /// Determines the victims and the parameters.
-    pub(crate) seed: u64,
+    pub seed: u64,
 }
 
+/// A line of a script in `tests/it/scripts.rs`.
 impl fmt::Display for InjectedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let millis = self.at.as_millis();
-        write!(f, "{:>5}.{:03} s {:?}", millis / 1_000, millis % 1_000, self.fault)
+        let (seconds, nanos) = (self.at.0 / 1_000_000_000, self.at.0 % 1_000_000_000);
+        write!(f, "({seconds}, {nanos}, Fault::{:?}, {:#018x}),", self.fault, self.seed)
     }
 }
 

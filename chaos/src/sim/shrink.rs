@@ -75,6 +75,6 @@ impl fmt::Display for Shrunk {
             writeln!(f, "  {injection}")?;
         }
         let indexes: Vec<String> = injections.iter().map(|(index, _)| index.to_string()).collect();
-        write!(f, "repeat with: cargo xtask sim --seed {seed} --only {}", indexes.join(","))
+        write!(f, "repeat with: cargo xtask sim --seed {seed} --only '{}'", indexes.join(","))
     }
 }

@@ -247,7 +247,10 @@ impl World {
         rng: Rng,
     ) -> World {
         let nodes = config.nodes.max(1) as usize;
-        let mut injections = schedule(seed, &faults.intervals, config.duration);
+        let mut injections = match &config.script {
+            Some(script) => script.to_vec(),
+            None => schedule(seed, &faults.intervals, config.duration),
+        };
         if let Some(only) = &config.only {
             injections =
                 only.iter().filter_map(|position| injections.get(*position).copied()).collect();

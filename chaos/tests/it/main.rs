@@ -11,5 +11,6 @@ mod month;
 mod node_hours;
 mod overload;
 mod same_trace;
+mod scripts;
 mod seeds;
 mod spread;

@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     /// Whether every running node serves a version.
-    fn serves(&self, version: &BundleRef) -> bool {
+    pub(super) fn serves(&self, version: &BundleRef) -> bool {
         let mut serving =
             self.processes.iter().flatten().map(|process| process.host.serving.get(CHANNEL));
         serving.all(|record| record.is_some_and(|record| record.digest == version.digest))

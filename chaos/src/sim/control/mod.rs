@@ -28,6 +28,8 @@ mod observer;
 mod overload;
 mod process;
 mod proposal;
+#[cfg(test)]
+mod script;
 mod search;
 mod shell;
 mod versions;

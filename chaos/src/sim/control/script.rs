@@ -1,0 +1,112 @@
+//! Scripted runs: the faults and commands of seeds that once failed, written out.
+//!
+//! Any change to a core alters every run, so a seed does not stay a regression test. A script does. Its seed only
+//! chooses latencies and identities, and the invariants are checked as in a random run.
+
+use std::time::Duration;
+
+use cairn_gossip::BundleRef;
+use cairn_types::exit::Exit;
+
+use super::client::{Intent, Request};
+use super::cluster::{Cluster, SETTLE_PERIOD};
+use super::keys::Holder;
+use super::large::ROLLBACK;
+use super::{CHANNELS, Config, faults};
+use crate::invariant;
+use crate::sim::rng::Rng;
+
+const CHANNEL: &str = CHANNELS[1];
+const SEEDS_COUNT: u64 = 3;
+
+/// A fleet without random faults or commands. The controllers have the first slots.
+struct Script(Cluster);
+
+/// Plays a script on a new fleet for each seed, lets the fleet settle, and checks the invariants.
+#[track_caller]
+fn check(controllers_count: usize, agents_count: usize, play: impl Fn(&mut Script)) {
+    for seed in 0..SEEDS_COUNT {
+        let mut rng = Rng::new(seed, 31);
+        let config = Config { verbose: true, ..Config::default() };
+        let mut cluster = Cluster::vacant(seed, &config, faults::environment(&mut rng), rng);
+        (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
+        for slot in 0..controllers_count + agents_count {
+            let machine = cluster.dedicated_machine(CHANNEL, slot < controllers_count);
+            cluster.machines[slot] = Some(machine);
+            cluster.start_on_new_disk(slot);
+        }
+        cluster.check_status();
+        let mut script = Script(cluster);
+        script.wait(Duration::from_secs(5));
+        play(&mut script);
+        script.wait(SETTLE_PERIOD);
+        let mut report = script.0.into_report();
+        report.violations.extend(invariant::check_control(&report.timeline));
+        assert_eq!(report.violations, [], "seed {seed}");
+    }
+}
+
+impl Script {
+    fn wait(&mut self, duration: Duration) {
+        self.0.run_to(self.0.world.now.plus(duration));
+    }
+
+    /// Runs until `is_done` holds.
+    #[track_caller]
+    fn until(&mut self, is_done: impl Fn(&Cluster) -> bool) {
+        let deadline = self.0.world.now.plus(SETTLE_PERIOD * 2);
+        while !is_done(&self.0) {
+            assert!(self.0.world.now < deadline && self.0.step(), "the condition never held");
+            self.0.observe();
+        }
+    }
+
+    /// Runs a command at the agent in `slot`, and returns its exit code.
+    #[track_caller]
+    fn run(&mut self, slot: usize, intent: Intent) -> Exit {
+        self.await_exit(|cluster| cluster.submit(slot, request(intent)))
+    }
+
+    /// Calls `start`, and returns the exit code of the next command that ends.
+    #[track_caller]
+    fn await_exit(&mut self, start: impl FnOnce(&mut Cluster)) -> Exit {
+        let index = self.0.observer.timeline.commands.len();
+        start(&mut self.0);
+        self.until(|cluster| cluster.observer.timeline.commands.len() > index);
+        self.0.observer.timeline.commands[index].exit
+    }
+
+    /// Publishes a new version, and makes it live on all nodes.
+    #[track_caller]
+    fn release(&mut self) -> BundleRef {
+        let target = self.0.versions.build(CHANNEL, None, &mut self.0.rng);
+        let release = Intent::Release { target: target.clone(), strategy: None, watch: false };
+        assert_eq!(self.run(0, release), Exit::Ok);
+        target
+    }
+}
+
+fn request(intent: Intent) -> Request {
+    Request { holder: Holder::Admin, channel: CHANNEL, intent }
+}
+
+/// C10. A channel's chain holds four directives, which the changes in between replace.
+#[test]
+fn a_rollback_that_is_retried_after_many_changes_goes_back_once() {
+    check(2, 2, |script| {
+        let [_, good, _] = [(); 3].map(|()| script.release());
+        let writes_count = script.0.observer.timeline.writes.len();
+        script.0.submit(1, request(ROLLBACK));
+        script.until(|cluster| cluster.observer.timeline.writes.len() > writes_count);
+        assert_eq!(script.await_exit(|cluster| cluster.crash(1, false)), Exit::Unreachable);
+        let series = script.0.observer.timeline.commands.last().map(|command| command.series);
+
+        script.wait(Duration::from_secs(30));
+        for is_frozen in [true, false].repeat(3) {
+            assert_eq!(script.run(0, Intent::Freeze(is_frozen)), Exit::Ok);
+        }
+        let retry = script.await_exit(|cluster| cluster.run_command(0, request(ROLLBACK), series));
+        assert_eq!(retry, Exit::Ok);
+        assert!(script.0.serves(&good));
+    });
+}
