@@ -66,7 +66,7 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     }
     for (name, command) in LONG_RUNS {
         if is_named(name) {
-            record(name, cargo().arg("xtask").args(command.split(' ')))?;
+            record(name, &mut long_run(command))?;
         }
     }
     Ok(())
@@ -82,6 +82,18 @@ fn bench_command(name: &str, package: &str) -> Result<Command, String> {
         bench.env("CAIRN_NGINX", tools::nginx()?).env("CAIRN_WRK", tools::wrk()?);
     }
     Ok(bench)
+}
+
+/// Returns the command for one of [`LONG_RUNS`]. The simulator is measured without debug assertions.
+fn long_run(line: &str) -> Command {
+    let mut command = cargo();
+    match line.strip_prefix("sim ") {
+        Some(arguments) => command
+            .args(["run", "--quiet", "--locked", "--profile=dist", "-p", "cairn-chaos", "--"])
+            .args(arguments.split(' ')),
+        None => command.arg("xtask").args(line.split(' ')),
+    };
+    command
 }
 
 /// Runs a benchmark and, if it succeeds, records its results.

@@ -5,12 +5,13 @@
 //! can find only panics, overflows (checked in this profile), hangs and excessive memory use.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::step::{cargo, root, run};
 
 /// A fuzz target with its dictionary and maximum input size.
-struct Target {
-    name: &'static str,
+pub(crate) struct Target {
+    pub(crate) name: &'static str,
     dictionary: &'static str,
     /// Seed corpora in `tests/fuzz/corpus`.
     corpora: &'static [&'static str],
@@ -20,7 +21,7 @@ struct Target {
     trace_compares: bool,
 }
 
-const TARGETS: [Target; 5] = [
+pub(crate) static TARGETS: [Target; 5] = [
     Target {
         name: "lexer",
         dictionary: "hcl",
@@ -107,7 +108,7 @@ pub(crate) fn fuzz(args: &[String]) -> Result<(), String> {
         }
     }
     build(target, with_defect)?;
-    let outcome = launch(target, with_defect, runs);
+    let outcome = launch(target, with_defect, &format!("-runs={runs}"));
     match (with_defect, outcome) {
         (false, outcome) => outcome,
         (true, Ok(())) => Err(format!("{name} ran {runs} inputs and missed its seeded defect")),
@@ -120,6 +121,12 @@ pub(crate) fn fuzz(args: &[String]) -> Result<(), String> {
             }
         },
     }
+}
+
+/// Runs one target for `duration`, after building it.
+pub(crate) fn run_for(target: &Target, duration: Duration) -> Result<(), String> {
+    build(target, false)?;
+    launch(target, false, &format!("-max_total_time={}", duration.as_secs()))
 }
 
 /// Returns the output directory for runs with a seeded defect, which is separate from real failures.
@@ -179,7 +186,8 @@ fn build(target: &Target, with_defect: bool) -> Result<(), String> {
     run("build", &mut command)
 }
 
-fn launch(target: &Target, with_defect: bool, runs: u64) -> Result<(), String> {
+/// `limit` is the flag that ends libFuzzer's run.
+fn launch(target: &Target, with_defect: bool, limit: &str) -> Result<(), String> {
     let mut out = root().join("target/fuzz");
     let mut work_corpus = out.join("corpus").join(target.name);
     if with_defect {
@@ -196,7 +204,7 @@ fn launch(target: &Target, with_defect: bool, runs: u64) -> Result<(), String> {
     let mut command = std::process::Command::new(program);
     command
         .current_dir(root())
-        .arg(format!("-runs={runs}"))
+        .arg(limit)
         .arg(format!("-rss_limit_mb={MEMORY_MIB_MAX}"))
         .arg(format!("-timeout={SECONDS_MAX}"))
         .arg(format!("-max_len={}", target.len_bytes_max))

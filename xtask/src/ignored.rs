@@ -15,9 +15,9 @@ pub(crate) enum Class {
     Root,
     /// `needs root and cgroup v1`: `verify` runs it as root on a machine that can run pods.
     Pods,
-    /// `long: WHY`: `verify --long` runs it.
+    /// `long: WHY`: `nightly` runs it.
     Long,
-    /// `cross: WHAT`: `cross` runs it on the packages for another platform.
+    /// `cross: WHAT`: `cross`, a part of `nightly`, runs it on the packages for another platform.
     Cross,
     /// `writes FILE`: a generator, which only runs by name.
     Writes,
@@ -56,9 +56,10 @@ pub(crate) fn tests(root: &Path) -> Result<Vec<Test>, String> {
     scan(&sources)
 }
 
-/// A nextest filter for all tests except these.
-pub(crate) fn all_except<'a>(tests: impl Iterator<Item = &'a Test>) -> String {
-    tests.fold("all()".to_owned(), |filter, test| format!("{filter} - test(/\\b{}$/)", test.name))
+/// A nextest filter for these tests.
+pub(crate) fn filter(tests: &[Test]) -> String {
+    let names = Vec::from_iter(tests.iter().map(|test| test.name.as_str()));
+    format!("test(/\\b({})$/)", names.join("|"))
 }
 
 fn read_sources(directory: &Path, sources: &mut Vec<(PathBuf, String)>) -> std::io::Result<()> {

@@ -14,9 +14,12 @@ const KUBERNETES: &[&str] = &[
 ];
 
 /// The variable that names a program, its directory below `target/tools`, its name and its conda-forge packages.
-const PROGRAMS: [(&str, &str, &str, &[&str]); 5] = [
+type Program = (&'static str, &'static str, &'static str, &'static [&'static str]);
+
+const HELM_4: Program = ("CAIRN_HELM_4", "helm-4", "helm", &["kubernetes-helm=4.2"]);
+const PROGRAMS: [Program; 5] = [
     ("CAIRN_HELM_3", "helm-3", "helm", &["kubernetes-helm=3.19"]),
-    ("CAIRN_HELM_4", "helm-4", "helm", &["kubernetes-helm=4.2"]),
+    HELM_4,
     ("CAIRN_KUBECTL", "kubernetes", "kubectl", KUBERNETES),
     ("CAIRN_KUBE_APISERVER", "kubernetes", "kube-apiserver", KUBERNETES),
     ("CAIRN_KUBELET", "kubernetes", "kubelet", KUBERNETES),
@@ -26,23 +29,27 @@ const PROGRAMS: [(&str, &str, &str, &[&str]); 5] = [
 const NODE_RUNTIME: &str =
     "containerd runc containernetworking-plugins iptables conntrack busybox-static";
 
-/// Finds each program through its variable, or fetches it. `PATH` is not searched, because versions matter.
 pub(crate) fn programs() -> Result<Programs, String> {
-    let mut programs = Programs::new();
-    for (variable, directory, name, packages) in PROGRAMS {
-        let program = match std::env::var_os(variable) {
-            Some(path) => path.into(),
-            None => conda(directory, packages)
-                .map_err(|error| format!("{error}\nset {variable} to use an installed {name}"))?
-                .join("bin")
-                .join(name),
-        };
-        if !program.is_file() {
-            return Err(format!("{variable}: {} is not a file", program.display()));
-        }
-        programs.push((variable, program));
+    PROGRAMS.into_iter().map(|program| Ok((program.0, find(program)?))).collect()
+}
+
+pub(crate) fn helm() -> Result<PathBuf, String> {
+    find(HELM_4)
+}
+
+/// Finds a program through its variable, or fetches it. `PATH` is not searched, because versions matter.
+fn find((variable, directory, name, packages): Program) -> Result<PathBuf, String> {
+    let program = match std::env::var_os(variable) {
+        Some(path) => path.into(),
+        None => conda(directory, packages)
+            .map_err(|error| format!("{error}\nset {variable} to use an installed {name}"))?
+            .join("bin")
+            .join(name),
+    };
+    if !program.is_file() {
+        return Err(format!("{variable}: {} is not a file", program.display()));
     }
-    Ok(programs)
+    Ok(program)
 }
 
 /// Whether this machine has cgroup v1, without which `tests/kubernetes/cluster.sh` cannot run pods.

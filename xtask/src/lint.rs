@@ -41,9 +41,10 @@ pub(crate) fn separate_workspaces() -> Result<(), String> {
     Ok(())
 }
 
-/// Runs ShellCheck and Luacheck.
+/// Runs ShellCheck, actionlint and Luacheck.
 pub(crate) fn scripts() -> Result<(), String> {
-    let shellcheck = conda("shellcheck", &["shellcheck=0.11"])?.join("bin/shellcheck");
+    let linters = conda("linters", &["shellcheck=0.11", "actionlint=1.7"])?.join("bin");
+    let shellcheck = linters.join("shellcheck");
     let scripts = [
         ".ci/run",
         "examples/minetest/serve.sh",
@@ -52,7 +53,9 @@ pub(crate) fn scripts() -> Result<(), String> {
         "tests/samples/state.sh",
         "tests/tests/it/languages/cross/arm.sh",
     ];
-    run("shell lints", Command::new(shellcheck).current_dir(root()).args(scripts))?;
+    run("shell lints", Command::new(&shellcheck).current_dir(root()).args(scripts))?;
+    let mut actionlint = Command::new(linters.join("actionlint"));
+    run("workflow lints", actionlint.current_dir(root()).arg("-shellcheck").arg(shellcheck))?;
     let [_, luacheck] = tools::lua()?;
     let mut mods = Command::new(&luacheck);
     mods.current_dir(root()).args(["examples/minetest/mod", "tests/tests/it/minetest"]);

@@ -5,6 +5,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "xtask times its steps with the real clock")]
 
+mod audit;
 mod bench;
 mod bench_table;
 mod changes;
@@ -17,10 +18,12 @@ mod ignored;
 mod kube;
 mod lint;
 mod managed;
+mod nightly;
 mod npm;
 mod package;
 mod programs;
 mod released;
+mod search;
 mod semver;
 mod shortcuts;
 mod step;
@@ -43,9 +46,11 @@ Usage: cargo xtask <command>
                   else on this branch, else in the last commit
   verify          format, lints, documentation, a type check for Windows and all tests but the
                   long ones; writes only below target/
-  verify --long   the same with the long tests, `semver`, and a type check of the fuzzers and
-                  the comparison benchmarks
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
+  nightly [--for DURATION] [PART]...
+                  the long tests, semver, cross and all chaos scenarios, then fresh seeds and
+                  fuzzing until the time is up; --help lists the parts
+  audit           check the dependencies for known vulnerabilities; fetches RustSec's advisories
   semver          check the public crates for breaking changes since the previous release
   cross [windows|arm|macos]...
                   build and package for other platforms, and test under Wine and qemu
@@ -68,6 +73,8 @@ Usage: cargo xtask <command>
                   compare with other engines, and benchmark the compiler: decide, compile, sim
   package [deb|tar|image] [--target TRIPLE]
                   build the release packages in target/package; --help lists more
+  release vX.Y.Z  build the packages for every platform and language, the images, the charts and
+                  their checksums in target/assets; needs root
   version X.Y.Z   set the release number of the crates, packages, charts and docs
   golden          write the golden corpus of the current bundle format; see sdk/tests/golden
   fuzz TARGET     run a fuzz target: lexer, parser, compiler, loader, decoder; see docs/fuzz.md
@@ -81,8 +88,14 @@ fn main() -> ExitCode {
         Some("check") if rest.is_empty() => check::check(None),
         Some("check") if rest.len() == 2 && rest[0] == "--since" => check::check(Some(&rest[1])),
         Some("verify") if rest.is_empty() => verify::verify(Mode::Default),
-        Some("verify") if rest == ["--long"] => verify::verify(Mode::Long),
         Some("verify") if rest == ["--ci"] => verify::verify(Mode::Ci),
+        Some("nightly") if rest == ["--help"] => {
+            print!("{}", nightly::USAGE);
+            return ExitCode::SUCCESS;
+        }
+        Some("nightly") => nightly::nightly(&rest),
+        Some("audit") if rest.is_empty() => audit::audit(),
+        Some("release") if rest.len() == 1 => package::release(&rest[0]),
         Some("tools") if rest.is_empty() => programs::print(),
         Some("fix") if rest.is_empty() => lint::fix(),
         Some("semver") if rest.is_empty() => semver::check(),

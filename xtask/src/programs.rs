@@ -92,6 +92,11 @@ fn require<'a>(programs: impl Iterator<Item = &'a (&'a str, &'a str)>) -> Result
     Err(format!("the tests need these programs on PATH: {}", missing.join(", ")))
 }
 
+/// Fails unless this process is root. `subject` is a plural noun.
+pub(crate) fn require_root(subject: &str) -> Result<(), String> {
+    if is_root() { Ok(()) } else { Err(format!("{subject} need root; run this command as root")) }
+}
+
 pub(crate) fn is_root() -> bool {
     use std::os::unix::fs::MetadataExt as _;
     std::fs::metadata("/proc/self").is_ok_and(|metadata| metadata.uid() == 0)

@@ -12,12 +12,6 @@ use crate::workspace::{self, Crate};
 const TOOL: &str = "cargo-semver-checks";
 /// This version must support the rustdoc JSON format of the workspace's Rust version.
 const TOOL_VERSION: &str = "0.51.0";
-/// Items of the previous release that moved to `cairn-bundle`, by file and declaration. The tool does not follow
-/// re-exports across crates, and would report them as removed. The workspace uses them by their earlier paths.
-const REEXPORTED: [(&str, &str); 2] = [
-    ("ruleset/src/data/problem.rs", "\npub struct Problem"),
-    ("ruleset/src/lang/diagnostic.rs", "\npub fn line_col"),
-];
 
 /// Runs cargo-semver-checks on every publishable crate.
 pub(crate) fn check() -> Result<(), String> {
@@ -25,12 +19,6 @@ pub(crate) fn check() -> Result<(), String> {
     let mut public = workspace::crates()?;
     let source = target_dir().join("semver").join(PREVIOUS.version);
     PREVIOUS.export(&source)?;
-    for (file, item) in REEXPORTED {
-        let (path, hidden) = (source.join(file), format!("\n#[doc(hidden)] {}", item.trim()));
-        fs::read_to_string(&path)
-            .and_then(|text| fs::write(&path, text.replace(item, &hidden)))
-            .map_err(|error| format!("cannot edit {}: {error}", path.display()))?;
-    }
     // A crate that is new in this release has no baseline.
     public.retain(|member| member.is_public && source.join(&member.directory).exists());
     let baseline = rustdoc_json(&source, &public, "baseline")?;
@@ -38,7 +26,7 @@ pub(crate) fn check() -> Result<(), String> {
     for member in public {
         let file = format!("{}.json", member.library.unwrap_or_default());
         let mut check = Command::new(&tool);
-        // Cargo's rules allow a break from 0.5 to 0.6. Ours do not.
+        // Cargo's rules allow a break from 0.6 to 0.7. Ours do not.
         check.args(["semver-checks", "--release-type=minor"]);
         check.arg("--baseline-rustdoc").arg(baseline.join(&file));
         run(&member.name, check.arg("--current-rustdoc").arg(current.join(&file)))?;

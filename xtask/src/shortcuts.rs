@@ -3,17 +3,11 @@
 use crate::step::{cargo, run};
 use crate::tools;
 
-/// Runs an optimized build of the simulator with the given arguments.
+/// Runs the simulator with the given arguments. The `sim` profile keeps debug assertions and seeded defects.
 pub(crate) fn sim(args: &[String]) -> Result<(), String> {
-    // Seeded defects exist only with debug assertions.
-    let has_defects = args.iter().any(|arg| arg == "--bugs" || arg == "--defect");
-    let profile = if has_defects { "--profile=sim" } else { "--profile=dist" };
-    run(
-        "simulation",
-        cargo()
-            .args(["run", profile, "--quiet", "-p", "cairn-chaos", "--bin", "sim", "--"])
-            .args(args),
-    )
+    let mut sim = cargo();
+    sim.args(["run", "--quiet", "--locked", "--profile=sim", "-p", "cairn-chaos", "--bin", "sim"]);
+    run("simulation", sim.arg("--").args(args))
 }
 
 /// Runs the differential test of the back ends with the given arguments.

@@ -35,7 +35,8 @@ impl Target {
     /// This machine. Packages are built on Linux.
     pub(crate) const HOST: Target =
         if cfg!(target_arch = "aarch64") { Target::LINUX_ARM } else { Target::LINUX_X86 };
-    const ALL: [Target; 4] = [Target::LINUX_X86, Target::LINUX_ARM, Target::WINDOWS, Target::MACOS];
+    pub(crate) const ALL: [Target; 4] =
+        [Target::LINUX_X86, Target::LINUX_ARM, Target::WINDOWS, Target::MACOS];
 
     /// Parses the value of `--target`.
     pub(crate) fn parse(triple: &str) -> Result<Target, String> {

@@ -1,76 +1,60 @@
-//! `verify`: format, lints, every test and the documentation.
+//! `verify`: format, lints, tests and the documentation. Also runs the long tests for `nightly`.
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::mpsc;
 use std::time::Instant;
 
-use crate::ignored::{self, Class, Test};
-use crate::programs::{self, is_root};
-use crate::released::{OLDEST, PREVIOUS};
+use crate::ignored::{self, Class};
+use crate::programs::{self, is_root, require_root};
+use crate::released::{BEFORE_0_6, OLDEST, PREVIOUS};
 use crate::step::{cargo, output, root, run};
 use crate::tools::{self, Programs};
-use crate::{kube, lint, semver, toolchain, workspace};
+use crate::{kube, lint, toolchain, workspace};
 
 /// The set of tests that `verify` runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// All tests except the long tests.
+    /// All tests except those of `nightly`.
     Default,
-    /// All tests.
-    Long,
     /// The tests of [`Mode::Default`] that `cargo test` skips, since CI has already run that command.
     Ci,
 }
 
-/// The tests that need the previous release.
-const UPGRADES: &str = "(binary_id(cairn-tests::it) & test(/^upgrade::/))";
+/// The tests that [`simulation`] runs instead of nextest.
+const SIMULATION: &str = "binary_id(cairn-chaos::it)";
+/// Cases of each property test in `nightly`. No test asks for more by itself.
+const PROPERTY_CASES: &str = "1024";
 
 /// Runs every check. The lints come first, and the other builds use the CPU while tests on real processes wait.
 pub(crate) fn verify(mode: Mode) -> Result<(), String> {
-    if mode == Mode::Ci && !is_root() {
-        return Err("`verify --ci` must run as root, because some tests need it".to_owned());
+    if mode == Mode::Ci {
+        require_root("the tests of `verify --ci`")?;
     }
     let mut skipped = ignored::tests(&root())?;
     skipped.retain(|test| match test.class {
         Class::Verify => false,
         Class::Root => !is_root(),
         Class::Pods => !is_root() || !kube::has_cgroup_v1(),
-        Class::Long => mode != Mode::Long,
-        Class::Cross | Class::Writes => true,
+        Class::Long | Class::Cross | Class::Writes => true,
     });
-    let mut programs = lint_while_fetching()?;
+    let programs = lint_while_fetching()?;
     lint::scripts()?;
-    if mode == Mode::Long {
-        lint::separate_workspaces()?;
-        semver::check()?;
-        programs.push((OLDEST.variable, OLDEST.binary()?));
-    }
 
-    let selected = ignored::all_except(skipped.iter());
-    let run_ignored = if mode == Mode::Ci { "--run-ignored=only" } else { "--run-ignored=all" };
-    let tests = |filter: String| {
-        let mut tests = tools::nextest(tools::node_folder()?)?;
-        tests.envs(programs.clone()).args([run_ignored, "-E", &filter]);
-        Ok::<_, String>(tests)
-    };
-    let mut current = tests(format!("{selected} - binary_id(cairn-chaos::it) - {UPGRADES}"))?;
-    let mut upgrades = tests(format!("({selected}) & {UPGRADES}"))?;
+    let (in_nextest, in_libtest) =
+        if mode == Mode::Ci { ("only", "--ignored") } else { ("all", "--include-ignored") };
+    let filter = format!("all() - ({}) - {SIMULATION}", ignored::filter(&skipped));
+    let mut tests = tools::nextest(tools::node_folder()?)?;
+    tests.envs(programs).args(["--run-ignored", in_nextest, "-E", &filter]);
+    let mut sweeps = vec![in_libtest];
+    sweeps.extend(skipped.iter().flat_map(|test| ["--skip", &test.name]));
     std::thread::scope(|threads| {
-        let ((built, previous), skipped) = (mpsc::channel(), &skipped);
-        let background = threads.spawn(move || {
+        let background = threads.spawn(|| {
             lower_priority()?;
-            built.send(PREVIOUS.binary()?).map_err(|error| error.to_string())?;
-            simulation(skipped)?;
+            simulation(&sweeps)?;
             toolchain::check_windows()?;
             documentation()
         });
-        let tested = run("tests", &mut current);
-        // If no binary arrives, joining the background thread reports the error.
-        let upgraded = previous
-            .recv()
-            .map_or(Ok(()), |binary| run("upgrade tests", upgrades.env(PREVIOUS.variable, binary)));
-        tested.and(upgraded).and(background.join().map_err(|_| "a thread panicked".to_owned())?)
+        run("tests", &mut tests).and(background.join().map_err(|_| "a thread panicked".to_owned())?)
     })?;
     if mode != Mode::Ci {
         run("documentation examples", cargo().args(["test", "--workspace", "--locked", "--doc"]))?;
@@ -80,8 +64,8 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
     for (class, heading) in [
         (Class::Root, "NOT run, because they need root:"),
         (Class::Pods, "NOT run, because this machine cannot run pods:"),
-        (Class::Long, "Left to `cargo xtask verify --long`:"),
-        (Class::Cross, "Left to `cargo xtask cross`:"),
+        (Class::Long, "Left to `cargo xtask nightly tests`:"),
+        (Class::Cross, "Left to `cargo xtask nightly cross`:"),
     ] {
         let mut tests = skipped.iter().filter(|test| test.class == class).peekable();
         if tests.peek().is_some() {
@@ -92,12 +76,38 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
     Ok(())
 }
 
+/// Runs the long tests, and the default tests with more cases for each property.
+pub(crate) fn long_tests() -> Result<(), String> {
+    require_root("the long tests")?;
+    let mut long = ignored::tests(&root())?;
+    long.retain(|test| test.class == Class::Long);
+    let mut programs = fetch()?;
+    for release in [BEFORE_0_6, OLDEST] {
+        programs.push((release.variable, release.binary()?));
+    }
+    let filter = format!("({}) - {SIMULATION}", ignored::filter(&long));
+    let mut tests = tools::nextest(tools::node_folder()?)?;
+    let tested =
+        run("long tests", tests.envs(programs).args(["--run-ignored=only", "-E", &filter]));
+    let names = long.iter().map(|test| test.name.as_str());
+    let simulated = simulation(&Vec::from_iter(["--ignored"].into_iter().chain(names)));
+    let properties = run("properties", tools::nextest(None)?.env("PROPTEST_CASES", PROPERTY_CASES));
+    tested.and(simulated).and(properties)
+}
+
+/// Fetches the programs of the tests, and the previous release.
+fn fetch() -> Result<Programs, String> {
+    let mut programs = programs::fetch()?;
+    programs.push((PREVIOUS.variable, PREVIOUS.binary()?));
+    Ok(programs)
+}
+
 /// On a new machine, fetching takes a minute or two and mostly waits for the network.
 fn lint_while_fetching() -> Result<Programs, String> {
     std::thread::scope(|threads| {
         let fetching = threads.spawn(|| {
             let started = Instant::now();
-            let programs = programs::fetch()?;
+            let programs = fetch()?;
             eprintln!("== programs: done in {:.1} s", started.elapsed().as_secs_f64());
             Ok(programs)
         });
@@ -117,13 +127,13 @@ fn lower_priority() -> Result<(), String> {
 }
 
 /// Runs the simulation tests with the protocol crates optimized, which pays off over hundreds of seeds.
-fn simulation(skipped: &[Test]) -> Result<(), String> {
+fn simulation(selection: &[&str]) -> Result<(), String> {
     // Remove records of tests that may no longer exist.
     let _ = std::fs::remove_dir_all(simulated_dir());
     let mut sweeps = cargo();
     sweeps.args(["test", "--locked"]);
-    sweeps.args(["--profile=sim", "--package=cairn-chaos", "--test=it", "--", "--include-ignored"]);
-    run("simulation", sweeps.args(skipped.iter().flat_map(|test| ["--skip", &test.name])))
+    sweeps.args(["--profile=sim", "--package=cairn-chaos", "--test=it", "--"]);
+    run("simulation", sweeps.args(selection))
 }
 
 fn documentation() -> Result<(), String> {

@@ -11,12 +11,14 @@ mod native;
 mod notices;
 mod nuget;
 mod portable;
+mod release;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+pub(crate) use self::release::release;
 use crate::step::{cargo, output, root, run, target_dir};
 use crate::target::{Os, Target};
 use crate::version::VERSION;

@@ -1,0 +1,11 @@
+name: Set up
+description: Adds what `cargo xtask` does not fetch itself to the rust image
+runs:
+  using: composite
+  steps:
+    - shell: bash
+      run: |
+        apt-get update --quiet
+        apt-get install --quiet --yes --no-install-recommends iproute2 procps python3-pip python3-venv
+        rustup component add clippy rustfmt
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -1,0 +1,30 @@
+name: CI
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # The tests unpack Debian's packages, and create namespaces and mounts as root.
+    container:
+      image: rust:1.95-bookworm
+      options: --init --privileged --shm-size 2g
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # Earlier releases are built from the history.
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: .ci/run

@@ -1,0 +1,42 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - nightly tests semver
+          - nightly cross
+          - nightly scenarios
+          - nightly seeds fuzz --for 3h
+          - audit
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --init --privileged --shm-size 2g
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: cargo xtask ${{ matrix.command }}
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: failure-${{ strategy.job-index }}
+          if-no-files-found: ignore
+          path: |
+            target/chaos.html
+            target/fuzz/*-crash-*
+            target/fuzz/*-oom-*
+            target/fuzz/*-timeout-*
