@@ -49,6 +49,7 @@ fn check(name: &str, target: Target) -> Result<&'static str, String> {
     let mut programs = vec![("CAIRN_PACKAGES", packages.clone()), ("CAIRN_ZIG", toolchain::zig()?)];
     match target.os {
         Os::Windows => {
+            toolchain::check_windows()?;
             let wine = Wine::start()?;
             programs.push(("CAIRN_WINE", wine.launcher()));
             test(name, programs)?;

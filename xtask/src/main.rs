@@ -44,8 +44,8 @@ Usage: cargo xtask <command>
   check [--since REVISION]
                   format, lints and tests of the crates that changed: in the uncommitted work,
                   else on this branch, else in the last commit
-  verify          format, lints, documentation, a type check for Windows and all tests but the
-                  long ones; writes only below target/
+  verify          format, lints, documentation and all tests but those of nightly; writes only
+                  below target/
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
   nightly [--for DURATION] [PART]...
                   the long tests, semver, cross and all chaos scenarios, then fresh seeds and

@@ -9,7 +9,7 @@ use crate::programs::{self, is_root, require_root};
 use crate::released::{BEFORE_0_6, OLDEST, PREVIOUS};
 use crate::step::{cargo, output, root, run};
 use crate::tools::{self, Programs};
-use crate::{kube, lint, toolchain, workspace};
+use crate::{kube, lint, workspace};
 
 /// The set of tests that `verify` runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub(crate) enum Mode {
 
 /// The tests that [`simulation`] runs instead of nextest.
 const SIMULATION: &str = "binary_id(cairn-chaos::it)";
-/// Cases of each property test in `nightly`. No test asks for more by itself.
+/// Cases of each `proptest!` in `nightly`, in place of its own number.
 const PROPERTY_CASES: &str = "1024";
 
 /// Runs every check. The lints come first, and the other builds use the CPU while tests on real processes wait.
@@ -51,7 +51,6 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
         let background = threads.spawn(|| {
             lower_priority()?;
             simulation(&sweeps)?;
-            toolchain::check_windows()?;
             documentation()
         });
         run("tests", &mut tests).and(background.join().map_err(|_| "a thread panicked".to_owned())?)

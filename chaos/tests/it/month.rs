@@ -66,7 +66,7 @@ fn check_month(epoch: Duration) {
 }
 
 #[test]
-#[ignore = "slow: simulates thousands of restarts"]
+#[ignore = "long: simulates thousands of restarts"]
 fn state_stays_bounded_over_a_month_of_churn() {
     check_month(SHORT);
 }

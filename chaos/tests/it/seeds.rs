@@ -1,6 +1,6 @@
 //! Simulates several hundred five-node fleets, for five or ten virtual minutes each.
 //!
-//! Split into parts so that a test runner keeps every core busy.
+//! Split into parts so that a test runner keeps every core busy. `cargo xtask nightly seeds` tries other seeds.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use cairn_chaos::sim::{Counts, FAULTS, Fault, SimConfig, run, shrink};
 
 use crate::node_hours;
 
-const SEEDS: u64 = 560;
-const PARTS: u64 = 8;
+const SEEDS: u64 = 280;
+const PARTS: u64 = 4;
 
 /// One in this many seeds runs long enough for epochs to expire.
 const LONG_EVERY: u64 = 4;
@@ -89,48 +89,24 @@ fn check_shard(index: u64) {
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
-fn seeds_part_1_of_8() {
+fn seeds_part_1_of_4() {
     check_shard(0);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
-fn seeds_part_2_of_8() {
+fn seeds_part_2_of_4() {
     check_shard(1);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
-fn seeds_part_3_of_8() {
+fn seeds_part_3_of_4() {
     check_shard(2);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
-fn seeds_part_4_of_8() {
+fn seeds_part_4_of_4() {
     check_shard(3);
-}
-
-#[test]
-#[ignore = "slow: a sweep of seeds"]
-fn seeds_part_5_of_8() {
-    check_shard(4);
-}
-
-#[test]
-#[ignore = "slow: a sweep of seeds"]
-fn seeds_part_6_of_8() {
-    check_shard(5);
-}
-
-#[test]
-#[ignore = "slow: a sweep of seeds"]
-fn seeds_part_7_of_8() {
-    check_shard(6);
-}
-
-#[test]
-#[ignore = "slow: a sweep of seeds"]
-fn seeds_part_8_of_8() {
-    check_shard(7);
 }

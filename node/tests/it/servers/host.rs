@@ -141,6 +141,7 @@ pub(super) fn with_few_descriptors() -> Cli {
 #[test]
 fn probes_are_answered_while_clients_stall_on_every_listener() {
     let _slot = slot::take();
+    cairn_harness::descriptors::raise_limit().unwrap();
     let home = tempfile::tempdir().unwrap();
     let socket = home.path().join("api.sock");
     let limited =
@@ -176,6 +177,7 @@ fn probes_are_answered_while_clients_stall_on_every_listener() {
 #[test]
 fn idle_connections_do_not_exhaust_file_descriptors() {
     let _slot = slot::take();
+    cairn_harness::descriptors::raise_limit().unwrap();
     let home = tempfile::tempdir().unwrap();
     let agent = Agent::start(home.path(), &home.path().join("state"), with_few_descriptors());
     let addr = agent.server.api.trim_start_matches("http://");

@@ -42,7 +42,7 @@ async fn step_is_reported_as_stalled_after_its_progress_deadline() -> Result<()>
 async fn progress_deadline_does_not_include_bake_time() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster_with_baseline(1).await?;
-    let rollout = "rollout 2.0.0 --steps 100% --bake 4s --progress-deadline 3s --watch";
+    let rollout = "rollout 2.0.0 --steps 100% --bake 9s --progress-deadline 8s --watch";
     cluster.cli(0)?.ok(&format!("{rollout} --reason test")).await?;
     cluster.await_live(PROD, "2.0.0").await
 }

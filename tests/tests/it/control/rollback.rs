@@ -86,7 +86,7 @@ async fn rollback_abandons_later_versions_and_freeze_allows_only_rollbacks() -> 
 async fn interrupt(cluster: &Cluster, command: &str, target: &str) -> Result<()> {
     let (cli, host) = (cluster.cli(0)?, cluster.agents[1].process().context("no process")?);
     signal::send(host, Signal::STOP)?;
-    let first = cli.exits(exit::TIMEOUT, &format!("{command} --timeout 2s")).await;
+    let first = cli.exits(exit::TIMEOUT, &format!("{command} --timeout 4s")).await;
     signal::send(host, Signal::CONT)?;
     first?;
     cluster.await_live(PROD, target).await

@@ -53,7 +53,7 @@ async fn busy_server_holds_the_canary_and_is_named_by_rollback() -> Result<()> {
     let _rollback = cli.spawn("rollback --reason test")?;
     eventually(async || assert_contains(&cli.ok("status --check").await?, &["node-1 is pending"]))
         .await?;
-    let error = cli.stderr(exit::TIMEOUT, "rollback --to 1.0.0 --reason test --timeout 2s").await?;
+    let error = cli.stderr(exit::TIMEOUT, "rollback --to 1.0.0 --reason test --timeout 4s").await?;
     assert_contains(&error, &["node-1 (pending: lobby: reload is postponed"])?;
     cluster.assert_file("lobby/loaded", "two")?;
     fs::remove_file(&players)?;

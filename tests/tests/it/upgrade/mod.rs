@@ -24,7 +24,7 @@ use self::release::{OLDEST, PREVIOUS};
 #[ignore = "needs etcd and the previous release"]
 async fn previous_release_upgrades_under_load() -> Result<()> {
     let _slot = slot::take();
-    upgrade_under_load(&mut Cluster::start(PREVIOUS).await?).await
+    upgrade_under_load(&mut Cluster::start(PREVIOUS).await?, &[2]).await
 }
 
 /// The old binary gets keys, state directories and etcd records that only the new one has written.
@@ -46,7 +46,7 @@ async fn fleet_downgrades_to_the_previous_release_under_load() -> Result<()> {
 #[ignore = "long: needs etcd and release 0.1.0"]
 async fn oldest_release_upgrades_under_load() -> Result<()> {
     let _slot = slot::take();
-    upgrade_under_load(&mut Cluster::start(OLDEST).await?).await
+    upgrade_under_load(&mut Cluster::start(OLDEST).await?, &[1, 2, 3]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,18 +56,20 @@ async fn new_rollout_options_are_refused_until_every_agent_is_upgraded() -> Resu
     gate_new_options(&mut Cluster::start(OLDEST).await?).await
 }
 
-async fn upgrade_under_load(cluster: &mut Cluster) -> Result<()> {
+/// Under the old leader, every operation runs when the number of upgraded hosts is in `checked_at`.
+async fn upgrade_under_load(cluster: &mut Cluster, checked_at: &[usize]) -> Result<()> {
     let mut load = Load::start(&cluster.fleet);
     load.await_progress().await?;
     // The leader goes last, so that an old leader drives the rollouts of upgraded agents.
     let leader = cluster.leader().await?;
-    let upgraded = (leader + 1) % HOSTS;
-    for host in (0..HOSTS).filter(|host| *host != leader) {
+    for (upgraded_count, host) in (1..).zip((0..HOSTS).filter(|host| *host != leader)) {
         replace_mid_rollout(cluster, host, leader, Release::Current).await?;
-        load.await_progress().await?;
+        if checked_at.contains(&upgraded_count) {
+            run_operations(cluster, &mut load, &[host, leader]).await?;
+        }
     }
-    run_operations(cluster, &mut load, &[upgraded, leader]).await?;
     // Now an upgraded leader drives an old agent, which restarts on records of the new binary.
+    let upgraded = (leader + 1) % HOSTS;
     cluster.restart(leader, Release::Old).await?;
     ensure!(cluster.leader().await? != leader, "the old agent is still the leader");
     run_operations(cluster, &mut load, &[upgraded, leader]).await?;

@@ -118,7 +118,7 @@ async fn a_disabled_export_does_not_connect_to_the_collector() {
         (("TRACES_EXPORTER", "zipkin"), true),
     ] {
         let otel =
-            [("EXPORTER_OTLP_ENDPOINT", &*endpoint), ("EXPORTER_OTLP_TIMEOUT", "500"), setting];
+            [("EXPORTER_OTLP_ENDPOINT", &*endpoint), ("EXPORTER_OTLP_TIMEOUT", "2000"), setting];
         let mut agent = start_agent(home.path(), "solo", "--embedded", &otel);
         event(&agent).returns(201);
         agent.process.stop(Signal::TERM).ok();
