@@ -1,7 +1,7 @@
 //! `release`: every file of a release, with checksums and notes. It publishes nothing.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use super::{VERSION, list, package, read, recreate_dir, write_file};
@@ -27,18 +27,17 @@ pub(crate) fn release(tag: &str) -> Result<(), String> {
     recreate_dir(&assets)?;
     recreate_dir(&draft)?;
 
-    charts(&kube::helm()?, &draft)?;
-    let into = ["--into".to_owned(), draft.display().to_string()];
+    charts(&kube::helm()?, &draft.join("charts"))?;
+    let into = |folder: &str| ["--into".to_owned(), draft.join(folder).display().to_string()];
     let targets = Target::ALL.map(|target| ["--target".to_owned(), target.triple.to_owned()]);
     for target in &targets {
-        package(&[target.clone(), into.clone()].concat())?;
+        package(&[target.clone(), into(&target[1])].concat())?;
     }
-    package(&[&["games".to_owned()], targets.as_flattened(), &into].concat())?;
+    package(&[&["games".to_owned()], targets.as_flattened(), &into("games")].concat())?;
     seal(&draft)?;
 
     write_file(&target_dir().join("notes.md"), notes.as_bytes(), 0o644)?;
-    fs::rename(&draft, &assets)
-        .map_err(|error| format!("cannot create {}: {error}", assets.display()))?;
+    rename(&draft, &assets)?;
     eprintln!("\nrelease: {} files in {}", list(&assets)?.len(), assets.display());
     Ok(())
 }
@@ -65,20 +64,36 @@ fn notes(tag: &str, version: &str, changelog: &str) -> Result<String, String> {
 
 /// Packages copies of the charts, because Helm writes a chart's dependencies into its folder.
 fn charts(helm: &Path, into: &Path) -> Result<(), String> {
+    recreate_dir(into)?;
     output(Command::new("cp").arg("-r").arg(root().join("helm")).arg(into))?;
     let mut package = Command::new(helm);
     package.current_dir(into.join("helm")).args(["package", "--dependency-update"]);
-    run("charts", package.args(CHARTS).arg("--destination").arg(into))
+    run("charts", package.args(CHARTS).arg("--destination").arg(into))?;
+    // The npm package is `cairn-VERSION.tgz` too. Helm ignores the name of the file.
+    CHARTS
+        .into_iter()
+        .map(|chart| format!("{chart}-{VERSION}.tgz"))
+        .try_for_each(|name| rename(&into.join(&name), &into.join(format!("helm-{name}"))))
 }
 
-/// Removes the work directories, and writes the checksums of the files.
+fn rename(from: &Path, to: &Path) -> Result<(), String> {
+    fs::rename(from, to).map_err(|error| format!("cannot create {}: {error}", to.display()))
+}
+
+/// Replaces each folder in `directory` with the files at its top, and writes their checksums.
 fn seal(directory: &Path) -> Result<(), String> {
-    let (folders, mut files): (Vec<PathBuf>, _) =
-        list(directory)?.into_iter().partition(|path| path.is_dir());
-    for folder in folders {
+    for folder in list(directory)? {
+        for file in list(&folder)?.into_iter().filter(|path| path.is_file()) {
+            let asset = directory.join(file.file_name().unwrap_or_default());
+            if asset.exists() {
+                return Err(format!("two packages are named {}; rename one", asset.display()));
+            }
+            rename(&file, &asset)?;
+        }
         fs::remove_dir_all(&folder)
             .map_err(|error| format!("cannot remove {}: {error}", folder.display()))?;
     }
+    let mut files = list(directory)?;
     files.sort();
     let names = files.iter().filter_map(|file| file.file_name());
     let checksums = output(Command::new("sha256sum").current_dir(directory).args(names))?;
@@ -108,20 +123,29 @@ mod tests {
     }
 
     #[test]
+    fn two_files_with_one_name_are_an_error() {
+        let directory = tempfile::tempdir().unwrap();
+        for folder in ["charts", "games"] {
+            write_file(&directory.path().join(folder).join("a.tgz"), b"", 0o644).unwrap();
+        }
+        assert!(seal(directory.path()).unwrap_err().ends_with("a.tgz; rename one"));
+    }
+
+    #[test]
     #[ignore = "needs helm"]
     fn charts_are_packaged_with_their_dependency_and_checksums() {
         let directory = tempfile::tempdir().unwrap();
         let assets = directory.path();
-        charts(&kube::helm().unwrap(), assets).unwrap();
+        charts(&kube::helm().unwrap(), &assets.join("charts")).unwrap();
         seal(assets).unwrap();
         assert_eq!(list(assets).unwrap().len(), CHARTS.len() + 1);
 
         let run = |program, args: [&str; 2]| {
             text(Command::new(program).current_dir(assets).env("LC_ALL", "C").args(args)).unwrap()
         };
-        let expected = format!("cairn-{VERSION}.tgz: OK\ngame-{VERSION}.tgz: OK\n");
+        let expected = format!("helm-cairn-{VERSION}.tgz: OK\nhelm-game-{VERSION}.tgz: OK\n");
         assert_eq!(run("sha256sum", ["--check", CHECKSUMS]), expected);
-        let files = run("tar", ["-tf", &format!("game-{VERSION}.tgz")]);
+        let files = run("tar", ["-tf", &format!("helm-game-{VERSION}.tgz")]);
         assert!(files.contains("game/charts/cairn/Chart.yaml"), "{files}");
     }
 }
