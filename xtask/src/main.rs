@@ -89,13 +89,10 @@ fn main() -> ExitCode {
         Some("check") if rest.len() == 2 && rest[0] == "--since" => check::check(Some(&rest[1])),
         Some("verify") if rest.is_empty() => verify::verify(Mode::Default),
         Some("verify") if rest == ["--ci"] => verify::verify(Mode::Ci),
-        Some("nightly") if rest == ["--help"] => {
-            print!("{}", nightly::USAGE);
-            return ExitCode::SUCCESS;
-        }
+        Some("nightly") if rest == ["--help"] => return help(nightly::USAGE),
         Some("nightly") => nightly::nightly(&rest),
         Some("audit") if rest.is_empty() => audit::audit(),
-        Some("release") if rest.len() == 1 => package::release(&rest[0]),
+        Some("release") if rest.len() == 1 && rest != ["--help"] => package::release(&rest[0]),
         Some("tools") if rest.is_empty() => programs::print(),
         Some("fix") if rest.is_empty() => lint::fix(),
         Some("semver") if rest.is_empty() => semver::check(),
@@ -106,15 +103,10 @@ fn main() -> ExitCode {
         Some("golden") if rest.is_empty() => shortcuts::golden(),
         Some("version") if rest.len() == 1 => version::set(&rest[0]),
         Some("fuzz") => fuzz::fuzz(&rest),
-        Some("package") if rest == ["--help"] => {
-            print!("{}", package::USAGE);
-            return ExitCode::SUCCESS;
-        }
+        Some("package") if rest == ["--help"] => return help(package::USAGE),
         Some("package") => package::package(&rest),
-        None | Some("--help" | "-h" | "help") => {
-            print!("{USAGE}");
-            return ExitCode::SUCCESS;
-        }
+        None | Some("--help" | "-h" | "help") => return help(USAGE),
+        Some(_) if rest == ["--help"] => return help(USAGE),
         Some(other) => {
             eprintln!(
                 "xtask: cannot run `{}`\n\n{USAGE}",
@@ -130,4 +122,9 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn help(usage: &str) -> ExitCode {
+    print!("{usage}");
+    ExitCode::SUCCESS
 }

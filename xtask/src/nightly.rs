@@ -11,8 +11,8 @@ use crate::{cross, lint, semver, tools, verify};
 pub(crate) const USAGE: &str = "\
 Usage: cargo xtask nightly [--for DURATION] [PART]...
 
-  --for DURATION  the time budget, such as 30m or 5h (default: 5h). The searches use what the other
-                  parts leave. A step that has started is never interrupted
+  --for DURATION  the time budget, from 1m to 168h (default: 5h). Builds count, and the searches use
+                  what the other parts leave. A step that has started is never interrupted
 
 Parts (default: all):
   tests      the long tests, among them the upgrades from releases 0.5.1 and 0.1.0; needs root
@@ -76,8 +76,9 @@ fn summarize(outcomes: &[Outcome]) -> Result<(), String> {
     eprintln!("\nnightly:");
     for (name, result) in outcomes {
         match result {
-            Ok(covered) => eprintln!("  passed  {name}: {covered}"),
-            Err(failure) => eprintln!("  FAILED  {name}: {failure}"),
+            Ok(covered) => eprintln!("  passed   {name}: {covered}"),
+            Err(reason) if *reason == out_of_time() => eprintln!("  NOT RUN  {name}: {reason}"),
+            Err(failure) => eprintln!("  FAILED   {name}: {failure}"),
         }
     }
     match outcomes.iter().filter(|(_, result)| result.is_err()).count() {

@@ -1,4 +1,4 @@
-//! The searches of `nightly`. They take turns, in rounds of about a minute on two cores.
+//! The searches of `nightly`. They take turns, in rounds of up to two minutes on two cores.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -12,13 +12,13 @@ const FRESH: Range<u64> = 1 << 32..1 << 40;
 /// The lower half of the simulation's `DEFERRAL_SEEDS`, which select pending and pinned canaries.
 const DEFERRALS: Range<u64> = 1_000_000..1_500_000;
 
-/// The flags of each mode of `sim`, the range of its first seed, and the seeds in one round.
-const SIMULATIONS: [(&str, Range<u64>, u64); 5] = [
-    ("--control", FRESH, 100),
-    ("--control --games", FRESH, 32),
-    ("--control --games", DEFERRALS, 8),
-    ("", FRESH, 100),
-    ("--disasters", FRESH, 100),
+/// The name and flags of each mode of `sim`, the range of its first seed, and the seeds in one round.
+const SIMULATIONS: [(&str, &str, Range<u64>, u64); 5] = [
+    ("control plane", "--control", FRESH, 100),
+    ("games", "--control --games", FRESH, 32),
+    ("pending and pinned canaries", "--control --games", DEFERRALS, 8),
+    ("data plane", "", FRESH, 100),
+    ("disasters", "--disasters", FRESH, 100),
 ];
 /// Rule sets in one round of the differential test.
 const PROGRAMS_COUNT: u64 = 100;
@@ -37,13 +37,12 @@ pub(crate) struct Search {
 pub(crate) fn seeds() -> Result<Vec<Search>, String> {
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     let mut searches = Vec::new();
-    for (flags, range, count) in SIMULATIONS {
-        let name = format!("sim {flags}");
-        searches.push(over_seeds(name.trim_end(), draw(range)?, count, move |seeds| {
+    for (name, flags, range, count) in SIMULATIONS {
+        searches.push(over_seeds(name, draw(range)?, count, move |seeds| {
             shortcuts::sim(&words(&format!("{flags} --jobs {jobs} --seeds {seeds:?}")))
         }));
     }
-    searches.push(over_seeds("agree", draw(FRESH)?, PROGRAMS_COUNT, |seeds| {
+    searches.push(over_seeds("back ends", draw(FRESH)?, PROGRAMS_COUNT, |seeds| {
         let first = seeds.start;
         shortcuts::agree(&words(&format!("--programs {PROGRAMS_COUNT} --batch 50 --seed {first}")))
     }));
@@ -80,7 +79,7 @@ pub(crate) fn run_all(searches: Vec<Search>, has_time: impl Fn() -> bool) -> Vec
 }
 
 pub(crate) fn out_of_time() -> String {
-    "NOT run, because the time budget was spent; raise --for, or name fewer parts".to_owned()
+    "the time budget was spent before it started, and builds count; raise --for".to_owned()
 }
 
 fn over_seeds(
