@@ -7,7 +7,7 @@ use cairn_gossip::JoinState;
 use cairn_gossip::frame::{FRAME_BYTES_MAX, KINDS, Record, VectorPage, body_length, pack_events};
 use cairn_gossip::part::Part;
 use cairn_gossip::{
-    Body, ChannelRecord, Frame, FrameError, Hello, Incarnation, Input, NodeId, STREAMS_MAX,
+    Body, ChannelRecord, Frame, FrameError, Hello, Incarnation, Input, NodeId, Notice, STREAMS_MAX,
     SignedBatch, SignedDirective, Stream, VersionVector,
 };
 use cairn_merkle::{Digest, Prefix, Trie};
@@ -122,6 +122,7 @@ fn body() -> impl Strategy<Value = Body> {
         ),
         digest().prop_map(|digest| Body::BlobNotFound { digest }),
         vector().prop_map(Body::Durable),
+        (0..8_u8, content(200)).prop_map(|(kind, body)| Body::Notice(Notice { kind, body })),
         broadcast_body(),
     ]
 }
@@ -283,6 +284,32 @@ proptest! {
         prop_assert_eq!(&merged(&reversed), &expected);
         prop_assert_eq!(expected.1.len(), 1);
     }
+}
+
+/// One flipped bit turns a channel record with one directive into an epoch notice without a signature.
+#[test]
+fn record_corrupted_into_a_notice_expires_no_events() {
+    let mut net = Net::new(1, |_| {});
+    net.publish(1, 1, event("t"), cairn_gossip::Level::Local);
+    net.run(20);
+    let before = net.nodes[&1].replica.vector().clone();
+    let body = Bytes::from_static(&[0, 1]);
+    let directive = SignedDirective { signature: sign(&[1; 32], &body), body, key: [1; 32] };
+    let records = vec![Record::Channel(ChannelRecord { chain: vec![directive] })];
+    let bytes = Frame::new(Body::RecordResponse { records }).encode().unwrap();
+    let mut notice_count = 0;
+    for bit in 32..bytes.len() * 8 {
+        let mut bytes = bytes.to_vec();
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        let Ok(Some(frame)) = Frame::decode(&mut bytes[4..]) else { continue };
+        if let Body::RecordResponse { records } = &frame.body {
+            notice_count += records.iter().filter(|one| matches!(one, Record::Notice(_))).count();
+        }
+        net.input(1, Input::Received { from: fake_peer(2), frame });
+    }
+    net.run(5_000);
+    assert!(notice_count > 0);
+    assert_eq!(*net.nodes[&1].replica.vector(), before);
 }
 
 #[test]

@@ -353,8 +353,7 @@ fn compact_vector_has_one_entry_per_publisher_after_restarts() {
 }
 
 pub(crate) fn epoch(number: u32, horizon: u32) -> Input {
-    let body = postcard::to_stdvec(&Epoch { number, horizon }).unwrap().into();
-    Input::Notice(Notice { kind: Notice::EPOCH, body })
+    Input::Notice(net::notice(Notice::EPOCH, Epoch { number, horizon }))
 }
 
 fn enter_epoch(net: &mut Net, number: u32, horizon: u32) {
@@ -443,8 +442,7 @@ fn rejoining_node_receives_kill_switches_before_directives() {
     let head = net.add_bundle(1, 1, &[10]);
     let record = directive(None, 1, &head.bundle);
     net.input(1, Input::Propose { record, trace: None });
-    let body = postcard::to_stdvec(&Epoch { number: 1, horizon: 0 }).unwrap().into();
-    net.input(1, Input::Notice(Notice { kind: Notice::KILL, body }));
+    net.input(1, Input::Notice(net::notice(Notice::KILL, Epoch { number: 1, horizon: 0 })));
     let has_kill = |net: &Net, n| net.nodes[&n].replica.notice(Notice::KILL, "").is_some();
     let has_directive = |net: &Net, n| net.nodes[&n].replica.directive("hunt/prod").is_some();
     net.until(1_000, "node 2 has both", |net| has_kill(net, 2) && has_directive(net, 2));
@@ -460,10 +458,7 @@ fn timer_checkpoints_replicate_outside_content_root() {
     let mut net = joined(3);
     let offline = net.crash(3);
     let root = net.nodes[&1].replica.root();
-    let checkpoint = |number| {
-        let body = postcard::to_stdvec(&Epoch { number, horizon: 0 }).unwrap().into();
-        Notice { kind: Notice::TIMERS, body }
-    };
+    let checkpoint = |number| net::notice(Notice::TIMERS, Epoch { number, horizon: 0 });
     let has_notice = |net: &Net, n, notice| {
         net.nodes[&n].replica.notice(Notice::TIMERS, "").is_some_and(|known| *known == notice)
     };

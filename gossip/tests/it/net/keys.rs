@@ -1,5 +1,6 @@
 //! Fake signing and verification.
 
+use cairn_gossip::notice::Signed;
 use cairn_gossip::{
     Batch, BundleHead, Directive, Epoch, Fault, NodeId, Notice, NoticeInfo, Sign, Signature,
     SignedBatch, SignedDirective, Verify,
@@ -16,6 +17,13 @@ pub(crate) fn sign(key: &[u8; 32], body: &[u8]) -> Signature {
     both[..32].copy_from_slice(&half);
     both[32..].copy_from_slice(&half);
     Signature(both)
+}
+
+/// Signs a notice. Every kind carries an epoch, whose number is the notice's order.
+pub(crate) fn notice(kind: u8, epoch: Epoch) -> Notice {
+    let (key, body) = ([9; 32], postcard::to_stdvec(&epoch).unwrap());
+    let signed = Signed { signature: sign(&key, &body), key, body: body.into() };
+    Notice { kind, body: postcard::to_stdvec(&signed).unwrap().into() }
 }
 
 impl Sign for Keys {
@@ -48,8 +56,10 @@ impl Verify for Keys {
     }
 
     fn notice(&self, notice: &Notice) -> Result<NoticeInfo, Fault> {
-        let epoch: Epoch =
-            postcard::from_bytes(&notice.body).map_err(|e| Fault::malformed("epoch", &e))?;
+        let malformed = |error| Fault::malformed("notice", &error);
+        let signed: Signed = postcard::from_bytes(&notice.body).map_err(malformed)?;
+        check("notice", &signed.key, &signed.body, signed.signature)?;
+        let epoch: Epoch = postcard::from_bytes(&signed.body).map_err(malformed)?;
         let (name, order) = (String::new(), u64::from(epoch.number));
         Ok(NoticeInfo { name, order, epoch: (notice.kind == Notice::EPOCH).then_some(epoch) })
     }

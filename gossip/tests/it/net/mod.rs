@@ -17,7 +17,7 @@ use cairn_gossip::{
 use cairn_merkle::Digest;
 
 pub(crate) use disk::Disk;
-pub(crate) use keys::{Keys, sign};
+pub(crate) use keys::{Keys, notice, sign};
 
 enum SimEvent {
     Input(Box<Input>),
