@@ -16,6 +16,7 @@ Usage: cargo xtask nightly [--for DURATION] [PART]...
 
 Parts (default: all):
   tests      the long tests, among them the upgrades from releases 0.5.1 and 0.1.0; needs root
+  rustdoc    the documentation of every crate, without warnings
   semver     `cargo xtask semver`, and a type check of the fuzzers and the comparison benchmarks
   cross      `cargo xtask cross`
   scenarios  every file in chaos/scenarios, on an optimised build; needs root
@@ -31,8 +32,9 @@ const BUDGET_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 type Check = fn() -> Result<(), String>;
 type Searches = fn() -> Result<Vec<Search>, String>;
 
-const CHECKS: [(&str, Check); 4] = [
+const CHECKS: [(&str, Check); 5] = [
     ("tests", verify::long_tests),
+    ("rustdoc", verify::documentation),
     ("semver", || lint::separate_workspaces().and(semver::check())),
     ("cross", || cross::cross(&[])),
     ("scenarios", scenarios),
@@ -145,7 +147,7 @@ mod tests {
 
     #[test]
     fn arguments_select_the_budget_and_the_parts() {
-        let all = vec!["tests", "semver", "cross", "scenarios", "seeds", "fuzz"];
+        let all = vec!["tests", "rustdoc", "semver", "cross", "scenarios", "seeds", "fuzz"];
         assert_eq!(parse_line(""), Ok(Options { budget: BUDGET, parts: all }));
         let budget = Duration::from_secs(90 * 60);
         assert_eq!(parse_line("seeds --for 90m"), Ok(Options { budget, parts: vec!["seeds"] }));

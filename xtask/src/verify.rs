@@ -16,7 +16,8 @@ use crate::{kube, lint, workspace};
 pub(crate) enum Mode {
     /// All tests except those of `nightly`.
     Default,
-    /// The tests of [`Mode::Default`] that `cargo test` skips, since CI has already run that command.
+    /// The tests of [`Mode::Default`] that `cargo test` skips, since CI has already run that command. It
+    /// builds no rustdoc.
     Ci,
 }
 
@@ -51,7 +52,7 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
         let background = threads.spawn(|| {
             lower_priority()?;
             simulation(&sweeps)?;
-            documentation()
+            if mode == Mode::Ci { Ok(()) } else { documentation() }
         });
         run("tests", &mut tests).and(background.join().map_err(|_| "a thread panicked".to_owned())?)
     })?;
@@ -135,7 +136,7 @@ fn simulation(selection: &[&str]) -> Result<(), String> {
     run("simulation", sweeps.args(selection))
 }
 
-fn documentation() -> Result<(), String> {
+pub(crate) fn documentation() -> Result<(), String> {
     let crates = workspace::crates()?;
     let mut doc = cargo();
     doc.args(["doc", "--workspace", "--locked", "--no-deps", "--document-private-items"]);
