@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_harness::signal::{self, Signal};
-use cairn_harness::slot;
+use cairn_harness::{TIMEOUT, slot};
 use serde_json::{Value, json};
 
 use crate::control::fixture::{Cluster, PROD, Role};
@@ -19,8 +19,11 @@ rule \"tick\" {\n  on = timer.beat\n  broadcast \"tick\" {}\n}\n";
 async fn release_timer(cluster: &Cluster, channel: &str, more: &str) -> Result<()> {
     let folder = cluster.write_rules("hunt", "1.0.0", &[])?;
     fs::write(cluster.path(&folder).join("timer.rules.hcl"), [TIMER, more].concat())?;
-    cluster.cli(0)?.ok(&format!("publish {folder} --version 1.0.0")).await?;
-    cluster.release(channel, "1.0.0").await
+    // On a busy machine, an unoptimised agent takes over 30 s to compile hundreds of fragments.
+    let cli = cluster.cli(0)?.channel(channel).timeout(TIMEOUT);
+    let timeout = format!("--timeout {}s", TIMEOUT.as_secs());
+    cli.ok(&format!("publish {folder} --version 1.0.0 {timeout}")).await?;
+    cli.ok(&format!("rollout 1.0.0 --reason test {timeout}")).await.map(drop)
 }
 
 pub(super) fn instant_ms(event: &Value) -> u64 {
