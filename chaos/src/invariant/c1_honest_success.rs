@@ -81,8 +81,12 @@ fn reverted_kill(
     });
     let reached: Vec<_> = reached.map(|node| node.id).collect();
     timeline.during(ended, until).iter().filter(|_| ended < until).find_map(|fleet| {
-        let is_enabled =
-            |node: &NodeState| reached.contains(&node.id) && !node.disables(channel, rule);
+        // A backup keeps the node's id but not the kill. C5 checks that the node learns it again.
+        let is_enabled = |node: &NodeState| {
+            reached.contains(&node.id)
+                && !node.disables(channel, rule)
+                && !timeline.is_restored(node.id, ended, fleet.at)
+        };
         let node = fleet.nodes.iter().find(|node| is_enabled(node))?;
         Some((
             fleet.at,

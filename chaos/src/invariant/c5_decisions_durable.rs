@@ -105,6 +105,7 @@ fn lost_decision(
         Lost::Etcd => stable_nodes(timeline, at).any(|survivor| {
             let mut nodes = then.nodes.iter();
             nodes.any(|node| node.id == survivor.id && has_decision(timeline, node, decision))
+                && !timeline.is_restored(survivor.id, loss.at, at)
         }),
         Lost::Disks { .. } => is_archived(timeline, decision, loss),
     };

@@ -12,7 +12,7 @@ mod storage;
 
 use std::time::Duration;
 
-use cairn_gossip::{Directive, Time};
+use cairn_gossip::{Directive, NodeId, Time};
 use cairn_merkle::Digest;
 
 pub use self::games::{Ending, Outage, RolloutResult};
@@ -23,7 +23,8 @@ pub use self::records::{
 };
 pub use self::snapshot::{ChannelState, EtcdHealth, NodeState, ProcessId, Snapshot};
 pub use self::storage::{
-    ContentLoss, Decision, ForeignState, Loss, Lost, Publication, Stored, StoredRecord, Subject,
+    ContentLoss, Decision, ForeignState, Loss, Lost, Publication, Restore, Stored, StoredRecord,
+    Subject,
 };
 
 /// Maximum latency of a report between connected nodes. It usually takes under 0.5 s; when a relay has just
@@ -70,6 +71,8 @@ pub struct Timeline {
     pub publications: Vec<Publication>,
     /// Every loss of etcd or of all disks.
     pub losses: Vec<Loss>,
+    /// Every restore of an embedded controller. Each is also a loss.
+    pub restores: Vec<Restore>,
     /// Every desired version whose content was lost.
     pub content_losses: Vec<ContentLoss>,
     /// The state that hosts of another fleet brought along.
@@ -148,6 +151,12 @@ impl Timeline {
     pub fn is_lost(&self, digest: &Digest, at: Time) -> bool {
         let mut periods = self.content_losses.iter().filter(|loss| loss.digest == *digest);
         periods.any(|loss| loss.from <= at && loss.until.is_none_or(|until| at < until))
+    }
+
+    /// Whether a node's disk was replaced with a backup from `from` to `to`.
+    #[must_use]
+    pub fn is_restored(&self, node: NodeId, from: Time, to: Time) -> bool {
+        self.restores.iter().any(|one| one.node == node && (from..=to).contains(&one.at))
     }
 
     /// Whether no partition began or ended from `from` to `to`.

@@ -64,11 +64,11 @@ pub struct NodeState {
     pub side: u8,
     /// The fleet id on disk.
     pub fleet: Option<FleetId>,
-    /// Whether etcd is configured.
+    /// Whether a coordinator is configured: etcd, or an embedded one.
     pub is_controller: bool,
     /// Whether a bridge of the Helm release uses this node.
     pub has_bridge: bool,
-    /// Whether this is a controller that can reach etcd.
+    /// Whether this is a controller that can reach its coordinator.
     pub reaches_etcd: bool,
     /// Serial number of the node's key list.
     pub key_serial: u64,

@@ -8,7 +8,7 @@ use cairn_types::durability::Storage;
 
 use super::ProcessId;
 
-/// The contents of etcd, read from its keys and values.
+/// The contents of etcd, read from its keys and values, or of an embedded controller's disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
     /// The fleet that owns the etcd prefix.
@@ -63,15 +63,23 @@ pub struct Loss {
 /// The storage that a [`Loss`] destroyed.
 #[derive(Clone, Debug)]
 pub enum Lost {
-    /// Etcd was emptied, or restored from a backup.
+    /// Etcd or an embedded controller's disk was emptied, or restored from a backup.
     Etcd,
-    /// Every disk of the fleet.
+    /// Every disk of the fleet, except an embedded controller's, which takes the place of etcd.
     Disks {
         /// The versions that were complete in etcd then, and that no node rejects.
         archived: BTreeSet<Digest>,
         /// A host that was powered off, and returns with its disk.
         spared_host: Option<NodeId>,
     },
+}
+
+/// An embedded controller's disk was replaced with a backup. Unlike an empty disk, it has a node id that the
+/// fleet knows.
+#[derive(Clone, Copy, Debug)]
+pub struct Restore {
+    pub at: Time,
+    pub node: NodeId,
 }
 
 /// A `publish` that exited with 0.
