@@ -83,6 +83,7 @@ pub(crate) struct Disk {
     log_ages: Vec<(u64, Duration)>,
     replicated_before: Option<u64>,
     notices: BTreeMap<(u8, String), Notice>,
+    pub(crate) notice_writes_count: u64,
     epoch_age: Duration,
     channels: BTreeMap<String, ChannelRecord>,
     heads: BTreeMap<Digest, BundleHead>,
@@ -102,8 +103,17 @@ impl Disk {
 
     /// Changes the node's identity and keeps its data.
     pub(crate) fn retire_key(&mut self, key: [u8; 32]) {
-        self.former_ids.push(NodeId::of_key(&self.key));
+        self.former_ids.push(self.node());
         self.key = key;
+    }
+
+    pub(crate) fn node(&self) -> NodeId {
+        NodeId::of_key(&self.key)
+    }
+
+    /// Returns the notices that are durable.
+    pub(crate) fn notices(&self) -> impl Iterator<Item = &Notice> {
+        self.notices.values()
     }
 
     /// Returns a copy of the durable state.
@@ -215,6 +225,7 @@ impl Disk {
             Change::Replica(Write::DeadLetter { .. }) => {}
             Change::Replica(Write::Notice { kind, name, notice }) => {
                 self.notices.insert((kind, name), notice);
+                self.notice_writes_count += 1;
             }
             Change::Replica(Write::EpochAge(age)) => self.epoch_age = age,
             Change::Replica(Write::Channel { name, record }) => {
@@ -305,7 +316,7 @@ impl Disk {
         let mut log = Paged::new(Paging { page_entries, swap: None });
         log.extend(self.log.iter().map(|(_, header)| header.clone()));
         let replica = cairn_gossip::Recovered {
-            node: NodeId::of_key(&self.key),
+            node: self.node(),
             former_ids: self.former_ids.clone(),
             boot: id::boot(self.start_count, nonce),
             epoch_age: self.epoch_age,

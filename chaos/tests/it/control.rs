@@ -7,11 +7,14 @@ use cairn_chaos::sim::control::{
     run_with_defect, run_without_defect,
 };
 
-const SEEDS: u64 = 60;
+/// Three quarters of them have etcd.
+const SEEDS: u64 = 80;
+/// The first seed with an embedded controller.
+const EMBEDDED_SEED: u64 = 3;
 /// Number of seeds within which each seeded defect must be detected.
 const DEFECT_SEEDS_MAX: usize = 300;
 
-/// Coverage labels that the sweep must hit, as prefixes and suffixes.
+/// Coverage labels that the seeds with etcd must hit, as prefixes and suffixes.
 const EXPECTED: &[(&str, &[&str])] = &[
     ("fault", &["Crash", "CrashLeader", "LoseHost", "Restart", "Partition", "ScaleIn", "ScaleOut"]),
     (
@@ -50,6 +53,19 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("", &["out of scope exit 2", "concurrent kills merged", "write-back"]),
 ];
 
+/// Like [`EXPECTED`], for the seeds with an embedded controller.
+const EXPECTED_EMBEDDED: &[(&str, &[&str])] = &[
+    ("fault", &["CrashLeader", "RestartController", "SwitchOffController", "Partition"]),
+    ("fault", &["LoseControllerDisk", "RestoreController", "LoseDisks", "Rebuild"]),
+    ("fault", &["Crash", "LoseHost", "Restart", "ScaleIn", "ScaleOut", "SwitchOff"]),
+    ("fault", &["Revoke", "RevokeKeepingLive", "ForeignAgent"]),
+    ("", &["publish on the only disk", "write-back", "countersigned", "foreign peer refused"]),
+    ("Kills durable", &["at once", "later"]),
+    ("controller", &["Advance", "Complete", "RollBack"]),
+    ("blocker", &["CoordinatorUnreachable", "NoControllerKey"]),
+    ("", &["rollout exit 0", "rollback exit 0", "rollback --break-glass exit 0", "apply exit 0"]),
+];
+
 /// A run that is quick without optimisation.
 fn short() -> Config {
     Config { duration: Duration::from_secs(45), ..Config::default() }
@@ -67,15 +83,26 @@ fn sweep(seeds: impl Iterator<Item = u64>, config: &Config) -> Coverage {
 
 #[test]
 fn a_few_seeds_have_no_violations() {
-    let coverage = sweep(0..2, &short());
+    let coverage = sweep([0, 1, EMBEDDED_SEED].into_iter(), &short());
     assert!(coverage.of("rollout exit 0") > 0, "{coverage}");
+    assert_eq!(coverage.of("embedded run"), 1);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
-    let coverage = sweep(0..SEEDS, &Config::default());
-    let names = EXPECTED.iter().flat_map(|(prefix, suffixes)| {
+    let (mut etcd, mut embedded) = (Coverage::default(), Coverage::default());
+    for seed in 0..SEEDS {
+        let coverage = sweep(seed..=seed, &Config::default());
+        if coverage.of("embedded run") > 0 { &mut embedded } else { &mut etcd }.add(&coverage);
+    }
+    assert_covered(&etcd, EXPECTED);
+    assert_covered(&embedded, EXPECTED_EMBEDDED);
+}
+
+#[track_caller]
+fn assert_covered(coverage: &Coverage, expected: &[(&str, &[&str])]) {
+    let names = expected.iter().flat_map(|(prefix, suffixes)| {
         suffixes.iter().map(move |suffix| format!("{prefix} {suffix}"))
     });
     let missing: Vec<_> = names.filter(|name| coverage.of(name.trim()) == 0).collect();
@@ -126,6 +153,7 @@ fn the_same_seed_gives_the_same_trace() {
     let first = trace(1);
     assert_eq!(first, trace(1));
     assert_ne!(first.0, trace(2).0);
+    assert_eq!(trace(EMBEDDED_SEED), trace(EMBEDDED_SEED));
 }
 
 #[test]
@@ -137,6 +165,22 @@ fn seeded_defect_is_detected() {
 #[ignore = "slow: a search for each defect"]
 fn every_seeded_defect_is_detected() {
     BUGS.iter().for_each(assert_detected);
+}
+
+/// The searches above use etcd. This shows that the checkers also see an embedded controller's state.
+#[test]
+#[ignore = "slow: a search for each defect"]
+fn seeded_defects_are_detected_with_an_embedded_controller() {
+    for bug in [Bug::EmptiedEtcdNotRefilled, Bug::HandshakeIgnoresFleet] {
+        let defect = BUGS.iter().find(|defect| defect.bug == bug).unwrap();
+        let config = Config { bug: Some(bug), ..Config::default() };
+        let seeds = (EMBEDDED_SEED..).step_by(4).take(DEFECT_SEEDS_MAX);
+        let found = seeds.map(|seed| run(seed, &config)).find(|report| {
+            report.violations.iter().any(|violation| violation.invariant == defect.violates)
+        });
+        let Some(found) = found else { panic!("{} was not found", defect.name) };
+        assert_eq!(sweep(found.seed..=found.seed, &Config::default()).of("embedded run"), 1);
+    }
 }
 
 fn assert_detected(defect: &SeededDefect) {

@@ -11,6 +11,7 @@ use cairn_merkle::Digest;
 
 use super::archive::Pass;
 use super::client::{Client, Publish, Request};
+use super::embedded::{self, Embedded};
 use super::etcd::Etcd;
 use super::faults::{self, Fault};
 use super::helm::Release;
@@ -65,7 +66,7 @@ pub(super) enum Event {
     Frame,
     Fault(Fault),
     RepairEtcd,
-    BackUpEtcd,
+    BackUp,
     InstallControllerKey,
     /// An operator sends the newest key list.
     SendKeys,
@@ -125,7 +126,10 @@ pub(super) struct Cluster {
     /// End of the period in which controllers and agents are missing from each other's seeds.
     pub(super) unlisted_until: Time,
     pub(super) helm: Option<Release>,
+    /// The coordinator, also if it is embedded.
     pub(super) etcd: Etcd,
+    /// Set if the fleet has one embedded controller instead of etcd.
+    pub(super) embedded: Option<Embedded>,
     /// The percentage of new machines that are controllers.
     pub(super) controllers_percent: u64,
     /// The archive's budget for content.
@@ -151,7 +155,12 @@ impl Cluster {
             cluster.helm = Some(Release::draw(&mut cluster.rng));
         }
         focus.into_iter().for_each(|bug| cluster.focus_on(bug));
-        (0..(cluster.slots().len() * 3).div_ceil(4)).for_each(|slot| cluster.scale_out(slot));
+        cluster.scale_out(embedded::CONTROLLER);
+        // Most seeded defects need etcd to show.
+        if focus.is_none() && embedded::is_embedded(seed) {
+            cluster.embed_coordinator();
+        }
+        (1..(cluster.slots().len() * 3).div_ceil(4)).for_each(|slot| cluster.scale_out(slot));
         cluster.schedule_faults(focus.map(search::faults));
         cluster.after(Duration::from_secs(3), Event::Helm);
         cluster.after(Duration::from_secs(3), Event::Work);
@@ -176,6 +185,7 @@ impl Cluster {
             unlisted_until: Time::ZERO,
             helm: None,
             etcd: Etcd::default(),
+            embedded: None,
             controllers_percent: [30, 60, 100][rng.below(3)],
             // For 2, 7 and 20 versions.
             budget_bytes: [700, 2_100, 2_100, 6_000][rng.below(4)],
@@ -247,7 +257,7 @@ impl Cluster {
             Event::Check => self.check_status(),
             Event::Fault(fault) => self.inject(fault),
             Event::RepairEtcd => self.repair_etcd(),
-            Event::BackUpEtcd => self.etcd.take_backup(),
+            Event::BackUp => self.back_up(),
             Event::InstallControllerKey => self.install_controller_key(),
             Event::SendKeys => {
                 self.pick(&self.running()).into_iter().for_each(|slot| self.send_keys(slot))

@@ -100,8 +100,12 @@ impl Etcd {
         Ok(())
     }
 
+    pub(super) fn data(&self) -> Data {
+        self.data.clone()
+    }
+
     pub(super) fn take_backup(&mut self) {
-        self.backup = Some(self.data.clone());
+        self.backup = Some(self.data());
     }
 
     pub(super) fn backup(&self) -> Option<Data> {

@@ -34,7 +34,7 @@ pub(super) enum Fault {
     LeaderChange,
     Revoke,
     RevokeKeepingLive,
-    /// Every disk is lost at once.
+    /// Every disk is lost at once, except that of an embedded controller.
     LoseDisks,
     EtcdEmptied,
     /// Etcd is restored from its latest backup, which is up to a minute old.
@@ -47,15 +47,23 @@ pub(super) enum Fault {
     ForeignController,
     /// A host is powered off for about a minute.
     SwitchOff,
-    /// Etcd is restored from a backup, and every disk is lost except that of a host that is powered off.
+    /// The coordinator is restored from a backup, and every disk is lost except that of a host that is powered off.
     Rebuild,
     /// Every running controller is replaced by one with an empty disk.
     ReplaceControllers,
     /// Like `ReplaceControllers`, and etcd is restored from a backup.
     RebuildControllers,
+    /// The embedded controller restarts gracefully.
+    RestartController,
+    /// The embedded controller is powered off for about a minute.
+    SwitchOffController,
+    /// The embedded controller starts on an empty disk, with `--fleet`.
+    LoseControllerDisk,
+    /// The embedded controller is restored from its latest backup, which is up to a minute old.
+    RestoreController,
 }
 
-/// Every kind, with the percentage of seeds that enable it and its mean period in seconds.
+/// The kinds for a fleet with etcd, each with the percentage of seeds that enable it and its mean period in seconds.
 const KINDS: [(Fault, u64, u64); 22] = [
     (Fault::Crash, 35, 50),
     (Fault::CrashLeader, 25, 70),
@@ -81,6 +89,27 @@ const KINDS: [(Fault, u64, u64); 22] = [
     (Fault::RebuildControllers, 30, 90),
 ];
 
+/// Like [`KINDS`], for a fleet with an embedded controller.
+const EMBEDDED_KINDS: [(Fault, u64, u64); 17] = [
+    (Fault::Crash, 35, 50),
+    (Fault::CrashLeader, 35, 70),
+    (Fault::LoseHost, 20, 90),
+    (Fault::Restart, 35, 50),
+    (Fault::Partition, 45, 60),
+    (Fault::ScaleIn, 60, 40),
+    (Fault::ScaleOut, 70, 40),
+    (Fault::Revoke, 50, 45),
+    (Fault::RevokeKeepingLive, 40, 60),
+    (Fault::LoseDisks, 30, 80),
+    (Fault::ForeignAgent, 25, 90),
+    (Fault::SwitchOff, 15, 90),
+    (Fault::Rebuild, 25, 90),
+    (Fault::RestartController, 40, 50),
+    (Fault::SwitchOffController, 30, 90),
+    (Fault::LoseControllerDisk, 40, 80),
+    (Fault::RestoreController, 40, 80),
+];
+
 /// Draws the network, disk and staging latencies of a run.
 pub(super) fn environment(rng: &mut Rng) -> Faults {
     let latency = Duration::from_micros(rng.between(100, 10_000));
@@ -99,7 +128,8 @@ pub(super) fn environment(rng: &mut Rng) -> Faults {
 impl Cluster {
     /// Schedules the kinds in `only`, or else those that the seed enables.
     pub(super) fn schedule_faults(&mut self, only: Option<&[Fault]>) {
-        for (fault, seeds_percent, period_s) in KINDS {
+        let kinds: &[_] = if self.embedded.is_some() { &EMBEDDED_KINDS } else { &KINDS };
+        for &(fault, seeds_percent, period_s) in kinds {
             let (is_enabled, period_s) = match only {
                 Some(only) => (only.contains(&fault), period_s * 2 / 3),
                 None => (self.rng.percent(seeds_percent), period_s),
@@ -111,12 +141,15 @@ impl Cluster {
                     break;
                 }
                 self.after(at, Event::Fault(fault));
-                if matches!(fault, Fault::EtcdRestored | Fault::RebuildControllers) {
+                if matches!(
+                    fault,
+                    Fault::EtcdRestored | Fault::RebuildControllers | Fault::RestoreController
+                ) {
                     let age = self.millis(1_000, 60_000);
-                    self.after(at.saturating_sub(age), Event::BackUpEtcd);
+                    self.after(at.saturating_sub(age), Event::BackUp);
                 } else if fault == Fault::Rebuild {
                     let age = self.millis(10_000, 60_000).min(at * 3 / 4);
-                    self.after(at.saturating_sub(age), Event::BackUpEtcd);
+                    self.after(at.saturating_sub(age), Event::BackUp);
                     self.after(at.saturating_sub(age / 4), Event::Fault(Fault::SwitchOff));
                 }
             }
@@ -145,7 +178,7 @@ impl Cluster {
             Fault::ScaleOut => self.scale_out(self.vacant_slot()?),
             Fault::Partition => {
                 self.world.partition(&mut self.rng).then_some(())?;
-                self.etcd.spans_partition = self.rng.percent(40);
+                self.etcd.spans_partition = self.embedded.is_some() || self.rng.percent(40);
             }
             Fault::EtcdUnreachable => self.break_etcd(EtcdHealth::Unreachable)?,
             Fault::EtcdOutOfSpace => self.break_etcd(EtcdHealth::OutOfSpace)?,
@@ -155,6 +188,7 @@ impl Cluster {
                 let live = self.live_documents(victim)?;
                 self.revoke(victim, &live)?;
             }
+            Fault::LoseDisks if self.embedded.is_some() => self.lose_agent_disks(None)?,
             Fault::LoseDisks => self.lose_disks()?,
             Fault::EtcdEmptied => self.lose_etcd(Data::default())?,
             Fault::EtcdRestored => self.lose_etcd(self.etcd.backup()?)?,
@@ -165,9 +199,19 @@ impl Cluster {
                 self.power_off(victim)
             }
             Fault::RebuildControllers => self.rebuild_controllers()?,
+            Fault::Rebuild if self.embedded.is_some() => {
+                self.restore_controller()?;
+                self.lose_agent_disks(self.absent)?;
+            }
             Fault::Rebuild => self.rebuild()?,
             Fault::ReplaceControllers => self.replace_controllers()?,
-            Fault::LoseHost | Fault::SwitchOff => return None,
+            Fault::RestartController => self.leave(*self.controllers().first()?, true),
+            Fault::SwitchOffController if self.absent.is_none() => {
+                self.power_off(*self.controllers().first()?)
+            }
+            Fault::LoseControllerDisk => self.lose_controller_disk()?,
+            Fault::RestoreController => self.restore_controller()?,
+            Fault::LoseHost | Fault::SwitchOff | Fault::SwitchOffController => return None,
         }
         Some(())
     }

@@ -3,27 +3,58 @@
 use std::sync::Arc;
 
 use cairn_control::kill::Register;
-use cairn_gossip::{BundleRef, Directive, Notice};
+use cairn_gossip::{BundleRef, Directive, FleetId, Notice};
 use cairn_merkle::Digest;
 use cairn_types::durability::Storage;
 
 use super::CHANNELS;
 use super::cluster::Cluster;
+use super::embedded::CONTROLLER;
 use super::keys::KeyList;
 use crate::sim::bundle;
 use crate::timeline::{ContentLoss, ProcessId, Publication, Stored, StoredRecord};
 
+/// Changes whenever [`Stored`] may have changed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Stamp {
+    changes_count: u64,
+    newest_key_serial: u64,
+    state_directory: Option<StateDirectory>,
+}
+
+/// What an embedded controller stores beside its coordinator, in place of etcd's archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct StateDirectory {
+    fleet: Option<FleetId>,
+    key_serial: u64,
+    notice_writes_count: u64,
+}
+
 impl Cluster {
-    /// Reads etcd again if its records or the newest key list have changed.
+    /// Reads the coordinator again if its records or the newest key list have changed.
     pub(super) fn inspect_etcd(&mut self) {
-        let state = (self.etcd.changes, self.keys.serial);
-        if std::mem::replace(&mut self.observer.inspected, state) == state {
+        let disk = &self.world.nodes[CONTROLLER].disk;
+        let controller = self.machines[CONTROLLER].as_ref().filter(|_| self.embedded.is_some());
+        let state_directory = controller.map(|machine| StateDirectory {
+            fleet: disk.fleet,
+            key_serial: machine.keys.serial,
+            notice_writes_count: disk.notice_writes_count,
+        });
+        let stamp = Stamp {
+            changes_count: self.etcd.changes,
+            newest_key_serial: self.keys.serial,
+            state_directory,
+        };
+        if std::mem::replace(&mut self.observer.inspected, stamp) == stamp {
             return;
         }
         let notices = self.etcd.list("notice/").into_iter();
         // The first byte of a value is its format.
         let notices = notices.filter_map(|(_, value)| postcard::from_bytes(value.get(1..)?).ok());
-        let notices: Vec<Notice> = notices.collect();
+        let notices: Vec<Notice> = match state_directory {
+            Some(_) => disk.notices().cloned().collect(),
+            None => notices.collect(),
+        };
         let kills = notices.iter().filter(|notice| notice.kind == Notice::KILL);
         let kills: Vec<Register> = kills.filter_map(|one| Register::decode(one).ok()).collect();
         let kills = kills.iter().flat_map(Register::records);
@@ -38,9 +69,11 @@ impl Cluster {
             ))
         };
         let fleet = self.etcd.get("identity/fleet".to_owned());
+        let fleet = fleet.and_then(|(_, id)| str::from_utf8(&id).ok()?.parse().ok());
         let serials = notices.iter().filter_map(KeyList::of).map(|list| list.serial);
+        let serials = serials.chain(state_directory.map(|own| own.key_serial));
         let stored = Stored {
-            fleet: fleet.and_then(|(_, id)| str::from_utf8(&id).ok()?.parse().ok()),
+            fleet: state_directory.map_or(fleet, |own| own.fleet),
             records: CHANNELS.into_iter().filter_map(record).collect(),
             key_serial: serials.max().unwrap_or(0),
             kills: kills.map(|record| Digest::of(&record.signed.body)).collect(),

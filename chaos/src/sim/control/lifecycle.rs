@@ -31,10 +31,11 @@ const DRAIN: Duration = Duration::from_millis(300);
 const DIAL_MAX: Duration = Duration::from_secs(3);
 
 impl Cluster {
-    /// Adds a machine of either role. A fleet without a controller gets one.
+    /// Adds a machine. A fleet without a controller gets one, and only a fleet with etcd gets more.
     pub(super) fn scale_out(&mut self, slot: usize) {
         let has_controller = self.slots().any(|slot| self.is_controller(slot));
-        let is_controller = !has_controller || self.rng.percent(self.controllers_percent);
+        let is_controller = !has_controller
+            || (self.embedded.is_none() && self.rng.percent(self.controllers_percent));
         self.provision(slot, is_controller);
     }
 
@@ -127,20 +128,28 @@ impl Cluster {
 
         let id = node.own.node;
         let (channels, defects) = (machine.channels.clone(), bugs::defects(self.config.bug));
+        let (role, first_start) = match &self.embedded {
+            _ if !machine.is_controller => (NodeRole::Agent, Start::Blank),
+            Some(embedded) => (NodeRole::Embedded, embedded.start),
+            None => (NodeRole::Controller, Start::Blank),
+        };
         let profile = Profile {
             node: id,
             name: name.clone(),
             channels,
-            role: if machine.is_controller { NodeRole::Controller } else { NodeRole::Agent },
+            role,
             api: None,
             metric_gates: [(metric_gates::NAME.to_owned(), metric_gates::GATE)].into(),
             follows_crash: machine.has_crashed,
-            start: machine.floor.map_or(Start::Blank, |floor| Start::Resumed { floor }),
+            start: machine.floor.map_or(first_start, |floor| Start::Resumed { floor }),
             defects,
         };
         let started = node.clock(now);
         let mut control = Control::new(profile, kills, started);
         machine.host_list.iter().for_each(|hosts| control.load_census(hosts, started));
+        if role == NodeRole::Embedded && machine.host_list.is_none() {
+            control.load_census(&[], started);
+        }
         let verifier = Verifier::new(keys.clone());
         let (verify, sign) = (Box::new(verifier.clone()), Box::new(Signer(node.disk.key)));
         node.agent = Some(Agent::new(config, verify, sign, recovered, self.rng.next()));
@@ -257,6 +266,10 @@ impl Cluster {
         let process = self.processes[slot].take()?;
         if let Some(machine) = &mut self.machines[slot] {
             machine.has_crashed = !process.host.is_leaving;
+        }
+        // An embedded coordinator's election has no lease, and ends with the process.
+        if self.embedded.is_some() {
+            self.etcd.resign(process.id());
         }
         self.world.fail(slot);
         self.announce_seeds();

@@ -14,9 +14,9 @@ use crate::timeline::{Loss, Lost};
 /// Pause in the workload after most losses, because a new decision would mask a lost one.
 const WORKLOAD_PAUSE: Duration = Duration::from_secs(17);
 /// Delay before operators resend the newest key list, which may have been lost with every disk.
-const RESEND_AFTER: Duration = Duration::from_secs(30);
+pub(super) const RESEND_AFTER: Duration = Duration::from_secs(30);
 /// Time for which replaced controllers and the agents are missing from each other's seeds.
-const UNLISTED_PERIOD: Duration = Duration::from_secs(3);
+pub(super) const UNLISTED_PERIOD: Duration = Duration::from_secs(3);
 
 impl Cluster {
     /// Restarts every machine with an empty disk and the initial key list.
@@ -104,7 +104,7 @@ impl Cluster {
         Some(())
     }
 
-    fn record_loss(&mut self, lost: Lost) {
+    pub(super) fn record_loss(&mut self, lost: Lost) {
         let at = self.world.now;
         self.observer.timeline.losses.push(Loss { at, lost });
         if self.rng.percent(70) {

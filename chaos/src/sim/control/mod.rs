@@ -6,12 +6,15 @@
 //! Every decision comes from `cairn-control`. The code here is only its I/O layer: keys, etcd, the archive's I/O,
 //! games and client loops. It records a [`Timeline`], against which the invariants C1 to C10 are checked.
 //!
+//! Every fourth seed has one embedded controller instead of etcd, with the faults of that controller's disk.
+//!
 //! With [`Config::has_games`], each seed is instead one rollout among games that crash, hang and exit.
 
 mod archive;
 mod bugs;
 mod client;
 mod cluster;
+mod embedded;
 mod etcd;
 mod faults;
 mod foreign;

@@ -11,6 +11,7 @@ use cairn_types::blocker::BlockerKind;
 
 use super::client::RULES;
 use super::cluster::{Cluster, Event};
+use super::inspection::Stamp;
 use super::keys::KeyList;
 use super::process::Node;
 use super::{Bug, CHANNELS, Coverage};
@@ -26,8 +27,8 @@ pub(super) struct Observer {
     pub(super) coverage: Coverage,
     pub(super) trace: Trace,
     pub(super) stored: Arc<Stored>,
-    /// Etcd's change count and the key list's serial number when `stored` was read.
-    pub(super) inspected: (u64, u64),
+    /// The state of the coordinator when `stored` was read.
+    pub(super) inspected: Stamp,
     /// The key that signed each kill record.
     signers: BTreeMap<Digest, [u8; 32]>,
     processes_count: ProcessId,
@@ -40,7 +41,7 @@ impl Observer {
             coverage: Coverage::default(),
             trace: Trace::new(seed, verbose),
             stored: Arc::default(),
-            inspected: (0, 0),
+            inspected: Stamp::default(),
             signers: BTreeMap::new(),
             processes_count: 0,
         }
@@ -206,8 +207,9 @@ impl Cluster {
         });
         let pending = status.durability.unwrap_or_default().pending;
         let valid = self.observer.stored.records.values().filter(|record| !record.is_revoked);
-        let unarchived =
-            valid.map(|record| record.target).filter(|one| !self.is_in_etcd(one)).collect();
+        // Without an archive, no content is waiting to be stored. C6 covers content that is lost.
+        let is_unarchived = |one: &Digest| self.embedded.is_none() && !self.is_in_etcd(one);
+        let unarchived = valid.map(|record| record.target).filter(is_unarchived).collect();
         self.observer.timeline.checks.push(StatusCheck {
             at,
             agent,

@@ -24,13 +24,13 @@ use super::watch::Watch;
 use crate::timeline::{ChannelState, NodeState, ProcessId, evaluations_in, wall_ms};
 
 /// Settings and state that survive a restart, in addition to the simulated disk.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Machine {
     pub(super) channels: Vec<String>,
     pub(super) zone: &'static str,
     pub(super) labels: Vec<String>,
     pub(super) has_games: bool,
-    /// Whether etcd is configured. Other machines have only gossip seed addresses.
+    /// Whether a coordinator is configured. Other machines have only gossip seed addresses.
     pub(super) is_controller: bool,
     pub(super) controller_key: Option<Key>,
     pub(super) keys: KeyList,
@@ -91,6 +91,7 @@ pub(super) struct SimHost {
     /// The servers that reload plain files.
     pub(super) instances: Vec<Reloader>,
     pub(super) has_controller_key: bool,
+    pub(super) has_fleet_id: bool,
     pub(super) is_leaving: bool,
     pub(super) keys: Arc<KeyList>,
     /// The simulation's time.
@@ -142,6 +143,7 @@ impl Host for SimHost {
     fn facts(&self) -> Facts {
         Facts {
             has_controller_key: self.has_controller_key,
+            has_fleet_id: self.has_fleet_id,
             leaving: self.is_leaving,
             time_ms: wall_ms(self.now),
             ..Facts::default()
@@ -223,7 +225,8 @@ impl Cluster {
     /// Returns the agent in a slot, if one runs there.
     pub(super) fn node(&mut self, slot: usize) -> Option<Node<'_>> {
         let (machine, process) = (&self.world.nodes[slot], self.processes[slot].as_mut()?);
-        process.host.now = self.world.now;
+        (process.host.now, process.host.has_fleet_id) =
+            (self.world.now, machine.disk.fleet.is_some());
         Some(Node { process, core: machine.agent.as_ref()?, now: machine.clock(self.world.now) })
     }
 }

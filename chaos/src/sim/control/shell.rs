@@ -227,9 +227,7 @@ impl Cluster {
                 Effect::SaveFloor(floor) => {
                     self.machines[slot].iter_mut().for_each(|one| one.floor = Some(floor));
                 }
-                Effect::CreateFleetId => {
-                    self.world.violate("C7", "a node founds a fleet without etcd".to_owned())
-                }
+                Effect::CreateFleetId => self.create_fleet_id(),
                 Effect::SignEpoch(epoch) => {
                     self.world.handle_gossip(slot, Input::Notice(sign_epoch(epoch)))
                 }

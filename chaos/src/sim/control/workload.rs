@@ -108,9 +108,10 @@ impl Cluster {
     }
 
     /// Returns the agents at which commands may run. After a loss, operators avoid nodes without a fleet id,
-    /// because a release there would create a second fleet on an emptied etcd.
+    /// because a release there would create a second fleet on an emptied etcd. `--fleet` prevents that.
     pub(super) fn command_targets(&self) -> Vec<usize> {
-        let has_id = |slot: &usize| self.world.nodes[*slot].disk.fleet.is_some();
+        let has_id =
+            |slot: &usize| self.world.nodes[*slot].disk.fleet.is_some() || self.is_pinned(*slot);
         let needs_fleet_id = !self.observer.timeline.losses.is_empty();
         self.running().into_iter().filter(|slot| !needs_fleet_id || has_id(slot)).collect()
     }

@@ -107,7 +107,8 @@ impl Cluster {
     /// Whether the node watches etcd and has verified the fleet identity there.
     fn maintains_archive(&self, slot: usize) -> bool {
         let process = self.processes[slot].as_ref().filter(|process| !process.host.is_leaving);
-        process.and_then(|process| process.watch.as_ref()).is_some_and(Watch::is_identified)
+        self.embedded.is_none()
+            && process.and_then(|process| process.watch.as_ref()).is_some_and(Watch::is_identified)
     }
 
     fn arm_pass(&mut self, slot: usize, pass: Pass, delay: Duration) {
@@ -136,6 +137,13 @@ impl Cluster {
     /// Checks that the etcd prefix belongs to this fleet, and claims it if it is unowned. With `has_release`,
     /// a fleet without an id gets one.
     pub(super) fn identify(&mut self, slot: usize, has_release: bool) -> Result<(), EtcdError> {
+        // An embedded coordinator has no prefix that another fleet could own.
+        if self.embedded.is_some() {
+            if has_release {
+                self.create_fleet_id();
+            }
+            return Ok(());
+        }
         if !self.etcd.is_reachable(self.world.network.side[slot]) {
             return Err(EtcdError::Unreachable);
         }

@@ -57,6 +57,9 @@ impl Cluster {
 
     /// Restores and stores the key list, the epoch and the kill switches. The fleet must own the prefix.
     pub(in crate::sim::control) fn reconcile_notices(&mut self, slot: usize) {
+        if self.embedded.is_some() {
+            return;
+        }
         let stored = self.etcd.list(notices::PREFIX);
         self.restore_keys(slot, &stored);
         let (Some(snapshot), Some(current)) = (self.snapshot(slot), self.verifier(slot)) else {

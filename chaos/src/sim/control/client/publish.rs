@@ -83,6 +83,9 @@ impl Cluster {
             if !progress.is_some_and(|progress| progress.complete) {
                 return Err(Failure::usage("it is older than the retained versions"));
             }
+            if self.embedded.is_some() {
+                return Ok(Some(Storage { etcd: false, disks, reason: None }));
+            }
             let etcd = self.reconcile_content(slot).is_some_and(|stored| stored.contains(&digest));
             self.arm_poll(slot);
             if etcd || self.has(Bug::PublishWithoutCopy) {
