@@ -96,7 +96,7 @@ impl Core {
                     self.statuses.query(member, fx);
                 }
             }
-            Input::Leaving => self.send_statuses(true, fx),
+            Input::Leaving => self.leave(fx),
             Input::FlushStatuses => {
                 self.statuses.flush(&self.overlay.view.up().collect::<Vec<_>>(), fx)
             }
@@ -114,9 +114,12 @@ impl Core {
         self.statuses.trees.flush(fx);
     }
 
-    fn send_statuses(&mut self, flood: bool, fx: &mut Effects<'_>) {
-        let peers: Vec<_> = self.overlay.view.up().collect();
-        self.statuses.send_pending(&peers, flood, fx);
+    /// The view alone would not do: under heavy churn, it holds mostly members that have left themselves.
+    fn leave(&mut self, fx: &mut Effects<'_>) {
+        let peers: Vec<_> = self.overlay.membership.open_peers().collect();
+        self.statuses.send_pending(&peers, true, fx);
+        // The class of the status, which it must not overtake.
+        peers.into_iter().for_each(|peer| fx.send(peer, Body::Leave, Class::Bulk));
     }
 
     fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Effects<'_>) {
@@ -233,7 +236,8 @@ impl Core {
             Due::Retry => self.records.transfer.retry(&mut self.records.bundles, fx),
             Due::Statuses(at) => {
                 if self.statuses.pacing.on_timer(at, fx) {
-                    self.send_statuses(false, fx);
+                    let peers: Vec<_> = self.overlay.view.up().collect();
+                    self.statuses.send_pending(&peers, false, fx);
                 }
             }
         }
@@ -264,6 +268,7 @@ impl Core {
                     self.members_changed(fx);
                 }
             }
+            Body::Leave => self.overlay.membership.on_leave(peer, fx),
             Body::MembersRequest => self.overlay.membership.send_pages(peer, fx),
             Body::Members { after, through, list } => {
                 if self.overlay.membership.on_page(peer, (after, through), &list, fx) {

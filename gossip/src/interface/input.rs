@@ -114,7 +114,7 @@ pub enum Input {
         /// The complete, verified content.
         bytes: Bytes,
     },
-    /// The node is about to stop: pending status updates are sent immediately.
+    /// The node is about to stop: it sends its last status and a [`crate::Body::Leave`] to every connected peer.
     Leaving,
     /// The shell has not read from its peers for this long, so their silence is no sign of failure.
     Stalled(Duration),

@@ -42,7 +42,10 @@ impl Statuses {
                 };
                 self.relay(self.own_peer.node, &batch, None, to, fx);
             }
-            return;
+            // A batch goes only to the eager peers.
+            if !flood {
+                return;
+            }
         }
         let parent = self.trees.parent(&self.aggregator).filter(|_| !flood);
         for peer in parent.map_or(to.to_vec(), |parent| vec![parent]) {

@@ -389,12 +389,14 @@ pub enum Body {
     Evicted(#[serde(with = "crate::types::element")] Vec<EvictedPage>),
     /// The sender's Lamport time, which carries its [era](crate::causality::era). Releases before 0.6 skip it.
     Lamport(u64),
+    /// The sender is about to stop, and has sent its last status. Releases before 0.7 skip it.
+    Leave,
 }
 
 /// Maximum number of incarnations in a [`Body::Gaps`], so that it fits a frame. Longer lists are split.
 pub const GAPS_MAX: usize = 512;
 /// Number of frame kinds in this release.
-pub const KINDS: u8 = 46;
+pub const KINDS: u8 = 47;
 /// The metric label of each frame kind, in the order of [`Body`]. The spellings are stable: `pulse` is the
 /// heartbeat, `ask` a request and `tell` a response.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
@@ -444,6 +446,7 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "evicted_ask",
     "evicted",
     "lamport",
+    "leave",
 ];
 /// A keepalive for an idle link. Its kind is reserved, so every decoder skips it.
 pub const KEEPALIVE: [u8; 6] = [2, 0, 0, 0, u8::MAX, 0];

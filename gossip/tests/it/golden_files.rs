@@ -432,6 +432,7 @@ fn frames_of_protocols_2_to_4() {
         Body::EvictedRequest(vec![after]),
         Body::Evicted(vec![evicted]),
         Body::Lamport(1 << 54),
+        Body::Leave,
     ];
     let encoded = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let encoded: Vec<String> = encoded.collect();

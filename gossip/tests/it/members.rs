@@ -1,9 +1,9 @@
-//! Member lists that exceed one packet, or the limit.
+//! Member lists that exceed one packet or the limit, and members that leave.
 
 use cairn_gossip::{Alarm, Body, Frame, Input, NodeId, Peer};
 use cairn_merkle::Digest;
 
-use crate::net::{Disk, Net, addr, fake_peer};
+use crate::net::{Disk, Net, addr, fake_peer, node};
 
 /// Sends node 1 a list of `count` fake members.
 fn send_members(net: &mut Net, count: u32) {
@@ -35,4 +35,21 @@ fn members_beyond_the_limit_raise_one_alarm() {
     let node = &net.nodes[&1];
     assert!(matches!(node.alarms[..], [Alarm::MemberLimit { members_max: 10 }]));
     assert_eq!(node.replica.members().len(), 11, "ten others, and the node itself");
+}
+
+/// Pods in a crash loop: four leave per second, far more than the ring detects.
+#[test]
+fn members_that_leave_are_never_unreported_and_are_soon_gone() {
+    let mut net = Net::new(1, |_| {});
+    for n in 2..100 {
+        net.boot(n, Disk::default());
+        net.run(250);
+        net.input(n, Input::SetStatus("leaving".into()));
+        net.input(n, Input::Leaving);
+        net.run(10);
+        net.crash(n);
+        let status = net.nodes[&1].replica.status(&node(n));
+        assert_eq!(status.map(|status| &*status.bytes), Some(&b"leaving"[..]), "node {n}");
+    }
+    net.until(12_000, "only the seed remains", |net| net.nodes[&1].replica.members().len() == 1);
 }

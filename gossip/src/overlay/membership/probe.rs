@@ -46,6 +46,9 @@ enum Stage {
     Suspected(u32, foca::Incarnation),
     /// Declared down, but still a member, because a live node rejoins as soon as it learns of that.
     Declared,
+    /// The member has said that it stops. It is declared down no sooner than a silent one would be, so that
+    /// its last status reaches every node first.
+    Left,
 }
 
 impl Stage {
@@ -58,6 +61,7 @@ impl Stage {
             Stage::Suspected(..) => {
                 (config.probe_period + config.suspect_timeout).saturating_sub(spent)
             }
+            Stage::Left => config.probe_period + config.suspect_timeout,
             Stage::Declared => config.probe_period / 2,
         }
     }
@@ -210,6 +214,9 @@ impl Membership {
                 self.send_message(peer, Message::TurnUndead, &[], fx);
                 return self.apply_entries(vec![Entry::new(id, incarnation, State::Down)], true);
             }
+            Stage::Left => {
+                return self.apply_entries(vec![Entry::new(id, incarnation, State::Down)], true);
+            }
             // The member has refuted the suspicion, or has rejoined.
             Stage::Suspected(..) | Stage::Declared => return,
         };
@@ -247,6 +254,14 @@ impl Membership {
         }
     }
 
+    /// Handles [`Body::Leave`]. The ring detects about one failure per period, which falls ever further behind
+    /// while pods are replaced in a crash loop.
+    pub(crate) fn on_leave(&mut self, peer: Peer, fx: &mut Effects<'_>) {
+        if self.is_member(&peer) && self.probes.get(&peer).is_none_or(Probe::is_refutable) {
+            self.track(peer, Probe::new(Stage::Left, fx), fx);
+        }
+    }
+
     /// Removes a member that any node has declared down. Where mistakes are likely, it first gets time to
     /// rejoin, so that commands keep waiting for it and the views stay as they are.
     pub(super) fn on_declared_down(&mut self, peer: Peer, fx: &mut Effects<'_>) {
@@ -269,13 +284,13 @@ impl Membership {
     }
 
     pub(super) fn end_probe(&mut self, peer: &Peer) -> Option<Probe> {
-        self.probes.get(peer).filter(|probe| probe.stage != Stage::Declared)?;
+        self.probes.get(peer).filter(|probe| probe.is_refutable())?;
         self.probes.remove(peer)
     }
 
     /// Drops this node's suspicions after it was itself declared down, and so was probably the isolated one.
     pub(super) fn abandon_probes(&mut self) {
-        self.probes.retain(|_, probe| probe.stage == Stage::Declared);
+        self.probes.retain(|_, probe| !probe.is_refutable());
     }
 
     /// Returns the connected members that have not missed a ping.
@@ -306,6 +321,11 @@ impl Probe {
     fn new(stage: Stage, fx: &Effects<'_>) -> Probe {
         let since = (fx.now, fx.pending.health.paused);
         Probe { stage, started: fx.now, since, spent: Duration::ZERO }
+    }
+
+    /// Whether an acknowledgement ends the probe.
+    fn is_refutable(&self) -> bool {
+        !matches!(self.stage, Stage::Declared | Stage::Left)
     }
 
     /// Returns the time until the stage times out. Pauses of this process do not count.

@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(with(5, 4), Ok(None), "an unknown flag");
         assert_eq!(decoded(&KEEPALIVE), Ok(None));
         // `KINDS` matches the last variant.
-        let last = Frame::new(Body::Lamport(1)).encode().unwrap();
+        let last = Frame::new(Body::Leave).encode().unwrap();
         assert_eq!(last[4], KINDS - 1);
     }
 }
