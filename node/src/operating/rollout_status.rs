@@ -12,7 +12,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::sanitize;
 
-use super::wait::Wait;
+use super::wait::{Wait, down_suffix};
 
 /// Polling interval of `--watch`.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -91,6 +91,15 @@ fn last_rollout(newest_first: &[Generation]) -> Option<(&Generation, &Generation
     since.iter().all(|one| one.digest == end.digest).then_some((end, rollout.first()?))
 }
 
+#[derive(serde::Serialize)]
+struct Completed {
+    #[serde(flatten)]
+    channel: Channel,
+    /// Nodes of the channel that are down. They catch up when they rejoin.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    down: Vec<String>,
+}
+
 /// Follows the rollout of `goal` until all nodes serve its version, and prints each change of its state.
 pub(super) async fn follow(
     client: &Client,
@@ -104,13 +113,14 @@ pub(super) async fn follow(
         let progress = fetch(client, &goal.channel).await?;
         let current = channel::read(client, &goal.channel).await?;
         if let Some(completed) = goal.completed(&current)? {
-            Wait::start(client.clone(), timeout, format)
+            let down = Wait::start(client.clone(), timeout, format)
                 .completed(&completed, plan.as_ref())
                 .await?;
             match format {
-                Format::Json => output::json(&current)?,
+                Format::Json => output::json(&Completed { channel: current, down })?,
                 Format::Table => {
-                    output::line(&format!("{} is live on all of {}", goal.version, goal.channel))
+                    let (Goal { version, channel, .. }, down) = (goal, down_suffix(&down));
+                    output::line(&format!("{version} is live on all of {channel}{down}"))
                 }
             }
             return Ok(Exit::Ok);

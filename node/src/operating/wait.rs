@@ -81,6 +81,14 @@ pub(super) async fn check_unreachable_nodes(client: &Client, channel: &str) -> R
     Ok(())
 }
 
+/// Returns the end of a command's result line, which names the nodes that are down.
+pub(super) fn down_suffix(down: &[String]) -> String {
+    match down.is_empty() {
+        true => String::new(),
+        false => format!("; DOWN, to catch up later: {}", sanitize(&down.join(", "))),
+    }
+}
+
 fn warn_locked_out(status: &Status, channel: &str) {
     if let Some(warning) = lockout::warning(status, channel) {
         output::note(&format!("warning: {warning}"));
@@ -134,13 +142,14 @@ impl Wait {
         self.report(&Report { durable, ..report })
     }
 
-    /// Waits for the nodes after a staged rollout. Rejections within `--max-failing` only cause a warning.
+    /// Waits for the nodes after a staged rollout, and returns those that are down. Rejections within
+    /// `--max-failing` only cause a warning.
     pub(super) async fn completed(
         self,
         goal: &Goal,
         plan: Option<&Rollout>,
-    ) -> Result<(), Failure> {
-        self.poll(goal, false, plan).await.map(drop)
+    ) -> Result<Vec<String>, Failure> {
+        Ok(self.poll(goal, false, plan).await?.down)
     }
 
     async fn poll(
@@ -257,10 +266,7 @@ impl Wait {
                 report.nodes,
                 if report.in_step { " of this step" } else { "" },
                 duration::show(Duration::from_secs_f64(report.took_ms / 1_000.0)),
-                match report.down.is_empty() {
-                    true => String::new(),
-                    false => format!("; DOWN, to catch up later: {}", report.down.join(", ")),
-                }
+                down_suffix(&report.down)
             )),
         }
         Ok(Exit::Ok)
