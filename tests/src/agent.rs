@@ -34,14 +34,39 @@ pub(crate) enum Link {
     Proxy(Proxy),
     /// Directly, in the network namespace that `enter` runs programs in.
     Host { enter: Cli, gossip: SocketAddr },
+    /// Like `Host`, for an agent that takes all its settings from a file.
+    Configured { enter: Cli, file: PathBuf },
 }
 
 impl Agent {
-    /// The address that peers connect to.
+    /// An agent whose `directory` has the file `cairn.toml` of `setup` or `join`. That must set `socket` to
+    /// [`Agent::socket`].
+    pub fn configured(
+        binary: &Path,
+        enter: Cli,
+        directory: &Path,
+        environment: Vec<(String, String)>,
+    ) -> Agent {
+        Agent {
+            name: String::new(),
+            binary: binary.to_owned(),
+            state: directory.join("state"),
+            trust: directory.join("trust"),
+            arguments: Vec::new(),
+            environment,
+            seeds: Vec::new(),
+            link: Link::Configured { enter, file: directory.join("cairn.toml") },
+            process: None,
+            api: watch::Sender::new(None),
+        }
+    }
+
+    /// Returns the address that peers connect to. Panics for a [configured](Agent::configured) agent.
     pub fn gossip(&self) -> SocketAddr {
         match &self.link {
             Link::Proxy(proxy) => proxy.address(),
             Link::Host { gossip, .. } => *gossip,
+            Link::Configured { file, .. } => panic!("the address is in {}", file.display()),
         }
     }
 
@@ -124,9 +149,15 @@ impl Agent {
                 let agent = format!("agent --gossip {ip}:{} --socket", gossip.port());
                 enter.arg(&self.binary).args(&agent).arg(self.socket())
             }
+            Link::Configured { enter, file } => {
+                enter.arg(&self.binary).args("agent --config").arg(file)
+            }
         };
         for (variable, value) in &self.environment {
             command = command.env(variable, value);
+        }
+        if matches!(self.link, Link::Configured { .. }) {
+            return command;
         }
         for seed in &self.seeds {
             command = command.args(&format!("--seed {seed}"));
@@ -159,6 +190,7 @@ impl Agent {
                 gossip.set_port(address("gossip")?.port());
                 socket.into()
             }
+            Link::Configured { .. } => socket.into(),
         };
         self.process = Some(process);
         self.api.send_replace(Some(api));

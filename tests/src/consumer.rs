@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_chaos::history::Observation;
+use cairn_chaos::history::{CursorMode, Observation};
+use cairn_gossip::event::TIMER_SCOPE;
 use cairn_gossip::{Cursor, Dot, EventKey, VersionVector};
 use cairn_harness::http::{Connection, Endpoint};
 use serde_json::Value;
@@ -63,6 +64,13 @@ impl DeliveryLog {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).last().cloned()
     }
 
+    /// Returns the latest timer instant among the events.
+    #[must_use]
+    pub fn last_instant(&self) -> Option<u64> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.iter().rev().find_map(|one| timer_instant(one.key.as_ref()))
+    }
+
     fn push(&self, delivery: Delivery) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(delivery);
     }
@@ -84,9 +92,21 @@ impl Consumer {
         api: watch::Receiver<Option<Endpoint>>,
         recorder: Recorder,
     ) -> Consumer {
+        Consumer::start_with(CursorMode::WithEffect, number, api, recorder)
+    }
+
+    /// Like [`Consumer::start`], but the consumer can also rely on the cursor that the agent stores.
+    #[must_use]
+    pub fn start_with(
+        mode: CursorMode,
+        number: u32,
+        api: watch::Receiver<Option<Endpoint>>,
+        recorder: Recorder,
+    ) -> Consumer {
         let deliveries = DeliveryLog::default();
         let (polled, polls) = watch::channel(());
         let worker = Worker {
+            mode,
             number,
             deliveries: deliveries.clone(),
             polled,
@@ -137,6 +157,7 @@ impl Drop for Consumer {
 
 /// The consumer's state, which a real consumer would update in one transaction.
 struct Worker {
+    mode: CursorMode,
     number: u32,
     deliveries: DeliveryLog,
     polled: watch::Sender<()>,
@@ -175,14 +196,20 @@ impl Worker {
     /// Runs one long poll, stores the events with the cursor, then acks. The first poll of a session does not
     /// wait, so that the session's start is recorded before anything else happens.
     async fn poll(&mut self, connection: &mut Connection, session: &mut Option<u64>) -> Result<()> {
-        let name = format!("service-{}", self.number);
+        let (name, cursor) = match self.mode {
+            CursorMode::WithEffect => {
+                (format!("service-{}", self.number), format!("&cursor={}", self.cursor))
+            }
+            CursorMode::ByNode => (format!("stored-{}", self.number), String::new()),
+        };
         let wait = if session.is_some() { "10s" } else { "0s" };
-        let path = format!("/v1/events?consumer={name}&wait={wait}&cursor={}", self.cursor);
+        let path = format!("/v1/events?consumer={name}&wait={wait}{cursor}");
         let response = connection.send("GET", &path, &[], "").await?.ok()?;
         let events = response["events"].as_array().context("no events in the response")?;
         let cursor = response["cursor"].as_str().context("no cursor in the response")?;
 
-        let session = *session.get_or_insert_with(|| self.recorder.open_session(self.number));
+        let open = || self.recorder.open_session(self.number, self.mode);
+        let session = *session.get_or_insert_with(open);
         let shared_cursor: Arc<str> = cursor.into();
         for event in events {
             let delivery = parse_event(event, &mut self.known, Arc::clone(&shared_cursor))?;
@@ -202,9 +229,19 @@ impl Worker {
             let body = serde_json::json!({ "cursor": cursor }).to_string();
             let path = format!("/v1/consumers/{name}/ack");
             connection.send("POST", &path, &[], body).await?.ok()?;
+            if self.mode == CursorMode::ByNode {
+                let (consumer, cursor) = (self.number, self.known.clone());
+                self.recorder.record(Observation::Acked { consumer, node: consumer, cursor });
+            }
         }
         Ok(())
     }
+}
+
+/// Returns the instant of an event with this key, if it is a timer's.
+#[must_use]
+pub fn timer_instant(key: Option<&EventKey>) -> Option<u64> {
+    key.filter(|key| key.scope.starts_with(TIMER_SCOPE)).map(|key| key.n)
 }
 
 /// Parses an event and adds its id to `known`.

@@ -297,7 +297,7 @@ fn directory() -> Result<TempDir> {
     TempDir::with_prefix("cairn-etcd-").context("temporary directory")
 }
 
-/// Finds the etcd binary in `CAIRN_ETCD`, then on `PATH`, then among the tools of `cargo xtask verify`.
+/// Finds the etcd binary in `CAIRN_ETCD`, then on `PATH`, then among the tools of `cargo xtask tools`.
 pub fn program() -> Result<PathBuf> {
     if let Some(configured) = std::env::var_os("CAIRN_ETCD") {
         return Ok(PathBuf::from(configured));
@@ -313,7 +313,7 @@ pub fn program() -> Result<PathBuf> {
     if is_file(&unpacked) {
         return Ok(unpacked);
     }
-    bail!("no etcd on PATH: run `cargo xtask verify`, which downloads it, or set CAIRN_ETCD")
+    bail!("no etcd on PATH: run `cargo xtask tools`, which downloads it, or set CAIRN_ETCD")
 }
 
 #[expect(clippy::ptr_arg, reason = "Iterator::find requires this signature")]

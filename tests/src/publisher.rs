@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_chaos::history::Observation;
-use cairn_gossip::Dot;
+use cairn_gossip::{Dot, EventKey};
 use cairn_harness::http::{Connection, Endpoint};
 use serde_json::json;
 use tokio::sync::watch;
@@ -41,6 +41,9 @@ pub struct Plan {
     pub interval: Duration,
     /// Padding added to each payload.
     pub filler_bytes: usize,
+    /// Publishes as a match server should: with an event key, to two disks, and with an idempotency key that
+    /// outlives its sidecar. Every other event key is also published by all other publishers.
+    pub has_keys: bool,
     /// Deliveries to the publisher's own consumer. Each event cites the latest as its cause.
     pub deliveries: DeliveryLog,
     pub recorder: Recorder,
@@ -117,7 +120,18 @@ impl Worker {
     ) -> Result<()> {
         let key = format!("{}-{number}", self.plan.node);
         let cursor = cause.map(|seen| &*seen.cursor);
-        let body = json!({ "topic": TOPIC, "payload": payload, "cursor": cursor }).to_string();
+        let mut body = json!({ "topic": TOPIC, "payload": payload, "cursor": cursor });
+        let mut headers = vec![("idempotency-key", key.as_str())];
+        let event_key = self.plan.has_keys.then(|| {
+            let owner = if number.is_multiple_of(2) { u32::MAX } else { self.plan.node };
+            EventKey { scope: format!("load-{owner}"), n: number as u64 }
+        });
+        if let Some(EventKey { scope, n }) = &event_key {
+            (body["key"], body["level"]) =
+                (json!({ "scope": scope, "n": n }), json!("replicated:1"));
+            headers.push(("idempotency-scope", "fleet"));
+        }
+        let body = body.to_string();
         let dot = loop {
             let endpoint = self.api.wait_for(Option::is_some).await.map(|now| now.clone());
             let Some(address) = endpoint.context("the agent was dropped")? else { continue };
@@ -125,7 +139,6 @@ impl Worker {
                 self.connection = Some((address.clone(), Connection::new(address)));
             }
             let Some((_, open)) = self.connection.as_mut() else { continue };
-            let headers = [("idempotency-key", key.as_str())];
             match open.send("POST", "/v1/events", &headers, body.clone()).await {
                 Ok(response) if (200..300).contains(&response.status) => {
                     let response = response.json()?;
@@ -150,7 +163,7 @@ impl Worker {
             id: dot,
             payload: payload_hash(payload),
             topic: TOPIC.to_owned(),
-            key: None,
+            key: event_key,
             context: cause.map(|seen| seen.known.clone()).unwrap_or_default(),
         });
         Ok(())

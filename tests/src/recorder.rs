@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use cairn_chaos::history::{CursorMode, History, Observation};
-use cairn_gossip::{Dot, Time, VersionVector};
+use cairn_gossip::{Dot, EventKey, Time, VersionVector};
 use cairn_merkle::Digest;
 use serde_json::Value;
 
@@ -60,7 +60,7 @@ impl Recorder {
 
     /// Records a new session that resumes from a cursor and covers all topics from the first event. The
     /// consumer's number is also its agent's.
-    pub fn open_session(&self, consumer: u32) -> u64 {
+    pub fn open_session(&self, consumer: u32, mode: CursorMode) -> u64 {
         let session = {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
             state.sessions += 1;
@@ -70,7 +70,7 @@ impl Recorder {
             consumer,
             session,
             node: consumer,
-            keeping: CursorMode::WithEffect,
+            keeping: mode,
             from: Some(VersionVector::new()),
             topics: Vec::new(),
         });
@@ -102,14 +102,18 @@ impl Recorder {
     /// read, and those events must not be checked.
     #[must_use]
     pub fn history_until(&self, settled: &VersionVector) -> History {
+        let destroyed = self.history().destroyed();
+        self.history_without(|dot, _| !settled.contains(dot) && !destroyed.contains(dot))
+    }
+
+    /// Returns the history without the deliveries whose id and key satisfy `is_late`.
+    #[must_use]
+    pub fn history_without(&self, is_late: impl Fn(&Dot, Option<&EventKey>) -> bool) -> History {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let mut history = History::new();
-        let destroyed = state.history.destroyed();
         for entry in state.history.entries() {
             let is_late = match &entry.observation {
-                Observation::Delivered { dot, .. } => {
-                    !settled.contains(dot) && !destroyed.contains(dot)
-                }
+                Observation::Delivered { dot, key, .. } => is_late(dot, key.as_ref()),
                 _ => false,
             };
             if !is_late {

@@ -1,123 +1,105 @@
-//! A scenario's fleet and its fault injection: one agent per host, and etcd on an extra host.
+//! A scenario's fleet: one agent per host, and etcd on an extra host.
 
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::io::Write as _;
-use std::os::unix::process::CommandExt as _;
+use std::convert::Infallible;
 use std::path::Path;
-use std::time::Duration;
+use std::rc::Rc;
 
-use anyhow::{Context, Result, ensure};
-use cairn_harness::http::Endpoint;
-use cairn_harness::signal::{self, Signal};
-use cairn_harness::{Cli, Process};
+use anyhow::{Context, Result, bail};
+use cairn_harness::Process;
+use futures::future::try_join_all;
 use serde_json::Value;
-use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
-use crate::agent::Agent;
+use super::game::unit::Unit;
+use super::host::{Host, POLL_INTERVAL};
+use super::record::Journal;
+use super::scenario::Scenario;
+use super::site::{GOSSIP_PORT, Site};
 use crate::check::{items, until};
-use crate::fleet::{self, CHANNEL, Node, Role, memory_directory};
+use crate::fleet::memory_directory;
 use crate::network::{Network, sent_bytes};
-use crate::rules::Rules;
-
-/// The port of every agent, each on its own host.
-const GOSSIP_PORT: u16 = 7_601;
-/// Mount options for a disk that will be filled. It fits little more than a state directory.
-const SMALL_DISK: &str = "size=64m,mode=0700";
-/// Chunk size for filling a disk.
-const FILL_BYTES: usize = 1024 * 1024;
-/// Response timeout, long enough that only a bug reaches it.
-const TIMEOUT: Duration = Duration::from_secs(60);
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A running fleet. Dropping it ends every process and removes every file.
-pub struct Fleet {
-    _etcd: Process,
-    inner: fleet::Fleet,
-    /// The hosts whose state directory is a mounted disk.
-    small_disks: BTreeSet<u8>,
-    /// Host and log tail of each agent that had already crashed when it was due to be killed.
-    crashed: Vec<(u8, String)>,
-    network: Network,
-    /// The rules of the first version.
-    pub rules: Rules,
+pub(super) struct Fleet {
+    hosts: Vec<Host>,
+    etcd: RefCell<Option<Process>>,
+    pub(super) site: Rc<Site>,
 }
 
 impl Fleet {
-    /// Starts `count` agents. The hosts in `small_disks` get a disk that can be filled.
-    pub async fn start(binary: &Path, count: u8, small_disks: &BTreeSet<u8>) -> Result<Fleet> {
-        let network = Network::new(count + 1).context("create the hosts (needs root)")?;
+    /// Starts the hosts with `first_binary`. Those in `small_disks` get a disk that can fill or hang.
+    pub(super) async fn start(
+        scenario: &Scenario,
+        binary: &Path,
+        first_binary: &Path,
+        small_disks: &BTreeSet<u8>,
+    ) -> Result<Fleet> {
+        let layout = scenario.layout();
+        let network = Network::new(layout.hosts + 1).context("create the hosts (needs root)")?;
         let directory = memory_directory("cairn-chaos")?;
-        let rules = Rules::idle(directory.path().join("rules"))?;
-        let (_etcd, endpoint) = network.spawn_etcd(count + 1, directory.path())?;
-        let builder = fleet::Fleet::builder(binary).external_etcd(&["--etcd", &endpoint]).quiet();
-        // A scenario decides how long its rollouts take.
-        let builder = builder.timeout(Duration::MAX).settings(&inherited_settings());
-        let inner = builder.directory(directory).build().await?;
-        let mut fleet = Fleet {
-            _etcd,
-            inner,
-            small_disks: BTreeSet::new(),
-            crashed: Vec::new(),
+        let etcd =
+            layout.has_etcd().then(|| network.spawn_etcd(layout.hosts + 1, directory.path()));
+        let (etcd, etcd_endpoint) = etcd.transpose()?.unzip();
+        let site = Rc::new(Site {
+            layout,
+            journal: Journal::new(layout),
+            binary: binary.to_owned(),
+            etcd_endpoint: etcd_endpoint.unwrap_or_default(),
+            seed_port: Cell::new(GOSSIP_PORT),
             network,
-            rules,
-        };
-        for host in 0..count {
-            // Run agents at low priority. Otherwise this process, which simulates all games, would get one
-            // agent's CPU share and publish only a tenth of the scenario's events.
-            let enter = fleet.network.enter(Some(host + 1)).args("nice -n 19");
-            let gossip = (fleet.network.address(host + 1), GOSSIP_PORT);
-            let node = Node::new(Role::AllKeys, &[CHANNEL]).name(&format!("host-{host}"));
-            fleet.inner.prepare(node.unlabelled().on_host(enter, gossip)).await?;
-            if small_disks.contains(&host) {
-                fleet.small_disks.insert(host);
-                let state = fleet.agent(host).state();
-                std::fs::create_dir(state)?;
-                let mount =
-                    Cli::new("mount").args(&["-t", "tmpfs", "-o", SMALL_DISK, "cairn-chaos"]);
-                mount.ok(&[state]).await.context("mount a small disk")?;
-            }
+            directory,
+        });
+        let mut fleet = Fleet { hosts: Vec::new(), etcd: RefCell::new(etcd), site };
+        for number in 0..layout.hosts {
+            let (site, has_small_disk) = (Rc::clone(&fleet.site), small_disks.contains(&number));
+            let host = Host::new(site, number, first_binary, &scenario.games, has_small_disk);
+            fleet.hosts.push(host.await?);
+            fleet.host(number).power_on().await?;
         }
-        fleet.inner.launch_all().await?;
         Ok(fleet)
     }
 
-    /// Returns the number of agent hosts.
-    #[must_use]
-    pub fn count(&self) -> u8 {
-        u8::try_from(self.inner.agents.len()).unwrap_or(u8::MAX)
+    pub(super) fn hosts(&self) -> &[Host] {
+        &self.hosts
     }
 
-    /// Watches an agent's API endpoint across restarts.
-    #[must_use]
-    pub fn api_watch(&self, host: u8) -> watch::Receiver<Option<Endpoint>> {
-        self.agent(host).api_watch()
+    pub(super) fn host(&self, number: u8) -> &Host {
+        &self.hosts[usize::from(number)]
     }
 
-    /// The CLI with the operator's keys at one host. It stays valid when the agent restarts.
-    pub fn operator(&self, host: u8) -> Cli {
-        self.inner.offline_cli().agent(Endpoint::Unix(self.agent(host).socket()))
+    /// Keeps the games and the pods running. Returns only an error.
+    pub(super) async fn supervise(&self) -> anyhow::Error {
+        let pods = self.hosts.iter().filter(|host| self.site.layout.is_pod(host.number));
+        let Err(error) =
+            tokio::try_join!(self.poll_games(), try_join_all(pods.map(Host::replace_pods)));
+        error
     }
 
-    pub async fn status(&self, host: u8) -> Result<Value> {
-        self.get(host, "/v1/status").await
-    }
-
-    /// Sends a GET request that must succeed.
-    pub async fn get(&self, host: u8, path: &str) -> Result<Value> {
-        timeout(TIMEOUT, self.agent(host).get(path)).await.context("timed out")?
+    async fn poll_games(&self) -> Result<Infallible> {
+        loop {
+            self.hosts.iter().try_for_each(|host| host.try_each_game(Unit::poll))?;
+            if let Some(etcd) = &mut *self.etcd.borrow_mut()
+                && let Some(status) = etcd.try_wait()?
+            {
+                bail!("etcd ended with {status}:\n{}", etcd.stderr());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Waits until no running agent lists one of the `killed` hosts as alive.
     pub(super) async fn await_detection(&self, killed: &BTreeSet<u8>) -> Result<()> {
         let is_undetected = |member: &Value| {
             member["alive"] == true
-                && killed.iter().any(|host| member["name"] == format!("host-{host}"))
+                && killed.iter().any(|host| member["name"] == self.host(*host).name())
         };
-        let mut pending: Vec<_> = self.inner.running().collect();
+        let is_observer = |host: &&Host| host.is_running() && !self.site.layout.is_pod(host.number);
+        let mut pending: Vec<_> = self.hosts.iter().filter(is_observer).collect();
         until(&format!("hosts {killed:?} are declared down"), async || {
-            while let Some(&agent) = pending.last()
-                && !items(&self.inner.status(agent).await?["members"]).iter().any(is_undetected)
+            while let Some(host) = pending.last()
+                && !items(&host.status().await?["members"]).iter().any(is_undetected)
             {
                 pending.pop();
             }
@@ -127,118 +109,48 @@ impl Fleet {
     }
 
     /// Returns the total bytes sent by the hosts to each other and to etcd. Fails if an agent has crashed.
-    pub fn sent_bytes(&self) -> Result<u64> {
-        let running = self.inner.agents.iter().filter_map(Agent::process);
-        running.map(|process| sent_bytes(process, "eth0")).sum()
-    }
-
-    /// Returns the host and log tail of every agent that exited unexpectedly during the run.
-    pub fn crashes(&mut self) -> Vec<(u8, String)> {
-        let current: Vec<_> =
-            (0..self.count()).filter_map(|host| self.crash_report(host)).collect();
-        [std::mem::take(&mut self.crashed), current].concat()
-    }
-
-    fn crash_report(&mut self, host: u8) -> Option<(u8, String)> {
-        let agent = &mut self.inner.agents[usize::from(host)];
-        Some((host, format!("exited with {}\n{}", agent.crash_status()?, agent.log_tail())))
-    }
-
-    /// Starts an agent unless it is already running.
-    pub async fn start_agent(&mut self, host: u8) -> Result<()> {
-        let agent = &mut self.inner.agents[usize::from(host)];
-        if agent.process().is_some() {
-            return Ok(());
+    pub(super) async fn sent_bytes(&self) -> Result<u64> {
+        let mut total = 0;
+        for host in &self.hosts {
+            total += host.process().await.map_or(Ok(0), |process| sent_bytes(process, "eth0"))?;
         }
-        agent.start().await.with_context(|| format!("start host {host}"))
-    }
-
-    /// Kills an agent with SIGKILL.
-    pub async fn kill_agent(&mut self, host: u8) -> Result<()> {
-        let crash = self.crash_report(host);
-        self.crashed.extend(crash);
-        let agent = &mut self.inner.agents[usize::from(host)];
-        if agent.process().is_none() {
-            return Ok(());
-        }
-        agent.kill().await.with_context(|| format!("kill host {host}"))
-    }
-
-    /// Kills an agent and empties its state directory.
-    pub async fn wipe(&mut self, host: u8) -> Result<()> {
-        self.kill_agent(host).await?;
-        let state = self.agent(host).state();
-        for entry in std::fs::read_dir(state)? {
-            let path = entry?.path();
-            match path.is_dir() {
-                true => std::fs::remove_dir_all(path)?,
-                false => std::fs::remove_file(path)?,
-            }
-        }
-        Ok(())
-    }
-
-    pub async fn set_suspended(&self, host: u8, is_suspended: bool) -> Result<()> {
-        // The agent may have been killed in the meantime.
-        let Some(process) = self.agent(host).process() else { return Ok(()) };
-        let signal = if is_suspended { Signal::STOP } else { Signal::CONT };
-        signal::send(process, signal).with_context(|| format!("send {signal:?} to host {host}"))
-    }
-
-    /// Fills a host's disk, or frees the space again. The host must have a small disk.
-    pub fn set_disk_full(&self, host: u8, is_full: bool) -> Result<()> {
-        let file = self.agent(host).state().join("filler");
-        if !is_full {
-            return match std::fs::remove_file(&file) {
-                // The host was replaced in the meantime.
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-                removed => removed.with_context(|| file.display().to_string()),
-            };
-        }
-        ensure!(self.small_disks.contains(&host), "host {host} has no small disk");
-        let (mut file, chunk) = (std::fs::File::create(&file)?, vec![1; FILL_BYTES]);
-        while file.write_all(&chunk).is_ok() {}
-        Ok(())
+        Ok(total)
     }
 
     /// Drops the packets from each host, including etcd's, to the hosts that `blocked` returns for it.
-    pub fn block_traffic(&self, blocked: impl Fn(u8) -> BTreeSet<u8>) -> Result<()> {
+    pub(super) fn block_traffic(&self, blocked: impl Fn(u8) -> BTreeSet<u8>) -> Result<()> {
         // `Network` numbers hosts from 1.
-        for host in 0..=self.count() {
+        for host in 0..=self.site.layout.hosts {
             let blocked = blocked(host).into_iter().map(|other| other + 1).collect();
-            self.network.block_traffic(host + 1, &blocked)?;
+            self.site.network.block_traffic(host + 1, &blocked)?;
         }
         Ok(())
     }
 
     /// Closes all connections of a host, and returns their number.
-    pub fn close_connections(&self, host: u8) -> Result<usize> {
-        self.network.close_connections(host + 1)
+    pub(super) fn close_connections(&self, host: u8) -> Result<usize> {
+        self.site.network.close_connections(host + 1)
     }
 
-    pub(super) fn agent(&self, host: u8) -> &Agent {
-        &self.inner.agents[usize::from(host)]
+    /// Returns the record of the run, followed by the logs of the agents and the games.
+    pub(super) fn logs(&self) -> String {
+        let mut text = self.site.journal.lock().to_string();
+        for host in &self.hosts {
+            for (title, file) in [("agent", "state.log"), ("games", "games.log")] {
+                let log = std::fs::read(host.path(file)).unwrap_or_default();
+                if !log.is_empty() {
+                    let log = String::from_utf8_lossy(&log);
+                    text += &format!("\n== host {}: {title}\n{log}", host.number);
+                }
+            }
+        }
+        text
     }
 }
 
 impl Drop for Fleet {
     fn drop(&mut self) {
         // Kill all agents before waiting for any: the survivors would compete with each exit for the CPU.
-        for agent in &self.inner.agents {
-            let _ = agent.process.as_ref().map(|process| process.signal(Signal::KILL));
-        }
-        for &host in &self.small_disks {
-            // Unmount lazily, as the agent may still be exiting. A new process group ignores Ctrl-C.
-            let mut unmount = std::process::Command::new("umount");
-            let _ = unmount.arg("--lazy").arg(self.agent(host).state()).process_group(0).status();
-        }
+        self.hosts.iter_mut().for_each(Host::abandon);
     }
-}
-
-/// The agent settings in the environment of `cairn-chaos`, which apply to every agent.
-fn inherited_settings() -> Vec<String> {
-    let all =
-        std::env::vars_os().map(|(name, value)| format!("{}={}", name.display(), value.display()));
-    all.filter(|setting| setting.starts_with("CAIRN_") || setting.starts_with("RUST_LOG="))
-        .collect()
 }

@@ -24,8 +24,8 @@ impl Loss {
         history: &History,
     ) -> Result<Loss> {
         let mut surviving_events = VersionVector::new();
-        for host in (0..fleet.count()).filter(|host| !hosts.contains(host)) {
-            let status = fleet.status(host).await.context("lose needs all other agents running")?;
+        for host in fleet.hosts().iter().filter(|host| !hosts.contains(&host.number)) {
+            let status = host.status().await.context("lose needs all other agents running")?;
             surviving_events.join(&vector(&status)?);
         }
         let is_lost = |node: u32| u8::try_from(node).is_ok_and(|host| hosts.contains(&host));

@@ -1,14 +1,26 @@
-//! Fault scenarios on real processes, in a fleet of private hosts, checked like the simulation.
+//! Fault scenarios on real processes, in a fleet of private hosts. Events are checked like the simulation's,
+//! and what Cairn says is compared with what the games do.
 //!
-//! The `cairn-chaos` binary runs the scenarios; `docs/chaos.md` describes their format.
+//! The `cairn-chaos` binary runs the scenarios and draws new ones; `docs/chaos.md` describes their format.
 
-mod commands;
-pub mod fleet;
+pub mod checks;
+pub mod deployment;
+mod disk;
+pub mod explore;
+mod fleet;
+pub mod game;
+mod host;
+mod load;
 mod loss;
+mod monitor;
+mod operator;
 pub mod outcome;
+mod record;
 pub mod report;
 mod roaming;
 mod roles;
 pub mod rollout;
 pub mod run;
 pub mod scenario;
+mod site;
+mod steps;

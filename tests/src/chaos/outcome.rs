@@ -1,12 +1,14 @@
 //! The results of a scenario, ready for the report.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use cairn_chaos::history::{History, Observation};
 use cairn_chaos::invariant;
 use cairn_gossip::{Dot, Time};
 
+use super::checks::canary::{Truth, Verdict};
 use super::scenario::Scenario;
 
 /// The invariants that can be checked from outside the processes, as id and description.
@@ -26,6 +28,49 @@ pub const REQUESTS: (&str, &str) =
 /// Checked in scenarios that have a staged rollout.
 pub const ROLLOUTS: (&str, &str) =
     ("rollouts", "every staged rollout ends, and its exit code agrees with what every host serves");
+pub const HEALING: (&str, &str) = ("healing", "afterwards, timers fire and a release works");
+/// Checked in deployments with games.
+pub const GAMES: [(&str, &str); 6] = [
+    ("C1", "after exit code 0, the games do what the command named, except those that it listed"),
+    ("C5", "decisions last, and a revoked key stays revoked"),
+    ("C9", "a harmful version stays on its canaries, and a harmless one completes"),
+    ("C10", "a rollback goes back one version, also when it is retried"),
+    ("C11", "whatever is wrong for a minute is a finding, and a healed fleet has none"),
+    HEALING,
+];
+
+/// The code of every kind of violation; see `docs/chaos.md`.
+pub(super) const CODES: [&str; 27] = [
+    "I1",
+    "I1.stored_cursor",
+    "I2",
+    "I3",
+    "I4",
+    "I5",
+    "I9",
+    "I10",
+    "I16",
+    "C1.wrong_value",
+    "C1.no_game_host",
+    "C5.undone",
+    "C5.revoked_key",
+    "C9.harm_passed",
+    "C9.false_rollback",
+    "C9.false_hold",
+    "C10.wrong_target",
+    "C11.game_down",
+    "C11.wrong_version",
+    "C11.host",
+    "C11.timer",
+    "C11.doctor",
+    "C11.false_alarm",
+    "healing.release",
+    "healing.timers",
+    "requests",
+    "rollouts",
+];
+
+pub(super) const TIMED_OUT: &str = "timed out after the last fault";
 
 #[derive(Debug)]
 pub struct Outcome {
@@ -44,6 +89,10 @@ pub struct Outcome {
     /// Bytes per second sent by an idle host, if measured.
     pub idle_bytes: Option<f64>,
     pub findings: Vec<Finding>,
+    /// The staged rollouts, in a deployment with games.
+    pub rollouts: Vec<(Truth, Verdict)>,
+    /// The record of the run and the logs of its processes, if there are findings.
+    pub logs: String,
 }
 
 /// A scenario that did not run to completion.
@@ -81,14 +130,47 @@ pub struct Latency {
 
 #[derive(Clone, Debug)]
 pub struct Finding {
-    pub invariant: String,
+    /// The invariant's id, which may be followed by a dot and the kind of violation.
+    pub code: String,
     pub message: String,
 }
 
+impl Finding {
+    #[must_use]
+    pub fn new(code: &str, message: String) -> Finding {
+        Finding { code: code.to_owned(), message }
+    }
+
+    #[must_use]
+    pub fn invariant(&self) -> &str {
+        self.code.split('.').next().unwrap_or_default()
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The messages of the simulation's checkers begin with their invariant.
+        match self.message.starts_with(&format!("{} ", self.code)) {
+            true => f.write_str(&self.message),
+            false => write!(f, "{}: {}", self.code, self.message),
+        }
+    }
+}
+
 impl Outcome {
+    /// Whether the findings are those that the scenario expects, which is usually none.
     #[must_use]
     pub fn passed(&self) -> bool {
-        self.findings.is_empty()
+        let expected = &self.scenario.expected_failure;
+        self.findings.iter().all(|found| expected.contains(&found.code))
+            && self.missing_failure().is_none()
+    }
+
+    /// Returns the code of the expected failure, if that did not occur.
+    #[must_use]
+    pub fn missing_failure(&self) -> Option<&str> {
+        let code = self.scenario.expected_failure.first()?;
+        self.findings.iter().all(|found| found.code != *code).then_some(code)
     }
 
     /// Returns the time from the end of a fault until every consumer had all earlier events.
@@ -120,17 +202,12 @@ pub fn format_time(time: Duration) -> String {
 #[must_use]
 pub fn check_invariants(history: &History) -> Vec<Finding> {
     let found = invariant::check(history).into_iter();
-    found
-        .map(|violation| Finding {
-            invariant: violation.invariant.to_owned(),
-            message: violation.to_string(),
-        })
-        .collect()
+    found.map(|violation| Finding::new(violation.invariant, violation.to_string())).collect()
 }
 
 /// Returns the latency of each accepted event, ordered by first publish attempt.
 #[must_use]
-pub fn latencies(history: &History, requested: &BTreeMap<u128, Time>, start: Time) -> Vec<Latency> {
+pub fn latencies(history: &History, requested: &BTreeMap<u128, Time>) -> Vec<Latency> {
     let mut deliveries: BTreeMap<Dot, Vec<Time>> = BTreeMap::new();
     let mut attempts: BTreeMap<u128, Dot> = BTreeMap::new();
     for entry in history.entries() {
@@ -149,7 +226,7 @@ pub fn latencies(history: &History, requested: &BTreeMap<u128, Time>, start: Tim
         // Deliveries are in chronological order.
         let (median, last) = (deliveries[deliveries.len() / 2], *deliveries.last()?);
         Some(Latency {
-            requested_at: requested.since(start),
+            requested_at: requested.since(Time::ZERO),
             median: median.since(requested),
             last: last.since(requested),
         })

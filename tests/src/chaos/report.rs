@@ -5,7 +5,7 @@ use std::time::Duration;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::outcome::{
-    INVARIANTS, Latency, Outcome, REQUESTS, ROLLOUTS, StepRecord, Unfinished, format_time,
+    GAMES, INVARIANTS, Latency, Outcome, REQUESTS, ROLLOUTS, StepRecord, Unfinished, format_time,
 };
 
 const STYLE: &str = include_str!("report.css");
@@ -64,11 +64,15 @@ fn summary(runs: &[Result<Outcome, Unfinished>]) -> Markup {
         |count| if count == 1 { "1 scenario".to_owned() } else { format!("{count} scenarios") };
     let finished = runs.iter().flatten().count();
     let violated = runs.iter().flatten().filter(|outcome| !outcome.passed()).count();
+    let expected = runs.iter().flatten().filter(|outcome| !outcome.findings.is_empty()).count();
     html! {
         p {
             @if violated > 0 {
                 strong class="bad" { "✗ Invariants were violated" }
                 " in " (violated) " of " (scenarios(finished)) ". "
+            } @else if expected > 0 {
+                strong class="good" { "✓ No new violation" } " in " (scenarios(finished)) "; "
+                (expected) " failed as expected. "
             } @else if finished > 0 {
                 strong class="good" { "✓ All invariants held" } " in " (scenarios(finished)) ". "
             }
@@ -99,7 +103,11 @@ fn contents(runs: &[Result<Outcome, Unfinished>]) -> Markup {
                             @let faults = outcome.timeline.iter().filter(|record| record.is_fault);
                             @let slowest = faults.map(|fault| outcome.recovery_time(fault)).max();
                             td { (slowest.map_or_else(|| "–".to_owned(), format_time)) }
-                            td { (verdict(outcome.passed())) }
+                            td {
+                                @if outcome.passed() && !outcome.findings.is_empty() {
+                                    "failed as expected"
+                                } @else { (verdict(outcome.passed())) }
+                            }
                         }
                         Err(_) => { td { "–" } td { span class="bad" { "✗ not finished" } } }
                     }
@@ -135,6 +143,9 @@ fn outcome_section(outcome: &Outcome) -> Markup {
             }
         }
         h3 { "Invariants" }
+        @if !outcome.scenario.expected_failure.is_empty() {
+            p { "A known bug is expected to cause " (outcome.scenario.expected_failure.join(", ")) "." }
+        }
         (invariants(outcome))
         h3 { "Timeline" }
         (timeline(outcome))
@@ -147,16 +158,18 @@ fn outcome_section(outcome: &Outcome) -> Markup {
 
 fn invariants(outcome: &Outcome) -> Markup {
     let rollouts = outcome.scenario.has_staged_rollout().then_some(ROLLOUTS);
+    let games = GAMES.into_iter().filter(|_| outcome.scenario.layout().has_games());
+    let checks = INVARIANTS.into_iter().chain(games).chain([REQUESTS]).chain(rollouts);
     html! {
         table {
-            @for (name, description) in INVARIANTS.into_iter().chain([REQUESTS]).chain(rollouts) {
-                @let violated = outcome.findings.iter().filter(|found| found.invariant == name);
+            @for (name, description) in checks {
+                @let violated = outcome.findings.iter().filter(|found| found.invariant() == name);
                 @let violated: Vec<_> = violated.collect();
                 tr {
                     td { (name) }
                     td {
                         (description)
-                        @for found in violated.iter().take(FINDINGS_SHOWN) { pre { (found.message) } }
+                        @for found in violated.iter().take(FINDINGS_SHOWN) { pre { (found) } }
                         @if violated.len() > FINDINGS_SHOWN {
                             p { "and " (violated.len() - FINDINGS_SHOWN) " more" }
                         }
@@ -289,13 +302,15 @@ mod tests {
             delivered: 5,
             idle_bytes: Some(100.0),
             findings,
+            rollouts: Vec::new(),
+            logs: String::new(),
         }
     }
 
     #[test]
     fn user_text_is_escaped() {
         let hostile = "</style><script>alert(1)</script><img src=//example.com>\" onload=x";
-        let found = Finding { invariant: "I1".to_owned(), message: hostile.to_owned() };
+        let found = Finding::new("I1", hostile.to_owned());
         let good = outcome(hostile, Vec::new());
         let (scenario, command) = (good.scenario, good.command);
         let stopped = Unfinished { scenario, command, reason: hostile.to_owned() };
@@ -303,6 +318,20 @@ mod tests {
         assert!(!page.contains("<script") && !page.contains("<img"), "{page}");
         assert!(page.contains("&lt;script&gt;") && page.contains("Invariants were violated"));
         assert!(page.contains("default-src 'none'"));
+    }
+
+    #[test]
+    fn an_expected_failure_must_occur_and_excuses_nothing_else() {
+        let passes = |codes: &[&str]| {
+            let found = codes.iter().map(|code| Finding::new(code, String::new()));
+            let mut outcome = outcome("known", found.collect());
+            outcome.scenario.expected_failure = vec!["I1".to_owned(), "I2".to_owned()];
+            let passed = outcome.passed();
+            assert_eq!(page(&[Ok(outcome)]).contains("1 failed as expected"), passed);
+            passed
+        };
+        assert!(passes(&["I1"]) && passes(&["I2", "I1"]));
+        assert!(!passes(&[]) && !passes(&["I2"]) && !passes(&["I1", "I3"]));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use cairn_chaos::history::Observation;
 use cairn_gossip::{Dot, VersionVector};
-use cairn_harness::http::Endpoint;
+use cairn_harness::http::{self, Endpoint};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -40,7 +40,7 @@ impl RoamingConsumer {
     /// agent's current stream incarnation, whatever the timing of the load.
     pub(super) async fn move_to(&mut self, fleet: &Fleet, host: u8) -> Result<()> {
         self.follower.shutdown().await;
-        let (mut api, endpoint) = (fleet.api_watch(host), self.endpoint.clone());
+        let (mut api, endpoint) = (fleet.host(host).api.clone(), self.endpoint.clone());
         endpoint.send_replace(api.borrow_and_update().clone());
         self.follower.spawn(async move {
             while api.changed().await.is_ok() {
@@ -55,7 +55,9 @@ impl RoamingConsumer {
 
     async fn publish(&self, fleet: &Fleet, host: u8) -> Result<Dot> {
         let event = json!({"topic": TOPIC, "payload": host, "timeout_ms": TIMEOUT.as_millis()});
-        let accepted = fleet.agent(host).post("/v1/events", &event).await?;
+        let endpoint = fleet.host(host).api.borrow().clone().context("the agent is not running")?;
+        let accepted = http::send(endpoint, "POST", "/v1/events", &[], event.to_string());
+        let accepted = accepted.await?.ok()?;
         let dot = accepted["id"].as_str().context("a response without an id")?.parse()?;
         self.recorder.record(Observation::Published {
             node: host.into(),

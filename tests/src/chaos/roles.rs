@@ -8,7 +8,8 @@ use futures::future::join_all;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use super::fleet::{Fleet, POLL_INTERVAL};
+use super::fleet::Fleet;
+use super::host::{Host, POLL_INTERVAL};
 use super::scenario::Role;
 
 /// Timeout for a role to be filled. Covers an election, or the rollouts that are ahead in the queue.
@@ -20,10 +21,10 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn resolve(fleet: &Fleet, roles: &[Role], version: &str) -> Result<BTreeSet<u8>> {
     let filled = async {
         loop {
-            let status = async |host| {
-                Some((host, timeout(STATUS_TIMEOUT, fleet.status(host)).await.ok()?.ok()?))
+            let status = async |host: &Host| {
+                Some((host.number, timeout(STATUS_TIMEOUT, host.status()).await.ok()?.ok()?))
             };
-            let statuses = join_all((0..fleet.count()).map(status)).await;
+            let statuses = join_all(fleet.hosts().iter().map(status)).await;
             let statuses: Vec<_> = statuses.into_iter().flatten().collect();
             if let Some(hosts) = roles.iter().map(|role| find(*role, &statuses, version)).collect()
             {

@@ -3,9 +3,11 @@
 use std::fmt;
 
 use anyhow::{Context, Result};
+use cairn_harness::exit;
 use serde::Deserialize;
 
-use super::fleet::Fleet;
+use super::host::Host;
+use super::record::{Command, Intent};
 use crate::fleet::CHANNEL;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -45,10 +47,10 @@ pub(super) struct HostView {
 }
 
 impl HostView {
-    pub(super) async fn read(fleet: &Fleet, host: u8) -> Result<HostView> {
-        let ruleset = fleet.get(host, &format!("/v1/ruleset?channel={CHANNEL}")).await?;
-        let channel = fleet.get(host, &format!("/v1/channels/{CHANNEL}")).await?;
-        let history = fleet.get(host, &format!("/v1/channels/{CHANNEL}/history")).await?;
+    pub(super) async fn read(host: &Host) -> Result<HostView> {
+        let ruleset = host.get(&format!("/v1/ruleset?channel={CHANNEL}")).await?;
+        let channel = host.get(&format!("/v1/channels/{CHANNEL}")).await?;
+        let history = host.get(&format!("/v1/channels/{CHANNEL}/history")).await?;
         let generations = history["generations"].as_array().context("no generations")?;
         let unstaged = generations.iter().filter(|generation| generation["step"].is_null());
         Ok(HostView {
@@ -85,6 +87,19 @@ impl HostView {
 }
 
 impl Rollout {
+    /// Returns `None` unless the command is a staged rollout that completed or was rolled back.
+    pub(super) fn of(command: &Command) -> Option<Rollout> {
+        let Intent::Release { version, staged: Some(staged), .. } = &command.intent else {
+            return None;
+        };
+        let reported = match command.exit? {
+            exit::OK => EndState::Completed,
+            exit::ROLLED_BACK => EndState::RolledBack,
+            _ => return None,
+        };
+        Some(Rollout { version: version.to_string(), reported, expected: staged.expect })
+    }
+
     /// Describes the mismatch with the scenario's expectation, if any.
     pub(super) fn mismatch(&self) -> Option<String> {
         let Rollout { version, reported, expected } = self;

@@ -162,6 +162,40 @@ async fn roaming_consumer_survives_lost_zone_and_replaced_hosts() -> Result<()> 
     Ok(())
 }
 
+/// They mostly wait, so they run side by side.
+#[tokio::test]
+#[ignore = "needs root, etcd and ip"]
+async fn games_do_what_cairn_says_in_each_deployment() -> Result<()> {
+    let _slot = slot::take();
+    let check = async |scenario: &str| {
+        let dir = TempDir::with_prefix("cairn-chaos-")?;
+        let (output, report) = run(dir.path(), scenario, None).await?;
+        let logs = std::fs::read_to_string(dir.path().join("report.small.log"));
+        let text = output_text(&output) + &logs.unwrap_or_default();
+        ensure!(output.status.code() == Some(0), "{text}");
+        for part in ["All invariants held", "a harmful version stays on its canaries"] {
+            ensure!(report.contains(part), "no {part:?} in {report}");
+        }
+        Ok(())
+    };
+    // A known bug shows that the checks see the games.
+    let known = async {
+        let dir = TempDir::with_prefix("cairn-chaos-")?;
+        let scenario = include_str!("../../../chaos/scenarios/known-lobby-hides-dead-game.toml");
+        let (output, _) = run(dir.path(), scenario, None).await?;
+        let text = output_text(&output);
+        ensure!(output.status.code() == Some(0) && text.contains("C9.harm_passed: "), "{text}");
+        Ok(())
+    };
+    tokio::try_join!(
+        check(include_str!("../../../chaos/scenarios/embedded.toml")),
+        check(include_str!("../../../chaos/scenarios/etcd.toml")),
+        check(include_str!("../../../chaos/scenarios/sidecars.toml")),
+        known,
+    )
+    .map(drop)
+}
+
 #[tokio::test]
 async fn invalid_scenario_starts_nothing() -> Result<()> {
     let dir = TempDir::with_prefix("cairn-chaos-")?;
@@ -173,6 +207,11 @@ async fn invalid_scenario_starts_nothing() -> Result<()> {
     ensure!(output.status.code() == Some(2), "{text}");
     ensure!(text.contains("wrong.toml: step 3: `7` names no host"), "{text}");
     ensure!(!dir.path().join("chaos.html").exists(), "a report was written");
+
+    std::fs::write(&file, SCENARIO)?;
+    let output = command.arg("--out").arg(&file).output().await?;
+    ensure!(output_text(&output).contains("--out would overwrite"), "{output:?}");
+    ensure!(output.status.code() == Some(2) && std::fs::read_to_string(&file)? == SCENARIO);
     Ok(())
 }
 

@@ -161,6 +161,7 @@ async fn run_with_faults<C: Coordinator>(mut fleet: Fleet, event_count: usize) -
             event_count: share + rest,
             interval: Duration::ZERO,
             filler_bytes: 0,
+            has_keys: false,
             deliveries: consumer.deliveries.clone(),
             recorder: recorder.clone(),
         };

@@ -44,6 +44,7 @@ impl Load {
                 event_count: usize::MAX,
                 interval: EVENT_INTERVAL,
                 filler_bytes: 100,
+                has_keys: false,
                 deliveries: consumer.deliveries.clone(),
                 recorder: recorder.clone(),
             };

@@ -1,0 +1,165 @@
+//! C9: a harmful version stays on its canaries, and a harmless one completes.
+
+use std::fmt;
+use std::time::Duration;
+
+use cairn_harness::exit;
+
+use crate::chaos::game::Version;
+use crate::chaos::outcome::Finding;
+use crate::chaos::record::{Command, Intent, Record};
+use crate::chaos::scenario::{Action, CANARY_STEP, StagedOptions};
+
+/// Harm that shows this shortly before the end of the bake time may be seen after it.
+const REPORT_DELAY: Duration = Duration::from_secs(2);
+
+/// What the games and the faults say about a staged rollout. Only the first two kinds have a required result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Truth {
+    Harmless,
+    /// The harm showed within the bake time.
+    Harmful,
+    LateHarm,
+    LostCanary,
+    BusyCanary,
+    /// Another version had harmed a game.
+    HarmfulBaseline,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    Completed,
+    RolledBack,
+    /// It stalled, and the operator aborted it.
+    Held,
+    /// It was refused or superseded, or its command never ended.
+    Other,
+}
+
+impl fmt::Display for Truth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Truth::Harmless => "harmless",
+            Truth::Harmful => "harmful",
+            Truth::LateHarm => "harm after the bake",
+            Truth::LostCanary => "lost a canary host",
+            Truth::BusyCanary => "busy canary",
+            Truth::HarmfulBaseline => "harmful baseline",
+        })
+    }
+}
+
+/// Returns the truth and the verdict of each staged rollout, and adds the violations to `found`.
+pub(in crate::chaos) fn check(record: &Record, found: &mut Vec<Finding>) -> Vec<(Truth, Verdict)> {
+    let rollouts = record.commands.iter().filter_map(|command| match &command.intent {
+        Intent::Release { version, staged: Some(staged), needs_revoked_key: false } => {
+            Some(Rollout { record, command, version: *version, staged })
+        }
+        _ => None,
+    });
+    let results = rollouts.map(|rollout| {
+        found.extend(rollout.violation());
+        (rollout.truth(), rollout.verdict())
+    });
+    results.collect()
+}
+
+struct Rollout<'a> {
+    record: &'a Record,
+    command: &'a Command,
+    version: Version,
+    staged: &'a StagedOptions,
+}
+
+impl Rollout<'_> {
+    fn violation(&self) -> Option<Finding> {
+        let Rollout { record, command, .. } = self;
+        let is_calm = record.is_calm(command.began, command.ended);
+        let (code, problem) = match (self.truth(), self.verdict()) {
+            (Truth::Harmful, _) if self.has_left_canaries() => {
+                ("C9.harm_passed", "got past its canaries, although it harms the games")
+            }
+            (Truth::Harmless, Verdict::RolledBack) => {
+                ("C9.false_rollback", "was rolled back, although it is harmless")
+            }
+            (Truth::Harmless, Verdict::Held) => {
+                ("C9.false_hold", "stalled, although it is harmless")
+            }
+            (_, Verdict::Other) if is_calm => ("requests", "failed without a fault"),
+            _ => return None,
+        };
+        Some(Finding::new(code, format!("{command} {problem}: {}", command.output)))
+    }
+
+    fn verdict(&self) -> Verdict {
+        match self.command.exit {
+            Some(exit::OK) => Verdict::Completed,
+            Some(exit::ROLLED_BACK) => Verdict::RolledBack,
+            Some(exit::TIMEOUT) => Verdict::Held,
+            _ => Verdict::Other,
+        }
+    }
+
+    fn truth(&self) -> Truth {
+        let Rollout { record, command, version, .. } = self;
+        // What happens after the first step's bake time cannot excuse a harmful version.
+        let bake_end = self.first_use().map(|used| used + self.staged.bake);
+        let (step, until) = match bake_end.filter(|_| version.harm.is_some()) {
+            Some(bake_end) => (1, bake_end.min(command.ended)),
+            None => (command.step, command.ended),
+        };
+        let canaries = || (0..record.layout.hosts).filter(|host| self.may_be_canary(*host, step));
+        let faults = || record.faults_in(command.began, until);
+        let mut busy = record.faults.iter().filter(|fault| {
+            matches!(fault.action, Action::Busy { .. }) && fault.overlaps(command.began, until)
+        });
+        let has_harmful_baseline = record.outages().iter().any(|outage| {
+            outage.cause.is_some_and(|value| value != version.value)
+                && outage.from <= command.ended
+                && command.began <= outage.to
+        });
+        if faults().any(|fault| canaries().any(|host| record.takes_down(fault, host))) {
+            Truth::LostCanary
+        } else if busy.any(|fault| canaries().any(|host| fault.hosts.contains(&host))) {
+            Truth::BusyCanary
+        } else if has_harmful_baseline {
+            Truth::HarmfulBaseline
+        } else if version.harm.is_none() {
+            Truth::Harmless
+        } else if self.harm_delay().is_some_and(|delay| delay + REPORT_DELAY <= self.staged.bake) {
+            Truth::Harmful
+        } else {
+            Truth::LateHarm
+        }
+    }
+
+    fn first_use(&self) -> Option<Duration> {
+        self.record.games.iter().filter_map(|run| run.first_use_of(self.version.value)).min()
+    }
+
+    /// Returns the time from the version's first use to its first harm.
+    fn harm_delay(&self) -> Option<Duration> {
+        let (games, value) = (self.record.games.iter(), self.version.value);
+        let harms = games.filter_map(|run| run.harmed_by()).filter(|(_, cause)| *cause == value);
+        Some(harms.map(|(at, _)| at).min()?.saturating_sub(self.first_use()?))
+    }
+
+    /// Which hosts a percentage selects is unknown from outside.
+    fn may_be_canary(&self, host: u8, step: u64) -> bool {
+        let layout = self.record.layout;
+        let is_labelled_only = self.starts_with_label() && step <= 1;
+        layout.is_canary(host) || !is_labelled_only && !layout.is_controller(host)
+    }
+
+    fn has_left_canaries(&self) -> bool {
+        let Rollout { record, command, version, .. } = self;
+        let mut users = record.games.iter().filter(|run| run.first_use_of(version.value).is_some());
+        self.verdict() == Verdict::Completed
+            || command.step > 1
+            || self.starts_with_label() && users.any(|run| !record.layout.is_canary(run.place.host))
+    }
+
+    fn starts_with_label(&self) -> bool {
+        self.staged.steps.starts_with(CANARY_STEP)
+    }
+}

@@ -1,0 +1,160 @@
+//! C11: whatever is wrong for a minute is a finding, and a fleet that has healed has none.
+
+use std::time::Duration;
+
+use cairn_harness::exit;
+
+use super::success::intended_value;
+use crate::chaos::game::{Game, Source};
+use crate::chaos::record::{Command, Fault, HEALTH_GRACE, Intent, Record};
+use crate::chaos::scenario::Action;
+
+/// The time within which a problem must become a finding.
+const DEADLINE: Duration = Duration::from_secs(60);
+/// The time within which a finding must end. A crash loop ends after a minute of game time.
+pub(in crate::chaos) const HEALING: Duration = Duration::from_secs(90);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::chaos) enum Kind {
+    GameDown,
+    WrongVersion,
+    /// A busy server that keeps an earlier version. It needs only a warning.
+    Postponed,
+    Host,
+    Timer,
+}
+
+/// Something that the games or the injected faults show to be wrong.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::chaos) struct Problem {
+    pub(in crate::chaos) kind: Kind,
+    /// The long-lived host that a finding must name.
+    pub(in crate::chaos) host: Option<u8>,
+    pub(in crate::chaos) description: String,
+}
+
+impl Kind {
+    /// Returns the code of the violation if `status` has no finding.
+    pub(in crate::chaos) fn code(self) -> &'static str {
+        match self {
+            Kind::GameDown => "C11.game_down",
+            Kind::WrongVersion | Kind::Postponed => "C11.wrong_version",
+            Kind::Host => "C11.host",
+            Kind::Timer => "C11.timer",
+        }
+    }
+}
+
+/// Returns the problems that must be findings at `now`.
+pub(in crate::chaos) fn due(record: &Record, now: Duration) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    // A controller that has just started needs time to hear of the fleet's problems.
+    let starts = (0..record.layout.controllers()).map(|host| last_absence(record, host));
+    let started = starts.filter(|at| *at != Duration::MAX).max().unwrap_or_default();
+    let mut add = |kind, host: Option<u8>, since: Duration, grace, text: String| {
+        if now.saturating_sub(since.max(started)) >= DEADLINE + grace {
+            let host = host.filter(|host| !record.layout.is_pod(*host));
+            problems.push(Problem { kind, host, description: format!("{text} since {since:.1?}") });
+        }
+    };
+    for outage in record.outages().iter().filter(|outage| outage.to == Duration::MAX) {
+        let place = outage.place;
+        // A pod that is cut off is replaced by one that the fleet never hears of.
+        let restarted = match record.layout.is_pod(place.host) {
+            true => last_unreachable(record, place.host),
+            false => last_absence(record, place.host),
+        };
+        // A new agent does not know of an SDK game that ended before it started.
+        let is_observed = outage.game.reads == Source::Files
+            || restarted < outage.from
+            || record.games.iter().any(|run| run.place == place && run.started > restarted);
+        if is_observed {
+            let (since, text) = (outage.from.max(restarted), format!("{place} is down"));
+            add(Kind::GameDown, Some(place.host), since, grace(outage.game), text);
+        }
+    }
+    if let Some((value, decided)) = intended_value(record) {
+        for run in record.games.iter().filter(|run| run.played_until() > now) {
+            let Some((since, what)) = run.last_use(now) else { continue };
+            if what.version.value != value {
+                let is_busy = record.faults_in(now, now).any(|fault| {
+                    matches!(fault.action, Action::Busy { .. })
+                        && fault.hosts.contains(&run.place.host)
+                });
+                let kind = if is_busy { Kind::Postponed } else { Kind::WrongVersion };
+                let text = format!("{} uses the wrong version {}", run.place, what.version);
+                add(kind, Some(run.place.host), since.max(decided), Duration::ZERO, text);
+            }
+        }
+    }
+    for fault in record.faults.iter().filter(|fault| fault.to > now && needs_finding(fault)) {
+        let is_long_lived =
+            |host: &&u8| **host < record.layout.hosts && !record.layout.is_pod(**host);
+        for host in fault.hosts.iter().filter(is_long_lived) {
+            let text = format!("host {host} has the fault `{}`", fault.action.label());
+            // A controller's fault may be reported as a problem of the whole fleet.
+            let host = Some(*host).filter(|host| !record.layout.is_controller(*host));
+            add(Kind::Host, host, fault.from, Duration::ZERO, text);
+        }
+    }
+    // Without a consumer that events can reach, nobody can tell whether timers fire.
+    let agents = record.layout.controllers()..record.layout.hosts;
+    let listening_since =
+        agents.map(|host| last_unreachable(record, host)).min().unwrap_or_default();
+    let since = record.last_firing.max(listening_since);
+    add(Kind::Timer, None, since, Duration::ZERO, "no timer has fired".to_owned());
+    problems
+}
+
+/// Whether the fleet has been healthy for so long that any finding at `now` is false.
+pub(in crate::chaos) fn has_healed(record: &Record, now: Duration) -> bool {
+    let since = now.saturating_sub(HEALING);
+    let last_change = record.commands.iter().rfind(|command| {
+        matches!(command.intent, Intent::Release { .. } | Intent::Back { .. })
+            && command.exit != Some(exit::USAGE)
+    });
+    let is_sound = |command: &Command| {
+        !matches!(command.intent, Intent::Release { needs_revoked_key: true, .. })
+            && command.exit.is_none_or(|exit| exit == exit::OK)
+    };
+    record.is_calm(since, now) && last_change.is_none_or(is_sound)
+}
+
+fn grace(game: Game) -> Duration {
+    if game.reads == Source::Files { HEALTH_GRACE } else { Duration::ZERO }
+}
+
+/// Returns the end of the last fault that stopped a host's agent, which is [`Duration::MAX`] while it lasts.
+fn last_absence(record: &Record, host: u8) -> Duration {
+    let stops_agent = |fault: &&Fault| match fault.action {
+        Action::Move => true,
+        Action::Deploy { .. } => record.layout.is_pod(host) && fault.hosts.contains(&host),
+        Action::Kill { .. }
+        | Action::Replace { .. }
+        | Action::Reboot { .. }
+        | Action::ScaleIn { .. }
+        | Action::Restore { .. }
+        | Action::Edit { .. }
+        | Action::Upgrade { .. } => fault.hosts.contains(&host),
+        _ => false,
+    };
+    record.faults.iter().filter(stops_agent).map(|fault| fault.to).max().unwrap_or_default()
+}
+
+/// Like [`last_absence`], but also counts the faults that cut the host off.
+fn last_unreachable(record: &Record, host: u8) -> Duration {
+    let faults = record.faults.iter().filter(|fault| record.takes_down(fault, host));
+    faults.map(|fault| fault.to).fold(last_absence(record, host), Duration::max)
+}
+
+fn needs_finding(fault: &Fault) -> bool {
+    matches!(
+        fault.action,
+        Action::Kill { .. }
+            | Action::Pause { .. }
+            | Action::Isolate { .. }
+            | Action::Fill { .. }
+            | Action::HangDisk { .. }
+            | Action::Move
+    )
+}

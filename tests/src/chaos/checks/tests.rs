@@ -1,0 +1,200 @@
+//! Each check finds its fault in a written record, and accepts the legitimate record next to it.
+
+use std::time::Duration;
+
+use super::canary::{self, Truth, Verdict};
+use super::findings::{self, Kind};
+use super::success;
+use crate::chaos::deployment::{Deployment, Layout};
+use crate::chaos::game::{Game, Harm, Use, Version};
+use crate::chaos::outcome::Finding;
+use crate::chaos::record::{Command, Ending, Fault, GameRun, Intent, Place, Record};
+use crate::chaos::scenario::StagedOptions;
+
+const OLD: Version = Version::harmless(0);
+const NEW: Version = Version::harmless(1);
+const BAD: Version = Version { harm: Some(Harm::Crash), ..NEW };
+
+fn s(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+/// A controller, the canary `host-1`, and `host-2`. Each agent has a game that uses `OLD`.
+fn fleet() -> Record {
+    let mut record =
+        Record::new(Layout { deployment: Deployment::Embedded, hosts: 3, canaries: 1 });
+    record.last_firing = Duration::MAX;
+    record.start(1, 0, OLD).start(2, 0, OLD)
+}
+
+impl Record {
+    fn start(mut self, host: u8, at: u64, version: Version) -> Record {
+        let game: Game = serde_json::from_str(r#"{"reads": "sdk"}"#).unwrap();
+        self.games.push(GameRun::new(Place { host, game: 0 }, format!("host-{host}"), game, s(at)));
+        self.uses(host, at, version)
+    }
+
+    fn game(mut self, host: u8, change: impl FnOnce(&mut GameRun)) -> Record {
+        change(self.games.iter_mut().rfind(|run| run.place.host == host).unwrap());
+        self
+    }
+
+    fn uses(self, host: u8, at: u64, version: Version) -> Record {
+        self.game(host, |run| run.uses.push((s(at), Use { version, is_disabled: false })))
+    }
+
+    fn crash(self, host: u8, at: u64) -> Record {
+        self.game(host, |run| run.harmed = Some((s(at), Harm::Crash)))
+    }
+
+    fn fault(mut self, action: &str, host: u8, from: u64, to: u64) -> Record {
+        let action = serde_json::from_value(serde_json::json!({"do": action, "hosts": "all"}));
+        let hosts = [host].into();
+        self.faults.push(Fault { action: action.unwrap(), hosts, from: s(from), to: s(to) });
+        self
+    }
+
+    /// Adds a command that runs from 100 s to 130 s.
+    fn command(mut self, intent: Intent, exit: i32, change: impl FnOnce(&mut Command)) -> Record {
+        let mut command =
+            Command { ended: s(130), exit: Some(exit), ..Command::new(intent, 0, s(100)) };
+        change(&mut command);
+        self.commands.push(command);
+        self
+    }
+
+    fn release(self, exit: i32, exceptions: &[&str]) -> Record {
+        let intent = Intent::Release { version: NEW, staged: None, needs_revoked_key: false };
+        self.command(intent, exit, |one| {
+            one.exceptions.extend(exceptions.iter().map(|s| (*s).into()))
+        })
+    }
+
+    fn stage(self, version: Version, exit: i32, step: u64) -> Record {
+        let steps = "label=canary,100%".to_owned();
+        let staged = Some(StagedOptions { steps, bake: s(10), max_failing: 0, expect: None });
+        let intent = Intent::Release { version, staged, needs_revoked_key: false };
+        self.command(intent, exit, |one| one.step = step).uses(1, 101, version)
+    }
+}
+
+fn codes(found: Vec<Finding>) -> String {
+    Vec::from_iter(found.into_iter().map(|finding| finding.code)).join(" ")
+}
+
+#[test]
+fn success_holds_for_every_game_that_was_not_rightly_listed() {
+    let half = || fleet().uses(1, 101, NEW);
+    let cut_off = || half().fault("isolate", 2, 90, 200);
+    for (record, expected) in [
+        (half().uses(2, 131, NEW).release(0, &[]), ""),
+        (half().release(0, &[]), "C1.wrong_value"),
+        (half().uses(2, 140, NEW).release(0, &[]), "C1.wrong_value"),
+        (half().release(0, &["host-2"]), "C1.wrong_value"),
+        (cut_off().release(0, &["host-2"]), ""),
+        (cut_off().release(0, &[]), "C1.wrong_value"),
+        (cut_off().release(5, &[]), ""),
+        (half().fault("isolate", 2, 10, 40).release(0, &["host-2"]), "C1.wrong_value"),
+        (half().fault("upgrade", 2, 129, 134).release(0, &[]), ""),
+        (fleet().fault("isolate", 0, 90, 200).release(0, &["host-1", "host-2"]), "C1.no_game_host"),
+        (half().fault("restore", 2, 110, 150).release(0, &[]), "C1.wrong_value"),
+        (half().fault("hang_disk", 2, 90, 200).release(0, &["host-2"]), ""),
+        (half().release(5, &[]), "requests"),
+        (
+            fleet().crash(1, 50).command(Intent::Back { from: 1, break_glass: false }, 5, |_| {}),
+            "requests",
+        ),
+        (fleet().game(1, |run| run.uses.clear()), "requests"),
+        (fleet().game(1, |run| run.uses.clear()).fault("isolate", 1, 0, 190), ""),
+        (fleet().command(Intent::Switch { is_disabled: true }, 0, |_| {}), "C1.wrong_value"),
+        (fleet().game(1, |run| run.ended = Some((s(5), Ending::Died))), "requests"),
+    ] {
+        assert_eq!(codes(success::check(&record, s(200))), expected, "{record}");
+    }
+}
+
+#[test]
+fn decisions_last_and_a_rollback_skips_no_version() {
+    let released = || fleet().uses(1, 101, NEW).uses(2, 101, NEW).release(0, &[]);
+    assert_eq!(codes(success::check_lasting(&released(), s(200))), "");
+    assert_eq!(codes(success::check_lasting(&released().uses(2, 150, OLD), s(200))), "C5.undone");
+
+    for (target, expected) in
+        [(NEW, ""), (OLD, "C10.wrong_target"), (Version::harmless(3), "C10.wrong_target")]
+    {
+        let back = Intent::Back { from: 2, break_glass: false };
+        let record = released().uses(1, 150, target).uses(2, 150, target);
+        let record =
+            record.command(back, 0, |one| (one.ended, one.named) = (s(150), Some(target.value)));
+        assert_eq!(codes(success::check(&record, s(200))), expected);
+    }
+    for (exit, expected) in [(2, ""), (5, "C5.revoked_key")] {
+        let release = Intent::Release { version: NEW, staged: None, needs_revoked_key: true };
+        let record = fleet().command(Intent::Revoke, 0, |_| {}).command(release, exit, |_| {});
+        assert_eq!(codes(success::check(&record, s(200))), expected);
+    }
+}
+
+#[test]
+fn rollouts_are_judged_by_the_harm_that_games_recorded() {
+    use {Truth::*, Verdict::*};
+    let fails = || fleet().stage(NEW, 4, 1);
+    for (record, result, expected) in [
+        (fleet().stage(NEW, 0, 2), (Harmless, Completed), ""),
+        (fails(), (Harmless, RolledBack), "C9.false_rollback"),
+        (fleet().stage(NEW, 5, 1), (Harmless, Held), "C9.false_hold"),
+        (fails().fault("deploy", 1, 105, 110), (Harmless, RolledBack), "C9.false_rollback"),
+        (fails().fault("isolate", 2, 105, 125), (Harmless, RolledBack), "C9.false_rollback"),
+        (fails().fault("isolate", 1, 105, 125), (LostCanary, RolledBack), ""),
+        (fleet().stage(NEW, 4, 2).fault("kill", 2, 105, 125), (LostCanary, RolledBack), ""),
+        (fleet().stage(NEW, 5, 1).fault("busy", 1, 90, 200), (BusyCanary, Held), ""),
+        (fleet().crash(2, 50).stage(NEW, 5, 2), (HarmfulBaseline, Held), ""),
+        (fleet().stage(BAD, 4, 1).crash(1, 103), (Harmful, RolledBack), ""),
+        (fleet().stage(BAD, 5, 1).crash(1, 103), (Harmful, Held), ""),
+        (fleet().stage(BAD, 4, 2).crash(1, 103), (Harmful, RolledBack), "C9.harm_passed"),
+        (
+            fleet().stage(BAD, 5, 1).crash(1, 103).uses(2, 111, BAD),
+            (Harmful, Held),
+            "C9.harm_passed",
+        ),
+        (
+            fleet().stage(BAD, 4, 2).crash(1, 103).fault("kill", 2, 90, 99),
+            (Harmful, RolledBack),
+            "C9.harm_passed",
+        ),
+        (fleet().stage(BAD, 0, 2).crash(1, 115), (LateHarm, Completed), ""),
+    ] {
+        let mut found = Vec::new();
+        assert_eq!(canary::check(&record, &mut found), [result], "{record}");
+        assert_eq!(codes(found), expected, "{record}");
+    }
+}
+
+#[test]
+fn a_problem_is_due_after_a_minute_and_until_it_ends() {
+    let dead = || fleet().uses(1, 10, BAD).crash(1, 10);
+    let looping = || dead().start(1, 30, BAD).crash(1, 31).start(1, 60, BAD).crash(1, 61);
+    let stale = || fleet().uses(1, 101, NEW).release(5, &[]);
+    for (record, now, expected) in [
+        (fleet(), 500, None),
+        (dead(), 69, None),
+        (dead(), 70, Some(Kind::GameDown)),
+        (looping(), 70, Some(Kind::GameDown)),
+        (looping().start(1, 65, OLD), 70, None),
+        (dead().fault("upgrade", 1, 20, 21), 200, None),
+        (fleet().uses(1, 10, Version::EDITED), 70, Some(Kind::WrongVersion)),
+        (stale(), 189, None),
+        (stale(), 190, Some(Kind::WrongVersion)),
+        (stale().fault("busy", 2, 90, 300), 190, Some(Kind::Postponed)),
+        (fleet().fault("hang_disk", 0, 10, 100), 70, Some(Kind::Host)),
+        (fleet().fault("hang_disk", 0, 10, 100), 101, None),
+        (Record { last_firing: s(10), ..fleet() }, 70, Some(Kind::Timer)),
+        (Record { last_firing: s(10), ..fleet() }.fault("mute", 0, 10, 100), 70, None),
+    ] {
+        let due = Vec::from_iter(findings::due(&record, s(now)).iter().map(|problem| problem.kind));
+        assert_eq!(due, Vec::from_iter(expected), "at {now} s in\n{record}");
+    }
+    assert!(findings::has_healed(&fleet(), s(5)) && !findings::has_healed(&dead(), s(500)));
+    let repaired = dead().start(1, 20, OLD);
+    assert!(!findings::has_healed(&repaired, s(100)) && findings::has_healed(&repaired, s(111)));
+}

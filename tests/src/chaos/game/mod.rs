@@ -1,0 +1,107 @@
+//! The games of a scenario. Each is a process that reports the value that it uses and how it ends.
+
+pub mod program;
+pub(super) mod rules;
+pub(super) mod unit;
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// A `[[game]]` table: a program that runs on every game host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Game {
+    pub reads: Source,
+    #[serde(default)]
+    pub kind: Kind,
+    /// Whether it closes the SDK when it ends normally.
+    #[serde(default = "yes")]
+    pub closes: bool,
+    /// Whether it is restarted after a crash.
+    #[serde(default = "yes")]
+    pub restarts: bool,
+    /// Whether it survives harmful versions, as a lobby might.
+    #[serde(default)]
+    pub immune: bool,
+}
+
+fn yes() -> bool {
+    true
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Source {
+    Sdk,
+    /// An unmodified server. It reads a file when it starts, and has a reload hook and a probe.
+    Files,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    /// Runs until it is stopped.
+    #[default]
+    Server,
+    /// Ends after about 20 s, and is followed by the next.
+    Match,
+    /// Reads the rules once, every few seconds.
+    Job,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Harm {
+    Crash = 1,
+    Hang = 2,
+}
+
+/// The content of a version. Its value identifies it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Version {
+    pub value: u32,
+    pub harm: Option<Harm>,
+    /// The time for which a game uses the version before the harm shows.
+    pub after: Duration,
+}
+
+impl Version {
+    /// The content of a file that was edited by hand.
+    pub const EDITED: Version = Version::harmless(99_999);
+
+    #[must_use]
+    pub const fn harmless(value: u32) -> Version {
+        Version { value, harm: None, after: Duration::ZERO }
+    }
+
+    /// Returns the value of the version with this number, such as `1.0.7`.
+    #[must_use]
+    pub fn value_of(number: &str) -> Option<u32> {
+        number.strip_prefix("1.0.")?.parse().ok()
+    }
+}
+
+/// Formats the version number.
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "1.0.{}", self.value)
+    }
+}
+
+/// What a game plays with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Use {
+    pub version: Version,
+    /// Whether the rule gave no reward. A server without the SDK evaluates no rule.
+    pub is_disabled: bool,
+}
+
+/// A line of a game's standard output.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+enum Report {
+    Uses(Use),
+    Harmed(Harm),
+    Finishes,
+}

@@ -1,0 +1,120 @@
+//! What the hosts of a fleet share, and the `setup` and `join` commands that configure them.
+
+use std::cell::Cell;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use cairn_harness::Cli;
+use tempfile::TempDir;
+
+use super::deployment::Layout;
+use super::game::unit::Unit;
+use super::record::Journal;
+use crate::fleet::CHANNEL;
+use crate::network::Network;
+
+pub(super) const GOSSIP_PORT: u16 = 7_601;
+pub(super) const KEYS: &str = "keys";
+const JOIN_FILE: &str = "cairn.join";
+const SEEDS_MAX: u8 = 3;
+
+pub(super) struct Site {
+    pub(super) layout: Layout,
+    pub(super) journal: Journal,
+    /// The `cairn` under test.
+    pub(super) binary: PathBuf,
+    /// Empty with an embedded controller.
+    pub(super) etcd_endpoint: String,
+    /// The gossip port in the agents' seeds.
+    pub(super) seed_port: Cell<u16>,
+    pub(super) network: Network,
+    pub(super) directory: TempDir,
+}
+
+impl Site {
+    pub(super) fn path(&self, relative: impl AsRef<Path>) -> PathBuf {
+        self.directory.path().join(relative)
+    }
+
+    pub(super) fn host_directory(&self, host: u8) -> PathBuf {
+        self.path(format!("host-{host}"))
+    }
+
+    /// Returns a command prefix that runs a program on a host.
+    pub(super) fn enter(&self, host: u8) -> Cli {
+        // `Network` numbers hosts from 1.
+        self.network.enter(Some(host + 1)).dir(&self.directory)
+    }
+
+    /// Writes a host's settings and trust directory with `binary`. The first call creates the keys.
+    pub(super) async fn configure(
+        &self,
+        host: u8,
+        binary: &Path,
+        name: &str,
+        port: u16,
+        game_settings: Vec<String>,
+    ) -> Result<()> {
+        let (layout, directory) = (self.layout, self.host_directory(host));
+        let config = directory.join("cairn.toml");
+        // Both commands keep existing settings.
+        std::fs::write(&config, "")?;
+        let seeds = (0..layout.controllers().min(SEEDS_MAX))
+            .map(|seed| format!("{}:{}", self.network.address(seed + 1), self.seed_port.get()));
+        let seeds = Vec::from_iter(seeds).join(",");
+        let mut settings = game_settings;
+        settings.push(format!("name={name}"));
+        settings.push(format!("socket={}", directory.join("state.sock").display()));
+        let mut command = self.enter(host).arg(binary);
+        if layout.is_controller(host) {
+            command = command.args(&["setup", "--keys", KEYS, "--join-file", JOIN_FILE]);
+            if layout.has_etcd() {
+                command = command.args(&["--etcd", &self.etcd_endpoint, "--seed", &seeds]);
+            }
+        } else {
+            command = command.args(&["join", JOIN_FILE, "--no-check", "--seed", &seeds]);
+            settings.push(format!("games={}", directory.join("games").display()));
+            settings.extend(layout.is_pod(host).then(|| "ephemeral=true".to_owned()));
+        }
+        if layout.serves_channel(host) {
+            command = command.args(&["--channel", CHANNEL]);
+        }
+        if layout.is_canary(host) {
+            command = command.args("--label canary");
+        }
+        let command = settings.iter().fold(command, |command, one| command.args(&["--set", one]));
+        let command = command.args(&format!("--user root --gossip 0.0.0.0:{port}"));
+        command.arg("--config").ok(&[config]).await.map(drop)
+    }
+
+    /// Installs a host's games, and returns the agent's settings for those without the SDK: `files` in a
+    /// pod, and otherwise `instances`.
+    pub(super) fn install(&self, host: u8, units: &[Unit]) -> Result<Vec<String>> {
+        let directory = self.host_directory(host);
+        let (mut settings, mut instances) = (Vec::new(), String::new());
+        for (index, unit) in units.iter().enumerate() {
+            let is_pod = self.layout.is_pod(host);
+            let own = unit.install(if is_pod { "on_activate" } else { "reload" })?;
+            if own.is_empty() {
+            } else if is_pod {
+                settings.push(format!("files={}", directory.join("files").display()));
+                settings.extend(own.iter().map(|(key, value)| match value.as_str() {
+                    Some(text) => format!("{key}={text}"),
+                    None => format!("{key}={value}"),
+                }));
+            } else {
+                instances += &format!(
+                    "[instance.game{index}]\nchannel = \"{CHANNEL}\"\nblock = \"config\"\n\
+                     directory = \"game-{index}/server\"\n"
+                );
+                instances.extend(own.iter().map(|(key, value)| format!("{key} = {value}\n")));
+            }
+        }
+        if !instances.is_empty() {
+            let file = directory.join("instances.toml");
+            std::fs::write(&file, instances)?;
+            settings.push(format!("instances={}", file.display()));
+        }
+        Ok(settings)
+    }
+}
