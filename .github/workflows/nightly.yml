@@ -37,6 +37,8 @@ jobs:
           if-no-files-found: ignore
           path: |
             target/chaos.html
+            target/chaos.*.log
+            target/chaos-failures
             target/fuzz/*-crash-*
             target/fuzz/*-oom-*
             target/fuzz/*-timeout-*

@@ -9,6 +9,7 @@ mod audit;
 mod bench;
 mod bench_table;
 mod changes;
+mod chaos;
 mod check;
 mod cross;
 mod emulators;

@@ -1,12 +1,9 @@
 //! `nightly`: the checks that are too slow for CI, then searches with fresh seeds until the time is up.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::programs::require_root;
 use crate::search::{self, Outcome, Search, out_of_time};
-use crate::step::{cargo, root, run, target_dir};
-use crate::{cross, lint, semver, tools, verify};
+use crate::{chaos, cross, lint, semver, verify};
 
 pub(crate) const USAGE: &str = "\
 Usage: cargo xtask nightly [--for DURATION] [PART]...
@@ -20,6 +17,7 @@ Parts (default: all):
   semver     `cargo xtask semver`, and a type check of the fuzzers and the comparison benchmarks
   cross      `cargo xtask cross`
   scenarios  every file in chaos/scenarios, on an optimised build; needs root
+  explore    search: `cairn-chaos explore` with fresh seeds, on the same build; needs root
   seeds      search: the simulations and the differential test, with fresh seeds
   fuzz       search: every fuzz target
 
@@ -37,9 +35,10 @@ const CHECKS: [(&str, Check); 5] = [
     ("rustdoc", verify::documentation),
     ("semver", || lint::separate_workspaces().and(semver::check())),
     ("cross", || cross::cross(&[])),
-    ("scenarios", scenarios),
+    ("scenarios", chaos::scenarios),
 ];
-const SEARCHES: [(&str, Searches); 2] = [("seeds", search::seeds), ("fuzz", search::fuzzers)];
+const SEARCHES: [(&str, Searches); 3] =
+    [("explore", search::explore), ("seeds", search::seeds), ("fuzz", search::fuzzers)];
 
 #[derive(Debug, PartialEq)]
 struct Options {
@@ -89,18 +88,6 @@ fn summarize(outcomes: &[Outcome]) -> Result<(), String> {
     }
 }
 
-/// Runs the bundled scenarios. `cairn-chaos` draws their seed, and prints it with each failure.
-fn scenarios() -> Result<(), String> {
-    require_root("the scenarios")?;
-    let etcd = tools::etcd()?;
-    let mut build = cargo();
-    build.args(["build", "--release", "--locked", "--package=cairn", "--package=cairn-tests"]);
-    run("optimised build", build.args(["--bin=cairn", "--bin=cairn-chaos"]))?;
-    let mut chaos = Command::new(target_dir().join("release/cairn-chaos"));
-    chaos.current_dir(root()).env("CAIRN_ETCD", etcd).args(["run", "chaos/scenarios", "--out"]);
-    run("scenarios", chaos.arg(target_dir().join("chaos.html")))
-}
-
 fn parse(args: &[String]) -> Result<Options, String> {
     let checks = CHECKS.map(|(name, _)| name);
     let known = [&checks[..], &SEARCHES.map(|(name, _)| name)].concat();
@@ -147,7 +134,8 @@ mod tests {
 
     #[test]
     fn arguments_select_the_budget_and_the_parts() {
-        let all = vec!["tests", "rustdoc", "semver", "cross", "scenarios", "seeds", "fuzz"];
+        let all =
+            vec!["tests", "rustdoc", "semver", "cross", "scenarios", "explore", "seeds", "fuzz"];
         assert_eq!(parse_line(""), Ok(Options { budget: BUDGET, parts: all }));
         let budget = Duration::from_secs(90 * 60);
         assert_eq!(parse_line("seeds --for 90m"), Ok(Options { budget, parts: vec!["seeds"] }));

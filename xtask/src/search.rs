@@ -1,11 +1,11 @@
-//! The searches of `nightly`. They take turns, in rounds of up to two minutes on two cores.
+//! The searches of `nightly`. They take turns, most in rounds of up to two minutes on two cores.
 
 use std::fs::File;
 use std::io::Read as _;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::{fuzz, shortcuts};
+use crate::{chaos, fuzz, shortcuts};
 
 /// Far above the seeds that tests use.
 const FRESH: Range<u64> = 1 << 32..1 << 40;
@@ -47,6 +47,14 @@ pub(crate) fn seeds() -> Result<Vec<Search>, String> {
         shortcuts::agree(&words(&format!("--programs {PROGRAMS_COUNT} --batch 50 --seed {first}")))
     }));
     Ok(searches)
+}
+
+/// The search on real processes.
+pub(crate) fn explore() -> Result<Vec<Search>, String> {
+    let round = |index: u64| {
+        chaos::explore().map(|()| format!("{} min", (index + 1) * chaos::ROUND_MINUTES))
+    };
+    Ok(vec![Search { name: "explore".to_owned(), round: Box::new(round) }])
 }
 
 /// Every fuzz target. A round continues from the corpus of the earlier ones.
