@@ -213,6 +213,9 @@ impl Draw {
                 false => !layout.publishers(2).contains(host),
             });
         }
+        if matches!(action, "deploy" | "busy" | "edit") {
+            hosts.retain(|host| layout.runs_games(*host));
+        }
         let is_supported = match action {
             "busy" | "edit" => self.has_files,
             "move" => layout.deployment == Deployment::Embedded,
