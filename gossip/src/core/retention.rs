@@ -169,6 +169,8 @@ impl Core {
             return fx.fault(peer, Fault::Malformed { subject: "gap", reason });
         }
         self.observe_lamport(lamport, Some(peer), fx);
+        // Another peer may still have the events, and must be asked before the gap is accepted.
+        self.sync.anti_entropy.end_lease(peer);
         if has_keys && !fx.config.defects.gap_without_keys.is_on() {
             self.retention.gaps.with_keys.insert(peer);
         }

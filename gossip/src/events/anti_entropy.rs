@@ -97,9 +97,12 @@ impl AntiEntropy {
             peer.lost_at.get_or_insert(now);
         }
         self.repairers.retain(|peer| *peer != id);
-        if self.lease.is_some_and(|(holder, _)| holder == id) {
-            self.lease = None;
-        }
+        self.end_lease(id);
+    }
+
+    /// Lets other peers repair this node, if `id` holds the lease.
+    pub(crate) fn end_lease(&mut self, id: Peer) {
+        self.lease.take_if(|(holder, _)| *holder == id);
     }
 
     /// Returns the nodes that recently became unreachable.

@@ -56,19 +56,24 @@ fn full_log_evicts_and_rejoining_node_receives_gap() {
     assert_eq!(&known, net.nodes[&3].replica.vector());
 }
 
+/// The phase of the heartbeats decides which peer the node asks first.
 #[test]
 fn no_gap_while_any_peer_retains_events() {
-    let mut net = joined(|config| {
-        if config.addr != addr(2) {
-            config.retention.log_events_max = 20;
-        }
-    });
-    let offline = net.crash(3);
-    publish_for_a_minute(&mut net);
-    assert!(net.nodes[&1].disk.log.len() <= 20 && net.nodes[&2].disk.log.len() == 60);
-    net.boot(3, offline);
-    net.until(15_000, "agree", |net| net.vectors_agree() && net.joined());
-    assert_eq!((net.nodes[&3].gaps.len(), net.nodes[&3].delivered.len()), (0, 60));
+    for phase_ms in (0..40).map(|step| step * 331) {
+        let mut net = joined(|config| {
+            if config.addr != addr(2) {
+                config.retention.log_events_max = 20;
+            }
+        });
+        net.run(phase_ms);
+        let offline = net.crash(3);
+        publish_for_a_minute(&mut net);
+        assert!(net.nodes[&1].disk.log.len() <= 20 && net.nodes[&2].disk.log.len() == 60);
+        net.boot(3, offline);
+        net.until(15_000, "agree", |net| net.vectors_agree() && net.joined());
+        let node = &net.nodes[&3];
+        assert_eq!((node.gaps.len(), node.delivered.len()), (0, 60), "after {phase_ms} ms");
+    }
 }
 
 /// The first peer's report is inconclusive, because the next peer to connect may have the events.
