@@ -216,6 +216,8 @@ pub struct Defects {
     pub forward_unordered: Defect,
     /// Ignore late timers, so that a slow node declares live peers down.
     pub ignore_local_health: Defect,
+    /// Remove a member as soon as any node declares it down, even one that was itself cut off.
+    pub believe_verdicts: Defect,
 }
 
 impl Config {

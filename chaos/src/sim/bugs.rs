@@ -43,6 +43,8 @@ pub enum Bug {
     ForwardUnordered,
     /// Not in [`BUGS`]: only [`overload`](super::control::overload()) has the slow nodes that reveal it.
     IgnoreLocalHealth,
+    /// Not in [`BUGS`]: only a script of the control simulation has the gates that reveal it.
+    BelieveVerdicts,
 }
 
 /// The check that detects a defect.
@@ -346,6 +348,7 @@ impl Bug {
             gap_without_keys: seeded(Bug::GapWithoutKeys),
             retry_keys_per_node: seeded(Bug::RetryKeysPerNode),
             ignore_local_health: seeded(Bug::IgnoreLocalHealth),
+            believe_verdicts: seeded(Bug::BelieveVerdicts),
             forward_unordered: seeded(Bug::ForwardUnordered),
         }
     }

@@ -1,4 +1,5 @@
-//! Membership: foca's SWIM, carried as frames over the existing links.
+//! Membership: SWIM, carried as frames over the existing links. foca keeps and disseminates the member list;
+//! failure detection is in [`probe`].
 //!
 //! Das, Gupta, Motivala: *SWIM: Scalable Weakly-consistent Infection-style Process Group Membership
 //! Protocol* (DSN 2002). foca holds no clock and no socket, so it runs inside the core: it uses

@@ -1,4 +1,4 @@
-//! Member lists that exceed one packet or the limit, and members that leave.
+//! Member lists that exceed one packet or the limit, and members that leave or are cut off.
 
 use cairn_gossip::{Alarm, Body, Frame, Input, NodeId, Peer};
 use cairn_merkle::Digest;
@@ -52,4 +52,25 @@ fn members_that_leave_are_never_unreported_and_are_soon_gone() {
         assert_eq!(status.map(|status| &*status.bytes), Some(&b"leaving"[..]), "node {n}");
     }
     net.until(12_000, "only the seed remains", |net| net.nodes[&1].replica.members().len() == 1);
+}
+
+/// A node that is cut off declares all others down, and tells them when it returns.
+#[test]
+fn verdicts_of_an_isolated_node_remove_no_live_member() {
+    let others = [1, 2, 3, 4, 5, 6];
+    let mut net = Net::new(7, |_| {});
+    for absence_ms in (14_000..26_000).step_by(1_000) {
+        net.until(60_000, "all are members", Net::joined);
+        net.partition(&[7], &others);
+        net.run(absence_ms);
+        net.blocked.clear();
+        for _ in 0..15_000 {
+            net.run(1);
+            for n in others {
+                let members = net.nodes[&n].replica.members();
+                let live = members.iter().filter(|member| member.peer.node != node(7));
+                assert_eq!(live.count(), others.len(), "at node {n}, after {absence_ms} ms");
+            }
+        }
+    }
 }

@@ -46,6 +46,8 @@ enum Stage {
     Suspected(u32, foca::Incarnation),
     /// Declared down, but still a member, because a live node rejoins as soon as it learns of that.
     Declared,
+    /// Still declared down, and asked for its new identity, which gossip may not have brought here.
+    Asked,
     /// The member has said that it stops. It is declared down no sooner than a silent one would be, so that
     /// its last status reaches every node first.
     Left,
@@ -62,7 +64,7 @@ impl Stage {
                 (config.probe_period + config.suspect_timeout).saturating_sub(spent)
             }
             Stage::Left => config.probe_period + config.suspect_timeout,
-            Stage::Declared => config.probe_period / 2,
+            Stage::Declared | Stage::Asked => config.probe_period / 2,
         }
     }
 }
@@ -191,6 +193,10 @@ impl Membership {
         let entry = self.foca.iter_members().find(|entry| entry.id().peer == peer);
         let Some((id, incarnation)) = entry.map(|entry| (entry.id().clone(), entry.incarnation()))
         else {
+            if probe.stage == Stage::Declared && self.may_contact(&peer, fx) {
+                self.send_message(peer, Message::Announce, &[], fx);
+                return self.track(peer, Probe::new(Stage::Asked, fx), fx);
+            }
             return self.roster.mark_down(peer, self.own.node);
         };
         let suspected = Stage::Suspected(id.rejoins, incarnation);
@@ -215,10 +221,12 @@ impl Membership {
                 return self.apply_entries(vec![Entry::new(id, incarnation, State::Down)], true);
             }
             Stage::Left => {
+                // For `on_declared_down`.
+                self.probes.insert(peer, probe);
                 return self.apply_entries(vec![Entry::new(id, incarnation, State::Down)], true);
             }
             // The member has refuted the suspicion, or has rejoined.
-            Stage::Suspected(..) | Stage::Declared => return,
+            Stage::Suspected(..) | Stage::Declared | Stage::Asked => return,
         };
         let spent = probe.spent + probe.stage.timeout(probe.spent, fx);
         self.track(
@@ -262,16 +270,24 @@ impl Membership {
         }
     }
 
-    /// Removes a member that any node has declared down. Where mistakes are likely, it first gets time to
-    /// rejoin, so that commands keep waiting for it and the views stay as they are.
+    /// Handles a verdict of any node. It may come from a node that was itself cut off, so the member is told, and
+    /// has time to rejoin. Until then commands wait for it, gates do not count it, and the views stay as they are.
     pub(super) fn on_declared_down(&mut self, peer: Peer, fx: &mut Effects<'_>) {
-        self.probes.remove(&peer);
+        let stage = self.probes.remove(&peer).map(|probe| probe.stage);
         self.unlisted.remove(&peer);
-        if self.is_member(&peer) && (self.is_large() || fx.is_overloaded()) {
-            self.track(peer, Probe::new(Stage::Declared, fx), fx);
-        } else {
-            self.roster.mark_down(peer, self.own.node);
+        let is_final = stage == Some(Stage::Left) || fx.config.defects.believe_verdicts.is_on();
+        if !self.is_member(&peer) || is_final {
+            return self.roster.mark_down(peer, self.own.node);
         }
+        if self.may_contact(&peer, fx) {
+            self.send_message(peer, Message::TurnUndead, &[], fx);
+        }
+        self.track(peer, Probe::new(Stage::Declared, fx), fx);
+    }
+
+    /// Returns whether to check a verdict with the member itself. A large fleet must not dial it all at once.
+    fn may_contact(&self, peer: &Peer, fx: &Effects<'_>) -> bool {
+        self.is_open(peer) || !(self.is_large() || fx.is_overloaded())
     }
 
     /// Ends the probe of a peer if the frame acknowledges a ping, and returns the round-trip time. Other frames
@@ -325,7 +341,7 @@ impl Probe {
 
     /// Whether an acknowledgement ends the probe.
     fn is_refutable(&self) -> bool {
-        !matches!(self.stage, Stage::Declared | Stage::Left)
+        !matches!(self.stage, Stage::Declared | Stage::Asked | Stage::Left)
     }
 
     /// Returns the time until the stage times out. Pauses of this process do not count.

@@ -86,7 +86,7 @@ impl Node {
 fn consecutive_failures_are_detected_one_period_apart() {
     let mut node = Node::new(100);
     for (millis, expected) in
-        [(10_000, [true, true]), (12_500, [false, true]), (14_500, [false, false])]
+        [(10_000, [true, true]), (13_500, [false, true]), (15_500, [false, false])]
     {
         node.run(millis, &[2, 3]);
         assert_eq!([node.has(2), node.has(3)], expected, "at {millis} ms");
