@@ -24,7 +24,8 @@ pub struct Recovered {
     pub replica: cairn_gossip::Recovered,
     /// The last [`Write::Cursor`](crate::Write::Cursor) of each consumer.
     pub cursors: BTreeMap<String, Cursor>,
-    /// The last [`Write::Idle`](crate::Write::Idle) of each consumer that has one.
+    /// The last [`Write::Idle`](crate::Write::Idle) of each consumer that has one. A name without a cursor has
+    /// lost it, and resumes at the present with a gap.
     pub idle: BTreeMap<String, Duration>,
     /// The last [`Write::Owner`](crate::Write::Owner) of each consumer that has one.
     pub owners: BTreeMap<String, Owner>,

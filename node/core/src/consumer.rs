@@ -25,7 +25,7 @@ use crate::cursor::{Cursors, Waiter};
 use crate::error::ConsumerError;
 use crate::input::{NAME_BYTES_MAX, SessionId, Subscription, TOPICS_MAX, Ticket};
 use crate::log::{Filter, Log};
-use crate::output::Output;
+use crate::output::{Gap, Output};
 
 /// A cursor keeps its [`Subscribed`] for a week, which is longer than any event is retained.
 const SUBSCRIBED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
@@ -147,7 +147,9 @@ impl Consumers {
         let owner = self.cursors.owner(&name).after_open(instance);
         let owner = owner.ok_or_else(|| ConsumerError::Fenced { name: name.clone() })?;
         let stored = self.cursors.get(&name).cloned();
-        let (is_new, is_stored) = (stored.is_none(), stored.is_some() && cursor.is_none());
+        let has_gap = self.cursors.is_reset(&name) && cursor.is_none();
+        let is_new = stored.is_none();
+        let is_stored = !is_new && !has_gap && cursor.is_none();
         let mut from = self.start_cursor(cursor.or(stored), newest, wall_ms);
         self.mark_lost(&mut from, log)?;
 
@@ -157,7 +159,10 @@ impl Consumers {
         session.cutoff = age_max.and_then(cutoff_ms).map(|cutoff_ms| (self.node.now, cutoff_ms));
         session.renews_stored =
             is_stored && from.is_older_than(self.node.epoch.saturating_sub(RENEWAL_EPOCHS - 1));
-        if is_new {
+        if has_gap {
+            session.gap = Some(Gap::UNKNOWN);
+            self.cursors.restart(&name, from);
+        } else if is_new {
             // The first cursor must survive a crash too: without it, a consumer that has acked
             // nothing yet would start at a later "now" and lose what was published in between.
             session.phase = Phase::Opening;
@@ -248,7 +253,9 @@ impl Consumers {
         log: &Log,
         out: &mut Vec<Output>,
     ) -> Result<(), ConsumerError> {
-        let Some(stored) = self.cursors.get(name) else {
+        // A consumer that was reset may still know its position.
+        let start = self.cursors.is_reset(name).then(|| cursor.clone());
+        let Some(stored) = self.cursors.get(name).or(start.as_ref()) else {
             return Err(ConsumerError::UnknownConsumer { name: name.to_owned() });
         };
         let id = self.by_name.get(name).copied();
@@ -280,7 +287,7 @@ impl Consumers {
 
     /// See [`Input::Delete`](crate::Input::Delete).
     pub(crate) fn delete(&mut self, request: u64, name: String, out: &mut Vec<Output>) {
-        if !self.contains(&name) {
+        if !self.contains(&name) && !self.cursors.is_reset(&name) {
             return out.push(Output::Acked {
                 request,
                 result: Err(ConsumerError::UnknownConsumer { name }),

@@ -6,6 +6,9 @@
 //! A consumer name expires after an idle timeout. Idle times are written periodically, so that they
 //! accumulate across restarts. An outdated idle time is cleared immediately, so that a crash cannot expire a
 //! name in use.
+//!
+//! A name with an idle time and no cursor was *reset*: a restore or a damaged disk has lost its position. It
+//! restarts at the present and reports a gap. Nothing is written until the consumer acknowledges that gap.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,6 +34,8 @@ pub(crate) enum Waiter {
 struct Consumer {
     /// The cursor that is durable or being written; `None` while it is being removed.
     position: Option<Cursor>,
+    /// Whether the disk has no cursor for this name, and `position` is `None` until the first session.
+    is_reset: bool,
     owner: Owner,
     /// Time of the last use, or of this node's startup.
     last_used: Time,
@@ -76,14 +81,18 @@ impl Cursors {
         idle: &BTreeMap<String, Duration>,
         owners: &BTreeMap<String, Owner>,
     ) -> Cursors {
-        let known = stored.into_iter().map(|(name, position)| {
+        let mut all: BTreeMap<_, _> = idle.keys().map(|name| (name.clone(), None)).collect();
+        all.extend(stored.into_iter().map(|(name, position)| (name, Some(position))));
+        let known = all.into_iter().map(|(name, position)| {
             let idle_before = idle.get(&name).copied().unwrap_or_default();
-            let is_idle_stored = !idle_before.is_zero();
+            let is_reset = position.is_none();
+            let is_idle_stored = is_reset || !idle_before.is_zero();
             let owner = owners.get(&name).copied().unwrap_or_default();
             (
                 name,
                 Consumer {
-                    position: Some(position),
+                    position,
+                    is_reset,
                     owner,
                     idle_before,
                     is_idle_stored,
@@ -118,7 +127,7 @@ impl Cursors {
     pub(crate) fn touch(&mut self, name: &str, now: Time, out: &mut Vec<Output>) {
         let Some(consumer) = self.known.get_mut(name) else { return };
         (consumer.last_used, consumer.idle_before) = (now, Duration::ZERO);
-        if std::mem::take(&mut consumer.is_idle_stored) {
+        if !consumer.is_reset && std::mem::take(&mut consumer.is_idle_stored) {
             self.persist(
                 None,
                 vec![Write::Idle { name: name.to_owned(), idle: Duration::ZERO }],
@@ -162,8 +171,9 @@ impl Cursors {
         self.last_sweep = now;
         let (period, mut expired, mut writes) = (self.sweep_period(), Vec::new(), Vec::new());
         for (name, consumer) in &mut self.known {
+            let is_removed = consumer.position.is_none() && !consumer.is_reset;
             match consumer.idle(now) {
-                idle if idle < period || consumer.position.is_none() || is_connected(name) => {}
+                idle if idle < period || is_removed || is_connected(name) => {}
                 idle if idle >= self.idle_max => expired.push(name.clone()),
                 idle => {
                     consumer.is_idle_stored = true;
@@ -181,12 +191,24 @@ impl Cursors {
     pub(crate) fn remove(&mut self, name: &str, waiter: Option<Waiter>, out: &mut Vec<Output>) {
         let Some(consumer) = self.known.get_mut(name) else { return };
         (consumer.position, consumer.owner, consumer.is_dirty) = (None, Owner::default(), true);
+        consumer.is_reset = false;
         consumer.queued.extend(waiter);
         self.write(name, out);
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Cursor> {
         self.known.get(name)?.position.as_ref()
+    }
+
+    pub(crate) fn is_reset(&self, name: &str) -> bool {
+        self.known.get(name).is_some_and(|consumer| consumer.is_reset)
+    }
+
+    /// Sets the position of a name that was reset, without writing it.
+    pub(crate) fn restart(&mut self, name: &str, position: Cursor) {
+        if let Some(consumer) = self.known.get_mut(name) {
+            consumer.position = Some(position);
+        }
     }
 
     /// Durably raises the GC horizon of the cursors that cover all expired streams. Other cursors are
@@ -202,7 +224,7 @@ impl Cursors {
             if let Some(position) = consumer.position.as_mut().filter(|position| has_all(position))
             {
                 position.raise_horizon(horizon);
-                consumer.is_dirty = true;
+                consumer.is_dirty = !consumer.is_reset;
                 raised.push(name.clone());
             }
         }
@@ -237,7 +259,7 @@ impl Cursors {
                 max: self.acks_waiting_max,
             });
         }
-        (consumer.position, consumer.is_dirty) = (Some(position), true);
+        (consumer.position, consumer.is_dirty, consumer.is_reset) = (Some(position), true, false);
         consumer.queued.extend(waiter);
         self.write(name, out);
         Ok(())

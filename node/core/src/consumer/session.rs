@@ -23,7 +23,7 @@ pub(super) struct Session {
     /// The epoch in which the consumer last received a cursor; `None` until [`Output::Opened`].
     pub(super) cursor_epoch: Option<u32>,
     /// The gap to report in [`Output::Opened`].
-    gap: Option<Gap>,
+    pub(super) gap: Option<Gap>,
     /// The position after all delivered and skipped events.
     pub(super) position: Position,
     pub(super) phase: Phase,

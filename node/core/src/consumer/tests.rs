@@ -56,6 +56,11 @@ struct Harness {
 
 impl Harness {
     fn new(stored: &[(&str, Cursor)]) -> Harness {
+        Harness::with_reset(stored, &[])
+    }
+
+    fn with_reset(stored: &[(&str, Cursor)], reset: &[&str]) -> Harness {
+        let idle = reset.iter().map(|name| ((*name).to_owned(), Duration::ZERO)).collect();
         let mut config = Config::new(cairn_gossip::Config::new("127.0.0.1:1".parse().unwrap()));
         config.unacked_max = 3;
         config.sessions_max = 2;
@@ -67,7 +72,7 @@ impl Harness {
             first_copies: BTreeMap::new(),
             consumers: Consumers::new(
                 &config,
-                Cursors::new(&config, stored.collect(), &[].into(), &[].into()),
+                Cursors::new(&config, stored.collect(), &idle, &[].into()),
             ),
             out: Vec::new(),
             now: Time::ZERO,
@@ -183,6 +188,38 @@ impl Harness {
         };
         self.out.drain(..).map(describe).collect()
     }
+}
+
+#[test]
+fn reset_consumer_resumes_at_the_present_with_a_gap_until_it_acknowledges() {
+    let mut harness = Harness::with_reset(&[], &["a"]);
+    harness.events(1, 1..=2);
+    harness.open(7, "a", None);
+    assert_eq!(harness.outputs(), ["opened 7, missed None"], "a write would hide the gap");
+    harness.close(7);
+    harness.events(1, 3..=3);
+    harness.open(8, "a", None);
+    assert_eq!(harness.outputs(), ["opened 8, missed None", "8 gets 1/3"]);
+    harness.close(8);
+    harness.open(9, "a", Some(cursor(&[(1, 3)])));
+    assert_eq!(harness.outputs(), ["opened 9"], "only an acknowledgement moves the cursor");
+    harness.ack(1, "a", cursor(&[(1, 3)]));
+    assert_eq!(harness.outputs()[0], "write 1 at 3");
+    harness.close(9);
+    harness.open(10, "a", None);
+    assert_eq!(harness.outputs(), ["opened 10"]);
+}
+
+#[test]
+fn reset_consumer_that_presents_or_acknowledges_a_cursor_resumes_there() {
+    let mut harness = Harness::with_reset(&[], &["a", "b"]);
+    harness.events(1, 1..=2);
+    harness.open(7, "a", Some(cursor(&[(1, 1)])));
+    harness.ack(1, "b", cursor(&[(1, 1)]));
+    harness.outputs();
+    harness.persisted(1);
+    harness.open(8, "b", None);
+    assert_eq!(harness.outputs(), ["opened 7", "7 gets 1/2", "opened 8", "8 gets 1/2"]);
 }
 
 #[test]

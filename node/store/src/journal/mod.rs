@@ -37,7 +37,7 @@ const CHANNELS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("channel
 const NOTICES: TableDefinition<'_, (u8, &str), &[u8]> = TableDefinition::new("notices");
 pub(crate) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition::new("heads");
 const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors");
-/// Idle time of each consumer, in seconds. Releases before 0.5 ignore the table.
+/// Idle time of each consumer, in seconds. A name without a cursor has lost it. Releases before 0.5 ignore the table.
 const IDLE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumers_idle_s");
 /// Ownership of each consumer name. Releases before 0.6 ignore the table.
 const OWNERS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumer_owners");
@@ -405,6 +405,21 @@ impl WriteTx<'_> {
             0 => self.remove(IDLE, name),
             seconds => self.put(IDLE, "consumers_idle_s", name, &seconds),
         }
+    }
+
+    /// Removes every cursor, and keeps its name in the table of idle times.
+    pub(crate) fn reset_cursors(&mut self) -> Result<(), StoreError> {
+        let mut cursors =
+            self.tx.open_table(CURSORS).map_err(StoreError::database("open cursors"))?;
+        let mut names = Vec::new();
+        while let Some((name, _)) =
+            cursors.pop_first().map_err(StoreError::database("write cursors"))?
+        {
+            names.push(name.value().to_owned());
+        }
+        drop(cursors);
+        // An idle time of zero has no row.
+        names.iter().try_for_each(|name| self.set_idle(name, Duration::from_secs(1)))
     }
 
     pub(crate) fn set_owner(&mut self, name: &str, owner: &Owner) -> Result<(), StoreError> {

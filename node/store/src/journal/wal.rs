@@ -209,12 +209,14 @@ fn write_blocks(file: &File, offset: usize, bytes: &[u8]) -> io::Result<usize> {
 
 /// Decodes the records with `salt`. The last one may be torn, in which case it was never acknowledged.
 /// Any other corrupt record is skipped, and recovery truncates the event log at the gap that it leaves.
-fn decode(file: &[u8], salt: &Salt) -> Vec<Row> {
-    let (mut rows, mut next) = (Vec::new(), 0);
+/// Also returns the number of rows before the last such loss.
+fn decode(file: &[u8], salt: &Salt) -> (Vec<Row>, Option<usize>) {
+    let (mut rows, mut next, mut loss) = (Vec::new(), 0, None);
     for offset in (0..file.len()).step_by(BLOCK_BYTES) {
         let Some(record) = file[offset..].strip_prefix(salt) else { continue };
         if offset != next {
             tracing::error!(offset = next, "corrupt record of the write-ahead log skipped");
+            loss = Some(rows.len());
         }
         let Some((length, rest)) = record.split_first_chunk() else { continue };
         let Some((body, rest)) = rest.split_at_checked(u32::from_le_bytes(*length) as usize) else {
@@ -225,7 +227,11 @@ fn decode(file: &[u8], salt: &Salt) -> Vec<Row> {
             next = (file.len() - rest.len()).next_multiple_of(BLOCK_BYTES);
         }
     }
-    rows
+    if file.len() < FILE_BYTES {
+        tracing::error!("write-ahead log is truncated; the last events and cursors may be lost");
+        loss = Some(rows.len());
+    }
+    (rows, loss)
 }
 
 impl WriteTx<'_> {
@@ -235,12 +241,15 @@ impl WriteTx<'_> {
         let (path, mut bytes) = (dir.join(FILE), Vec::new());
         let read =
             File::open(&path).and_then(|file| file.take(FILE_BYTES as u64).read_to_end(&mut bytes));
-        if read.map_err(StoreError::io("replay", path))? < FILE_BYTES {
-            tracing::error!(
-                "write-ahead log is truncated; the last events and cursors may be lost"
-            );
+        read.map_err(StoreError::io("replay", path))?;
+        let (rows, loss) = decode(&bytes, &salt);
+        let (before, after) = rows.split_at(loss.unwrap_or_default());
+        self.put_rows(before)?;
+        // The lost record may have held any consumer's acknowledgement.
+        if loss.is_some() {
+            self.reset_cursors()?;
         }
-        self.put_rows(&decode(&bytes, &salt))
+        self.put_rows(after)
     }
 
     fn put_rows(&mut self, rows: &[Row]) -> Result<(), StoreError> {

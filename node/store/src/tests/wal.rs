@@ -150,7 +150,29 @@ fn a_torn_last_record_is_dropped_and_other_damage_truncates_the_log() {
         assert_eq!(reopened.recovered.cursors["game"], cursor(ACTIVE_AFTER + 3));
         assert_eq!(reopened.store.dead_letters().unwrap().len(), 1);
     }
-    check(&damage(&|bytes| bytes.truncate(BLOCK_BYTES)), ACTIVE_AFTER + 1);
+    check_reset(&damage(&|bytes| bytes.truncate(BLOCK_BYTES)), ACTIVE_AFTER + 1);
+}
+
+/// Checks that the log has `count` batches, and that the consumer has lost its cursor for good.
+fn check_reset(state: &TempDir, count: u64) {
+    for _ in 0..2 {
+        let recovered = open(state.path()).unwrap().recovered;
+        assert_eq!(recovered.replica.log.len() as u64, count);
+        assert!(!recovered.cursors.contains_key("game") && recovered.idle.contains_key("game"));
+    }
+}
+
+#[test]
+fn a_cursor_that_a_damaged_record_may_have_advanced_is_discarded() {
+    let (_dir, fixture) = active(2);
+    let other = cairn_core::Write::Cursor { name: "other".into(), cursor: cursor(1) };
+    fixture.write(vec![], vec![other]);
+    let state = fixture.crash();
+    let mut bytes = fs::read(state.path().join(FILE)).unwrap();
+    bytes[BLOCK_BYTES + 100] ^= 1;
+    fs::write(state.path().join(FILE), bytes).unwrap();
+    check_reset(&state, ACTIVE_AFTER + 1);
+    assert_eq!(open(state.path()).unwrap().recovered.cursors["other"], cursor(1));
 }
 
 #[test]
@@ -161,7 +183,7 @@ fn a_missing_file_is_refused_until_it_is_replaced() {
     let error = open(state.path()).err().unwrap();
     assert!(!error.is_corruption() && error.hint().unwrap().contains("empty file"));
     write_file(&state.path().join(FILE), b"").unwrap();
-    check(&state, ACTIVE_AFTER);
+    check_reset(&state, ACTIVE_AFTER);
 }
 
 #[test]
