@@ -18,7 +18,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use zeroize::Zeroizing;
 
 use super::host::{self, Host};
-use super::{Report, conflict, files};
+use super::{Report, conflict, files, given_or};
 use crate::serving::agent;
 
 const EXAMPLES: &str = "Examples:
@@ -26,8 +26,9 @@ const EXAMPLES: &str = "Examples:
   ssh host-1 cat cairn.join | cairn join     # from standard input
   cairn join --label canary --timeout 10m    # from CAIRN_JOIN; wait for the controller
 
-Safe to repeat: existing keys and settings are never changed. Exit code 6 means that the host is
-configured but no seed answered; 7, that nothing was written because of a conflict or a refusal.";
+Safe to repeat: existing keys and settings stay, except for seeds that do not answer while those of
+the join string do. Exit code 6 means that the host is configured but no seed answered; 7, that
+nothing was written because of a conflict or a refusal.";
 
 const VARIABLE: &str = "CAIRN_JOIN";
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,16 +64,24 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut join = read(args.file.as_deref())?;
     let mut host = Host::open(&args.host, &args.channel)?;
     host.check(join.fleet, Some(&join.keyring))?;
+    let issued = given_or(&args.seed, join.seeds.clone());
     add_settings(&mut host, args, &mut join)?;
+    let mut warnings = Vec::new();
+    if !args.no_check && has_moved(&host, &join, &issued).await {
+        let (old, new) = (list(&join.seeds), list(&issued));
+        host.settings.replace("seeds", &new)?;
+        warnings.push(format!("{old} does not answer, so `seeds` is now {new}; restart the agent"));
+        join.seeds = issued;
+    }
     let reached = match args.no_check {
         true => Ok(None),
-        false => reach(&host, &join, args.timeout).await.map(Some),
+        false => reach(&host, &join, &join.seeds, args.timeout).await.map(Some),
     };
     // The controller may start later, and the agent then finds it unaided.
-    let warnings = match &reached {
+    match &reached {
         Err(failure) if failure.exit != Exit::Unreachable => return Err(failure.clone()),
-        _ => host.install(&join, None)?,
-    };
+        _ => warnings.extend(host.install(&join, None)?),
+    }
     let added = host.settings.added_lines();
     let (next, settings) = (vec![host.start_step()], Some(host.settings.path));
     Report { reached: reached?, settings, added, warnings, next, ..Report::of(&join) }.print(format)
@@ -110,7 +119,6 @@ fn add_settings(host: &mut Host, args: &Args, join: &mut JoinString) -> Result<(
             "run `cairn join` on the other hosts, or remove `embedded` and `etcd_endpoints`",
         ));
     }
-    let list = |all: &[Address]| all.iter().map(Address::to_string).collect::<Vec<_>>().join(",");
     file.require("seeds", &list(&args.seed))?;
     file.default_to("seeds", &list(&join.seeds))?;
     // Instances name their own channels.
@@ -132,14 +140,32 @@ fn add_settings(host: &mut Host, args: &Args, join: &mut JoinString) -> Result<(
     host.enable_gossip(is_ipv6).map(drop)
 }
 
-/// Dials all seeds until one completes the handshake, and returns its name.
-async fn reach(host: &Host, join: &JoinString, timeout: Duration) -> Result<String, Failure> {
+fn list(addresses: &[Address]) -> String {
+    addresses.iter().map(Address::to_string).collect::<Vec<_>>().join(",")
+}
+
+/// Returns whether the fleet answers at `issued`, and none of the seeds in effect does.
+async fn has_moved(host: &Host, join: &JoinString, issued: &[Address]) -> bool {
+    let is_silent = |failure: Failure| failure.exit == Exit::Unreachable;
+    !issued.is_empty()
+        && issued != join.seeds
+        && reach(host, join, &join.seeds, ATTEMPT_TIMEOUT).await.is_err_and(is_silent)
+        && reach(host, join, issued, ATTEMPT_TIMEOUT).await.is_ok()
+}
+
+/// Dials all `seeds` until one completes the handshake, and returns its name.
+async fn reach(
+    host: &Host,
+    join: &JoinString,
+    seeds: &[Address],
+    timeout: Duration,
+) -> Result<String, Failure> {
     let (credentials, refusal_hint) = credentials(host, join)?;
     let (credentials, cluster) = (&*credentials, join.keyring.cluster());
     let limit = timeout.clamp(RETRY_PERIOD, ATTEMPT_TIMEOUT);
     let (started, mut has_waited) = (Instant::now(), false);
     loop {
-        let attempts = join.seeds.iter().map(|seed| async move {
+        let attempts = seeds.iter().map(|seed| async move {
             (seed, link::probe(seed, credentials, cluster, limit).await)
         });
         let mut attempts: FuturesUnordered<_> = attempts.collect();

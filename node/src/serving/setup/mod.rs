@@ -57,7 +57,7 @@ pub struct Args {
     /// Id of the existing fleet that --keys belongs to, from `cairn status -o json`
     #[arg(long, value_name = "ID")]
     fleet: Option<FleetId>,
-    /// Write only the join string, from the key directory
+    /// Write only the join string, from the key directory, which remembers a new --seed
     #[arg(long, conflicts_with_all = host::FLAGS, conflicts_with_all = ["etcd", "kubernetes"])]
     reissue: bool,
     /// Write secrets.yaml and values.yaml for the Helm chart to this directory, and leave this host unchanged
@@ -100,9 +100,13 @@ fn reissue(args: &Args) -> Result<Report, Failure> {
             .hint("pass --seed HOST:PORT, and --fleet with the id in `cairn status -o json`"));
     };
     check_join_file(&args.join_file, fleet)?;
+    // New seeds replace those of a controller that has moved, also in later join strings.
+    let record = keys.record.clone().map(|record| FleetRecord { seeds: seeds.clone(), ..record });
+    let unsaved = record.and_then(|record| keys.save(&record).err());
+    let warnings = Vec::from_iter(unsaved.map(|error| format!("the seeds are not saved: {error}")));
     let join = keys.join_string(FleetRecord { fleet, seeds, channels });
     write_join_file(&args.join_file, &join)?;
-    Ok(Report { join_file: Some(args.join_file.clone()), ..Report::of(&join) })
+    Ok(Report { join_file: Some(args.join_file.clone()), warnings, ..Report::of(&join) })
 }
 
 /// Returns the existing fleet that the keys or `--fleet` name, if any.

@@ -1,4 +1,4 @@
-//! Adds settings to `cairn.toml` without changing any line that it has.
+//! Adds settings to `cairn.toml`. Only [`SettingsFile::replace`] changes a line that it has.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use cairn_types::failure::Failure;
 use cairn_types::suggest;
 use clap::{ArgAction, Args as _, Command, FromArgMatches as _};
+use toml::de::DeTable;
 
 use super::{conflict, files};
 use crate::serving::agent;
@@ -15,6 +16,8 @@ pub(super) struct SettingsFile {
     pub(super) path: PathBuf,
     /// The text on disk.
     original: Option<String>,
+    /// `original`, with its replaced values.
+    kept: String,
     /// The lines to add.
     added: String,
     /// The values of both, by key.
@@ -33,7 +36,8 @@ impl SettingsFile {
             let in_file = all.filter(|setting| setting.origin == Origin::File);
             values.extend(in_file.map(|setting| (setting.key, setting.values)));
         }
-        Ok(SettingsFile { path: path.to_owned(), original, added: String::new(), values })
+        let kept = original.as_deref().unwrap_or_default().trim_start_matches('\u{feff}').into();
+        Ok(SettingsFile { path: path.to_owned(), original, kept, added: String::new(), values })
     }
 
     pub(super) fn values(&self, key: &str) -> &[String] {
@@ -84,6 +88,17 @@ impl SettingsFile {
         Ok(())
     }
 
+    /// Changes the value of a setting that the file on disk has.
+    pub(super) fn replace(&mut self, key: &str, value: &str) -> Result<(), Failure> {
+        let (values, toml) = typed(key, value)?;
+        let table = DeTable::parse(&self.kept).ok();
+        let span = table.and_then(|table| Some(table.get_ref().get(key)?.span()));
+        let missing = || Failure::internal(format!("{} has no `{key}`", self.path.display()));
+        self.kept.replace_range(span.ok_or_else(missing)?, &toml);
+        self.values.insert(key.to_owned(), values);
+        Ok(())
+    }
+
     /// Parses the future file as the agent will.
     pub(super) fn parse(&self) -> Result<(agent::Args, Settings), Failure> {
         let file = files::temporary(self.text().as_bytes())?;
@@ -96,7 +111,8 @@ impl SettingsFile {
 
     /// Writes the file, which keeps its owner and mode.
     pub(super) fn save(&self) -> Result<(), Failure> {
-        if self.added.is_empty() {
+        let original = self.original.as_deref().unwrap_or_default();
+        if self.added.is_empty() && original.ends_with(&self.kept) {
             return Ok(());
         }
         if files::read_text(&self.path)? != self.original {
@@ -108,7 +124,7 @@ impl SettingsFile {
     }
 
     fn text(&self) -> String {
-        merge(self.original.as_deref().unwrap_or_default(), &self.added)
+        merge(&self.kept, &self.added)
     }
 }
 
@@ -153,9 +169,8 @@ fn typed(key: &str, value: &str) -> Result<(Vec<String>, String), Failure> {
 
 /// Appends the lines, or prepends them if they would otherwise become part of a table.
 fn merge(original: &str, added: &str) -> String {
-    let original = original.trim_start_matches('\u{feff}');
-    if original.is_empty() {
-        added.to_owned()
+    if original.is_empty() || added.is_empty() {
+        format!("{original}{added}")
     } else if original.lines().any(|line| line.trim_start().starts_with('[')) {
         format!("{added}\n{original}")
     } else {
@@ -170,7 +185,20 @@ mod tests {
     #[test]
     fn added_lines_stay_outside_comments_and_tables() {
         assert_eq!(merge("# no newline", "a = 1\n"), "# no newline\na = 1\n");
-        assert_eq!(merge("\u{feff}[gates.x]\r\n", "a = 1\n"), "a = 1\n\n[gates.x]\r\n");
+        assert_eq!(merge("[gates.x]\r\n", "a = 1\n"), "a = 1\n\n[gates.x]\r\n");
+    }
+
+    #[test]
+    fn a_replaced_value_leaves_the_rest_of_the_file() {
+        let home = tempfile::tempdir().unwrap();
+        let path = home.path().join("cairn.toml");
+        let text = "\u{feff}# seeds = 1\r\nseeds = [\r\n  'a:1',\r\n] # old\r\nname = 'é'\r\n";
+        std::fs::write(&path, text).unwrap();
+        let mut file = SettingsFile::open(&path).unwrap();
+        file.replace("seeds", "b:2").unwrap();
+        file.save().unwrap();
+        let expected = "# seeds = 1\r\nseeds = [\"b:2\"] # old\r\nname = 'é'\r\n";
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), expected);
     }
 
     #[test]

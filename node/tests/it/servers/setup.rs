@@ -190,6 +190,21 @@ fn new_fleet_starts_at_generation_one_and_admits_only_its_current_string() {
 }
 
 #[test]
+fn the_join_string_of_a_moved_controller_replaces_its_dead_seed() {
+    let _slot = slot::take();
+    let (home, cli) = set_up();
+    let dead = cairn_harness::Port::reserve().unwrap();
+    cli.args(JOIN).ok(&format!("cairn.join --no-check --seed {}", dead.address()));
+    let (_server, reissue) = start(home.path());
+    let seeds = reissue.json("")["seeds"].clone();
+    assert_eq!(cli.json("setup --reissue --keys keys")["seeds"], seeds);
+
+    assert_eq!(cli.args(JOIN).json("cairn.join")["reached"], "first");
+    let settings = fs::read_to_string(home.path().join("second/cairn.toml")).unwrap();
+    assert!(settings.contains(&format!("seeds = {seeds}")), "{settings}");
+}
+
+#[test]
 fn join_retries_and_configures_the_host_without_a_controller() {
     let _slot = slot::take();
     let (home, cli) = set_up();
