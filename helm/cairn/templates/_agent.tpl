@@ -47,6 +47,8 @@ The agent's container and volumes. Each template takes the chart's context and t
 - {name: RUST_LOG, value: {{ $root.Values.agents.log | default "info" | quote }}}
 {{- if eq $place "controller" }}
 - {name: CAIRN_NO_GAMES, value: "true"}
+{{- /* Agents dial a Service, whose name stays. */}}
+- {name: CAIRN_ALLOW_NO_HOSTS, value: "true"}
 {{- else if or (not $isOnHost) $root.Values.agents.sharedDirectory }}
 - {name: CAIRN_GAMES, value: /run/cairn/games}
 {{- end }}

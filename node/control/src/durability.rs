@@ -62,8 +62,10 @@ struct Watched {
 pub(crate) struct Context {
     pub(crate) is_synced: bool,
     pub(crate) is_archiver: bool,
-    /// The coordinator is this node's disk, which has every notice that is in effect here.
+    /// The coordinator is this node's disk, which has every record that is in effect here and written.
     pub(crate) is_embedded: bool,
+    /// See [`Facts::records_unwritten`](crate::Facts::records_unwritten).
+    pub(crate) has_unwritten: bool,
     /// The replica omits a kill switch that is in effect, because its successor is still being persisted.
     pub(crate) is_replacing_kill: bool,
 }
@@ -170,7 +172,9 @@ impl Tracker {
         };
         let Watched { records: stored, digests, .. } = &mut self.watched;
         if context.is_embedded {
-            *digests = own;
+            if !context.has_unwritten {
+                *digests = own;
+            }
         } else if records(replica)
             .all(|(name, own)| matches!(stored.get(name), Some(Ok(stored)) if *stored >= own))
         {
@@ -191,8 +195,9 @@ impl Tracker {
                     reported.iter().copied().any(|mut digests| *digests.of_kind(kind) == own);
                 *confirmed = if is_stored { own } else { 0 };
             }
-            let is_unknown =
-                kind == StateKind::Kills && context.is_replacing_kill && !context.is_embedded;
+            let is_unknown = kind == StateKind::Kills
+                && context.is_replacing_kill
+                && (!context.is_embedded || context.has_unwritten);
             self.pending.extend((is_unknown || (own != 0 && own != *confirmed)).then_some(kind));
         }
         // A budget of 0 keeps content on the controllers' disks only.

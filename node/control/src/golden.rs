@@ -58,6 +58,7 @@ fn report(flags: u16) -> Report {
         floor: Floor::Unknown,
         knows_members: false,
         misses_members: false,
+        disk_hung: false,
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -168,6 +169,9 @@ fn status_report_with_game_health() {
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     report.misses_members = true;
     let bytes = golden("report-misses-members.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    (report.misses_members, report.disk_hung) = (false, true);
+    let bytes = golden("report-disk-hung.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

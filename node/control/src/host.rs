@@ -74,6 +74,10 @@ pub struct Facts {
     pub has_controller_key: bool,
     /// Whether free disk space is low, so that events and versions are rejected.
     pub disk_low: bool,
+    /// Whether the disk is [hung](crate::disk::Pace::Hung).
+    pub disk_hung: bool,
+    /// Whether a directive or a kill switch is in effect that the disk does not have.
+    pub records_unwritten: bool,
     /// Whether the node is shutting down.
     pub leaving: bool,
     /// Whether a kill switch could not be written to the files that games read.
@@ -87,6 +91,13 @@ pub struct Facts {
     /// The serial of the key list, if a `controller.key` was revoked after the current epoch was signed.
     pub epoch_revoked_by: Option<u64>,
     pub has_fleet_id: bool,
+}
+
+impl Facts {
+    /// Returns whether the node refuses events and versions because of its disk.
+    pub(crate) fn cannot_store(&self) -> bool {
+        self.disk_low || self.disk_hung
+    }
 }
 
 /// The validity of a TLS certificate, in seconds since the Unix epoch.

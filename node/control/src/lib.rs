@@ -28,6 +28,7 @@ mod channel;
 pub mod command;
 mod defects;
 mod deviation;
+pub mod disk;
 pub mod durability;
 pub mod election;
 mod epoch;

@@ -67,6 +67,7 @@ pub(crate) struct Report {
     pub(crate) is_leaving: bool,
     /// The previous process ended without a graceful stop. Not reported before 0.5.1.
     pub(crate) follows_crash: bool,
+    /// The node refuses events and versions, because its disk is full or hung.
     pub(crate) disk_full: bool,
     /// Empty if the node has no zone.
     pub(crate) zone: String,
@@ -101,6 +102,8 @@ pub(crate) struct Report {
     pub(crate) secrets: Vec<String>,
     /// The node is a controller that is waiting for the members of its census.
     pub(crate) misses_members: bool,
+    /// The cause of `disk_full` is a hung disk. Not reported before 0.7.
+    pub(crate) disk_hung: bool,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -353,6 +356,7 @@ impl Report {
         let fields = (measured, &self.games, &self.challenges, self.floor, self.knows_members);
         let all = (&fields, &self.deviations, &self.gate_holds, &self.secrets);
         match (self.deviations.is_empty(), self.gate_holds.is_empty()) {
+            _ if self.disk_hung => postcard::to_extend(&(all, self.misses_members, true), bytes),
             _ if self.misses_members => postcard::to_extend(&(all, true), bytes),
             _ if !self.secrets.is_empty() => postcard::to_extend(&all, bytes),
             (true, true) => postcard::to_extend(&fields, bytes),
@@ -415,6 +419,7 @@ impl Report {
             gate_holds: take_or_default(rest),
             secrets: take_or_default(rest),
             misses_members: take_or_default(rest),
+            disk_hung: take_or_default(rest),
         };
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -507,6 +512,7 @@ mod tests {
             is_leaving: true,
             follows_crash: true,
             disk_full: true,
+            disk_hung: true,
             zone: "eu-west".to_owned(),
             level: LEVEL,
             truncated: false,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
-use cairn_control::command::{Goal, State, lockout};
+use cairn_control::command::{Goal, State, lockout, unreached};
 use cairn_gossip::Rollout;
 use cairn_merkle::Digest;
 use cairn_types::durability::StateKind;
@@ -65,10 +65,14 @@ struct Node {
 /// live nodes have confirmed the change.
 ///
 /// # Errors
-/// As [`lockout::check`].
+/// As [`lockout::check`], and exit code 5 if every game host is down.
 pub(super) async fn check_unreachable_nodes(client: &Client, channel: &str) -> Result<(), Failure> {
     let status: Status = client.read("/v1/status").await?;
     lockout::check(&status, channel)?;
+    if let Some(hosts) = unreached(&status, channel) {
+        let message = format!("the change is recorded, but has reached no game: {hosts}");
+        return Err(Failure::new(Exit::Timeout, message).hint("the hosts get it when they rejoin"));
+    }
     warn_locked_out(&status, channel);
     let down = status.members.iter().filter(|member| {
         member.state == MemberState::Down
@@ -224,7 +228,7 @@ impl Wait {
                 let message = format!(
                     "{version} is active on {} of {} nodes after {}; behind: {}",
                     tally.active_count(),
-                    tally.nodes.len(),
+                    tally.nodes.len() + tally.down.len(),
                     duration::show(elapsed),
                     sanitize(&pending.join(", "))
                 );
@@ -263,7 +267,7 @@ impl Wait {
                 report.version,
                 report.generation,
                 report.active,
-                report.nodes,
+                report.nodes + report.down.len(),
                 if report.in_step { " of this step" } else { "" },
                 duration::show(Duration::from_secs_f64(report.took_ms / 1_000.0)),
                 down_suffix(&report.down)

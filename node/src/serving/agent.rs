@@ -87,6 +87,10 @@ pub struct Args {
     /// controller also uses it when creating a new fleet
     #[arg(long, env = "CAIRN_FLEET", value_name = "ID")]
     fleet: Option<Pin>,
+    /// Report no problem while no host has found this controller since it was replaced
+    #[arg(long, env = "CAIRN_ALLOW_NO_HOSTS")]
+    #[arg(value_parser = clap::builder::BoolishValueParser::new())]
+    allow_no_hosts: bool,
     /// File with the cluster secret, which authenticates this node to its peers [default: cluster.key in
     /// --trust]
     #[arg(long, env = "CAIRN_CLUSTER_KEY", value_name = "FILE")]
@@ -558,6 +562,7 @@ fn agent_config(
         routes,
         seeds: args.seed,
         fleet: args.fleet.unwrap_or_default(),
+        expects_hosts: !args.allow_no_hosts,
         trust,
         credentials,
         controller,

@@ -4,7 +4,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::error::StoreError;
@@ -31,8 +31,9 @@ const RUNNING: &str = "running";
 /// STATE/rollout-<hash>              canary health data of a channel's latest rollout, with an embedded coordinator
 /// STATE/fleet                       the id of the fleet that this directory belongs to
 /// STATE/floor                       lower bound on generations after a restore, and the directory's fingerprint
-/// STATE/restored                    empty; an operator creates it to declare a restore
-/// STATE/peers                       peers that a controller dials after a restart, a cache
+/// STATE/restored                    empty or `keep-cursors`; an operator creates it to declare a restore
+/// STATE/stamp                       the directory's fingerprint at the last start
+/// STATE/peers                       peers that a long-lived node dials after a restart, a cache
 /// STATE/cairn.redb                  journal, cursors, directives
 /// STATE/cairn.wal                   events and cursors that are not in the database yet
 /// STATE/bundles/<digest>            signed envelopes
@@ -50,6 +51,8 @@ pub struct StateDir {
     /// Keeps the lock; closing the file releases it, also when the process is killed.
     lock: File,
     next_temp_id: AtomicU64,
+    /// Whether a [`StateDir::write_bounded`] has not ended.
+    pub(super) is_writing: AtomicBool,
 }
 
 impl StateDir {
@@ -63,7 +66,8 @@ impl StateDir {
             create_dir(&root.join(name))?;
         }
         check_modes(root)?;
-        let dir = StateDir { root: root.to_owned(), lock, next_temp_id: AtomicU64::new(0) };
+        let (next_temp_id, is_writing) = Default::default();
+        let dir = StateDir { root: root.to_owned(), lock, next_temp_id, is_writing };
         dir.clear_temp()?;
         sync_dir(root)?;
         Ok(dir)

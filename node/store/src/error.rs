@@ -33,6 +33,9 @@ pub enum StoreError {
         "{} has {free_bytes} bytes left on its disk, {needed_bytes} are needed", dir.display()
     )]
     Full { dir: PathBuf, free_bytes: u64, needed_bytes: u64 },
+    /// The disk does not complete writes. Those that have begun may still take effect.
+    #[error("writes to the disk of {} do not complete", dir.display())]
+    Hung { dir: PathBuf },
     #[error("database: cannot {action}")]
     Database {
         /// The attempted action, as a verb.
@@ -127,6 +130,9 @@ impl StoreError {
                 "free space on that disk: paused writes resume automatically, and reads are \
                  unaffected"
                     .to_owned(),
+            ),
+            StoreError::Hung { .. } => Some(
+                "check that disk: writes resume automatically, and reads are unaffected".to_owned(),
             ),
             StoreError::Io { action: "replay", .. } => Some(
                 "restore that file: it holds the last events and cursors from before a crash; to \

@@ -101,9 +101,10 @@ impl StateDir {
 }
 
 impl Store {
-    /// Fails with [`StoreError::Full`] unless there is space for a client's event or version.
+    /// Fails with [`StoreError::Full`] or [`StoreError::Hung`] unless a client's event or version can be stored.
     pub fn check_space(&self, bytes: usize) -> Result<(), StoreError> {
-        self.inner.dir.require_free(CLIENT_HEADROOM_BYTES + bytes as u64)
+        self.inner.dir.require_free(CLIENT_HEADROOM_BYTES + bytes as u64)?;
+        self.check_progress()
     }
 
     /// Fails with [`StoreError::Full`] unless there is space for a small record, such as a directive or

@@ -25,6 +25,7 @@ mod dir;
 mod dry_run;
 mod error;
 mod free_space;
+mod hang;
 mod journal;
 pub mod node_key;
 mod record;
@@ -37,6 +38,7 @@ mod writer;
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -79,6 +81,8 @@ struct Inner {
     swap: Arc<SwapFile>,
     /// See [`Store::pin`].
     pinned: Mutex<BTreeSet<Digest>>,
+    /// See [`Store::set_hung`].
+    is_hung: AtomicBool,
 }
 
 impl Store {
@@ -134,7 +138,7 @@ impl Store {
             owners: recorded.owners,
             activations: recorded.activations,
         };
-        let inner = Inner { dir, journal, swap, pinned: Mutex::default() };
+        let inner = Inner { dir, journal, swap, pinned: Mutex::default(), is_hung: false.into() };
         Ok((Store { inner: Arc::new(inner) }, recovery))
     }
 
@@ -180,6 +184,15 @@ impl Store {
             done => done?,
         }
         quarantine_key(dir, "origin.key.damaged")
+    }
+
+    /// Discards the stored cursors, and keeps their names. Call it before [`Store::writer`].
+    pub fn reset_cursors(&self, recovered: &mut Recovered) -> Result<(), StoreError> {
+        self.inner.journal.commit(|tx| tx.reset_cursors())?;
+        for name in std::mem::take(&mut recovered.cursors).into_keys() {
+            recovered.idle.entry(name).or_default();
+        }
+        Ok(())
     }
 
     /// Starts the single writer. `done` is called on its thread.

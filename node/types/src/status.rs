@@ -358,6 +358,10 @@ pub struct MemberStatus {
     /// Whether the peer is a controller; false until it has reported.
     #[serde(default = "yes")]
     pub controller: bool,
+    /// Whether the peer runs with `--ephemeral`, and so is not expected to return once it is down. Agents
+    /// before 0.7 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ephemeral: Option<bool>,
     /// The URL of the peer's API, if it is a controller of release 0.3 or later.
     pub api: Option<String>,
     /// The last known gossip address. Empty for a down peer whose release did not report one.
@@ -627,6 +631,8 @@ pub fn is_transient(code: &str) -> bool {
 }
 
 pub const HOST_FAULT_PREFIX: &str = "host.";
+/// The code of a failed read or write in the state directory.
+pub const DISK_CODE: &str = "host.disk";
 
 /// Returns whether `code` is a host-local fault. The host retries, and does not reject the version.
 pub fn is_host_fault(code: &str) -> bool {

@@ -134,6 +134,7 @@ impl Cluster {
             None => (NodeRole::Controller, Start::Blank),
         };
         let profile = Profile {
+            expects_hosts: true,
             node: id,
             name: name.clone(),
             channels,

@@ -93,6 +93,7 @@ pub(super) struct SimHost {
     pub(super) has_controller_key: bool,
     pub(super) has_fleet_id: bool,
     pub(super) is_leaving: bool,
+    pub(super) is_disk_hung: bool,
     pub(super) keys: Arc<KeyList>,
     /// The simulation's time.
     pub(super) now: Time,
@@ -145,6 +146,7 @@ impl Host for SimHost {
             has_controller_key: self.has_controller_key,
             has_fleet_id: self.has_fleet_id,
             leaving: self.is_leaving,
+            disk_hung: self.is_disk_hung,
             time_ms: wall_ms(self.now),
             ..Facts::default()
         }

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use cairn_gossip::BundleRef;
+use cairn_control::command::plan;
+use cairn_gossip::{BundleRef, Step};
 use cairn_types::exit::Exit;
 
 use super::client::{Intent, Request};
@@ -14,6 +15,7 @@ use super::keys::Holder;
 use super::large::ROLLBACK;
 use super::{CHANNELS, Config, faults};
 use crate::invariant;
+use crate::sim::Bug;
 use crate::sim::rng::Rng;
 
 const CHANNEL: &str = CHANNELS[1];
@@ -26,18 +28,7 @@ struct Script(Cluster);
 #[track_caller]
 fn check(controllers_count: usize, agents_count: usize, play: impl Fn(&mut Script)) {
     for seed in 0..SEEDS_COUNT {
-        let mut rng = Rng::new(seed, 31);
-        let config = Config { verbose: true, ..Config::default() };
-        let mut cluster = Cluster::vacant(seed, &config, faults::environment(&mut rng), rng);
-        (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
-        for slot in 0..controllers_count + agents_count {
-            let machine = cluster.dedicated_machine(CHANNEL, slot < controllers_count);
-            cluster.machines[slot] = Some(machine);
-            cluster.start_on_new_disk(slot);
-        }
-        cluster.check_status();
-        let mut script = Script(cluster);
-        script.wait(Duration::from_secs(5));
+        let mut script = Script::start(seed, (controllers_count, agents_count), None);
         play(&mut script);
         script.wait(SETTLE_PERIOD);
         let mut report = script.0.into_report();
@@ -47,6 +38,27 @@ fn check(controllers_count: usize, agents_count: usize, play: impl Fn(&mut Scrip
 }
 
 impl Script {
+    fn start(
+        seed: u64,
+        (controllers_count, agents_count): (usize, usize),
+        bug: Option<Bug>,
+    ) -> Script {
+        let mut rng = Rng::new(seed, 31);
+        let config = Config { verbose: true, ..Config::default() };
+        let mut cluster = Cluster::vacant(seed, &config, faults::environment(&mut rng), rng);
+        cluster.world.config.bug = bug;
+        (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
+        for slot in 0..controllers_count + agents_count {
+            let machine = cluster.dedicated_machine(CHANNEL, slot < controllers_count);
+            cluster.machines[slot] = Some(machine);
+            cluster.start_on_new_disk(slot);
+        }
+        cluster.check_status();
+        let mut script = Script(cluster);
+        script.wait(Duration::from_secs(5));
+        script
+    }
+
     fn wait(&mut self, duration: Duration) {
         self.0.run_to(self.0.world.now.plus(duration));
     }
@@ -84,6 +96,34 @@ impl Script {
         assert_eq!(self.run(0, release), Exit::Ok);
         target
     }
+
+    /// Cuts off a host without games several times while all others bake. Returns whether the rollout completes.
+    fn rollout_survives_returns(&mut self, isolated: usize) -> bool {
+        self.release();
+        let target = self.0.versions.build(CHANNEL, None, &mut self.0.rng);
+        let strategy =
+            plan::strategy(vec![Step::BasisPoints(9_900)], Duration::from_secs(150)).ok();
+        let rollout = Intent::Release { target: target.clone(), strategy, watch: false };
+        assert_eq!(self.run(0, rollout), Exit::Ok);
+        for absence in [18, 20, 22, 24] {
+            self.0.world.network.side[isolated] = 1;
+            self.0.world.break_links_across();
+            self.wait(Duration::from_secs(absence));
+            self.0.world.heal();
+            self.wait(Duration::from_secs(15));
+        }
+        self.wait(Duration::from_secs(180));
+        self.0.serves(&target)
+    }
+
+    fn leader(&self) -> Option<usize> {
+        self.0.slot_of(self.0.etcd.leader()?.0)
+    }
+
+    fn set_disk_hung(&mut self, slot: usize, is_hung: bool) {
+        self.0.processes[slot].iter_mut().for_each(|one| one.host.is_disk_hung = is_hung);
+        self.wait(Duration::from_secs(10));
+    }
 }
 
 fn request(intent: Intent) -> Request {
@@ -108,5 +148,29 @@ fn a_rollback_that_is_retried_after_many_changes_goes_back_once() {
         let retry = script.await_exit(|cluster| cluster.run_command(0, request(ROLLBACK), series));
         assert_eq!(retry, Exit::Ok);
         assert!(script.0.serves(&good));
+    });
+}
+
+/// C9.
+#[test]
+fn a_host_that_returns_from_isolation_fails_no_canary() {
+    check(2, 4, |script| assert!(script.rollout_survives_returns(1)));
+    let fails =
+        |seed| !Script::start(seed, (2, 4), Some(Bug::BelieveVerdicts)).rollout_survives_returns(1);
+    assert!((0..SEEDS_COUNT).any(fails), "the script misses the seeded defect");
+}
+
+#[test]
+fn a_leader_with_a_hung_disk_yields_only_to_a_controller_that_can_write() {
+    check(2, 1, |script| {
+        script.release();
+        let first = script.leader().unwrap();
+        script.set_disk_hung(first, true);
+        assert_eq!(script.leader(), Some(1 - first));
+        script.set_disk_hung(1 - first, true);
+        assert!(script.leader().is_some());
+        script.set_disk_hung(first, false);
+        assert_eq!(script.leader(), Some(first));
+        script.set_disk_hung(1 - first, false);
     });
 }

@@ -48,6 +48,8 @@ pub struct AgentConfig {
     pub seeds: Vec<Address>,
     /// The fleet that this node may join or create.
     pub fleet: Pin,
+    /// See [`Profile::expects_hosts`](cairn_control::Profile::expects_hosts).
+    pub expects_hosts: bool,
     /// The initial key list. Lists received at run time are saved in the state directory, and
     /// [`cairn_trust::directory::open_with`] selects the newer one.
     pub trust: Keyring,
@@ -113,6 +115,7 @@ impl AgentConfig {
             routes: Vec::new(),
             seeds: Vec::new(),
             fleet: Pin::default(),
+            expects_hosts: true,
             trust,
             credentials,
             controller: None,

@@ -21,6 +21,7 @@ use tokio::task::AbortHandle;
 
 use super::archive::{ArchiveError, Archiver};
 use super::completion::Completion;
+use super::disk::Disk;
 use super::effects::Effects;
 use super::event::Event;
 use super::last_peers::LastPeers;
@@ -52,7 +53,7 @@ pub(super) struct Coordination {
     writing_back: BTreeSet<String>,
     /// Versions from the watch that are not stored yet.
     versions: Vec<BundleHead>,
-    /// The other nodes in the registry.
+    /// The other nodes in the registry. For an agent, its last peers.
     seeds: BTreeMap<NodeId, Address>,
     last_peers: LastPeers,
 }
@@ -91,11 +92,11 @@ impl Coordination {
 
     /// Dials the last known peers and reads the registry once, to join the cluster without configured seeds.
     pub(super) fn read_registry(&mut self, fx: &mut Effects) {
+        self.last_peers.read().iter().for_each(|peer| self.add_seed(peer, fx));
         let (Some(coordinator), archiver) = (self.coordinator.clone(), self.archiver.clone())
         else {
             return;
         };
-        self.last_peers.read().iter().for_each(|peer| self.add_seed(peer, fx));
         fx.spawn(async move {
             let nodes = async {
                 if let Some(archiver) = archiver {
@@ -128,10 +129,15 @@ impl Coordination {
         fx.input(Input::Seeds(self.seeds.values().cloned().collect()));
     }
 
-    /// Saves a few peers for the next start, if this node is a controller.
-    pub(super) fn save_peers(&mut self, replica: &Replica) {
-        if self.coordinator.is_some() {
-            self.last_peers.save(replica);
+    /// Saves a few peers for the next start. They replace an agent's earlier ones as its seeds, so that it does
+    /// not dial a retired host for ever.
+    pub(super) fn save_peers(&mut self, replica: &Replica, disk: &mut Disk, fx: &mut Effects) {
+        if !replica.config().is_ephemeral
+            && let Some(peers) = self.last_peers.update(replica, disk)
+            && self.coordinator.is_none()
+        {
+            self.seeds = peers.iter().map(|one| (one.peer.node, one.addr.clone())).collect();
+            self.announce_seeds(fx);
         }
     }
 

@@ -1,14 +1,17 @@
-//! Writes to the store, and handling of a full disk.
+//! Writes to the store, and handling of a full or hung disk.
 //!
-//! On a full disk the agent keeps serving and stays a member, but does not accept data from peers that it
+//! On such a disk the agent keeps serving and stays a member, but does not accept data from peers that it
 //! would have to store. Directives and kill switches are not delayed, because a bad rule may be what fills
-//! the disk: they take effect at once, and are written when there is space.
+//! the disk: they take effect at once, and are written when the disk works again.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use cairn_control::disk::{Outstanding, Pace};
 use cairn_gossip::frame::Record;
-use cairn_gossip::{Body, Notice};
-use cairn_store::{CommitResult, Persist, Store, TicketId, Writer};
+use cairn_gossip::{Body, Notice, Time};
+use cairn_store::{CommitResult, Persist, Store, StoreError, TicketId, Writer};
 use cairn_types::status::Check;
 
 use super::effects::Effects;
@@ -24,14 +27,19 @@ pub(super) struct Disk {
     metrics: Arc<Metrics>,
     /// The writes of the current event. They are submitted together, as one transaction.
     queued: Vec<Persist>,
-    in_flight_count: usize,
+    in_flight: Outstanding,
     in_flight_max: usize,
+    pace: Pace,
     /// The disk-full error, while writes are paused.
     full_error: Option<String>,
     /// Free space is low: new events and bundles are rejected.
     is_low: bool,
-    /// Writes in flight that a full disk does not hold up: see [`Persist::is_recoverable`].
+    /// Writes in flight that a full or stalled disk does not hold up: see [`Persist::is_recoverable`].
     recoverable: Vec<TicketId>,
+    /// The recoverable writes that have taken effect, and are not durable.
+    unwritten: Vec<TicketId>,
+    /// The contents that [`Disk::save`] has not written yet, by file name.
+    unsaved: BTreeMap<&'static str, Bytes>,
 }
 
 impl Disk {
@@ -46,11 +54,14 @@ impl Disk {
             writer,
             metrics,
             queued: Vec::new(),
-            in_flight_count: 0,
+            in_flight: Outstanding::default(),
             in_flight_max,
+            pace: Pace::Working,
             full_error: None,
             is_low: false,
             recoverable: Vec::new(),
+            unwritten: Vec::new(),
+            unsaved: BTreeMap::new(),
         }
     }
 
@@ -58,11 +69,26 @@ impl Disk {
         self.queued.push(persist);
     }
 
-    /// Submits the queued writes, or returns `None` if there are none. On a full disk, returns the
-    /// recoverable writes, which complete immediately.
+    /// Replaces a small file of the state directory, without fsync.
+    pub(super) fn save(&mut self, name: &'static str, content: Bytes) {
+        self.unsaved.insert(name, content);
+        self.retry_saves();
+    }
+
+    pub(super) fn retry_saves(&mut self) {
+        self.unsaved.retain(|name, content| {
+            let (name, content) = (*name, content.clone());
+            let dir = self.store.dir();
+            let saved = dir.write_bounded(move |dir| dir.write_cached(&dir.path(name), &content));
+            saved.inspect_err(|error| tracing::debug!(name, %error, "file not saved")).is_err()
+        });
+    }
+
+    /// Submits the queued writes, or returns `None` if there are none. On a full or stalled disk, returns
+    /// the recoverable writes, which complete immediately.
     pub(super) fn submit(&mut self, fx: &mut Effects) -> Option<Vec<TicketId>> {
         let writes = Some(std::mem::take(&mut self.queued)).filter(|writes| !writes.is_empty())?;
-        self.in_flight_count += writes.len();
+        self.in_flight.submit(writes.len(), fx.now());
         let recoverable = writes.iter().filter(|persist| persist.is_recoverable());
         self.recoverable.extend(recoverable.map(|persist| persist.ticket));
         if let Err(error) = self.writer.persist(writes) {
@@ -71,11 +97,32 @@ impl Disk {
             }
             return None;
         }
-        Some(if self.full_error.is_some() {
-            std::mem::take(&mut self.recoverable)
-        } else {
-            Vec::new()
-        })
+        Some(self.poll(fx))
+    }
+
+    /// Updates the disk's pace. Returns the recoverable writes that must not wait for it.
+    pub(super) fn poll(&mut self, fx: &mut Effects) -> Vec<TicketId> {
+        let was_hung = self.is_hung();
+        self.pace = self.in_flight.pace(fx.now());
+        self.store.set_hung(self.is_paused());
+        if self.is_hung() != was_hung {
+            match was_hung {
+                true => tracing::info!("the disk completes writes again"),
+                false => tracing::error!("disk hung: writes do not complete; reads continue"),
+            }
+            self.metrics.set_disk_full(self.is_low || self.is_hung());
+            fx.schedule_report();
+        }
+        if self.full_error.is_none() && self.pace == Pace::Working {
+            return Vec::new();
+        }
+        self.unwritten.extend(&self.recoverable);
+        std::mem::take(&mut self.recoverable)
+    }
+
+    /// Returns the time at which [`Disk::poll`] is due.
+    pub(super) fn next_poll(&self) -> Option<Time> {
+        self.in_flight.deadline(self.pace)
     }
 
     /// Handles a result from the writer thread. Returns the completed writes.
@@ -93,14 +140,18 @@ impl Disk {
                 );
                 self.metrics.alarm();
                 self.full_error = Some(error.to_string());
-                std::mem::take(&mut self.recoverable)
+                self.poll(fx)
             }
-            CommitResult::Durable(tickets) => {
+            CommitResult::Durable(mut tickets) => {
                 if self.full_error.take().is_some() {
                     tracing::info!("disk space available again; writes resumed");
                 }
-                self.in_flight_count = self.in_flight_count.saturating_sub(tickets.len());
+                self.in_flight.complete(tickets.len(), fx.now());
                 self.recoverable.retain(|ticket| !tickets.contains(ticket));
+                if self.unwritten.extract_if(.., |ticket| tickets.contains(ticket)).count() > 0 {
+                    fx.schedule_report();
+                }
+                tickets.extend(self.poll(fx));
                 tickets
             }
             CommitResult::Failed(error) => {
@@ -112,17 +163,32 @@ impl Disk {
     }
 
     /// Returns whether the loop may accept input from peers and callers. A slow disk applies backpressure. A
-    /// full disk does not, because it may stay full for a long time.
+    /// full or stalled one does not, because that may last.
     pub(super) fn accepts_input(&self) -> bool {
-        self.full_error.is_some() || self.in_flight_count < self.in_flight_max
+        self.is_paused() || self.in_flight.count() < self.in_flight_max
+    }
+
+    /// Returns whether data that needs a write is refused.
+    fn is_paused(&self) -> bool {
+        let is_backlogged = self.in_flight.count() >= self.in_flight_max;
+        self.full_error.is_some() || self.is_hung() || (self.pace == Pace::Stalled && is_backlogged)
+    }
+
+    pub(super) fn is_hung(&self) -> bool {
+        self.pace == Pace::Hung && self.full_error.is_none()
+    }
+
+    /// Returns whether a directive or a kill switch is in effect that the disk does not have.
+    pub(super) fn has_unwritten(&self) -> bool {
+        !self.unwritten.is_empty()
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.in_flight_count == 0
+        self.in_flight.count() == 0
     }
 
     pub(super) fn accepts_events(&self) -> bool {
-        self.full_error.is_none() && !self.is_low
+        !self.is_paused() && !self.is_low
     }
 
     pub(super) fn is_low(&self) -> bool {
@@ -132,12 +198,13 @@ impl Disk {
     /// Checks the free space. New data is rejected well before writes have to pause.
     pub(super) fn check_space(&mut self, fx: &mut Effects) {
         let space = self.store.check_space(if self.is_low { SLACK_BYTES } else { 0 });
-        if space.is_err() == self.is_low {
+        let full = space.err().filter(StoreError::is_full);
+        if full.is_some() == self.is_low {
             return;
         }
-        self.is_low = space.is_err();
-        self.metrics.set_disk_full(self.is_low);
-        if let Err(error) = space {
+        self.is_low = full.is_some();
+        self.metrics.set_disk_full(self.is_low || self.is_hung());
+        if let Some(error) = full {
             tracing::warn!(
                 %error,
                 hint = error.hint(),
@@ -147,7 +214,7 @@ impl Disk {
         fx.schedule_report();
     }
 
-    /// Returns whether to drop a frame that needs a write to a full disk. Anti-entropy redelivers it.
+    /// Returns whether to drop a frame that needs a write while writes are paused. Anti-entropy redelivers it.
     pub(super) fn should_drop(&self, body: &Body) -> bool {
         let needs_write = matches!(
             body,
@@ -169,20 +236,21 @@ impl Disk {
                 }),
                 _ => false,
             };
-        needs_write && self.full_error.is_some()
+        needs_write && self.is_paused()
     }
 
     pub(super) fn readiness(&self) -> Check {
         Check {
             name: "store".to_owned(),
-            ok: self.full_error.is_none() && !self.is_low,
+            ok: self.accepts_events(),
             required: false,
             detail: match &self.full_error {
                 Some(full) => format!("writes are paused, reads continue: {full}"),
+                None if self.is_paused() => "writes do not complete, reads continue".to_owned(),
                 None if self.is_low => {
                     "disk space low: new events and versions are refused".to_owned()
                 }
-                None => format!("{} writes in progress", self.in_flight_count),
+                None => format!("{} writes in progress", self.in_flight.count()),
             },
         }
     }

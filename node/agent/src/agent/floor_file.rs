@@ -1,26 +1,28 @@
 //! `STATE/floor`: a controller's [recovery floor](cairn_control::recovery), and the detection of a restored directory.
 //!
 //! The file has one line: the directory's [stamp](StateDir::fingerprint), then the floor, or `-` until it is known.
-//! Further fields are ignored. Operators create `STATE/restored` to declare a restore that keeps the stamp.
+//! Further fields are ignored. Operators [declare](restore) a restore that keeps the stamp.
 
 use cairn_control::NodeRole;
 use cairn_control::recovery::Start;
 use cairn_store::StateDir;
 use cairn_types::text::with_sources;
 
+use super::restore;
+
 const FILE: &str = "floor";
-const MARKER: &str = "restored";
 
 /// Determines where a node's state comes from. `has_records` is whether its store has any channel record.
 pub(super) fn open(dir: &StateDir, role: NodeRole, has_records: bool) -> Start {
     if role == NodeRole::Agent {
+        restore::finish(dir);
         return Start::Blank;
     }
     let text = std::fs::read_to_string(dir.path(FILE)).unwrap_or_default();
     let mut fields = text.split_whitespace();
     let saved = fields.next().zip(fields.next());
     let is_copy = saved.is_some_and(|(stamp, _)| stamp != dir.fingerprint());
-    if (is_copy && has_records) || dir.path(MARKER).exists() {
+    if (is_copy && has_records) || restore::is_declared(dir) {
         return Start::Restored;
     }
     let floor = match saved {
@@ -44,8 +46,7 @@ pub(super) fn save(dir: &StateDir, floor: u64) {
         );
     }
     if write(dir, Some(floor)) {
-        // If the marker stays, the next start only raises the floor again.
-        let _ = std::fs::remove_file(dir.path(MARKER));
+        restore::finish(dir);
     }
 }
 
@@ -90,7 +91,7 @@ mod tests {
         let start = |dir: &StateDir| open(dir, NodeRole::Embedded, true);
         assert_eq!(start(&first), Start::Resumed { floor: 0 });
         std::fs::copy(first.path(FILE), copy.path(FILE)).unwrap();
-        std::fs::write(first.path(MARKER), "").unwrap();
+        std::fs::write(first.path("restored"), "").unwrap();
         for dir in [&first, &copy] {
             assert_eq!([start(dir), start(dir)], [Start::Restored; 2]);
             save(dir, 9);

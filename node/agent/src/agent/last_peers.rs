@@ -1,11 +1,13 @@
-//! `STATE/peers`: a few peers of a controller, which it dials after a restart.
+//! `STATE/peers`: a few peers of a long-lived node, which it dials after a restart.
 //!
-//! Agents are not in the coordinator's registry, and a controller needs no seeds. Without this file it would
-//! consider itself alone until an agent dials it, and commands would succeed without counting any agents.
+//! A controller needs no seeds, and agents are not in the coordinator's registry. Without this file a controller
+//! would be alone until an agent dials it, and an agent would be alone while its seeds are down.
 
 use cairn_coordinator::NodeRecord;
 use cairn_gossip::{Member, Replica};
 use cairn_store::Store;
+
+use super::disk::Disk;
 
 const FILE: &str = "peers";
 const PEERS_MAX: usize = 3;
@@ -30,20 +32,28 @@ impl LastPeers {
         text.lines().filter_map(record).take(PEERS_MAX).collect()
     }
 
-    /// Saves a few connected peers if they have changed. Keeps the previous list while no peer is connected.
-    pub(super) fn save(&mut self, replica: &Replica) {
-        let connected =
-            replica.view().into_iter().filter_map(|(member, is_up)| is_up.then_some(member));
-        let peers: Vec<Member> = connected.take(PEERS_MAX).collect();
+    /// Replaces the saved peers that are gone, and returns the new list if it has changed. The previous list stays
+    /// while no peer is connected.
+    pub(super) fn update(&mut self, replica: &Replica, disk: &mut Disk) -> Option<&[Member]> {
+        let is_ephemeral =
+            |one: &Member| replica.status(&one.peer.node).is_none_or(|status| status.is_ephemeral);
+        let is_good =
+            |one: &&Member| replica.member(&one.peer.node) == Some(*one) && !is_ephemeral(one);
+        let mut peers: Vec<Member> = self.saved.iter().filter(is_good).cloned().collect();
+        if peers.len() < PEERS_MAX {
+            let view = replica.view().into_iter();
+            let mut more = Vec::from_iter(view.filter_map(|(one, is_up)| is_up.then_some(one)));
+            more.retain(|one| !peers.contains(one));
+            more.sort_by_key(is_ephemeral);
+            peers.extend(more.into_iter().take(PEERS_MAX - peers.len()));
+        }
         if peers.is_empty() || peers == self.saved {
-            return;
+            return None;
         }
         let text: String =
             peers.iter().map(|Member { peer, addr }| format!("{} {addr}\n", peer.node)).collect();
-        let dir = self.store.dir();
-        if let Err(error) = dir.write_cached(&dir.path(FILE), text.as_bytes()) {
-            tracing::debug!(%error, "the list of peers is not saved");
-        }
+        disk.save(FILE, text.into());
         self.saved = peers;
+        Some(&self.saved)
     }
 }

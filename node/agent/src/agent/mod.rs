@@ -65,6 +65,7 @@ mod publishers;
 mod recovery;
 mod reports;
 mod request;
+mod restore;
 mod retention;
 mod retry;
 mod sleeper;

@@ -39,6 +39,7 @@ pub(super) fn open(
                 (identity, Store::open(dir.clone(), node, &opener)?)
             }
         };
+    super::restore::check_cursors(&store, &mut recovered)?;
     for channel in channels {
         if recovered.activations.get(channel).is_none_or(Vec::is_empty)
             && let Some(record) = last_live(dir, channel)

@@ -7,6 +7,8 @@ use std::time::Duration;
 use cairn_bundle::key::SecretKey;
 use cairn_control::rollout::Evidence;
 use cairn_merkle::Digest;
+use cairn_store::StoreError;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::agent_host::with_timeout;
@@ -23,6 +25,8 @@ const BYTES_PER_SECOND: u64 = 2_048;
 pub(super) struct EvidenceStore {
     last_writes: BTreeMap<String, (Evidence, Instant)>,
     failed_at: Option<Instant>,
+    /// The last write to the state directory, while it has not ended. Later ones must not overtake it.
+    writing: Option<JoinHandle<Result<(), StoreError>>>,
 }
 
 impl EvidenceStore {
@@ -79,7 +83,10 @@ impl EvidenceStore {
         let encoded = evidence.encode(&channel);
         let interval =
             Duration::from_secs(encoded.len() as u64 / BYTES_PER_SECOND).max(INTERVAL_MIN);
-        if self.request(write(agent, &channel, encoded, key)).await.is_some() {
+        let mut writing = self.writing.take();
+        let written = self.request(write(agent, &channel, encoded, key, &mut writing)).await;
+        self.writing = writing;
+        if written.is_some() {
             self.last_writes.insert(channel, (evidence, Instant::now() + interval));
         }
     }
@@ -109,11 +116,17 @@ async fn write(
     channel: &str,
     encoded: Vec<u8>,
     key: &SecretKey,
+    writing: &mut Option<JoinHandle<Result<(), StoreError>>>,
 ) -> Result<(), String> {
     if let Some(archiver) = &agent.shared.archiver {
         return with_timeout(TIMEOUT, archiver.store_evidence(channel, encoded, key)).await;
     }
     let (dir, path) = (agent.store().dir().clone(), path(agent, channel));
-    let result = tokio::task::spawn_blocking(move || dir.write_durable(&path, &encoded)).await;
-    result.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    if writing.as_ref().is_some_and(|earlier| !earlier.is_finished()) {
+        return Err("an earlier write has not completed".to_owned());
+    }
+    let task = tokio::task::spawn_blocking(move || dir.write_durable(&path, &encoded));
+    let result = with_timeout(TIMEOUT, writing.insert(task)).await?;
+    *writing = None;
+    result.map_err(|error| error.to_string())
 }

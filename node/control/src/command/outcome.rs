@@ -7,13 +7,14 @@ use cairn_types::channels::{Channel, Progress};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{
-    FETCH_CODE, MemberChannel, MemberStatus, NodeRollout, Pins, Rejection, Status, is_reload_fault,
-    is_transient,
+    DISK_CODE, FETCH_CODE, MemberChannel, MemberState, MemberStatus, NodeRollout, Pins, Rejection,
+    Status, is_reload_fault, is_transient,
 };
 use cairn_types::text::sanitize;
 
 use super::change::Change;
 use super::lockout;
+use crate::report::name_list;
 
 /// The state that a command waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +58,10 @@ pub struct Tally {
     pub nodes: Vec<NodeProgress>,
     /// Whether other nodes stay on the baseline until a later step.
     pub is_partial: bool,
+    /// The nodes of the channel that are down, without those that stopped gracefully.
     pub down: Vec<String>,
+    /// See [`unreached`].
+    unreached: Option<String>,
     /// The games that stay on other versions until their matches end. They are not waited for.
     pub pins: Vec<Pins>,
     /// Whether the agent has just started, and may not know all nodes yet.
@@ -82,7 +86,7 @@ impl Tally {
         let empty = (self.nodes.is_empty() && !self.may_be_empty)
             .then(|| "no live node takes part in this step".to_owned());
         let joining = self.is_joining.then(|| "this agent is still discovering members".to_owned());
-        nodes.chain(empty).chain(joining).collect()
+        nodes.chain(empty).chain(joining).chain(self.unreached.clone()).collect()
     }
 
     /// Describes the pending nodes, and the pinned games of the nodes that have the version.
@@ -138,7 +142,9 @@ impl Goal {
     /// # Errors
     /// Exit code 6 if the agent reaches neither the coordinator nor all nodes of the channel.
     pub fn check_current(&self, status: &Status) -> Result<(), Failure> {
-        if status.coordinator.is_usable() || self.tally(status).down.is_empty() {
+        let mut members = status.members.iter();
+        let lacks_nodes = members.any(|one| one.down_ms.is_some() && serves(one, &self.channel));
+        if status.coordinator.is_usable() || !lacks_nodes {
             return Ok(());
         }
         let message = format!(
@@ -262,9 +268,10 @@ impl Goal {
         let down = status
             .members
             .iter()
-            .filter(|member| member.down_ms.is_some() && channel_index(member).is_some());
+            .filter(|member| member.state == MemberState::Down && serves(member, &self.channel));
         let pins = status.pins.iter().filter(|pins| pins.channel == self.channel);
-        Tally { down: down.map(name).collect(), pins: pins.cloned().collect(), ..tally }
+        let unreached = unreached(status, &self.channel);
+        Tally { down: down.map(name).collect(), unreached, pins: pins.cloned().collect(), ..tally }
     }
 
     fn is_excluded(&self, rollout: &NodeRollout) -> bool {
@@ -282,6 +289,10 @@ impl Goal {
             return State::Pending(busy.reason.clone());
         }
         if at >= self.generation && served.active_digest == Some(self.digest) {
+            // The agent serves the version, but the files that its games read are not written.
+            if let Some(fault) = fault.filter(|fault| fault.code == DISK_CODE) {
+                return State::Waiting(format!("generation {at}, retrying: {}", fault.reason));
+            }
             let failed = served.rejected.clone().filter(|fault| is_reload_fault(&fault.code));
             return failed.map_or(State::Active, State::Rejected);
         }
@@ -299,6 +310,22 @@ impl Goal {
             None => State::Waiting(format!("generation {at}")),
         }
     }
+}
+
+/// Describes the hosts that a change has missed, if no game host of the channel is live and long-lived ones are
+/// down. A change that has reached no game is not a success. A channel that has scaled to zero has none to reach.
+pub fn unreached(status: &Status, channel: &str) -> Option<String> {
+    let is_own = status.has_games && status.channels.iter().any(|own| own.channel == channel);
+    let hosts = status.members.iter().filter(|one| one.has_games && serves(one, channel));
+    let down = hosts.clone().filter(|one| one.state == MemberState::Down);
+    let down = down.filter(|one| one.ephemeral == Some(false));
+    let down = Vec::from_iter(down.map(name));
+    (!is_own && !down.is_empty() && !hosts.clone().any(|one| one.alive))
+        .then(|| format!("every game host is down: {}", name_list(&down)))
+}
+
+fn serves(member: &MemberStatus, channel: &str) -> bool {
+    member.channels.iter().any(|one| one.channel == channel)
 }
 
 /// Returns a member's name, or the start of its id.
@@ -352,6 +379,37 @@ mod tests {
         assert!(is_done(served(3, 3, NEW)) && is_done(served(9, 9, NEW)));
         assert!(!is_done(served(3, 2, NEW)), "the generation is not active yet");
         assert!(!is_done(served(9, 9, Digest([1; 32]))), "the digest must match");
+    }
+
+    #[test]
+    fn a_version_whose_files_for_games_are_unwritten_is_not_active() {
+        let rejected = Some(Rejection { code: DISK_CODE.to_owned(), reason: "hung".to_owned() });
+        let state = goal(false).state(&MemberChannel { rejected, ..served(3, 3, NEW) });
+        assert!(matches!(state, State::Waiting(_)), "{state:?}");
+    }
+
+    #[test]
+    fn a_change_that_reaches_no_game_host_is_pending_unless_none_is_expected() {
+        let host = |state: MemberState, has_games, ephemeral| MemberStatus {
+            alive: state == MemberState::Up,
+            state,
+            has_games,
+            ephemeral: Some(ephemeral),
+            ..member(served(3, 3, NEW))
+        };
+        let down = || host(MemberState::Down, true, false);
+        for (members, is_done, down_count) in [
+            (vec![down()], false, 1),
+            (vec![down(), host(MemberState::Up, false, false)], false, 1),
+            (vec![down(), host(MemberState::Up, true, false)], true, 1),
+            (vec![host(MemberState::Down, false, false)], true, 1),
+            (vec![host(MemberState::Down, true, true)], true, 1),
+            (vec![host(MemberState::Stopped, true, false)], true, 0),
+        ] {
+            let status = Status { controller: true, members, ..Status::default() };
+            let tally = goal(false).tally(&status);
+            assert_eq!((tally.pending().is_empty(), tally.down.len()), (is_done, down_count));
+        }
     }
 
     #[test]

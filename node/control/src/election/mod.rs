@@ -12,7 +12,8 @@ use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
 pub use self::watchers::WATCHERS;
 use self::watchers::Watchers;
 use crate::fleet::Fleet;
-use crate::report::{LEVEL_ARCHIVE, Reachability};
+use crate::host::Facts;
+use crate::report::{LEVEL_ARCHIVE, Reachability, Report};
 
 /// Time that a starting node waits for the members that its seeds or the registry name, before it assumes
 /// that it is alone.
@@ -118,7 +119,8 @@ impl Election {
     }
 
     /// Decides whether this node watches and runs for leader. `None` while it is still joining.
-    pub(crate) fn decide(&mut self, fleet: &Fleet, has_key: bool, now: Time) -> Option<Candidacy> {
+    pub(crate) fn decide(&mut self, fleet: &Fleet, facts: &Facts, now: Time) -> Option<Candidacy> {
+        let has_key = facts.has_controller_key;
         let all_reported = fleet.priority_members().all(|member| member.report.is_some());
         let has_joined = all_reported && fleet.live().next().is_some();
         if self.join_deadline.is_some_and(|until| !has_joined && now < until) {
@@ -149,9 +151,17 @@ impl Election {
         // Keep the previous value until every member has reported.
         let may_have_key = self.has_key && !all_reported;
         self.has_key = has_key || may_have_key || active().any(|report| !report.keyless);
+        // A leader stores its steps and its timer events, so one with a full or hung disk yields to one that can write.
+        let can_lead = |report: &Report| {
+            !report.disk_full
+                && (!report.keyless || !has_key)
+                && report.reachability.is_some_and(|reach| reach.reaches)
+        };
+        let yields = facts.cannot_store() && active().any(can_lead);
         // A synchronised watch has checked that the coordinator is this fleet's.
         if self.watch.as_ref().is_some_and(|watch| watch.synced)
             && self.watchers.is_candidate(&others)
+            && !yields
         {
             return Some(Candidacy::Candidate);
         }

@@ -3,6 +3,8 @@
 //! Agents dial controllers, so a new controller is alone at first. It compares its members with the last
 //! [`Census`], and waits until all are back, a peer that knows the membership has supplied it, or
 //! [`REDIAL_PERIOD`] ends. A timeout alone does not count as knowing the membership.
+//!
+//! A controller that has lost its census, or whose hosts have all stayed away, waits for [`ANY_HOST`] without a limit.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,6 +23,8 @@ use crate::report::Report;
 pub const REDIAL_PERIOD: Duration = Duration::from_secs(20);
 /// Grace period after a peer's own report for the reports of its members.
 const REPORTS_GRACE: Duration = Duration::from_millis(500);
+/// An unnamed member of the census that any host replaces. No channel has this name.
+const ANY_HOST: &str = "*";
 
 #[derive(Debug)]
 pub(crate) struct Discovery {
@@ -35,10 +39,12 @@ pub(crate) struct Discovery {
     /// The time at which a peer that knows the membership appeared.
     supplied_since: Option<Time>,
     knows_members: bool,
+    /// Whether the census may wait for [`ANY_HOST`]. It ends when a host appears.
+    expects_hosts: bool,
 }
 
 impl Discovery {
-    pub(crate) fn new(now: Time) -> Discovery {
+    pub(crate) fn new(expects_hosts: bool, now: Time) -> Discovery {
         Discovery {
             absent: None,
             had_members: false,
@@ -46,15 +52,28 @@ impl Discovery {
             since: now,
             supplied_since: None,
             knows_members: false,
+            expects_hosts,
         }
     }
 
     /// Loads a stored census. The first non-empty one wins.
-    pub(crate) fn load(&mut self, census: Census, now: Time) {
-        if !self.knows_members && !self.had_members {
-            self.had_members = !census.is_empty();
-            (self.absent, self.since) = (Some(census), now);
+    pub(crate) fn load(&mut self, mut census: Census, now: Time) {
+        let is_lost = census.unnamed.remove(ANY_HOST) || self.may_be_lost;
+        if self.knows_members || self.had_members || (self.awaits_any_host() && census.is_empty()) {
+            return;
         }
+        self.had_members = !census.is_empty();
+        census.unnamed.extend((is_lost && self.expects_hosts).then(|| ANY_HOST.to_owned()));
+        (self.absent, self.since) = (Some(census), now);
+    }
+
+    fn awaits_any_host(&self) -> bool {
+        self.absent.as_ref().is_some_and(|absent| absent.unnamed.contains(ANY_HOST))
+    }
+
+    /// Returns whether the fleet's hosts have had time to find this controller, and none has.
+    pub(crate) fn has_no_hosts(&self, now: Time) -> bool {
+        self.awaits_any_host() && self.is_overdue(now)
     }
 
     pub(crate) fn knows_members(&self) -> bool {
@@ -67,7 +86,8 @@ impl Discovery {
     }
 
     pub(crate) fn is_waiting(&self, now: Time) -> bool {
-        let may_have_members = self.had_members || self.may_be_lost || self.absent.is_none();
+        let may_have_members =
+            self.had_members || self.may_be_lost || self.absent.is_none() || self.awaits_any_host();
         !self.knows_members && may_have_members && !self.is_overdue(now)
     }
 
@@ -91,15 +111,21 @@ impl Discovery {
         now: Time,
     ) {
         let is_overdue = self.is_overdue(now);
+        let is_host = |report: &Report| report.reachability.is_none() || has_games(report);
+        self.expects_hosts &= !fleet.live().filter_map(|one| one.report.as_deref()).any(is_host);
         if let Some(absent) = &mut self.absent {
+            let awaits_any = absent.unnamed.remove(ANY_HOST);
             remove_present(&mut absent.named, fleet, own);
             // One member does not prove that a channel's others are back, until all have had time to dial.
             absent
                 .unnamed
                 .retain(|channel| !is_overdue || fleet.serving(channel).all(Member::is_controller));
-            if now.since(self.since) >= DOWN_RETENTION {
+            let has_expired = now.since(self.since) >= DOWN_RETENTION;
+            let awaits_any = awaits_any || (has_expired && !absent.named.is_empty());
+            if has_expired {
                 *absent = Census::default();
             }
+            absent.unnamed.extend((awaits_any && self.expects_hosts).then(|| ANY_HOST.to_owned()));
         }
         // Another controller may have read the census before etcd lost it.
         self.may_be_lost |= fleet.live().flat_map(|one| &one.report).any(|one| one.misses_members);
@@ -127,6 +153,7 @@ impl Discovery {
             detail: Some("since this controller started".to_owned()),
             down_ms: Some(u64::try_from(now.since(self.since).as_millis()).unwrap_or(u64::MAX)),
             has_games: true,
+            ephemeral: Some(false),
             ..MemberStatus::default()
         };
         let named = absent.named.iter().map(|one| MemberStatus {
@@ -138,10 +165,12 @@ impl Discovery {
             channels: one.channels.iter().map(served).collect(),
             ..down.clone()
         });
-        let unnamed = absent.unnamed.iter().map(|channel| MemberStatus {
+        let channels = absent.unnamed.iter().filter(|channel| *channel != ANY_HOST);
+        let unnamed = channels.map(|channel| MemberStatus {
             node: NodeId([0; 16]).to_string(),
             name: Some(format!("agents of {channel}")),
             channels: vec![served(channel)],
+            ephemeral: None,
             ..down.clone()
         });
         named.chain(unnamed).collect()
@@ -185,7 +214,7 @@ impl Discovery {
 /// are replaced routinely.
 fn census_entry(node: NodeId, report: &Report) -> Option<CensusEntry> {
     let is_controller = report.reachability.is_some();
-    let has_games = !report.no_games && !report.channels.is_empty();
+    let has_games = has_games(report);
     (has_games || !is_controller).then(|| CensusEntry {
         node,
         name: report.name.clone(),
@@ -194,6 +223,10 @@ fn census_entry(node: NodeId, report: &Report) -> Option<CensusEntry> {
         has_games,
         channels: report.channels.iter().map(|one| one.channel.clone()).collect(),
     })
+}
+
+fn has_games(report: &Report) -> bool {
+    !report.no_games && !report.channels.is_empty()
 }
 
 /// Removes the entries that are members, or whose address a live node has taken over.
@@ -240,14 +273,14 @@ mod tests {
     }
 
     fn census(own: &Report, members: &[Report]) -> Census {
-        let mut first = Discovery::new(at(0));
+        let mut first = Discovery::new(true, at(0));
         first.load(Census::default(), at(0));
         first.census(&fleet(members), (NodeId([99; 16]), own), None, at(0)).unwrap()
     }
 
     /// Returns the replacement of a controller that had these members.
     fn successor(members: &[Report]) -> Discovery {
-        let mut discovery = Discovery::new(at(0));
+        let mut discovery = Discovery::new(true, at(0));
         discovery.load(census(&controller(99), members), at(0));
         discovery
     }
@@ -315,10 +348,35 @@ mod tests {
 
     #[test]
     fn the_period_starts_again_when_etcd_answers_late() {
-        let mut new = Discovery::new(at(0));
+        let mut new = Discovery::new(true, at(0));
         assert!(waits(&mut new, &[], 19) && !waits(&mut new, &[], 20));
         new.load(census(&controller(99), &[agent(1)]), at(60));
         assert!(waits(&mut new, &[], 79));
+    }
+
+    #[test]
+    fn a_controller_that_lost_its_census_expects_a_host_also_after_a_restart() {
+        let start = |census: Option<Census>, expects_hosts| {
+            let mut discovery = Discovery::new(expects_hosts, at(0));
+            discovery.may_be_lost = census.is_none();
+            discovery.load(census.unwrap_or_default(), at(0));
+            discovery
+        };
+        let is_alone = |discovery: &mut Discovery, members: &[Report], second| {
+            waits(discovery, members, second);
+            discovery.has_no_hosts(at(second))
+        };
+        let mut new = start(None, true);
+        assert!(!is_alone(&mut new, &[], 19) && is_alone(&mut new, &[controller(1)], 20));
+        assert!(is_alone(&mut new, &[], 7_200) && down(&new, 7_200).is_empty());
+        let saved = new.census(&fleet(&[]), (OWN, &controller(0)), None, at(7_200));
+        assert!(!is_alone(&mut new, &[agent(100)], 7_201) && !is_alone(&mut new, &[], 7_202));
+
+        assert!(is_alone(&mut start(saved.clone(), true), &[], 20));
+        assert!(!is_alone(&mut start(saved, false), &[], 20), "the operator has dismissed it");
+        assert!(!is_alone(&mut successor(&[]), &[], 20), "it never had hosts");
+        assert!(is_alone(&mut successor(&[agent(1)]), &[], 3_600));
+        assert!(!is_alone(&mut successor(&[agent(100)]), &[], 3_600), "scaled to zero");
     }
 
     #[test]

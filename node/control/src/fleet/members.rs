@@ -12,10 +12,12 @@ use cairn_types::suggest;
 use super::{Fleet, Lag, Member};
 use crate::archive::identity;
 use crate::channel::version_name;
+use crate::host::Facts;
 use crate::report::{ChannelReport, Report, name_list};
 
 /// The status detail of a node with a full disk.
 const DISK_FULL: &str = "it rejects events and versions until disk space is freed";
+const DISK_HUNG: &str = "it rejects events and versions until its writes complete";
 
 /// Returns all other nodes: the live ones, then those that are down. `own` is this node's report.
 pub(crate) fn statuses(
@@ -58,8 +60,12 @@ pub(crate) fn statuses(
 
 /// Returns the part of a member's status that comes from its report.
 fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
-    let unknown =
-        MemberStatus { node: member.node.to_string(), has_games: true, ..MemberStatus::default() };
+    let unknown = MemberStatus {
+        node: member.node.to_string(),
+        has_games: true,
+        ephemeral: Some(member.is_ephemeral),
+        ..MemberStatus::default()
+    };
     let Some(report) = &member.report else { return unknown };
     let channel = |served: &ChannelReport| MemberChannel {
         active: served
@@ -85,7 +91,7 @@ fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
 }
 
 /// Returns everything that needs attention, one sentence each, blockers first.
-pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) -> Vec<String> {
+pub(crate) fn problems(status: &Status, facts: &Facts, lag: &Lag, now: Time) -> Vec<String> {
     let blockers = status.blockers.iter();
     let mut all: Vec<String> = blockers.map(|one| format!("{}; {}", one.cause, one.fix)).collect();
     all.extend(
@@ -103,14 +109,15 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
             format!("cannot join the cluster through seed {}: {}", seed.addr, seed.reason)
         }));
     }
-    all.extend(
-        disk_low.then(|| format!("this node {}: {DISK_FULL}", MemberState::DiskFull.label())),
-    );
+    all.extend(facts.cannot_store().then(|| {
+        let detail = disk_detail(facts.disk_hung);
+        format!("this node {}: {detail}", state_label(MemberState::DiskFull, detail, &[]))
+    }));
     all.extend(status.channels.iter().filter_map(|own| {
         let own = MemberChannel::from(own);
         let (state, detail) = channel_health(&own, lag.expected_generation(&own.channel, now))?;
         (state != MemberState::Pending)
-            .then(|| format!("this node {}: {detail}", state_label(state, &[own])))
+            .then(|| format!("this node {}: {detail}", state_label(state, &detail, &[own])))
     }));
     let is_unhealthy = |member: &&MemberStatus| member.state > MemberState::Stopped;
     let members = status.members.iter().filter(is_unhealthy);
@@ -121,7 +128,8 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
         let name = display_name(member.name.as_deref(), &member.node, &member.addr, is_shared);
         let detail = member.detail.as_deref().unwrap_or_default();
         let separator = if member.state == MemberState::Down { " " } else { ": " };
-        format!("{name} {}{separator}{detail}", state_label(member.state, &member.channels))
+        let label = state_label(member.state, detail, &member.channels);
+        format!("{name} {label}{separator}{detail}")
     }));
     all.extend(status.log.problem.clone());
     all
@@ -172,11 +180,19 @@ pub(crate) fn unreleased(status: &Status, replica: &Replica) -> Vec<String> {
 }
 
 /// Returns the display text of a node's state. A failed reload has the state of a rejection, although the
-/// version is live.
-fn state_label(state: MemberState, channels: &[MemberChannel]) -> &'static str {
+/// version is live, and a hung disk that of a full one.
+fn state_label(state: MemberState, detail: &str, channels: &[MemberChannel]) -> &'static str {
     let mut faults = channels.iter().filter_map(|one| one.rejected.as_ref());
     let is_reload = faults.all(|fault| is_transient(&fault.code) || is_reload_fault(&fault.code));
-    if state == MemberState::Rejecting && is_reload { "FAILED TO RELOAD" } else { state.label() }
+    match state {
+        MemberState::Rejecting if is_reload => "FAILED TO RELOAD",
+        MemberState::DiskFull if detail.starts_with(DISK_HUNG) => "has a HUNG DISK",
+        _ => state.label(),
+    }
+}
+
+fn disk_detail(is_hung: bool) -> &'static str {
+    if is_hung { DISK_HUNG } else { DISK_FULL }
 }
 
 /// The names and addresses of the live nodes.
@@ -231,12 +247,12 @@ fn node_health(
     let health =
         report.channels.iter().filter_map(|one| channel_health(&one.into(), due(&one.channel)));
     match health.max_by_key(|(state, _)| *state) {
-        // The full disk is the likely cause of the lag.
+        // The disk is the likely cause of the lag.
         Some((MemberState::Lagging, late)) if report.disk_full => {
-            (MemberState::DiskFull, Some(format!("{DISK_FULL}; {late}")))
+            (MemberState::DiskFull, Some(format!("{}; {late}", disk_detail(report.disk_hung))))
         }
         None | Some((MemberState::Pending, _)) if report.disk_full => {
-            (MemberState::DiskFull, Some(DISK_FULL.to_owned()))
+            (MemberState::DiskFull, Some(disk_detail(report.disk_hung).to_owned()))
         }
         Some((state, detail)) => (state, Some(detail)),
         None => (MemberState::Up, None),
@@ -368,7 +384,7 @@ mod tests {
         let status = Status { members: vec![member], ..Status::default() };
         assert_eq!(state, MemberState::Pending);
         assert_eq!(pending(&status), ["game-1 is pending on h/p: busy"]);
-        assert!(problems(&status, false, &Lag::default(), Time::ZERO).is_empty());
+        assert!(problems(&status, &Facts::default(), &Lag::default(), Time::ZERO).is_empty());
         assert_eq!(state_of(&Report { disk_full: true, ..report.clone() }), MemberState::DiskFull);
         report.channels.push(ChannelReport::idle("h/q"));
         assert_eq!(state_of(&report), MemberState::Lagging);

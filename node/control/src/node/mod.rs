@@ -64,6 +64,8 @@ pub struct Profile {
     /// Whether the previous process ended without a graceful stop.
     pub follows_crash: bool,
     pub start: Start,
+    /// Whether a replaced controller reports a problem until a host has found it.
+    pub expects_hosts: bool,
     /// The metric gates that this node can measure, by name.
     pub metric_gates: BTreeMap<String, MetricGate>,
     /// Seeded defects, for the simulation.
@@ -158,7 +160,7 @@ impl Control {
         Control {
             election: Election::new(profile.node, profile.role != NodeRole::Agent, now),
             recovery: Recovery::new(profile.start),
-            discovery: Discovery::new(now),
+            discovery: Discovery::new(profile.expects_hosts, now),
             awaits_members: profile.role != NodeRole::Agent,
             census: None,
             encoded: None,
@@ -222,7 +224,7 @@ impl Control {
             false => self.fleet.refresh(replica),
         }
         let watched = self.election.watches();
-        let candidacy = self.election.decide(&self.fleet, facts.has_controller_key, now);
+        let candidacy = self.election.decide(&self.fleet, &facts, now);
         if self.election.watches() != watched {
             self.durability.end_watch();
             effects.push(Effect::Watch(!watched));
@@ -284,7 +286,7 @@ impl Control {
         let is_at_rest = period == IDLE_PERIOD
             && self.profile.role == NodeRole::Agent
             && !facts.kills_unwritten
-            && !facts.disk_low
+            && !facts.cannot_store()
             && self.own.usage.is_empty()
             && self.monitors.values().all(Monitor::is_absent);
         let (periodic, changes_count) = (now.plus(period), self.fleet.changes_count());
@@ -340,11 +342,12 @@ impl Control {
             rollouts,
             kills: if facts.kills_unwritten { 0 } else { self.kills.digest() },
             addr: replica.config().addr.to_string(),
-            root: facts.root,
+            root: facts.root.clone(),
             keyless: !facts.has_controller_key,
             is_leaving: facts.leaving,
             follows_crash: self.profile.follows_crash,
-            disk_full: facts.disk_low,
+            disk_full: facts.cannot_store(),
+            disk_hung: facts.disk_hung,
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
             knows_members: self.supplies_members(now),

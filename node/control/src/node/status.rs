@@ -23,6 +23,9 @@ use crate::{blockers, channel, supply};
 
 /// Time that a node may be ahead of a record before that is reported. A report can overtake its directive.
 const AHEAD_GRACE: Duration = Duration::from_secs(10);
+const NO_HOSTS: &str = "no host has found this controller since it was replaced; if its address is \
+                        new, run `cairn join` with its join string on each host; if the fleet has \
+                        no other hosts, start it with --allow-no-hosts";
 /// Maximum number of names in a list of the nodes that a kill has not reached.
 const BEHIND_SHOWN_MAX: usize = 16;
 
@@ -60,7 +63,8 @@ impl Control {
         status.coordinator.checks_games = !self.fleet.before_0_6().any(Member::is_controller);
         status.members.extend(self.discovery.missing_members(now));
         status.warnings.extend(status.awaits_members.then(|| AWAITS_MEMBERS.to_owned()));
-        status.problems = members::problems(&status, facts.disk_low, &self.lag, now);
+        status.problems = members::problems(&status, &facts, &self.lag, now);
+        status.problems.extend(self.discovery.has_no_hosts(now).then(|| NO_HOSTS.to_owned()));
         status.problems.extend(not_durable);
         for report in self.reports() {
             status.problems.extend(game_problems(report));

@@ -106,10 +106,12 @@ impl Control {
     }
 
     pub(super) fn observe_durability(&mut self, replica: &Replica, host: &dyn Host, now: Time) {
+        let is_embedded = self.profile.role == NodeRole::Embedded;
         let context = Context {
             is_synced: self.election.is_synced(),
             is_archiver: self.election.is_archiver(),
-            is_embedded: self.profile.role == NodeRole::Embedded,
+            is_embedded,
+            has_unwritten: is_embedded && host.facts().records_unwritten,
             is_replacing_kill: replica.notices(Notice::KILL).count()
                 < self.kills.registers().count(),
         };

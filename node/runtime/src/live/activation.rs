@@ -18,21 +18,25 @@ use crate::stage::{StageError, Staged};
 impl LiveTable {
     /// Activates a staged version: first in the files that games read, then atomically in this process. If
     /// the files cannot be written, this process switches only if it has no live version yet or the disk is
-    /// full.
+    /// full or hung.
     pub fn activate(
         &self,
         channel: &str,
         record: &ActivationRecord,
         staged: &Staged,
         disabled: &KillState,
-        dir: &StateDir,
+        dir: &Arc<StateDir>,
     ) -> Result<(), StageError> {
         let Some(slot) = self.slots.get(channel) else { return Ok(()) };
         let format = staged.loaded.version().image().format();
-        let write = || write_files(channel, record, format, disabled, dir);
-        let result = dir.write_urgent(write);
-        // A disk may stay full for a long time, and API clients should not be held on the old version.
-        if result.as_ref().is_err_and(|error| !error.is_full()) && slot.load().is_some() {
+        let (name, next, kills) = (channel.to_owned(), record.clone(), disabled.clone());
+        let result = dir.write_bounded(move |dir| {
+            dir.write_urgent(|| write_files(&name, &next, format, &kills, dir))
+        });
+        // These faults may last, and API clients should not be held on the old version.
+        let may_last =
+            |error: &StoreError| error.is_full() || matches!(error, StoreError::Hung { .. });
+        if result.as_ref().is_err_and(|error| !may_last(error)) && slot.load().is_some() {
             return Ok(result?);
         }
         let metrics = slot.load().as_ref().map_or_else(GateMetrics::default, |previous| {
@@ -74,7 +78,7 @@ impl LiveTable {
         &self,
         channel: &str,
         disabled: &KillState,
-        dir: &StateDir,
+        dir: &Arc<StateDir>,
     ) -> Result<(), StoreError> {
         let Some(slot) = self.slots.get(channel) else { return Ok(()) };
         // A later activation supplies the kill switches itself.
@@ -82,9 +86,12 @@ impl LiveTable {
         if *live.kills() != disabled.kills {
             slot.store(Some(Arc::new(live.with_kills(&disabled.kills))));
         }
-        let result = dir.write_urgent(|| {
-            write_kills(channel, disabled, dir)?;
-            write_marker(channel, live.generation(), disabled, dir)
+        let (name, generation, kills) = (channel.to_owned(), live.generation(), disabled.clone());
+        let result = dir.write_bounded(move |dir| {
+            dir.write_urgent(|| {
+                write_kills(&name, &kills, dir)?;
+                write_marker(&name, generation, &kills, dir)
+            })
         });
         // Notify after writing, because games of other users read copies of these files.
         self.changes.send_modify(|count| *count += 1);
@@ -196,7 +203,7 @@ rule "cheer" {
     #[tokio::test]
     async fn sandboxes_load_lazily_and_successor_is_prewarmed() {
         let folder = tempfile::tempdir().unwrap();
-        let dir = StateDir::open(&folder.path().join("state")).unwrap();
+        let dir = Arc::new(StateDir::open(&folder.path().join("state")).unwrap());
         let channel = "hunt/prod".to_owned();
         let table = LiveTable::new(std::slice::from_ref(&channel), Histogram::new([]), true);
         let source = cairn_ruleset::lang::Source {

@@ -99,7 +99,7 @@ impl StageError {
             StageError::Code { .. } => "host.code",
             StageError::Engine { .. } => "host.sandbox",
             #[cfg(unix)]
-            StageError::Store(_) => "host.disk",
+            StageError::Store(_) => cairn_types::status::DISK_CODE,
             StageError::Interrupted { .. } => "host.interrupted",
         }
     }

@@ -71,8 +71,9 @@ async fn replaced_controller_reports_absent_hosts_as_down() -> Result<()> {
     cluster.agents[1].kill().await?;
 
     replace_controller(&mut cluster).await?;
-    let report = cluster.cli(0)?.json("rollback --reason test --timeout 60s").await?;
-    ensure!(report["down"] == json!(["node-1"]), "{report}");
+    let rollback = "rollback --reason test --timeout 25s";
+    let error = cluster.cli(0)?.stderr(exit::TIMEOUT, rollback).await?;
+    assert_contains(&error, &["every game host is down: node-1"])?;
     assert_contains(&cluster.status(0).await?["problems"].to_string(), &["node-1 DOWN"])
 }
 
@@ -149,4 +150,29 @@ async fn release_after_a_total_loss_outranks_a_host_that_returns() -> Result<()>
     cluster.start(1).await?;
     cluster.await_version(1, PROD, "3.0.0").await?;
     cluster.assert_serves(rebuilt, PROD, "3.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarted_agents_find_each_other_while_their_only_seed_is_down() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = decisions::start(Cluster::embedded().await?, 1, 2).await?;
+    eventually(async || {
+        let peers = std::fs::read_to_string(cluster.state(1).join("peers"))?;
+        assert_contains(&peers, &[&cluster.agents[2].gossip().to_string()])
+    })
+    .await?;
+    let seed = cluster.agents[0].gossip();
+    for agent in &mut cluster.agents {
+        agent.kill().await?;
+    }
+    for agent in &mut cluster.agents[1..] {
+        agent.set_seeds(vec![seed]);
+        agent.start().await?;
+    }
+    eventually(async || {
+        let members = &cluster.status(2).await?["members"];
+        ensure!(cairn_tests::check::find(members, "name", "node-1")?["alive"] == true);
+        Ok(())
+    })
+    .await
 }

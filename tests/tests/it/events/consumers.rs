@@ -1,7 +1,7 @@
 //! Consumer names, and the start position of a new consumer.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{http, slot};
+use cairn_harness::{Cli, http, slot};
 use serde_json::json;
 
 use crate::control::fixture::{Cluster, Node, PROD, Role, eventually, exit, find, items};
@@ -48,5 +48,41 @@ async fn new_host_refuses_consumers_until_synced_and_replays_nothing() -> Result
     .await?;
     cluster.publish_event(0, "last").await?;
     assert_eq!(cluster.payloads(new, "game").await?, json!(["last"]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_declared_restore_replays_nothing_unless_it_keeps_the_cursors() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(2).await?;
+    eventually(async || cluster.subscribe(1, "game").await).await?;
+    cluster.agents[1].stop().await?;
+    let (state, backup) = (cluster.state(1).to_owned(), cluster.path("backup"));
+    Cli::new("cp").arg("-a").ok(&[&state, &backup]).await?;
+    cluster.publish_event(0, "since the backup").await?;
+
+    for (round, marker) in [None, Some("keep-cursors\n"), Some("")].into_iter().enumerate() {
+        std::fs::remove_dir_all(&state)?;
+        Cli::new("cp").arg("-a").ok(&[&backup, &state]).await?;
+        marker.map(|text| std::fs::write(state.join("restored"), text)).transpose()?;
+        cluster.start(1).await?;
+        ensure!(!state.join("restored").exists());
+        if marker == Some("") {
+            // The gap outlasts a crash.
+            cluster.agents[1].kill().await?;
+            cluster.start(1).await?;
+            let page = eventually(async || cluster.subscribe(1, "game").await).await?;
+            assert_eq!((&page["gap"], &page["events"]), (&json!({"events": null}), &json!([])));
+            cluster.publish_event(0, "last").await?;
+            let query = format!("game&wait=25s&cursor={}", page["cursor"].as_str().unwrap_or(""));
+            assert_eq!(cluster.subscribe(1, &query).await?["events"][0]["payload"], "last");
+        } else {
+            let first = cluster.receive(1, "game", |_| true).await?;
+            assert_eq!(first[0]["payload"], "since the backup");
+            let log = std::fs::read_to_string(cluster.agents[1].log())?;
+            ensure!(round > 0 || log.contains("the state directory is a copy"), "{log}");
+        }
+        cluster.agents[1].stop().await?;
+    }
     Ok(())
 }

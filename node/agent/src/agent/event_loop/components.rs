@@ -123,6 +123,8 @@ impl Host for Components {
             root: self.keys.status().root,
             has_controller_key: self.keys.controller().is_some(),
             disk_low: self.disk.is_low(),
+            disk_hung: self.disk.is_hung(),
+            records_unwritten: self.disk.has_unwritten(),
             leaving: self.is_leaving,
             kills_unwritten: self.kill_switches.has_unwritten(),
             certificate: self.peers.certificate(),

@@ -75,6 +75,7 @@ impl EventLoop {
                 self.timers.next(),
                 self.io.activator.next_retry(),
                 self.barrier.deadline(),
+                self.io.disk.next_poll(),
                 self.io.probes.next_poll(),
                 self.io.surveys.next_poll(self.fx.now()),
                 self.drain.map(|drain| drain.deadline()),
@@ -158,6 +159,7 @@ impl EventLoop {
             });
         }
         self.barrier.expire(now).into_iter().for_each(|staged| self.handle(staged));
+        self.io.disk.poll(&mut self.fx).into_iter().for_each(|ticket| self.on_durable(ticket));
         let (io, fx) = (&mut self.io, &mut self.fx);
         io.peers.links().set_overload(self.core.replica().overload(fx.now()));
         io.activator.retry(&self.core, self.control.kills(), fx);
@@ -167,7 +169,8 @@ impl EventLoop {
         if now >= self.control.next_poll(&self.core) {
             io.peers.poll(self.core.replica(), fx);
             io.keys.poll(fx);
-            io.coordination.save_peers(self.core.replica());
+            io.coordination.save_peers(self.core.replica(), &mut io.disk, fx);
+            io.disk.retry_saves();
             io.disk.check_space(fx);
             io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
             let effects = self.control.poll(&self.core, &self.io, now);

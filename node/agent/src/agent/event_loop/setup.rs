@@ -153,13 +153,11 @@ pub(in crate::agent) fn launch(
     let own_record =
         NodeRecord { id: node, name: config.name.clone(), addr: advertised.to_string() };
     let (verify, sign) = (Box::new((*verifier).clone()), Box::new(identity));
-    let core = cairn_core::Agent::new(
-        core_config(&config, advertised),
-        verify,
-        sign,
-        recovered,
-        rand::random(),
-    );
+    let mut core_config = core_config(&config, advertised);
+    // Only the last peers can tell a consumer without its cursor where the present is.
+    core_config.gossip.expects_seeds |=
+        recovered.idle.keys().any(|name| !recovered.cursors.contains_key(name));
+    let core = cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random());
     let clock = Clock::start();
     let io = Components {
         clock,
@@ -209,6 +207,7 @@ pub(in crate::agent) fn launch(
         api,
         follows_crash: dir.mark_running(),
         start,
+        expects_hosts: config.expects_hosts,
         metric_gates: config.gates.iter().map(|(name, gate)| (name.clone(), gate.rule)).collect(),
         defects: Default::default(),
     };

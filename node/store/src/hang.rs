@@ -1,0 +1,83 @@
+//! Keeps a disk that does not complete writes from blocking the agent.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use crate::Store;
+use crate::dir::StateDir;
+use crate::error::StoreError;
+
+/// Far longer than a write to the page cache takes.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+impl StateDir {
+    /// Runs writes without fsync for a caller that must not hang. They continue after a timeout, and later calls
+    /// fail at once until they have ended, so that files change in order.
+    ///
+    /// # Errors
+    /// [`StoreError::Hung`], or the error of `write`.
+    pub fn write_bounded(
+        self: &Arc<StateDir>,
+        write: impl FnOnce(&StateDir) -> Result<(), StoreError> + Send + 'static,
+    ) -> Result<(), StoreError> {
+        let hung = || StoreError::Hung { dir: self.root().to_owned() };
+        if self.is_writing.swap(true, Ordering::AcqRel) {
+            return Err(hung());
+        }
+        let (dir, (done, result)) = (self.clone(), mpsc::channel());
+        let spawned = std::thread::Builder::new().name("file-writer".to_owned()).spawn(move || {
+            let result = write(&dir);
+            dir.is_writing.store(false, Ordering::Release);
+            // The caller may reopen the directory as soon as it has the result.
+            drop(dir);
+            let _ = done.send(result);
+        });
+        if let Err(error) = spawned {
+            self.is_writing.store(false, Ordering::Release);
+            return Err(StoreError::io("start a thread to write to", self.root())(error));
+        }
+        result.recv_timeout(TIMEOUT).unwrap_or_else(|_| Err(hung()))
+    }
+}
+
+impl Store {
+    /// Sets whether [`Store::check_space`] fails because the writer makes no progress.
+    pub fn set_hung(&self, is_hung: bool) {
+        self.inner.is_hung.store(is_hung, Ordering::Relaxed);
+    }
+
+    pub(super) fn check_progress(&self) -> Result<(), StoreError> {
+        match self.inner.is_hung.load(Ordering::Relaxed) {
+            true => Err(StoreError::Hung { dir: self.inner.dir.root().to_owned() }),
+            false => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_write_overtakes_one_that_hangs() {
+        let home = tempfile::tempdir().unwrap();
+        let dir = Arc::new(StateDir::open(&home.path().join("state")).unwrap());
+        let write = |text: &'static str| {
+            move |dir: &StateDir| dir.write_cached(&dir.path("file"), text.as_bytes())
+        };
+        let (resume, resumed) = mpsc::channel::<()>();
+        let first = dir.write_bounded(move |dir| {
+            let _ = resumed.recv();
+            write("first")(dir)
+        });
+        assert!(matches!(first, Err(StoreError::Hung { .. })));
+        assert!(matches!(dir.write_bounded(write("second")), Err(StoreError::Hung { .. })));
+        assert!(!dir.path("file").exists());
+        drop(resume);
+        while dir.write_bounded(write("third")).is_err() {
+            std::thread::yield_now();
+        }
+        assert_eq!(std::fs::read_to_string(dir.path("file")).unwrap(), "third");
+    }
+}
