@@ -104,7 +104,7 @@ impl Disk {
     pub(super) fn poll(&mut self, fx: &mut Effects) -> Vec<TicketId> {
         let was_hung = self.is_hung();
         self.pace = self.in_flight.pace(fx.now());
-        self.store.set_hung(self.is_paused());
+        self.store.set_hung(self.is_paused() && self.full_error.is_none());
         if self.is_hung() != was_hung {
             match was_hung {
                 true => tracing::info!("the disk completes writes again"),

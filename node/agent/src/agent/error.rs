@@ -14,7 +14,7 @@ use cairn_merkle::Digest;
 use thiserror::Error;
 
 const DISK_FULL_HINT: &str =
-    "free disk space for that agent's state directory, or use another agent; reads continue";
+    "free or repair the disk of that agent's state directory, or use another agent; reads continue";
 
 /// The agent did not start. No task is running and no port is bound.
 #[derive(Debug, Error)]
