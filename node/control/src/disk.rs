@@ -9,7 +9,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// The time without a completed write after which a node reports its disk, and stops leading.
 pub const HUNG_AFTER: Duration = Duration::from_secs(20);
 
-/// How long the outstanding writes have been waiting.
+/// The disk's state, by the time since its last completed write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pace {
     #[default]

@@ -31,6 +31,7 @@ impl StateDir {
             dir.is_writing.store(false, Ordering::Release);
             // The caller may reopen the directory as soon as it has the result.
             drop(dir);
+            // The caller is gone after a timeout, and repeats the write.
             let _ = done.send(result);
         });
         if let Err(error) = spawned {

@@ -27,7 +27,7 @@ pub(super) struct Monitor<'a> {
     found: RefCell<Vec<(String, Finding)>>,
 }
 
-/// What one command shows at one host.
+/// The output of one command at one host.
 struct View {
     title: String,
     has_failed: bool,

@@ -41,7 +41,7 @@ pub(super) struct Operator<'a> {
     leftover: Cell<Option<Version>>,
 }
 
-/// Where and how a command runs.
+/// The host and options of a command.
 #[derive(Clone, Copy)]
 struct Shell<'a> {
     host: u8,

@@ -1,4 +1,4 @@
-//! What the hosts of a fleet share, and the `setup` and `join` commands that configure them.
+//! The shared configuration of a fleet's hosts, and the `setup` and `join` commands that configure them.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};

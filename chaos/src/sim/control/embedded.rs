@@ -24,7 +24,7 @@ pub(super) const CONTROLLER: usize = 0;
 pub(super) struct Embedded {
     /// `--fleet`, with all digits. Without it, the first release draws the id.
     pin: Option<FleetId>,
-    /// How the controller starts until it has saved a recovery floor.
+    /// The controller's start state until it has saved a recovery floor.
     pub(super) start: Start,
     backup: Option<Backup>,
 }

@@ -22,7 +22,7 @@ pub(super) struct Stamp {
     state_directory: Option<StateDirectory>,
 }
 
-/// What an embedded controller stores beside its coordinator, in place of etcd's archive.
+/// The stored state of an embedded controller that corresponds to etcd's archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct StateDirectory {
     fleet: Option<FleetId>,

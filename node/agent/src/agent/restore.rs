@@ -15,9 +15,19 @@ pub(super) fn is_declared(dir: &StateDir) -> bool {
     dir.path(MARKER).exists()
 }
 
-/// Removes the marker. If it stays, the next start repeats the restore's precautions.
+/// Removes the marker, if there is one.
 pub(super) fn finish(dir: &StateDir) {
-    let _ = std::fs::remove_file(dir.path(MARKER));
+    let path = dir.path(MARKER);
+    if is_declared(dir)
+        && let Err(error) = std::fs::remove_file(&path)
+    {
+        tracing::error!(
+            %error,
+            path = %path.display(),
+            hint = "remove it; otherwise every start counts as a restore",
+            "cannot remove the restore marker"
+        );
+    }
 }
 
 /// Reads the marker. An empty one may belong to another user.
@@ -54,9 +64,11 @@ pub(super) fn check_cursors(store: &Store, recovered: &mut Recovered) -> Result<
             "the state directory is a copy: its consumers get again what they acknowledged since"
         );
     }
-    if stamp.as_ref() != Some(&fingerprint) {
-        // An agent must start on a full disk.
-        let _ = dir.write_cached(&dir.path(STAMP), fingerprint.as_bytes());
+    // A failure is only logged, so that an agent can start on a full disk.
+    if stamp.as_ref() != Some(&fingerprint)
+        && let Err(error) = dir.write_cached(&dir.path(STAMP), fingerprint.as_bytes())
+    {
+        tracing::warn!(%error, "cannot save the stamp that detects copies of the state directory");
     }
     Ok(())
 }

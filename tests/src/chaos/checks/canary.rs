@@ -13,7 +13,7 @@ use crate::chaos::scenario::{Action, CANARY_STEP, StagedOptions};
 /// Harm that shows this shortly before the end of the bake time may be seen after it.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
 
-/// What the games and the faults say about a staged rollout. Only the first two kinds have a required result.
+/// A staged rollout's class, from game records and faults. Only the first two kinds have a required result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Truth {
     Harmless,

@@ -16,7 +16,7 @@ pub(in crate::chaos) const SLACK: Duration = Duration::from_secs(3);
 /// The time after a graceful restart within which commands count an agent again.
 const REJOIN: Duration = Duration::from_secs(8);
 
-/// What a command asks of the games.
+/// The game state that a command requires.
 #[derive(Clone, Copy, Debug)]
 enum Goal {
     Value(u32),

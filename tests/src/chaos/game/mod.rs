@@ -90,7 +90,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// What a game plays with.
+/// The rule values that a game uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Use {
     pub version: Version,
