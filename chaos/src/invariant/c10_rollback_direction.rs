@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use cairn_control::REDIAL_PERIOD;
 use cairn_control::command::BRIDGE;
+use cairn_control::startup::FLEET_WAIT;
 use cairn_gossip::{Directive, Time};
 use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
@@ -140,7 +140,7 @@ fn orphaned_rollout(timeline: &Timeline, at: Time) -> Option<String> {
                 && (one.started..one.ended.plus(DETECTION_LATENCY)).contains(&at)
         });
         // A new controller's record may come from a backup, so its bridge waits for a sync with the fleet.
-        let mut past = timeline.during(Time::ZERO, before(from, REDIAL_PERIOD)).iter();
+        let mut past = timeline.during(Time::ZERO, before(from, FLEET_WAIT)).iter();
         let is_new =
             !past.any(|fleet| fleet.node(node.process).is_some_and(|then| then.reaches_etcd));
         (start.purpose == Purpose::Apply

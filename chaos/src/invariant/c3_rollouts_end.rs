@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use cairn_control::disk::Pace;
 use cairn_control::rollout::PROGRESS_DEADLINE;
 use cairn_gossip::{Directive, Rollout, Step, Time};
 use cairn_types::blocker::BlockerKind;
@@ -104,7 +105,8 @@ fn is_stuck(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Roll
     let can_act = |fleet: &Snapshot| {
         fleet.etcd == EtcdHealth::Healthy
             && fleet.nodes.iter().all(|node| follows(node))
-            && fleet.nodes.iter().any(|node| node.has_controller_key)
+            && fleet.nodes.iter().all(|node| node.disk != Pace::Stalled)
+            && fleet.nodes.iter().any(|node| node.has_controller_key && node.disk == Pace::Working)
             && fleet.nodes.iter().any(|node| can_be_canary(node))
     };
     // No canary can serve a version that is lost. C6 covers that.

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use super::Violation;
 use super::c4_gates::PassedStep;
-use crate::timeline::{Outage, REPORT_LATENCY, RolloutResult, Timeline, before};
+use crate::timeline::{
+    DETECTION_LATENCY, Outage, REPORT_LATENCY, RolloutResult, Timeline, Write, Writer, before,
+};
 
 /// Outages more recent than this are ignored: they may have begun after the canary reported healthy, while
 /// the leader waited for another canary's games and then for that canary's report.
@@ -29,6 +31,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             found.push(Violation { invariant: "C9", at: step.at, message });
         }
     }
+    found.extend(timeline.writes.iter().filter_map(|write| false_downtime(timeline, write)));
     if let Some(RolloutResult { at, version, allowed, ending, description }) =
         &timeline.rollout_result
         && !allowed.contains(ending)
@@ -36,4 +39,25 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
         let message = format!("{} is {ending:?}, not {allowed:?} ({description})", version.version);
         found.push(Violation { invariant: "C9", at: *at, message });
     }
+}
+
+/// Checks a rollback for a canary that is down: during the rollout, that canary or the leader must have stopped,
+/// or have been cut off.
+fn false_downtime(timeline: &Timeline, write: &Write) -> Option<Violation> {
+    let (base, reason) = (write.base.as_ref()?, &write.directive.reason);
+    if base.rollout.as_ref()?.baseline != write.directive.target || !reason.contains("(node.down)")
+    {
+        return None;
+    }
+    let first = timeline.writes.iter().find(|one| one.directive.target == base.target)?;
+    let (from, at) = (before(first.at, DETECTION_LATENCY), write.decided_at);
+    let Writer::Controller(leader) = write.writer else { return None };
+    let mut nodes = timeline.at(at)?.nodes.iter();
+    let accused = nodes.find(|node| reason.contains(&format!(" {}: ", node.name)))?;
+    let was_connected = |process| timeline.always(process, (from, at), |_, node| node.side == 0);
+    (was_connected(accused.process) && was_connected(leader)).then(|| Violation {
+        invariant: "C9",
+        at,
+        message: format!("{} was never cut off from the leader, but: {reason}", accused.name),
+    })
 }

@@ -43,7 +43,7 @@ pub enum Bug {
     ForwardUnordered,
     /// Not in [`BUGS`]: only [`overload`](super::control::overload()) has the slow nodes that reveal it.
     IgnoreLocalHealth,
-    /// Not in [`BUGS`]: only a script of the control simulation has the gates that reveal it.
+    /// Not in [`BUGS`]: only the control simulation has the gates that reveal it.
     BelieveVerdicts,
 }
 

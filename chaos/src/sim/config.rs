@@ -149,7 +149,7 @@ pub(crate) struct Faults {
     pub(crate) stable_nodes: usize,
     /// The nodes from this index on are ephemeral.
     pub(crate) ephemeral_from: usize,
-    /// Mean duration of a full disk or a memory shortage.
+    /// Mean duration of a full or hung disk, or a memory shortage.
     pub(crate) shortage_for: Duration,
     pub(crate) publish_every: Duration,
     /// Percent of events that use a consumer's cursor as their causal context.
@@ -221,7 +221,7 @@ impl Faults {
             faults.intervals.extend(each);
         };
         match family {
-            0 => {}
+            0 => add(&[Fault::Isolate, Fault::HungDisk]),
             1 => {
                 add(&[Fault::Snapshot, Fault::Rewind, Fault::Clone, Fault::Replace]);
                 faults.loses_disks = true;

@@ -9,6 +9,7 @@ use super::world::{SimEvent, World};
 
 /// Delay before an endpoint detects that its connection has gone silent.
 const SILENCE_DELAY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(4));
+const ISOLATION: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(30));
 
 impl World {
     /// Injects a scheduled fault. Its own seed selects the victims, so shrinking preserves them.
@@ -28,6 +29,8 @@ impl World {
         let applied = match fault {
             Fault::CutLinks => self.cut_links(rng),
             Fault::Partition => self.partition(rng),
+            Fault::Isolate => self.isolate(victim, rng),
+            Fault::HungDisk => self.hang_disk(victim),
             Fault::Crash if self.config.is_elastic => self.crash_controller(rng),
             Fault::Replace if self.config.is_elastic => self.replace_sidecar(rng),
             Fault::Crash => self.crash_some(victim, rng),
@@ -95,6 +98,18 @@ impl World {
         self.break_links_across();
         let duration = rng.around(self.faults.partition_for);
         self.after(duration, SimEvent::Heal);
+        true
+    }
+
+    /// Cuts off one node for long enough that it declares all others down.
+    pub(super) fn isolate(&mut self, node: usize, rng: &mut Rng) -> bool {
+        if self.network.is_split() {
+            return false;
+        }
+        self.network.side[node] = 1;
+        self.network.one_way = false;
+        self.break_links_across();
+        self.after(rng.duration(ISOLATION), SimEvent::Heal);
         true
     }
 

@@ -1,4 +1,4 @@
-//! Machine faults: lost, copied, reverted, corrupt or full disks, low memory, and clock jumps.
+//! Machine faults: lost, copied, reverted, corrupt, full or hung disks, low memory, and clock jumps.
 
 use std::time::Duration;
 
@@ -114,6 +114,14 @@ impl World {
     pub(super) fn fill_disk(&mut self, index: usize) -> bool {
         self.nodes[index].disk.is_full = true;
         self.schedule_shortage_end(index)
+    }
+
+    /// Blocks a disk's writes. The node accepts new data meanwhile, as it does until it notices the hang.
+    pub(super) fn hang_disk(&mut self, index: usize) -> bool {
+        let duration = self.rng.around(self.faults.shortage_for);
+        let node = &mut self.nodes[index];
+        node.disk_busy_until = node.disk_busy_until.max(self.now.plus(duration));
+        true
     }
 
     pub(super) fn exhaust_memory(&mut self, index: usize) -> bool {

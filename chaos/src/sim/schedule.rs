@@ -54,6 +54,10 @@ pub enum Fault {
     Inspect,
     /// A leader signs the next epoch, if it is due.
     AdvanceEpoch,
+    /// One node loses its network, and returns with its verdicts on the others.
+    Isolate,
+    /// A disk completes no writes for a while, without an error.
+    HungDisk,
     /// A zone is partitioned, and then fails. This and the following need
     /// [`SimConfig::with_disasters`](super::SimConfig::with_disasters).
     LoseZone,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use cairn_control::disk::Pace;
 use cairn_gossip::{Directive, FleetId, NodeId, Rollout, Selector, Time};
 use cairn_merkle::Digest;
 
@@ -62,6 +63,8 @@ pub struct NodeState {
     pub has_games: bool,
     /// The node's side of the partition; 0 without a partition.
     pub side: u8,
+    /// The state of the disk. It counts as stalled from its last completed write.
+    pub disk: Pace,
     /// The fleet id on disk.
     pub fleet: Option<FleetId>,
     /// Whether a coordinator is configured: etcd, or an embedded one.

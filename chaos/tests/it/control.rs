@@ -22,7 +22,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
         &["EtcdUnreachable", "EtcdOutOfSpace", "LeaderChange", "Revoke", "RevokeKeepingLive"],
     ),
     ("fault", &["LoseDisks", "EtcdEmptied", "EtcdRestored", "NewControllerOnEmptiedEtcd"]),
-    ("fault", &["ForeignAgent", "ForeignController"]),
+    ("fault", &["ForeignAgent", "ForeignController", "Isolate", "HangDisk"]),
     ("fault", &["SwitchOff", "Rebuild", "RebuildControllers", "ReplaceControllers"]),
     ("helm", &["upgrade", "rollback", "rollback REVISION", "self-heal", "override", "uninstall"]),
     ("object", &["Frozen", "WentBack", "NotPublished"]),

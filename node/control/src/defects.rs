@@ -33,4 +33,6 @@ pub struct Defects {
     pub members_forgotten: Defect,
     /// Decisions after a restore reuse the generations of the lost history.
     pub reuse_generations: Defect,
+    /// A leader that cannot write keeps leading.
+    pub lead_without_disk: Defect,
 }

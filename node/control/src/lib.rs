@@ -6,7 +6,7 @@
 //! | node | [`Control`] | the agent's event loop |
 //! | node | [`authority`], [`admission`], [`approval`], [`receipt`] | the agent's verifier and API |
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
-//! | node | [`recovery`] | the agent's startup |
+//! | node | [`startup`], [`recovery`] | the agent's start-up |
 //! | node | [`notify`] | the controller's webhooks |
 //! | node | [`probe`] | the agent's health probes |
 //! | node | [`survey`] | the agent's queries to other nodes about their games |
@@ -45,6 +45,7 @@ pub mod receipt;
 pub mod recovery;
 mod report;
 pub mod rollout;
+pub mod startup;
 mod supply;
 pub mod survey;
 pub mod timers;
@@ -52,6 +53,5 @@ pub mod timers;
 #[doc(hidden)]
 pub use defects::Defects;
 pub use epoch::{EPOCHS_KEPT, epoch_max};
-pub use fleet::REDIAL_PERIOD;
 pub use host::{Certificate, Facts, Host};
 pub use node::{Control, Effect, NodeRole, Profile, Snapshot};

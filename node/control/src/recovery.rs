@@ -9,14 +9,7 @@
 //! withdraws that if it meets a *survivor*: a node whose floor is settled. Only controllers store the floor, so
 //! neither a new agent nor one that was powered off is a survivor.
 
-use std::time::Duration;
-
-use cairn_gossip::Time;
-
 use crate::report::{Floor, LEVEL_GAMES, Report};
-
-/// Time that a controller waits for a survivor: twice an agent's maximum dial backoff.
-const SURVIVOR_WAIT: Duration = Duration::from_secs(15);
 
 /// The floor counts ticks since 2025. No channel sustains one generation per tick.
 const ORIGIN_MS: u64 = 1_735_689_600_000;
@@ -62,7 +55,7 @@ pub(crate) struct Recovery {
     /// The floor derived from the wall clock at process start.
     clock_floor: Option<u64>,
     presumed: u64,
-    presumed_since: Option<Time>,
+    has_presumed: bool,
     settled: Option<u64>,
     saved: Option<u64>,
 }
@@ -77,7 +70,7 @@ impl Recovery {
             start,
             clock_floor: None,
             presumed: 0,
-            presumed_since: None,
+            has_presumed: false,
             settled: saved,
             saved,
         }
@@ -92,12 +85,11 @@ impl Recovery {
         }
     }
 
-    /// Merges the floors of live members, and decides if none of them is settled.
+    /// Merges the floors of live members, and presumes a restore if none of them is settled.
     pub(crate) fn observe<'a>(
         &mut self,
         members: impl Iterator<Item = &'a Report>,
         records: Records,
-        now: Time,
     ) {
         for report in members {
             match report.floor {
@@ -116,9 +108,7 @@ impl Recovery {
             Records::Absent => self.settle(0),
             Records::Present => {
                 self.presumed = self.presumed.max(self.clock_floor.unwrap_or(FLOOR_MIN));
-                if now.since(*self.presumed_since.get_or_insert(now)) >= SURVIVOR_WAIT {
-                    self.settle(self.presumed);
-                }
+                self.has_presumed = true;
             }
         }
     }
@@ -132,6 +122,11 @@ impl Recovery {
         self.settled.is_some()
     }
 
+    /// Returns whether this node presumes a restore, and waits for a survivor.
+    pub(crate) fn is_presuming(&self) -> bool {
+        self.has_presumed && !self.is_settled()
+    }
+
     /// Returns the generation that every decision must exceed; 0 in a fleet that was never restored.
     pub(crate) fn floor(&self) -> u64 {
         self.settled.unwrap_or(self.presumed)
@@ -143,10 +138,10 @@ impl Recovery {
     }
 
     pub(crate) fn report(&self) -> Floor {
-        match (self.settled, self.presumed_since) {
+        match (self.settled, self.has_presumed) {
             (Some(floor), _) => Floor::Settled(floor),
-            (None, Some(_)) => Floor::Presumed(self.presumed),
-            (None, None) => Floor::Unknown,
+            (None, true) => Floor::Presumed(self.presumed),
+            (None, false) => Floor::Unknown,
         }
     }
 
@@ -168,20 +163,23 @@ mod tests {
         recovery
     }
 
-    fn exchange(node: &mut Recovery, others: &[&Recovery], records: Records, after: Duration) {
+    fn exchange(node: &mut Recovery, others: &[&Recovery], records: Records, is_overdue: bool) {
         let report =
             |other: &&Recovery| Report { level: LEVEL, floor: other.report(), ..Report::default() };
         let reports: Vec<Report> = others.iter().map(report).collect();
-        node.observe(reports.iter(), records, Time::ZERO.plus(after));
+        node.observe(reports.iter(), records);
+        if is_overdue && node.is_presuming() {
+            node.settle(node.presumed());
+        }
     }
 
     #[test]
     fn a_new_fleet_and_a_restarted_controller_have_no_floor() {
         let mut new = started(Start::Blank, 1);
-        exchange(&mut new, &[], Records::Absent, Duration::ZERO);
+        exchange(&mut new, &[], Records::Absent, false);
         assert_eq!([new.take_unsaved(), new.take_unsaved()], [Some(0), None]);
         for mut node in [new, started(Start::Resumed { floor: 0 }, 2)] {
-            exchange(&mut node, &[], Records::Present, SURVIVOR_WAIT);
+            exchange(&mut node, &[], Records::Present, true);
             assert_eq!((node.floor(), node.take_unsaved()), (0, None));
         }
     }
@@ -189,8 +187,8 @@ mod tests {
     #[test]
     fn controller_with_pinned_fleet_presumes_restore() {
         let mut node = started(Start::Rebuilt, 1);
-        exchange(&mut node, &[], Records::Absent, Duration::ZERO);
-        exchange(&mut node, &[], Records::Absent, SURVIVOR_WAIT);
+        exchange(&mut node, &[], Records::Absent, false);
+        exchange(&mut node, &[], Records::Absent, true);
         assert_eq!(node.take_unsaved(), Some(FLOOR_MIN + 10));
     }
 
@@ -199,11 +197,11 @@ mod tests {
         for floor in [0, FLOOR_MIN] {
             let (mut agent, mut new) = (started(Start::Blank, 1), started(Start::Blank, 9));
             let old = started(Start::Resumed { floor }, 1);
-            exchange(&mut agent, &[&old], Records::Unknown, Duration::ZERO);
-            exchange(&mut new, &[], Records::Present, Duration::ZERO);
+            exchange(&mut agent, &[&old], Records::Unknown, false);
+            exchange(&mut new, &[], Records::Present, false);
             assert_eq!((new.floor(), new.take_unsaved()), (FLOOR_MIN + 90, None));
-            exchange(&mut agent, &[&new], Records::Unknown, Duration::ZERO);
-            exchange(&mut new, &[&agent], Records::Present, SURVIVOR_WAIT);
+            exchange(&mut agent, &[&new], Records::Unknown, false);
+            exchange(&mut new, &[&agent], Records::Present, true);
             assert_eq!((agent.floor(), new.take_unsaved()), (floor, Some(floor)));
         }
     }
@@ -211,14 +209,14 @@ mod tests {
     #[test]
     fn rebuilt_nodes_are_not_survivors_and_late_survivor_keeps_floor() {
         let [mut first, mut second, mut agent] = [1, 2, 3].map(|at| started(Start::Blank, at));
-        for after in [Duration::ZERO, SURVIVOR_WAIT] {
-            exchange(&mut second, &[&first, &agent], Records::Present, after);
-            exchange(&mut first, &[&second, &agent], Records::Present, after);
-            exchange(&mut agent, &[&first], Records::Unknown, after);
+        for is_overdue in [false, true] {
+            exchange(&mut second, &[&first, &agent], Records::Present, is_overdue);
+            exchange(&mut first, &[&second, &agent], Records::Present, is_overdue);
+            exchange(&mut agent, &[&first], Records::Unknown, is_overdue);
             assert_eq!([&first, &second, &agent].map(Recovery::floor), [FLOOR_MIN + 20; 3]);
         }
         let late = started(Start::Resumed { floor: 0 }, 4);
-        exchange(&mut first, &[&late], Records::Present, SURVIVOR_WAIT);
+        exchange(&mut first, &[&late], Records::Present, true);
         assert_eq!(first.take_unsaved(), Some(FLOOR_MIN + 20));
     }
 
@@ -227,7 +225,7 @@ mod tests {
         for (reachability, floor) in [(Some(Reachability::default()), 0), (None, FLOOR_MIN)] {
             let mut node = started(Start::Blank, 0);
             let older = Report { level: LEVEL_GAMES - 1, reachability, ..Report::default() };
-            node.observe([&older].into_iter(), Records::Present, Time::ZERO);
+            node.observe([&older].into_iter(), Records::Present);
             assert_eq!(node.floor(), floor);
         }
     }
@@ -238,7 +236,7 @@ mod tests {
         assert_eq!(floors, [FLOOR_MIN, FLOOR_MIN + 600, FLOOR_MAX].map(Some));
         let mut node = started(Start::Blank, 0);
         let wrong = Report { floor: Floor::Settled(u64::MAX), ..Report::default() };
-        node.observe([&wrong].into_iter(), Records::Unknown, Time::ZERO);
+        node.observe([&wrong].into_iter(), Records::Unknown);
         assert_eq!(node.floor(), FLOOR_MAX);
     }
 }

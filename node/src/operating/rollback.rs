@@ -162,6 +162,9 @@ async fn apply(
         Some(status) => status,
         None => operation.client.read("/v1/status").await?,
     };
+    if let Some(warning) = command::unsynchronized(&status).filter(|_| break_glass) {
+        output::note(&format!("warning: {}", sanitize(&warning)));
+    }
     let strategy = staging.map(|staging| Planner {
         strategy: staging,
         status: &status,

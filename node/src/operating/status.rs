@@ -82,6 +82,7 @@ fn render(status: &Status, fleet_channels: &[Channel], may_summarize: bool) -> S
     let is_summary = may_summarize && status.members.len() > ROWS_MAX;
     let mut header = vec![summary(status)];
     header.extend(fleet(status));
+    header.extend(status.startup.describe().map(|phase| format!("starting: this node {phase}")));
     if !status.keys.approval.is_empty() {
         let channels = status.keys.approval.join(", ");
         header.push(format!("releases require a second person on {}", sanitize(&channels)));

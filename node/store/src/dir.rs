@@ -53,6 +53,8 @@ pub struct StateDir {
     next_temp_id: AtomicU64,
     /// Whether a [`StateDir::write_bounded`] has not ended.
     pub(super) is_writing: AtomicBool,
+    /// Whether a [`StateDir::replace_bounded`] has not ended.
+    pub(super) is_syncing: AtomicBool,
 }
 
 impl StateDir {
@@ -66,8 +68,8 @@ impl StateDir {
             create_dir(&root.join(name))?;
         }
         check_modes(root)?;
-        let (next_temp_id, is_writing) = Default::default();
-        let dir = StateDir { root: root.to_owned(), lock, next_temp_id, is_writing };
+        let (next_temp_id, is_writing, is_syncing) = Default::default();
+        let dir = StateDir { root: root.to_owned(), lock, next_temp_id, is_writing, is_syncing };
         dir.clear_temp()?;
         sync_dir(root)?;
         Ok(dir)

@@ -1,6 +1,6 @@
 //! Keeps a disk that does not complete writes from blocking the agent.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -9,7 +9,9 @@ use crate::dir::StateDir;
 use crate::error::StoreError;
 
 /// Far longer than a write to the page cache takes.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Shorter than the time in which peers declare a silent node down.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl StateDir {
     /// Runs writes without fsync for a caller that must not hang. They continue after a timeout, and later calls
@@ -21,24 +23,47 @@ impl StateDir {
         self: &Arc<StateDir>,
         write: impl FnOnce(&StateDir) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), StoreError> {
+        self.run_bounded(|dir| &dir.is_writing, WRITE_TIMEOUT, write)
+    }
+
+    /// Replaces a file of this directory durably, like [`StateDir::write_bounded`]. It does not hold up that
+    /// function's writes, which may still work while fsync hangs.
+    ///
+    /// # Errors
+    /// [`StoreError::Hung`], or the error of the write.
+    pub fn replace_bounded(
+        self: &Arc<StateDir>,
+        name: &'static str,
+        bytes: Vec<u8>,
+    ) -> Result<(), StoreError> {
+        let write = move |dir: &StateDir| dir.write_durable(&dir.path(name), &bytes);
+        self.run_bounded(|dir| &dir.is_syncing, SYNC_TIMEOUT, write)
+    }
+
+    fn run_bounded(
+        self: &Arc<StateDir>,
+        is_busy: fn(&StateDir) -> &AtomicBool,
+        timeout: Duration,
+        write: impl FnOnce(&StateDir) -> Result<(), StoreError> + Send + 'static,
+    ) -> Result<(), StoreError> {
         let hung = || StoreError::Hung { dir: self.root().to_owned() };
-        if self.is_writing.swap(true, Ordering::AcqRel) {
+        if is_busy(self).swap(true, Ordering::AcqRel) {
             return Err(hung());
         }
         let (dir, (done, result)) = (self.clone(), mpsc::channel());
         let spawned = std::thread::Builder::new().name("file-writer".to_owned()).spawn(move || {
             let result = write(&dir);
-            dir.is_writing.store(false, Ordering::Release);
+            is_busy(&dir).store(false, Ordering::Release);
             // The caller may reopen the directory as soon as it has the result.
             drop(dir);
             // The caller is gone after a timeout, and repeats the write.
             let _ = done.send(result);
         });
         if let Err(error) = spawned {
-            self.is_writing.store(false, Ordering::Release);
+            is_busy(self).store(false, Ordering::Release);
             return Err(StoreError::io("start a thread to write to", self.root())(error));
         }
-        result.recv_timeout(TIMEOUT).unwrap_or_else(|_| Err(hung()))
+        result.recv_timeout(timeout).unwrap_or_else(|_| Err(hung()))
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! | modules | contents |
 //! |---|---|
-//! | [`status`], [`channels`], [`versions`], [`kills`], [`keys`], [`durability`] | bodies of the control plane |
+//! | [`status`], [`startup`], [`channels`], [`versions`], [`kills`], [`keys`], [`durability`] | bodies of the control plane |
 //! | [`events`], [`dead_letter`], [`evaluate`], [`roll`], [`served`], [`number`], [`value`] | bodies of the data plane |
 //! | [`traffic`], [`preview`] | evaluation statistics, and shadow evaluation of a candidate version |
 //! | [`problem`], [`body`], [`query`], [`host`] | API errors, and the request checks that all our HTTP servers apply |
@@ -44,6 +44,7 @@ pub mod roll;
 pub mod served;
 pub mod signers;
 pub mod size;
+pub mod startup;
 pub mod status;
 pub mod suggest;
 pub mod text;

@@ -30,6 +30,9 @@ pub struct Status {
     pub fleet: Option<String>,
     /// The error message if a seed or an inbound peer was rejected because it belongs to another fleet.
     pub foreign_peer: Option<String>,
+    /// The phase of this node's start-up.
+    #[serde(default)]
+    pub startup: crate::startup::Phase,
     /// Whether this node has just started and may not know all members yet.
     #[serde(default)]
     pub joining: bool,

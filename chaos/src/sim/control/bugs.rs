@@ -51,6 +51,8 @@ pub enum Bug {
     ReleasePassesFreeze,
     RolloutNotWithdrawn,
     WithdrawalQuarantines,
+    BelieveVerdicts,
+    LeadWithoutDisk,
 }
 
 /// A defect and the invariant that detects it.
@@ -69,7 +71,8 @@ impl SeededDefect {
     /// Whether detection needs [`Config::has_games`](super::Config::has_games).
     #[must_use]
     pub fn needs_games(&self) -> bool {
-        self.violates == "C9" || matches!(self.bug, Bug::EvidenceForgotten | Bug::ForgetFailures)
+        (self.violates == "C9" && self.bug != Bug::BelieveVerdicts)
+            || matches!(self.bug, Bug::EvidenceForgotten | Bug::ForgetFailures)
     }
 }
 
@@ -84,7 +87,7 @@ const fn defect(
 }
 
 /// All seeded control-plane defects.
-pub const BUGS: [SeededDefect; 42] = [
+pub const BUGS: [SeededDefect; 44] = [
     defect(
         Bug::TruncateReports,
         "truncate-reports",
@@ -337,6 +340,20 @@ pub const BUGS: [SeededDefect; 42] = [
         0,
         "a withdrawn version is quarantined",
     ),
+    defect(
+        Bug::BelieveVerdicts,
+        "believe-verdicts",
+        "C9",
+        0,
+        "a host that returns from isolation is believed that the others are down",
+    ),
+    defect(
+        Bug::LeadWithoutDisk,
+        "lead-without-disk",
+        "C3",
+        0,
+        "a leader whose disk hangs keeps leading",
+    ),
 ];
 
 pub(super) fn defects(bug: Option<Bug>) -> Defects {
@@ -356,5 +373,6 @@ pub(super) fn defects(bug: Option<Bug>) -> Defects {
         deferred_is_evidence: seeded(Bug::DeferredIsEvidence),
         members_forgotten: seeded(Bug::MembersForgotten),
         reuse_generations: seeded(Bug::ReuseGenerations),
+        lead_without_disk: seeded(Bug::LeadWithoutDisk),
     }
 }

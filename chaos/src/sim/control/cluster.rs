@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::sim::config::Faults;
+use cairn_control::disk::Pace;
 use cairn_control::rollout::Query;
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
@@ -100,6 +101,10 @@ pub(super) enum ProcessEvent {
         channel: String,
         digest: Digest,
     },
+    /// The disk has completed no write for long enough to count as hung.
+    DiskHung,
+    /// The disk completes writes again.
+    DiskRecovers,
     /// A graceful shutdown starts.
     Leave {
         restarts: bool,
@@ -175,6 +180,9 @@ impl Cluster {
         let mut world = World::with_stopped_nodes(seed, &sizes, environment, Rng::new(seed, 1));
         world.tap = Some(Default::default());
         world.ignores_fleets = config.bug == Some(Bug::HandshakeIgnoresFleet);
+        if config.bug == Some(Bug::BelieveVerdicts) {
+            world.config.bug = Some(crate::sim::Bug::BelieveVerdicts);
+        }
         Cluster {
             world,
             config: config.clone(),
@@ -284,6 +292,8 @@ impl Cluster {
             ProcessEvent::GateFailed { channel, digest } => {
                 self.sample_gate_failure(slot, &channel, digest)
             }
+            ProcessEvent::DiskHung => self.set_disk(slot, Pace::Hung),
+            ProcessEvent::DiskRecovers => self.set_disk(slot, Pace::Working),
             ProcessEvent::Leave { restarts } => self.leave(slot, restarts),
             ProcessEvent::Exit { restarts } => self.exit(slot, restarts),
         }

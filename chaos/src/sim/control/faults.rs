@@ -1,12 +1,14 @@
 //! Fault injection. Each seed enables about half of the kinds, so that some runs are stable enough for the
 //! liveness checks and others are dominated by one kind.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_control::disk::{HUNG_AFTER, Pace};
 use cairn_merkle::Digest;
 
 use super::CHANNELS;
-use super::cluster::{Cluster, Event};
+use super::cluster::{Cluster, Event, ProcessEvent};
 use super::etcd::Data;
 use super::keys::Holder;
 use crate::sim::config::Faults;
@@ -25,6 +27,10 @@ pub(super) enum Fault {
     /// An agent restarts gracefully.
     Restart,
     Partition,
+    /// One host loses its network for long enough to declare all others down.
+    Isolate,
+    /// A disk, usually the leader's, completes no writes for about a minute.
+    HangDisk,
     /// A machine leaves gracefully; a canary if there is one.
     ScaleIn,
     ScaleOut,
@@ -64,7 +70,7 @@ pub(super) enum Fault {
 }
 
 /// The kinds for a fleet with etcd, each with the percentage of seeds that enable it and its mean period in seconds.
-const KINDS: [(Fault, u64, u64); 22] = [
+const KINDS: [(Fault, u64, u64); 24] = [
     (Fault::Crash, 35, 50),
     (Fault::CrashLeader, 25, 70),
     (Fault::LoseHost, 20, 90),
@@ -87,10 +93,12 @@ const KINDS: [(Fault, u64, u64); 22] = [
     (Fault::Rebuild, 25, 90),
     (Fault::ReplaceControllers, 30, 90),
     (Fault::RebuildControllers, 30, 90),
+    (Fault::Isolate, 30, 60),
+    (Fault::HangDisk, 25, 90),
 ];
 
 /// Like [`KINDS`], for a fleet with an embedded controller.
-const EMBEDDED_KINDS: [(Fault, u64, u64); 17] = [
+const EMBEDDED_KINDS: [(Fault, u64, u64); 19] = [
     (Fault::Crash, 35, 50),
     (Fault::CrashLeader, 35, 70),
     (Fault::LoseHost, 20, 90),
@@ -108,6 +116,8 @@ const EMBEDDED_KINDS: [(Fault, u64, u64); 17] = [
     (Fault::SwitchOffController, 30, 90),
     (Fault::LoseControllerDisk, 40, 80),
     (Fault::RestoreController, 40, 80),
+    (Fault::Isolate, 30, 60),
+    (Fault::HangDisk, 25, 90),
 ];
 
 /// Draws the network, disk and staging latencies of a run.
@@ -180,6 +190,15 @@ impl Cluster {
                 self.world.partition(&mut self.rng).then_some(())?;
                 self.etcd.spans_partition = self.embedded.is_some() || self.rng.percent(40);
             }
+            Fault::Isolate => {
+                self.world.isolate(victim, &mut self.rng).then_some(())?;
+                self.etcd.spans_partition = self.embedded.is_some();
+            }
+            Fault::HangDisk => {
+                let leader = self.etcd.leader().and_then(|(leader, _)| self.slot_of(leader));
+                let victim = leader.filter(|_| self.rng.percent(70)).unwrap_or(victim);
+                self.hang_disk(victim)?;
+            }
             Fault::EtcdUnreachable => self.break_etcd(EtcdHealth::Unreachable)?,
             Fault::EtcdOutOfSpace => self.break_etcd(EtcdHealth::OutOfSpace)?,
             Fault::LeaderChange => self.etcd.resign(self.etcd.leader()?.0),
@@ -238,6 +257,24 @@ impl Cluster {
         slots
     }
 
+    fn hang_disk(&mut self, slot: usize) -> Option<()> {
+        (self.processes[slot].as_ref()?.truth.disk == Pace::Working).then_some(())?;
+        self.set_disk(slot, Pace::Stalled);
+        let duration = HUNG_AFTER + self.millis(1_000, 70_000);
+        self.schedule_on(HUNG_AFTER, slot, ProcessEvent::DiskHung);
+        self.schedule_on(duration, slot, ProcessEvent::DiskRecovers);
+        Some(())
+    }
+
+    /// Sets the state of a disk. A leader records no decision unless its disk works.
+    pub(super) fn set_disk(&mut self, slot: usize, pace: Pace) {
+        let Some(process) = self.processes[slot].as_mut() else { return };
+        process.host.is_disk_hung = pace == Pace::Hung;
+        Arc::make_mut(&mut process.truth).disk = pace;
+        self.log(format!("the disk of {} is {pace:?}", self.name(slot)));
+        self.report(slot);
+    }
+
     fn break_etcd(&mut self, health: EtcdHealth) -> Option<()> {
         (self.etcd.health == EtcdHealth::Healthy).then_some(())?;
         self.etcd.health = health;
@@ -254,7 +291,8 @@ impl Cluster {
     /// Returns the documents that `keys revoke --keep-live` collects at an agent.
     fn live_documents(&mut self, slot: usize) -> Option<Vec<Digest>> {
         let mut node = self.node(slot)?;
-        let kills = node.process.control.kill_statuses(node.core, &node.process.host, None);
+        let kills =
+            node.process.control.kill_statuses(node.core, &node.process.host, None, node.now);
         let mut digests: Vec<Digest> = kills.into_iter().flat_map(|kill| kill.signed).collect();
         for channel in CHANNELS {
             let chain = node.channel(channel).ok()?.chain.into_iter();

@@ -302,6 +302,7 @@ fn initial_truth(machine: &Machine, process: ProcessId, id: NodeId, name: String
         labels: machine.labels.clone(),
         has_games: machine.has_games,
         side: 0,
+        disk: Default::default(),
         fleet: None,
         is_controller: machine.is_controller,
         has_bridge: false,

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use cairn_control::command::plan;
+use cairn_control::disk::Pace;
 use cairn_gossip::{BundleRef, Step};
 use cairn_types::exit::Exit;
 
@@ -121,7 +122,7 @@ impl Script {
     }
 
     fn set_disk_hung(&mut self, slot: usize, is_hung: bool) {
-        self.0.processes[slot].iter_mut().for_each(|one| one.host.is_disk_hung = is_hung);
+        self.0.set_disk(slot, if is_hung { Pace::Hung } else { Pace::Working });
         self.wait(Duration::from_secs(10));
     }
 }

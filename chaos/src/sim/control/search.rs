@@ -68,6 +68,8 @@ pub(super) fn faults(bug: Bug) -> &'static [Fault] {
         Bug::NewControllerFounds => &[Fault::NewControllerOnEmptiedEtcd],
         Bug::MembersForgotten => &[Fault::ReplaceControllers],
         Bug::ReuseGenerations => &[Fault::Rebuild],
+        Bug::BelieveVerdicts => &[Fault::Isolate],
+        Bug::LeadWithoutDisk => &[Fault::HangDisk],
         _ => &[],
     }
 }
@@ -86,6 +88,10 @@ impl Cluster {
             Bug::BridgeWritesFormat3 => workload.bridges_percent = 80,
             Bug::WaitForever | Bug::CanaryNotReplaced | Bug::PassWithoutTraffic => {
                 (workload.interference_percent, workload.bridges_percent) = (0, 0);
+            }
+            Bug::BelieveVerdicts | Bug::LeadWithoutDisk => {
+                (workload.interference_percent, workload.bridges_percent) = (0, 0);
+                self.controllers_percent = 100;
             }
             Bug::OverBudgetNotReported | Bug::PublishWithoutCopy | Bug::LossNotReported => {
                 self.budget_bytes = 700

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_control::disk::Pace;
 use cairn_control::election::Candidacy;
 use cairn_control::kill::{Kill, Record, Register};
 use cairn_control::rollout::{Action, Agenda};
@@ -175,6 +176,7 @@ impl Cluster {
             process.control.agenda(core, &process.host, now);
         decisions.retain(|decision| {
             (replaces || decision.action != Action::ReplaceCanary)
+                && process.truth.disk == Pace::Working
                 && process.proposing.insert(decision.directive.channel.clone())
         });
         let writer = (Writer::Controller(process.id()), Purpose::Other);

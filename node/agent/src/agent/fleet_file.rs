@@ -49,8 +49,8 @@ impl FleetFile {
     pub(super) fn save(&mut self, fleet: Option<FleetId>) {
         let Some(id) = fleet.filter(|_| fleet != self.saved) else { return };
         let dir = self.store.dir();
-        // Blocks on disk I/O, but only once per state directory.
-        match dir.write_durable(&dir.path(FLEET_FILE), format!("{id}\n").as_bytes()) {
+        // Waits for the disk, but only once per state directory.
+        match dir.replace_bounded(FLEET_FILE, format!("{id}\n").into_bytes()) {
             Ok(()) => {
                 tracing::info!(fleet = %id, "joined the fleet");
                 self.saved = fleet;

@@ -3,6 +3,8 @@
 //! The file has one line: the directory's [stamp](StateDir::fingerprint), then the floor, or `-` until it is known.
 //! Further fields are ignored. Operators [declare](restore) a restore that keeps the stamp.
 
+use std::sync::Arc;
+
 use cairn_control::NodeRole;
 use cairn_control::recovery::Start;
 use cairn_store::StateDir;
@@ -13,7 +15,7 @@ use super::restore;
 const FILE: &str = "floor";
 
 /// Determines where a node's state comes from. `has_records` is whether its store has any channel record.
-pub(super) fn open(dir: &StateDir, role: NodeRole, has_records: bool) -> Start {
+pub(super) fn open(dir: &Arc<StateDir>, role: NodeRole, has_records: bool) -> Start {
     if role == NodeRole::Agent {
         restore::finish(dir);
         return Start::Blank;
@@ -37,8 +39,8 @@ pub(super) fn open(dir: &StateDir, role: NodeRole, has_records: bool) -> Start {
     floor.map_or(Start::Blank, |floor| Start::Resumed { floor })
 }
 
-/// Stores the floor once it is known. Blocks on the disk, once per state directory and restore.
-pub(super) fn save(dir: &StateDir, floor: u64) {
+/// Stores the floor once it is known. Waits for the disk, once per state directory and restore.
+pub(super) fn save(dir: &Arc<StateDir>, floor: u64) {
     if floor > 0 {
         tracing::info!(
             floor,
@@ -55,8 +57,8 @@ fn line(dir: &StateDir, floor: Option<u64>) -> String {
 }
 
 /// A failure is only logged, so that a controller can start on a full disk.
-fn write(dir: &StateDir, floor: Option<u64>) -> bool {
-    let result = dir.write_durable(&dir.path(FILE), line(dir, floor).as_bytes());
+fn write(dir: &Arc<StateDir>, floor: Option<u64>) -> bool {
+    let result = dir.replace_bounded(FILE, line(dir, floor).into_bytes());
     if let Err(error) = &result {
         tracing::warn!(reason = with_sources(error), "cannot save the recovery floor");
     }
@@ -70,7 +72,7 @@ mod tests {
     #[test]
     fn restart_resumes_only_a_settled_floor() {
         let home = tempfile::tempdir().unwrap();
-        let dir = StateDir::open(&home.path().join("state")).unwrap();
+        let dir = Arc::new(StateDir::open(&home.path().join("state")).unwrap());
         let text = || {
             std::fs::read_to_string(dir.path(FILE)).unwrap().replace(&dir.fingerprint(), "STAMP")
         };
@@ -87,8 +89,9 @@ mod tests {
     #[test]
     fn copied_or_marked_directory_counts_as_restored() {
         let home = tempfile::tempdir().unwrap();
-        let [first, copy] = ["a", "b"].map(|name| StateDir::open(&home.path().join(name)).unwrap());
-        let start = |dir: &StateDir| open(dir, NodeRole::Embedded, true);
+        let [first, copy] =
+            ["a", "b"].map(|name| Arc::new(StateDir::open(&home.path().join(name)).unwrap()));
+        let start = |dir: &Arc<StateDir>| open(dir, NodeRole::Embedded, true);
         assert_eq!(start(&first), Start::Resumed { floor: 0 });
         std::fs::copy(first.path(FILE), copy.path(FILE)).unwrap();
         std::fs::write(first.path("restored"), "").unwrap();

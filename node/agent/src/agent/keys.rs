@@ -104,9 +104,8 @@ impl Keys {
             fx.schedule_report();
         }
         if self.is_unsaved {
-            let dir = self.store.dir();
-            // Blocks on the disk, which is acceptable a few times a year.
-            dir.write_durable(&dir.path(KEYS_LIST), &self.verifier.list_bytes())
+            // Waits for the disk, which is acceptable a few times a year.
+            (self.store.dir().replace_bounded(KEYS_LIST, self.verifier.list_bytes().to_vec()))
                 .map_err(|error| RenewKeysError::NotSaved { reason: with_sources(&error) })?;
             self.is_unsaved = false;
         }

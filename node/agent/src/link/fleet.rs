@@ -32,9 +32,9 @@ impl Links {
         Ok(())
     }
 
-    /// Records that etcd has responded, so a node that still has no fleet may adopt a peer's.
-    pub fn on_etcd_response(&self) {
-        self.handshaker.etcd_first_until.send_if_modified(|until| until.take().is_some());
+    /// Lets a node that still has no fleet adopt a peer's: etcd has responded, or has had time to.
+    pub fn end_etcd_wait(&self) {
+        self.handshaker.awaits_etcd.send_if_modified(std::mem::take);
     }
 
     /// Describes the latest refusal of another fleet's node: a seed, or a node that keeps dialing in.

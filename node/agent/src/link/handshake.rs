@@ -15,7 +15,7 @@ use cairn_trust::tls::{Credentials, SecureStream};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::budget::Budget;
 use super::lockouts::Lockouts;
@@ -26,9 +26,8 @@ pub(super) struct Handshaker {
     /// Template for the hello. The proof and the fleet are filled in per connection.
     pub(super) hello: Hello,
     pub(super) fleet: watch::Sender<Option<FleetId>>,
-    /// Deadline until which a node without a fleet prefers its coordinator's fleet id to a peer's. `None`
-    /// once etcd has responded.
-    pub(super) etcd_first_until: watch::Sender<Option<Instant>>,
+    /// Whether a node without a fleet prefers its coordinator's fleet id to a peer's.
+    pub(super) awaits_etcd: watch::Sender<bool>,
     pub(super) pin: Pin,
     pub(super) lockouts: Lockouts,
     pub(super) budget: Budget,
@@ -73,8 +72,7 @@ impl Handshaker {
 
     /// Whether this node has no fleet, and may still learn it from etcd.
     pub(super) fn waits_for_etcd(&self) -> bool {
-        self.fleet.borrow().is_none()
-            && self.etcd_first_until.borrow().is_some_and(|until| Instant::now() < until)
+        self.fleet.borrow().is_none() && *self.awaits_etcd.borrow()
     }
 
     /// Authenticates a connection, and closes it on failure.
@@ -102,10 +100,9 @@ impl Handshaker {
             };
             let protocol = check(&hello, self.hello.cluster, side.other(), &binding)?;
             if hello.fleet.is_some() && self.waits_for_etcd() {
-                let _ =
-                    timeout(ETCD_WAIT, self.etcd_first_until.subscribe().wait_for(Option::is_none))
-                        .await
-                        .map(drop);
+                let _ = timeout(ETCD_WAIT, self.awaits_etcd.subscribe().wait_for(|awaits| !awaits))
+                    .await
+                    .map(drop);
                 // Outbound peers come from this node's settings, but any node may connect inbound.
                 if side == LinkSide::Dialled && self.waits_for_etcd() {
                     return Err(LinkError::Unidentified);

@@ -113,8 +113,8 @@ pub struct LinkLimits {
     pub idle_timeout: Duration,
     /// Timeout for connecting, for the handshake, and for each write.
     pub connect_timeout: Duration,
-    /// Time after startup that a node waits for its coordinator's fleet id before adopting a peer's.
-    pub fleet_wait: Duration,
+    /// Whether a node without a fleet id waits for its coordinator's before it adopts an inbound peer's.
+    pub awaits_etcd: bool,
     /// The fleets that this node may join.
     pub fleet_pin: Pin,
 }
@@ -172,17 +172,14 @@ impl Links {
         metrics: Arc<Metrics>,
     ) -> Links {
         let (own, timeout) = (hello.peer(), limits.connect_timeout);
-        let (fleet, etcd_first_until) = (
-            watch::Sender::new(hello.fleet),
-            watch::Sender::new(Some(tokio::time::Instant::now() + limits.fleet_wait)),
-        );
+        let fleet = watch::Sender::new(hello.fleet);
         let handshaker = Arc::new(Handshaker {
             hello,
             fleet,
             pin: limits.fleet_pin.clone(),
             lockouts: lockouts::Lockouts::default(),
             budget: budget::Budget::default(),
-            etcd_first_until,
+            awaits_etcd: watch::Sender::new(limits.awaits_etcd),
             identity,
             credentials,
             timeout,

@@ -24,7 +24,7 @@ struct Endpoint {
 
 fn limits() -> LinkLimits {
     LinkLimits {
-        fleet_wait: Duration::ZERO,
+        awaits_etcd: false,
         fleet_pin: Default::default(),
         peer_queue_bytes_max: 1 << 20,
         queue_bytes_max: 1 << 30,
@@ -277,7 +277,7 @@ async fn remote_host_is_not_dialed_without_cluster_key() {
         budget: Default::default(),
         lockouts: Default::default(),
         fleet: tokio::sync::watch::Sender::new(None),
-        etcd_first_until: tokio::sync::watch::Sender::new(None),
+        awaits_etcd: tokio::sync::watch::Sender::new(false),
         hello: hello(&Identity::from_seed([1; 32]), 1, &"127.0.0.1:1".parse().unwrap()),
         identity: Identity::from_seed([1; 32]),
         credentials: credentials(1),

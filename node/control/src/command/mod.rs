@@ -28,7 +28,7 @@ pub use channels::fleet_channels;
 pub use outcome::{Goal, NodeProgress, State, Tally, unreached};
 pub use release::{Planner, delete, freeze, pause, promote, release, rollback};
 pub use rollback::{
-    Caller, abort, previous, receipt, reverted_without_quarantine, rollback_target,
+    Caller, abort, previous, receipt, reverted_without_quarantine, rollback_target, unsynchronized,
 };
 
 // Former names.

@@ -5,6 +5,7 @@ use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Rollback, Step};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 
 use super::change::{BRIDGE, WITHDRAWN};
@@ -216,6 +217,17 @@ fn earlier_version(current: &Channel, live: &BundleRef) -> Result<BundleRef, Fai
     })
 }
 
+/// Returns a warning if the agent that is to record a break-glass rollback may lack the fleet's latest changes.
+pub fn unsynchronized(status: &Status) -> Option<String> {
+    let is_cut_off = !status.members.is_empty() && status.members.iter().all(|one| !one.alive);
+    let state = status.startup.describe().or(is_cut_off.then_some("reaches no other node"))?;
+    Some(format!(
+        "{} {state}, so the fleet may have later changes than it knows; \
+         when it is back in contact, check the result with `cairn status`",
+        status.name
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use cairn_gossip::rollout::RolloutAction;
@@ -349,5 +361,20 @@ mod tests {
             [target_from(&history, "4", None), target_from(&history, "5", None)],
             [Err(Exit::Conflict), Ok(2)]
         );
+    }
+
+    #[test]
+    fn break_glass_warns_at_a_node_that_may_be_behind() {
+        use cairn_types::startup::Phase;
+        use cairn_types::status::MemberStatus;
+
+        let warns = |startup, alive: &[bool]| {
+            let member = |alive: &bool| MemberStatus { alive: *alive, ..MemberStatus::default() };
+            let members = alive.iter().map(member).collect();
+            unsynchronized(&Status { startup, members, ..Status::default() }).is_some()
+        };
+        assert!(warns(Phase::Alone, &[]) && warns(Phase::Synchronizing, &[true]));
+        assert!(warns(Phase::Complete, &[false, false]));
+        assert!(!warns(Phase::Complete, &[]) && !warns(Phase::Complete, &[false, true]));
     }
 }

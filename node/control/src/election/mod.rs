@@ -4,20 +4,13 @@
 
 mod watchers;
 
-use std::time::Duration;
-
 use cairn_gossip::{NodeId, Time};
 use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
 
 pub use self::watchers::WATCHERS;
 use self::watchers::Watchers;
 use crate::fleet::Fleet;
-use crate::host::Facts;
 use crate::report::{LEVEL_ARCHIVE, Reachability, Report};
-
-/// Time that a starting node waits for the members that its seeds or the registry name, before it assumes
-/// that it is alone.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Candidacy {
@@ -67,8 +60,8 @@ pub struct Election {
     other_archiver: bool,
     /// Whether neither this node nor any live member is a controller.
     has_no_controller: bool,
-    /// Deadline for discovering other members.
-    join_deadline: Option<Time>,
+    /// Whether [`Election::decide`] has run, which it does once the node has joined.
+    has_decided: bool,
     watch: Option<Watch>,
     leader: Option<String>,
     /// Whether other members report that they reach the coordinator.
@@ -82,7 +75,7 @@ pub struct Election {
 }
 
 impl Election {
-    pub(crate) fn new(node: NodeId, is_controller: bool, now: Time) -> Election {
+    pub(crate) fn new(node: NodeId, is_controller: bool) -> Election {
         Election {
             node: node.to_string(),
             is_controller,
@@ -90,7 +83,7 @@ impl Election {
             other_archiver: false,
             has_no_controller: false,
             watchers: Watchers::new(node, false),
-            join_deadline: Some(now.plus(JOIN_TIMEOUT)),
+            has_decided: false,
             watch: None,
             leader: None,
             others_reach: false,
@@ -102,7 +95,6 @@ impl Election {
 
     pub(crate) fn handle(&mut self, event: Event) {
         match (event, &mut self.watch) {
-            (Event::Alone, _) => self.join_deadline = None,
             (Event::Leader(leader), _) => self.leader = leader,
             (Event::Foreign(reason), watch) => {
                 if let Some(watch) = watch.as_mut().filter(|_| reason.is_some()) {
@@ -114,19 +106,20 @@ impl Election {
             (Event::Unreachable(reason), Some(watch)) => watch.unreachable = Some(reason),
             (Event::Reachable, Some(watch)) => watch.unreachable = None,
             (Event::ReadOnly(reason), Some(watch)) => watch.read_only = reason,
-            (_, None) => {}
+            (Event::Alone, _) | (_, None) => {}
         }
     }
 
-    /// Decides whether this node watches and runs for leader. `None` while it is still joining.
-    pub(crate) fn decide(&mut self, fleet: &Fleet, facts: &Facts, now: Time) -> Option<Candidacy> {
-        let has_key = facts.has_controller_key;
+    /// Decides whether this node watches and runs for leader.
+    pub(crate) fn decide(
+        &mut self,
+        fleet: &Fleet,
+        has_key: bool,
+        cannot_store: bool,
+        now: Time,
+    ) -> Candidacy {
         let all_reported = fleet.priority_members().all(|member| member.report.is_some());
-        let has_joined = all_reported && fleet.live().next().is_some();
-        if self.join_deadline.is_some_and(|until| !has_joined && now < until) {
-            return None;
-        }
-        self.join_deadline = None;
+        self.has_decided = true;
         // A stopped member stays live until it is declared down, but no longer watches or leads.
         let reports = || fleet.priority_reports().map(|(member, report)| (member.node, report));
         let reachability = |level: u8| -> Vec<(NodeId, Reachability)> {
@@ -157,22 +150,23 @@ impl Election {
                 && (!report.keyless || !has_key)
                 && report.reachability.is_some_and(|reach| reach.reaches)
         };
-        let yields = facts.cannot_store() && active().any(can_lead);
+        let yields = cannot_store && active().any(can_lead);
         // A synchronised watch has checked that the coordinator is this fleet's.
         if self.watch.as_ref().is_some_and(|watch| watch.synced)
             && self.watchers.is_candidate(&others)
             && !yields
         {
-            return Some(Candidacy::Candidate);
+            return Candidacy::Candidate;
         }
         let leader = others.iter().find(|(_, reach)| reach.is_leader).map(|(node, _)| *node);
         self.leader = leader.map(|leader| leader.to_string());
-        Some(Candidacy::Follower(leader))
+        Candidacy::Follower(leader)
     }
 
-    /// Returns whether this node has just started and may not know all members yet.
-    pub fn is_joining(&self) -> bool {
-        self.join_deadline.is_some()
+    /// Returns whether this node's watch has neither delivered the coordinator's state nor failed.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        self.foreign.is_none()
+            && self.watch.as_ref().is_some_and(|one| !one.synced && one.unreachable.is_none())
     }
 
     pub fn watches(&self) -> bool {
@@ -236,7 +230,7 @@ impl Election {
             _ if self.has_no_controller => "no live member is a controller".to_owned(),
             Some(Watch { unreachable: Some(reason), .. }) => reason.clone(),
             // Watchers rotate during an outage, and a new watcher must keep reporting the outage.
-            watch if self.others_fail || (watch.is_none() && !self.is_joining()) => {
+            watch if self.others_fail || (watch.is_none() && self.has_decided) => {
                 "it is unreachable from every member that watches it".to_owned()
             }
             _ => NO_ANSWER_YET.to_owned(),

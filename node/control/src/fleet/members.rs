@@ -197,13 +197,13 @@ fn disk_detail(is_hung: bool) -> &'static str {
 
 /// The names and addresses of the live nodes.
 #[derive(Debug, Default)]
-pub(super) struct LiveNodes {
+pub(crate) struct LiveNodes {
     names: BTreeSet<String>,
     addrs: BTreeSet<String>,
 }
 
 impl LiveNodes {
-    pub(super) fn of(fleet: &Fleet, own: &Report) -> LiveNodes {
+    pub(crate) fn of(fleet: &Fleet, own: &Report) -> LiveNodes {
         let mut live_nodes = LiveNodes::default();
         live_nodes.add(&own.name, own.addr.clone());
         for member in fleet.active() {
@@ -214,7 +214,7 @@ impl LiveNodes {
     }
 
     /// Returns whether a member is gone and a live node has replaced it.
-    pub(super) fn replaces(&self, member: &Member) -> bool {
+    pub(crate) fn replaces(&self, member: &Member) -> bool {
         (member.down.is_some() || member.is_leaving())
             && member.report.as_ref().is_some_and(|report| self.has_successor(report))
     }

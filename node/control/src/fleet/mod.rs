@@ -1,6 +1,5 @@
 //! The other nodes and their decoded reports.
 
-mod discovery;
 mod lag;
 pub(crate) mod members;
 mod queries;
@@ -11,8 +10,6 @@ use cairn_gossip::status::Down;
 use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
 use cairn_merkle::Digest;
 
-pub(crate) use self::discovery::Discovery;
-pub use self::discovery::REDIAL_PERIOD;
 pub(crate) use self::lag::Lag;
 pub(crate) use self::queries::Queries;
 use crate::games::{History, Tally};
@@ -87,7 +84,7 @@ impl Member {
     }
 
     /// Returns whether the member reports that it knows the fleet's membership.
-    fn knows_members(&self) -> bool {
+    pub(crate) fn knows_members(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.knows_members)
     }
 
@@ -120,6 +117,17 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
+    /// Builds a fleet from each live member's id, report, and whether it is ephemeral.
+    #[cfg(test)]
+    pub(crate) fn of_live(members: impl Iterator<Item = (NodeId, Report, bool)>) -> Fleet {
+        let members = members.map(|(node, report, is_ephemeral)| {
+            let live = Some((Peer { node, boot: 1 }, report.addr.parse().unwrap()));
+            let report = Some(Box::new(report));
+            (node, Member { node, live, down: None, report, is_ephemeral, version: None })
+        });
+        Fleet { members: members.collect(), ..Fleet::default() }
+    }
+
     /// Returns a fleet that omits the ephemeral members until the first [`Fleet::refresh`]. Steady-state
     /// decisions never depend on them, and most sidecars are never asked about their thousands of siblings.
     pub(crate) fn lazy() -> Fleet {

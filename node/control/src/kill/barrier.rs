@@ -1,15 +1,14 @@
 //! Holds back activations until this node has received the fleet's kill switches.
 //!
 //! A connection starts with the kill switches, so a node that was offline receives them first from any peer.
-//! But the coordinator may deliver a new directive before any peer has connected.
+//! But the coordinator may deliver a new directive before any peer has connected. The node keeps serving its
+//! version meanwhile.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use cairn_gossip::{Peer, Time};
 
-/// Time that a staged version waits for the first peer. The node keeps serving its version meanwhile.
-const TIMEOUT: Duration = Duration::from_secs(2);
+use crate::startup::PEER_WAIT;
 
 /// Holds items of type `T`, each the result of staging a version.
 #[derive(Debug)]
@@ -32,7 +31,7 @@ impl<T> Barrier<T> {
         if !self.synced.is_empty() || !knows_others {
             return Some(item);
         }
-        self.deadline.get_or_insert(now.plus(TIMEOUT));
+        self.deadline.get_or_insert(now.plus(PEER_WAIT));
         self.held.push(item);
         None
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cairn_gossip::{Replica, Time};
 use cairn_types::blocker::Blocker;
+use cairn_types::startup::Phase;
 use cairn_types::status::LockedOut;
 
 use super::{Control, Effect, NodeRole};
@@ -13,6 +14,7 @@ use crate::command::lockout;
 use crate::host::Host;
 use crate::recovery::Start;
 use crate::report::{Report, report_interval};
+use crate::startup::Contact;
 
 /// Maximum interval between census updates in a large fleet.
 const CENSUS_INTERVAL_MAX: Duration = Duration::from_secs(5);
@@ -31,54 +33,85 @@ impl Control {
     /// Loads the census from disk or from the archive. An empty `value` means that no census exists.
     pub fn load_census(&mut self, value: &[u8], now: Time) {
         let value = if self.profile.defects.members_forgotten.is_on() { &[] } else { value };
-        self.discovery.may_be_lost = self.profile.start == Start::Rebuilt && value.is_empty();
-        self.discovery.load(Census::decode(value), now);
+        self.startup.discovery.may_be_lost =
+            self.profile.start == Start::Rebuilt && value.is_empty();
+        self.startup.load_census(Census::decode(value), now);
+    }
+
+    /// Returns whether the waits of this node's [start-up](crate::startup) have ended.
+    pub fn is_start_overdue(&self, now: Time) -> bool {
+        self.startup.is_overdue(now)
+    }
+
+    /// Returns whether the first phase of the start-up has ended.
+    pub(super) fn has_joined(&mut self, now: Time) -> bool {
+        let has_answer = self.startup.is_joining()
+            && self.fleet.live().next().is_some()
+            && self.fleet.priority_members().all(|member| member.report.is_some());
+        self.startup.join(has_answer, now);
+        !self.startup.is_joining()
+    }
+
+    /// Advances the start-up, and returns its phase.
+    pub(super) fn phase(&mut self, replica: &Replica, is_storing: bool, now: Time) -> Phase {
+        let contact = Contact {
+            is_loading: self.election.is_unanswered() || is_storing,
+            has_peers: replica.others_count() > 0,
+            is_synchronized: replica.is_synchronized(),
+        };
+        self.startup.advance(contact, now)
+    }
+
+    pub(super) fn awaits_members(&self, now: Time) -> bool {
+        self.startup.awaits_members(now) && !self.profile.defects.members_forgotten.is_on()
     }
 
     /// Returns whether this node may not know all members yet.
-    pub(super) fn is_discovering(&self) -> bool {
-        self.election.is_joining() || self.awaits_members
+    pub(super) fn is_discovering(&self, now: Time) -> bool {
+        self.startup.is_joining() || self.awaits_members(now)
     }
 
     /// Returns whether peers may rely on this node's member list. After etcd is lost, a lone controller
     /// cannot at first distinguish its fleet from a new one.
     pub(super) fn supplies_members(&self, now: Time) -> bool {
-        self.discovery.knows_members()
+        self.startup.discovery.knows_members()
             && (self.own.knows_members
                 || self.profile.role == NodeRole::Agent
-                || self.discovery.is_overdue(now)
+                || self.startup.is_overdue(now)
                 || self.census.as_ref().is_some_and(|cached| !cached.census.is_empty()))
     }
 
     pub(super) fn update_discovery(&mut self, replica: &Replica, now: Time) {
         if self.profile.role == NodeRole::Agent {
-            return self.discovery.follow_controllers(&self.fleet);
+            return self.startup.discovery.follow_controllers(&self.fleet);
         }
-        if !self.discovery.knows_members() && !self.election.is_joining() {
+        if !self.startup.discovery.knows_members() && !self.startup.is_joining() {
             let own = (self.profile.node, &self.own);
-            self.discovery.check(&self.fleet, own, replica.has_unlisted(), now);
+            let waited = self.startup.waited(now);
+            self.startup.discovery.check(&self.fleet, own, replica.has_unlisted(), waited);
         }
-        self.awaits_members =
-            self.discovery.is_waiting(now) && !self.profile.defects.members_forgotten.is_on();
     }
 
     /// Updates the census if the members have changed.
     pub(super) fn update_census(&mut self, replica: &Replica, now: Time) {
-        if self.profile.role == NodeRole::Agent || self.election.is_joining() {
+        if self.profile.role == NodeRole::Agent || self.startup.is_joining() {
             return;
         }
         self.fleet.refresh(replica);
         self.update_discovery(replica, now);
-        let changes_count = self.discovery.knows_members().then(|| self.fleet.changes_count());
+        let changes_count =
+            self.startup.discovery.knows_members().then(|| self.fleet.changes_count());
         let last = self.census.as_ref();
         if changes_count.is_some() && last.is_some_and(|last| last.changes_count == changes_count) {
             return;
         }
         let (own, known) = ((self.profile.node, &self.own), last.map(|last| &last.census));
-        self.census = self.discovery.census(&self.fleet, own, known, now).map(|census| {
-            let is_saved = last.is_some_and(|last| last.is_saved && last.census == census);
-            CachedCensus { census, changes_count, at: now, is_saved }
-        });
+        let waited = self.startup.waited(now);
+        self.census =
+            self.startup.discovery.census(&self.fleet, own, known, waited).map(|census| {
+                let is_saved = last.is_some_and(|last| last.is_saved && last.census == census);
+                CachedCensus { census, changes_count, at: now, is_saved }
+            });
     }
 
     /// Saves a changed census. The rate limit does not apply during shutdown.
@@ -106,8 +139,8 @@ impl Control {
     }
 
     /// Returns a blocker for each channel whose game hosts are all locked out.
-    pub(super) fn lockouts(&self, replica: &Replica, host: &dyn Host) -> Vec<Blocker> {
-        if self.is_discovering() || self.fleet.is_partial() {
+    pub(super) fn lockouts(&self, replica: &Replica, host: &dyn Host, now: Time) -> Vec<Blocker> {
+        if self.is_discovering(now) || self.fleet.is_partial() {
             return Vec::new();
         }
         let all = self.locked_out(host);

@@ -22,13 +22,14 @@ pub use self::storage::Snapshot;
 use crate::defects::Defects;
 use crate::deviation::Deviation;
 use crate::election::{self, Candidacy, Election};
-use crate::fleet::{Discovery, Fleet, Lag, Queries};
+use crate::fleet::{Fleet, Lag, Queries};
 use crate::games::Monitor;
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
-use crate::recovery::{Recovery, Start};
+use crate::recovery::Start;
 use crate::report::{ChannelReport, LEVEL, Report, report_interval};
 use crate::rollout::{Gatekeeper, Leader, MetricGate, Rollouts};
+use crate::startup::Startup;
 use crate::supply::Supply;
 use crate::survey::{Respondents, SurveyRequest, Topic};
 use crate::{channel, durability, epoch};
@@ -110,9 +111,7 @@ pub enum Effect {
 pub struct Control {
     profile: Profile,
     fleet: Fleet,
-    discovery: Discovery,
-    /// Whether this controller waits for its former members, as of the last check.
-    awaits_members: bool,
+    startup: Startup,
     census: Option<CachedCensus>,
     /// This node's latest report, untruncated.
     own: Report,
@@ -132,7 +131,6 @@ pub struct Control {
     /// The direct status requests for each recorded channel's generation, and for its kill switches.
     queries: BTreeMap<String, (Queries, Queries)>,
     supply: Supply,
-    recovery: Recovery,
     durability: durability::Tracker,
     /// The time since which an embedded controller has had a release but no fleet id.
     anonymous_since: Option<Time>,
@@ -157,11 +155,10 @@ impl Control {
     pub fn new(profile: Profile, stored: impl IntoIterator<Item = Register>, now: Time) -> Control {
         let mut kills = Kills::default();
         stored.into_iter().for_each(|register| kills.insert(register, now));
+        let is_controller = profile.role != NodeRole::Agent;
         Control {
-            election: Election::new(profile.node, profile.role != NodeRole::Agent, now),
-            recovery: Recovery::new(profile.start),
-            discovery: Discovery::new(profile.expects_hosts, now),
-            awaits_members: profile.role != NodeRole::Agent,
+            election: Election::new(profile.node, is_controller),
+            startup: Startup::new(is_controller, profile.start, profile.expects_hosts, now),
             census: None,
             encoded: None,
             profile,
@@ -193,8 +190,10 @@ impl Control {
 
     /// Records an update about the coordinator, and makes the next poll due immediately.
     pub fn on_coordinator_event(&mut self, event: election::Event) {
-        if matches!(event, election::Event::Foreign(Some(_))) {
-            self.durability.end_watch();
+        match event {
+            election::Event::Alone => self.startup.join(true, Time::ZERO),
+            election::Event::Foreign(Some(_)) => self.durability.end_watch(),
+            _ => {}
         }
         self.election.handle(event);
         self.next_poll = Time::ZERO;
@@ -224,7 +223,10 @@ impl Control {
             false => self.fleet.refresh(replica),
         }
         let watched = self.election.watches();
-        let candidacy = self.election.decide(&self.fleet, &facts, now);
+        let cannot_store = facts.cannot_store() && !self.profile.defects.lead_without_disk.is_on();
+        let candidacy = (self.has_joined(now)).then(|| {
+            self.election.decide(&self.fleet, facts.has_controller_key, cannot_store, now)
+        });
         if self.election.watches() != watched {
             self.durability.end_watch();
             effects.push(Effect::Watch(!watched));
@@ -234,6 +236,7 @@ impl Control {
             effects.push(Effect::Candidacy(candidacy));
         }
         self.update_discovery(replica, now);
+        self.phase(replica, false, now);
         effects.extend(self.report(core, host, now));
         if let Some(hosts) = replica
             .config()
@@ -249,7 +252,7 @@ impl Control {
         }
         self.track_generations(core, now);
         if self.profile.role != NodeRole::Agent {
-            effects.extend(self.recovery.take_unsaved().map(Effect::SaveFloor));
+            effects.extend(self.startup.recovery.take_unsaved().map(Effect::SaveFloor));
         }
         effects.extend(self.kills.take_lapsed(now).into_iter().map(Effect::KillLapsed));
         effects.extend(self.find_missing_versions(core, host, now));
@@ -273,10 +276,10 @@ impl Control {
             effects.extend(replacement.or(due).map(Effect::SignEpoch));
         }
         let period = match () {
-            () if self.election.is_joining() => JOINING_PERIOD,
+            () if self.startup.is_joining() => JOINING_PERIOD,
             () if !self.rollouts.is_empty()
                 || !self.own.rollouts.is_empty()
-                || self.awaits_members
+                || self.awaits_members(now)
                 || self.supply.is_fetching() =>
             {
                 ROLLOUT_PERIOD
@@ -310,7 +313,7 @@ impl Control {
             self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
         }
         self.observe_durability(replica, host, now);
-        self.recovery.read_clock(facts.time_ms);
+        self.startup.recovery.read_clock(facts.time_ms);
         self.observe_recovery(replica, now);
         let channels = channel::statuses(core, host, &self.profile.channels);
         // An agent's neighbours may not hold its new version, and then the search must begin at once.
@@ -351,8 +354,8 @@ impl Control {
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
             knows_members: self.supplies_members(now),
-            misses_members: self.discovery.misses_members(now),
-            floor: self.recovery.report(),
+            misses_members: self.startup.discovery.misses_members(self.startup.waited(now)),
+            floor: self.startup.recovery.report(),
             truncated: false,
             no_games: !selector.has_games,
             labels: Some(selector.labels.to_vec()),
@@ -371,7 +374,7 @@ impl Control {
         if !report.rollouts.is_empty() {
             self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));
         }
-        let is_awaited = !self.election.is_joining() && confirms_change(&self.own, &report);
+        let is_awaited = !self.startup.is_joining() && confirms_change(&self.own, &report);
         let mut effects = vec![Effect::Gossip(Input::SetStatus(self.set_report(report)))];
         effects.extend(is_awaited.then_some(Effect::Gossip(Input::ExpediteStatus)));
         effects.extend(census);
@@ -413,7 +416,7 @@ impl Control {
 
     /// Replaces this node's report, and returns its encoding.
     fn set_report(&mut self, mut report: Report) -> Bytes {
-        let is_legacy = self.election.is_joining() || self.fleet.outdated().next().is_some();
+        let is_legacy = self.startup.is_joining() || self.fleet.outdated().next().is_some();
         if let Some((was_legacy, bytes)) = &self.encoded
             && *was_legacy == is_legacy
             && report == self.own

@@ -35,10 +35,12 @@ impl Control {
         self.observe(core, now);
         self.observe_durability(core.replica(), host, now);
         self.update_discovery(core.replica(), now);
+        let startup = self.phase(core.replica(), base.storing_records, now);
+        let waited = self.startup.waited(now);
         let durability = self.durability();
         let not_durable = self.durability.problems(&durability, now);
         let (facts, selector) = (host.facts(), core.selector());
-        let kills = self.kill_progress(host, None).into_iter().filter(|kill| kill.off);
+        let kills = self.kill_progress(host, None, now).into_iter().filter(|kill| kill.off);
         let mut status = Status {
             node: self.profile.node.to_string(),
             name: self.profile.name.clone(),
@@ -47,8 +49,11 @@ impl Control {
             has_games: selector.has_games,
             controller: self.profile.role != NodeRole::Agent,
             durability: Some(durability),
-            joining: self.is_discovering(),
-            awaits_members: self.awaits_members && !self.election.is_joining(),
+            startup,
+            joining: self.is_discovering(now),
+            awaits_members: self.awaits_members(now) && !self.startup.is_joining(),
+            // The replica may refuse a record for good.
+            storing_records: base.storing_records && !self.startup.is_overdue(now),
             locked_out: self.locked_out(host),
             secrets: host.secrets(),
             members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),
@@ -61,10 +66,12 @@ impl Control {
             ..base
         };
         status.coordinator.checks_games = !self.fleet.before_0_6().any(Member::is_controller);
-        status.members.extend(self.discovery.missing_members(now));
+        status.members.extend(self.startup.discovery.missing_members(waited));
         status.warnings.extend(status.awaits_members.then(|| AWAITS_MEMBERS.to_owned()));
         status.problems = members::problems(&status, &facts, &self.lag, now);
-        status.problems.extend(self.discovery.has_no_hosts(now).then(|| NO_HOSTS.to_owned()));
+        status
+            .problems
+            .extend(self.startup.discovery.has_no_hosts(waited).then(|| NO_HOSTS.to_owned()));
         status.problems.extend(not_durable);
         for report in self.reports() {
             status.problems.extend(game_problems(report));
@@ -154,7 +161,7 @@ impl Control {
                     .filter_map(|name| blockers::content(replica, &self.supply, name)),
             )
             .chain(ahead)
-            .chain(self.lockouts(replica, host))
+            .chain(self.lockouts(replica, host, now))
             .chain(certificate)
             .collect()
     }
@@ -195,7 +202,10 @@ impl Control {
         let replica = core.replica();
         let valid = replica.directive(channel).filter(|_| replica.revoked(channel).is_none());
         // A returning host may have a generation from an earlier restore.
-        self.fleet.generations(channel, valid.map(|one| one.generation.max(self.recovery.floor())))
+        self.fleet.generations(
+            channel,
+            valid.map(|one| one.generation.max(self.startup.recovery.floor())),
+        )
     }
 
     /// Returns this node's view of each of `channels`, for display and for admission.
@@ -243,7 +253,7 @@ impl Control {
                     && !self.profile.defects.extend_revoked_chain.is_on(),
                 floor: used.max(recovery_floor),
                 restored: used == recorded && recovery_floor > used,
-                presumed_floor: self.recovery.presumed(),
+                presumed_floor: self.startup.recovery.presumed(),
                 served_by: own
                     .into_iter()
                     .chain(self.fleet.serving(channel).map(Member::name))
@@ -290,12 +300,13 @@ impl Control {
         core: &Agent,
         host: &dyn Host,
         channel: Option<&str>,
+        now: Time,
     ) -> Vec<KillStatus> {
         self.fleet.refresh(core.replica());
-        self.kill_progress(host, channel)
+        self.kill_progress(host, channel, now)
     }
 
-    fn kill_progress(&self, host: &dyn Host, channel: Option<&str>) -> Vec<KillStatus> {
+    fn kill_progress(&self, host: &dyn Host, channel: Option<&str>, now: Time) -> Vec<KillStatus> {
         let (digest, is_written) = (self.kills.digest(), !host.facts().kills_unwritten);
         let progress = |kill: KillStatus| {
             let own = self.own.channel(&kill.channel).map(|_| (self.own.name.clone(), is_written));
@@ -303,7 +314,7 @@ impl Control {
                 (member.name(), member.report.as_ref().is_some_and(|report| report.kills == digest))
             });
             let unknown =
-                self.is_discovering().then(|| ("members not discovered yet".to_owned(), false));
+                self.is_discovering(now).then(|| ("members not discovered yet".to_owned(), false));
             let nodes: Vec<(String, bool)> = own.into_iter().chain(others).chain(unknown).collect();
             let behind =
                 nodes.iter().filter(|(_, confirmed)| !confirmed).map(|(name, _)| name.clone());

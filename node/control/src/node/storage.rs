@@ -96,7 +96,7 @@ impl Control {
             std::iter::once(self.own.name.clone()).chain(holders.map(|one| one.name())).collect();
         // A controller that is down counts until another one replaces it.
         let others = members::statuses(replica, &self.fleet, &self.own, &self.lag, now);
-        let is_only = !self.election.is_joining()
+        let is_only = !self.startup.is_joining()
             && others.iter().all(|other| !other.controller && other.name.is_some());
         if names.len() > 1 || is_only {
             return Ok(names);
@@ -122,7 +122,7 @@ impl Control {
     /// synchronized, and must not be mistaken for a restored record.
     pub fn on_proposed(&mut self, record: &ChannelRecord) {
         if order(Some(record)).0 == 1 {
-            self.recovery.settle(0);
+            self.startup.recovery.settle(0);
             self.next_poll = Time::ZERO;
         }
     }
@@ -136,12 +136,12 @@ impl Control {
             false => Records::Unknown,
         };
         // Only the search for a settled floor reads every member's report.
-        if is_agent || self.recovery.is_settled() {
+        if is_agent || self.startup.recovery.is_settled() {
             let reports = self.fleet.priority_reports().map(|(_, report)| report);
-            self.recovery.observe(reports, records, now);
+            self.startup.observe_floors(reports, records, now);
         } else {
             let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
-            self.recovery.observe(reports, records, now);
+            self.startup.observe_floors(reports, records, now);
         }
     }
 
@@ -150,11 +150,11 @@ impl Control {
     pub(super) fn recovery_floor(&mut self, replica: &Replica, now: Time) -> u64 {
         // An agent may know of a restore that happened while this controller was absent.
         let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
-        self.recovery.observe(reports, Records::Unknown, now);
+        self.startup.observe_floors(reports, Records::Unknown, now);
         self.observe_recovery(replica, now);
         let is_disabled = self.profile.defects.reuse_generations.is_on()
             || self.fleet.outdated().next().is_some();
-        if is_disabled { 0 } else { self.recovery.floor() }
+        if is_disabled { 0 } else { self.startup.recovery.floor() }
     }
 
     /// Searches for the versions that neighbours do not supply, and falls back from missing or rejected ones.
@@ -206,7 +206,7 @@ impl Control {
     ) -> Option<Effect> {
         let needs_id = self.profile.role == NodeRole::Embedded
             && !facts.has_fleet_id
-            && !self.election.is_joining()
+            && !self.startup.is_joining()
             && replica.channels().next().is_some();
         self.anonymous_since = needs_id.then(|| self.anonymous_since.unwrap_or(now));
         self.anonymous_since.filter(|since| now.since(*since) >= FLEET_ID_DELAY)?;

@@ -120,3 +120,27 @@ async fn retry_completes_rollback_but_second_rollback_goes_further() -> Result<(
     ensure!(cluster.record(PROD).await?["rollbacks"][0]["reported"] == true);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn break_glass_warns_at_an_agent_that_has_not_synchronized() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(2).await?;
+    cluster.publish(2).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    cluster.release(PROD, "2.0.0").await?;
+    cluster.stop(1).await?;
+    cluster.stop(0).await?;
+    cluster.start(1).await?;
+    let (cli, alone) = (cluster.cli(1)?, "has reached no other node");
+    eventually(async || assert_contains(&cli.ok("status").await?, &[alone])).await?;
+    let notes = cli.stderr(exit::OK, "rollback --break-glass --reason test").await?;
+    assert_contains(&notes, &["warning: node-1", alone])?;
+
+    cluster.start(0).await?;
+    eventually(async || {
+        let status = cluster.cli(1)?.json("status").await?;
+        ensure!(status["startup"] == "complete", "{status}");
+        Ok(())
+    })
+    .await
+}

@@ -21,7 +21,8 @@ pub(in crate::sim::control) const RULES: [&str; 2] = ["loot", "spawn"];
 
 /// `GET /v1/kills` for one channel.
 fn list_kills(node: &mut Node<'_>, channel: &str) -> Kills {
-    let kills = node.process.control.kill_statuses(node.core, &node.process.host, Some(channel));
+    let kills =
+        node.process.control.kill_statuses(node.core, &node.process.host, Some(channel), node.now);
     Kills { kills, names: RULES.map(str::to_owned).into(), fragments: BTreeMap::new() }
 }
 

@@ -118,7 +118,7 @@ impl EventLoop {
             }
             Request::JoinFleet { fleet, reply } => drop(reply.send(io.peers.join(fleet, fx))),
             Request::ForeignCoordinator(reason) => {
-                io.peers.links().on_etcd_response();
+                io.peers.links().end_etcd_wait();
                 if reason.is_some() {
                     io.coordination.clear_records();
                 }
@@ -165,7 +165,7 @@ impl EventLoop {
                 let queries =
                     channel.iter().flat_map(|name| control.query_silent(core, name, None, now));
                 queries.for_each(|query| fx.input(query));
-                drop(reply.send(control.kill_statuses(core, io, channel.as_deref())))
+                drop(reply.send(control.kill_statuses(core, io, channel.as_deref(), now)))
             }
             Request::RenewKeys { list, reply } => {
                 let renewed = self.renew_keys(&list);

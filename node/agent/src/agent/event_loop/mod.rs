@@ -168,6 +168,9 @@ impl EventLoop {
         io.surveys.poll(self.core.replica(), &mut io.peers, fx);
         if now >= self.control.next_poll(&self.core) {
             io.peers.poll(self.core.replica(), fx);
+            if self.control.is_start_overdue(now) {
+                io.peers.links().end_etcd_wait();
+            }
             io.keys.poll(fx);
             io.coordination.save_peers(self.core.replica(), &mut io.disk, fx);
             io.disk.retry_saves();

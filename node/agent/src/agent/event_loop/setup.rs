@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::agent::archive::Archiver;
 use crate::agent::fleet_file::FleetFile;
@@ -54,10 +53,6 @@ use crate::link::{LinkLimits, Links};
 
 /// Capacity of the queue from the connections to the loop. Each event is at most 64 KiB.
 const LINK_EVENTS_MAX: usize = 256;
-
-/// Time that a controller without a fleet id waits for the id in etcd, before it adopts that of an inbound
-/// peer. It serves nothing meanwhile, unless it has seeds.
-const FLEET_WAIT: Duration = Duration::from_secs(30);
 
 /// Recovers the state, activates the last live versions and spawns the loop. The work is bounded and local.
 pub(in crate::agent) fn launch(
@@ -342,6 +337,6 @@ fn link_limits(config: &AgentConfig, role: NodeRole) -> LinkLimits {
         links_count_max: crate::descriptors::share(limits.links_count_max),
         idle_timeout: limits.idle_timeout,
         connect_timeout: limits.connect_timeout,
-        fleet_wait: if role == NodeRole::Controller { FLEET_WAIT } else { Duration::ZERO },
+        awaits_etcd: role == NodeRole::Controller,
     }
 }

@@ -6,8 +6,6 @@ use cairn_types::status::{Check, Readiness, Status};
 use super::EventLoop;
 use crate::telemetry::NodeState;
 
-/// Bounds [`Status::storing_records`], because the replica may refuse a record for good.
-const STARTUP_MS: u64 = 10_000;
 /// Maximum number of long polls that wait for an activation. Further ones end at once.
 const ACTIVATION_WAITS_MAX: usize = 16;
 
@@ -44,8 +42,7 @@ impl EventLoop {
             log,
             warnings: crate::agent::retention::warnings(&self.core, now),
             ephemeral: replica.config().is_ephemeral,
-            storing_records: now.as_millis() < STARTUP_MS
-                && self.io.coordination.is_ahead_of(replica),
+            storing_records: self.io.coordination.is_ahead_of(replica),
             uptime_ms: now.as_millis(),
             ..Status::default()
         };

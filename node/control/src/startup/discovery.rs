@@ -2,25 +2,23 @@
 //!
 //! Agents dial controllers, so a new controller is alone at first. It compares its members with the last
 //! [`Census`], and waits until all are back, a peer that knows the membership has supplied it, or
-//! [`REDIAL_PERIOD`] ends. A timeout alone does not count as knowing the membership.
+//! [`FLEET_WAIT`] ends. A timeout alone does not count as knowing the membership.
 //!
 //! A controller that has lost its census, or whose hosts have all stayed away, waits for [`ANY_HOST`] without a limit.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cairn_gossip::NodeId;
 use cairn_gossip::status::DOWN_RETENTION;
-use cairn_gossip::{NodeId, Time};
 use cairn_types::status::{MemberChannel, MemberState, MemberStatus};
 
-use super::members::LiveNodes;
-use super::{Fleet, Member};
+use super::FLEET_WAIT;
 use crate::archive::census::{Census, CensusEntry};
+use crate::fleet::members::LiveNodes;
+use crate::fleet::{Fleet, Member};
 use crate::report::Report;
 
-/// Time for running agents to find a new controller: about 12 s to declare its predecessor down, and 6 s
-/// until they dial their seeds again. It is below the default timeout of commands.
-pub const REDIAL_PERIOD: Duration = Duration::from_secs(20);
 /// Grace period after a peer's own report for the reports of its members.
 const REPORTS_GRACE: Duration = Duration::from_millis(500);
 /// An unnamed member of the census that any host replaces. No channel has this name.
@@ -34,37 +32,35 @@ pub(crate) struct Discovery {
     had_members: bool,
     /// Whether the census may have been lost, so that an empty one proves nothing.
     pub(crate) may_be_lost: bool,
-    /// The start of the redial period.
-    since: Time,
-    /// The time at which a peer that knows the membership appeared.
-    supplied_since: Option<Time>,
+    /// The time into the wait at which a peer that knows the membership appeared.
+    supplied_after: Option<Duration>,
     knows_members: bool,
     /// Whether the census may wait for [`ANY_HOST`]. It ends when a host appears.
     expects_hosts: bool,
 }
 
 impl Discovery {
-    pub(crate) fn new(expects_hosts: bool, now: Time) -> Discovery {
+    pub(crate) fn new(expects_hosts: bool) -> Discovery {
         Discovery {
             absent: None,
             had_members: false,
             may_be_lost: false,
-            since: now,
-            supplied_since: None,
+            supplied_after: None,
             knows_members: false,
             expects_hosts,
         }
     }
 
-    /// Loads a stored census. The first non-empty one wins.
-    pub(crate) fn load(&mut self, mut census: Census, now: Time) {
+    /// Loads a stored census. The first non-empty one wins. Returns whether this one is used.
+    pub(super) fn load(&mut self, mut census: Census) -> bool {
         let is_lost = census.unnamed.remove(ANY_HOST) || self.may_be_lost;
         if self.knows_members || self.had_members || (self.awaits_any_host() && census.is_empty()) {
-            return;
+            return false;
         }
         self.had_members = !census.is_empty();
         census.unnamed.extend((is_lost && self.expects_hosts).then(|| ANY_HOST.to_owned()));
-        (self.absent, self.since) = (Some(census), now);
+        self.absent = Some(census);
+        true
     }
 
     fn awaits_any_host(&self) -> bool {
@@ -72,28 +68,28 @@ impl Discovery {
     }
 
     /// Returns whether the fleet's hosts have had time to find this controller, and none has.
-    pub(crate) fn has_no_hosts(&self, now: Time) -> bool {
-        self.awaits_any_host() && self.is_overdue(now)
+    pub(crate) fn has_no_hosts(&self, waited: Duration) -> bool {
+        self.awaits_any_host() && waited >= FLEET_WAIT
     }
 
     pub(crate) fn knows_members(&self) -> bool {
         self.knows_members
     }
 
-    /// Returns whether the redial period has ended.
-    pub(crate) fn is_overdue(&self, now: Time) -> bool {
-        now.since(self.since) >= REDIAL_PERIOD
+    /// Returns whether the census is unknown, or lists members that have not appeared.
+    pub(super) fn has_absent(&self) -> bool {
+        self.absent.as_ref().is_none_or(|absent| !absent.is_empty())
     }
 
-    pub(crate) fn is_waiting(&self, now: Time) -> bool {
+    pub(crate) fn is_waiting(&self, waited: Duration) -> bool {
         let may_have_members =
             self.had_members || self.may_be_lost || self.absent.is_none() || self.awaits_any_host();
-        !self.knows_members && may_have_members && !self.is_overdue(now)
+        !self.knows_members && may_have_members && waited < FLEET_WAIT
     }
 
     /// Returns whether this node is waiting for members that its own census lists.
-    pub(crate) fn misses_members(&self, now: Time) -> bool {
-        self.had_members && self.is_waiting(now)
+    pub(crate) fn misses_members(&self, waited: Duration) -> bool {
+        self.had_members && self.is_waiting(waited)
     }
 
     /// Updates an agent's state. An agent receives the member list when it joins.
@@ -108,9 +104,9 @@ impl Discovery {
         fleet: &Fleet,
         own: (NodeId, &Report),
         has_unlisted: bool,
-        now: Time,
+        waited: Duration,
     ) {
-        let is_overdue = self.is_overdue(now);
+        let is_overdue = waited >= FLEET_WAIT;
         let is_host = |report: &Report| report.reachability.is_none() || has_games(report);
         self.expects_hosts &= !fleet.live().filter_map(|one| one.report.as_deref()).any(is_host);
         if let Some(absent) = &mut self.absent {
@@ -120,7 +116,7 @@ impl Discovery {
             absent
                 .unnamed
                 .retain(|channel| !is_overdue || fleet.serving(channel).all(Member::is_controller));
-            let has_expired = now.since(self.since) >= DOWN_RETENTION;
+            let has_expired = waited >= DOWN_RETENTION;
             let awaits_any = awaits_any || (has_expired && !absent.named.is_empty());
             if has_expired {
                 *absent = Census::default();
@@ -130,8 +126,8 @@ impl Discovery {
         // Another controller may have read the census before etcd lost it.
         self.may_be_lost |= fleet.live().flat_map(|one| &one.report).any(|one| one.misses_members);
         let has_source = fleet.live().any(Member::knows_members);
-        self.supplied_since = has_source.then(|| self.supplied_since.unwrap_or(now));
-        let is_supplied = self.supplied_since.is_some_and(|at| now.since(at) >= REPORTS_GRACE);
+        self.supplied_after = has_source.then(|| self.supplied_after.unwrap_or(waited).min(waited));
+        let is_supplied = self.supplied_after.is_some_and(|after| waited >= after + REPORTS_GRACE);
         let is_complete = self.absent.as_ref().is_some_and(Census::is_empty)
             && (self.had_members || !self.may_be_lost || is_overdue);
         let is_settled =
@@ -141,17 +137,17 @@ impl Discovery {
         }
     }
 
-    /// Returns the members that have not appeared within the redial period, as down. One entry with a zero id
+    /// Returns the members that have not appeared within the wait, as down. One entry with a zero id
     /// represents the unnamed members of a channel.
-    pub(crate) fn missing_members(&self, now: Time) -> Vec<MemberStatus> {
-        let Some(absent) = self.absent.as_ref().filter(|_| self.is_overdue(now)) else {
+    pub(crate) fn missing_members(&self, waited: Duration) -> Vec<MemberStatus> {
+        let Some(absent) = self.absent.as_ref().filter(|_| waited >= FLEET_WAIT) else {
             return Vec::new();
         };
         let served = |channel: &String| MemberChannel::idle(channel);
         let down = MemberStatus {
             state: MemberState::Down,
             detail: Some("since this controller started".to_owned()),
-            down_ms: Some(u64::try_from(now.since(self.since).as_millis()).unwrap_or(u64::MAX)),
+            down_ms: Some(u64::try_from(waited.as_millis()).unwrap_or(u64::MAX)),
             has_games: true,
             ephemeral: Some(false),
             ..MemberStatus::default()
@@ -182,10 +178,10 @@ impl Discovery {
         fleet: &Fleet,
         (node, own): (NodeId, &Report),
         last: Option<&Census>,
-        now: Time,
+        waited: Duration,
     ) -> Option<Census> {
         let Census { mut named, unnamed } =
-            self.absent.clone().filter(|_| !self.is_waiting(now))?;
+            self.absent.clone().filter(|_| !self.is_waiting(waited))?;
         let mut unnamed: BTreeSet<&str> = unnamed.iter().map(String::as_str).collect();
         let (live_nodes, mut has_others) = (LiveNodes::of(fleet, own), !named.is_empty());
         for member in fleet.all() {
@@ -240,15 +236,13 @@ fn remove_present(absent: &mut Vec<CensusEntry>, fleet: &Fleet, (node, own): (No
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::Peer;
-
     use super::*;
     use crate::report::{ChannelReport, Reachability};
 
     const OWN: NodeId = NodeId([0; 16]);
 
-    fn at(seconds: u64) -> Time {
-        Time::from_millis(seconds * 1_000)
+    fn at(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
     }
 
     fn agent(number: u8) -> Report {
@@ -262,26 +256,22 @@ mod tests {
 
     /// Builds a fleet in which members numbered 100 and above are ephemeral.
     fn fleet(reports: &[Report]) -> Fleet {
-        let members = reports.iter().map(|report| {
+        Fleet::of_live(reports.iter().map(|report| {
             let number: u8 = report.name[1..].parse().unwrap();
-            let (node, is_ephemeral) = (NodeId([number; 16]), number >= 100);
-            let live = Some((Peer { node, boot: 1 }, report.addr.parse().unwrap()));
-            let report = Some(Box::new(report.clone()));
-            (node, Member { node, live, down: None, report, is_ephemeral, version: None })
-        });
-        Fleet { members: members.collect(), ..Fleet::default() }
+            (NodeId([number; 16]), report.clone(), number >= 100)
+        }))
     }
 
     fn census(own: &Report, members: &[Report]) -> Census {
-        let mut first = Discovery::new(true, at(0));
-        first.load(Census::default(), at(0));
+        let mut first = Discovery::new(true);
+        first.load(Census::default());
         first.census(&fleet(members), (NodeId([99; 16]), own), None, at(0)).unwrap()
     }
 
     /// Returns the replacement of a controller that had these members.
     fn successor(members: &[Report]) -> Discovery {
-        let mut discovery = Discovery::new(true, at(0));
-        discovery.load(census(&controller(99), members), at(0));
+        let mut discovery = Discovery::new(true);
+        discovery.load(census(&controller(99), members));
         discovery
     }
 
@@ -330,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_members_are_down_after_redial_period_and_stay_in_census() {
+    fn missing_members_are_down_after_the_wait_and_stay_in_census() {
         let members = [agent(1), agent(100)];
         let mut new = successor(&members);
         let next = |new: &Discovery, second| {
@@ -347,19 +337,11 @@ mod tests {
     }
 
     #[test]
-    fn the_period_starts_again_when_etcd_answers_late() {
-        let mut new = Discovery::new(true, at(0));
-        assert!(waits(&mut new, &[], 19) && !waits(&mut new, &[], 20));
-        new.load(census(&controller(99), &[agent(1)]), at(60));
-        assert!(waits(&mut new, &[], 79));
-    }
-
-    #[test]
     fn a_controller_that_lost_its_census_expects_a_host_also_after_a_restart() {
         let start = |census: Option<Census>, expects_hosts| {
-            let mut discovery = Discovery::new(expects_hosts, at(0));
+            let mut discovery = Discovery::new(expects_hosts);
             discovery.may_be_lost = census.is_none();
-            discovery.load(census.unwrap_or_default(), at(0));
+            discovery.load(census.unwrap_or_default());
             discovery
         };
         let is_alone = |discovery: &mut Discovery, members: &[Report], second| {
