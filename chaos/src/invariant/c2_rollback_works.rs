@@ -37,7 +37,8 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     }
 }
 
-/// Whether the fleet was stable, etcd was writable if needed, and the channel had no concurrent change.
+/// Whether the fleet was stable, etcd was writable if needed, and the channel had its game hosts and no
+/// concurrent change.
 fn is_unhindered(timeline: &Timeline, command: &Command, rollback: Rollback) -> bool {
     // The agent may not have received a change that is more recent.
     let (from, to) = (before(command.started, REPORT_LATENCY), command.ended);
@@ -56,5 +57,11 @@ fn is_unhindered(timeline: &Timeline, command: &Command, rollback: Rollback) -> 
             && (from..=to).contains(&write.at)
             && (is_earlier || Some(write.directive.target.digest) != target)
     });
-    is_ready && !is_raced && timeline.is_stable(from, to)
+    // Hosts that were lost, or that a restored census names, are down for the agent. Exit code 5 is then right.
+    let has_lost_hosts = timeline.crashes.iter().any(|at| *at < from)
+        || timeline.losses.iter().any(|loss| loss.at < from);
+    let has_game_host = timeline
+        .at(to)
+        .is_some_and(|fleet| fleet.nodes.iter().any(|node| node.is_eligible(command.channel)));
+    is_ready && !is_raced && (has_game_host || !has_lost_hosts) && timeline.is_stable(from, to)
 }

@@ -77,6 +77,12 @@ fn causes(
                 fleet.same_side(agent).filter_map(|node| node.served_channel(channel)?.serving);
             serving.any(|(generation, _)| generation > recorded)
         });
+        // A node acts on a new record before it has stored it, which is when the snapshots show it.
+        let is_repaired = timeline.writes.iter().any(|write| {
+            write.directive.channel == *channel
+                && (before(at, REPORT_LATENCY)..=at).contains(&write.at)
+        });
+        let is_ahead = is_ahead && !is_repaired;
         causes.push((state.is_revoked, BlockerKind::RevokedRecord, Some(*channel)));
         causes.push((state.is_served && is_ahead, BlockerKind::GenerationAhead, Some(*channel)));
     }

@@ -71,7 +71,7 @@ fn choose(requested: Option<&str>, names: &[String]) -> Result<String, Failure> 
     let hint = |name: &str| suggest::hint(name, names.iter().map(String::as_str));
     match (requested, names) {
         (_, []) => Err(Failure::usage("the fleet has no channel yet")
-            .hint("start an agent with --channel RULESET/NAME; `cairn status` lists the members")),
+            .hint("start an agent with --channel RULESET/NAME; `cairn status` shows whether the fleet's hosts have found this controller")),
         (Some(name), _) if names.iter().any(|known| known == name) => Ok(name.to_owned()),
         (Some(name), _) => {
             Err(Failure::usage(format!("the fleet has no channel `{name}`")).hint(hint(name)))

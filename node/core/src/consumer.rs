@@ -159,14 +159,15 @@ impl Consumers {
         session.cutoff = age_max.and_then(cutoff_ms).map(|cutoff_ms| (self.node.now, cutoff_ms));
         session.renews_stored =
             is_stored && from.is_older_than(self.node.epoch.saturating_sub(RENEWAL_EPOCHS - 1));
-        if has_gap {
-            session.gap = Some(Gap::UNKNOWN);
-            self.cursors.restart(&name, from);
-        } else if is_new {
+        if is_new {
             // The first cursor must survive a crash too: without it, a consumer that has acked
             // nothing yet would start at a later "now" and lose what was published in between.
             session.phase = Phase::Opening;
             self.cursors.advance(&name, from, Some(Waiter::Open(id)), out)?;
+        }
+        if has_gap {
+            session.gap = Some(Gap::UNKNOWN);
+            self.cursors.keep_reset(&name);
         }
         if let Some(older) = self.by_name.get(&name).copied() {
             self.end(older, ConsumerError::Superseded { name: name.clone() }, out);

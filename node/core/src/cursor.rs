@@ -7,8 +7,8 @@
 //! accumulate across restarts. An outdated idle time is cleared immediately, so that a crash cannot expire a
 //! name in use.
 //!
-//! A name with an idle time and no cursor was *reset*: a restore or a damaged disk has lost its position. It
-//! restarts at the present and reports a gap. Nothing is written until the consumer acknowledges that gap.
+//! A name with the idle time [`RESET_IDLE`] was *reset*: a restore or a damaged disk has lost its position. Its
+//! next session starts at the present, and each one reports a gap until the consumer acknowledges it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,6 +20,9 @@ use crate::error::ConsumerError;
 use crate::input::{SessionId, Ticket};
 use crate::output::{Output, Write};
 use crate::owner::Owner;
+
+/// The stored idle time that marks a consumer as reset. Real ones are written only after a sweep period.
+pub const RESET_IDLE: Duration = Duration::from_secs(1);
 
 /// A request that waits for a cursor write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +37,7 @@ pub(crate) enum Waiter {
 struct Consumer {
     /// The cursor that is durable or being written; `None` while it is being removed.
     position: Option<Cursor>,
-    /// Whether the disk has no cursor for this name, and `position` is `None` until the first session.
+    /// Whether a gap is unacknowledged. `position` is `None` until the first session after the reset.
     is_reset: bool,
     owner: Owner,
     /// Time of the last use, or of this node's startup.
@@ -85,7 +88,7 @@ impl Cursors {
         all.extend(stored.into_iter().map(|(name, position)| (name, Some(position))));
         let known = all.into_iter().map(|(name, position)| {
             let idle_before = idle.get(&name).copied().unwrap_or_default();
-            let is_reset = position.is_none();
+            let is_reset = position.is_none() || idle_before == RESET_IDLE;
             let is_idle_stored = is_reset || !idle_before.is_zero();
             let owner = owners.get(&name).copied().unwrap_or_default();
             (
@@ -175,8 +178,10 @@ impl Cursors {
             match consumer.idle(now) {
                 idle if idle < period || is_removed || is_connected(name) => {}
                 idle if idle >= self.idle_max => expired.push(name.clone()),
+                _ if consumer.is_reset => {}
                 idle => {
                     consumer.is_idle_stored = true;
+                    let idle = idle.max(RESET_IDLE * 2);
                     writes.push(Write::Idle { name: name.clone(), idle });
                 }
             }
@@ -204,11 +209,9 @@ impl Cursors {
         self.known.get(name).is_some_and(|consumer| consumer.is_reset)
     }
 
-    /// Sets the position of a name that was reset, without writing it.
-    pub(crate) fn restart(&mut self, name: &str, position: Cursor) {
-        if let Some(consumer) = self.known.get_mut(name) {
-            consumer.position = Some(position);
-        }
+    /// Keeps a name's gap, although its first cursor has been set.
+    pub(crate) fn keep_reset(&mut self, name: &str) {
+        self.known.get_mut(name).into_iter().for_each(|consumer| consumer.is_reset = true);
     }
 
     /// Durably raises the GC horizon of the cursors that cover all expired streams. Other cursors are
@@ -224,7 +227,7 @@ impl Cursors {
             if let Some(position) = consumer.position.as_mut().filter(|position| has_all(position))
             {
                 position.raise_horizon(horizon);
-                consumer.is_dirty = !consumer.is_reset;
+                consumer.is_dirty = true;
                 raised.push(name.clone());
             }
         }

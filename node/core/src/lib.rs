@@ -31,6 +31,7 @@ pub use agent::{Agent, Recovered};
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Defects;
+pub use cursor::RESET_IDLE;
 pub use error::ConsumerError;
 pub use input::{Input, NAME_BYTES_MAX, SessionId, StageFault, Subscription, TOPICS_MAX, Ticket};
 pub use output::{Delivery, Gap, Output, Write};

@@ -256,7 +256,10 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
     let mut cursor = args.cursor.clone();
     let mut seen = 0;
     let wait_ms = args.node.timeout.as_millis().saturating_sub(1_000).clamp(100, 30_000);
+    // The first poll is short, because only its response shows a gap.
+    let mut next_wait_ms = 100;
     loop {
+        let wait_ms = std::mem::replace(&mut next_wait_ms, wait_ms);
         let mut path = format!(
             "/v1/events?consumer={}&wait={wait_ms}ms&topics={}",
             escape(&args.consumer),

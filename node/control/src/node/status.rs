@@ -71,7 +71,7 @@ impl Control {
         status.problems = members::problems(&status, &facts, &self.lag, now);
         status
             .problems
-            .extend(self.startup.discovery.has_no_hosts(waited).then(|| NO_HOSTS.to_owned()));
+            .extend(self.startup.discovery.awaits_any_host().then(|| NO_HOSTS.to_owned()));
         status.problems.extend(not_durable);
         for report in self.reports() {
             status.problems.extend(game_problems(report));

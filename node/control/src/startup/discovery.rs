@@ -63,13 +63,9 @@ impl Discovery {
         true
     }
 
-    fn awaits_any_host(&self) -> bool {
+    /// Returns whether the fleet has hosts, and none of them has found this controller.
+    pub(crate) fn awaits_any_host(&self) -> bool {
         self.absent.as_ref().is_some_and(|absent| absent.unnamed.contains(ANY_HOST))
-    }
-
-    /// Returns whether the fleet's hosts have had time to find this controller, and none has.
-    pub(crate) fn has_no_hosts(&self, waited: Duration) -> bool {
-        self.awaits_any_host() && waited >= FLEET_WAIT
     }
 
     pub(crate) fn knows_members(&self) -> bool {
@@ -346,10 +342,10 @@ mod tests {
         };
         let is_alone = |discovery: &mut Discovery, members: &[Report], second| {
             waits(discovery, members, second);
-            discovery.has_no_hosts(at(second))
+            discovery.awaits_any_host()
         };
         let mut new = start(None, true);
-        assert!(!is_alone(&mut new, &[], 19) && is_alone(&mut new, &[controller(1)], 20));
+        assert!(is_alone(&mut new, &[], 0) && is_alone(&mut new, &[controller(1)], 20));
         assert!(is_alone(&mut new, &[], 7_200) && down(&new, 7_200).is_empty());
         let saved = new.census(&fleet(&[]), (OWN, &controller(0)), None, at(7_200));
         assert!(!is_alone(&mut new, &[agent(100)], 7_201) && !is_alone(&mut new, &[], 7_202));

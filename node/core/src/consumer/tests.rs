@@ -60,7 +60,7 @@ impl Harness {
     }
 
     fn with_reset(stored: &[(&str, Cursor)], reset: &[&str]) -> Harness {
-        let idle = reset.iter().map(|name| ((*name).to_owned(), Duration::ZERO)).collect();
+        let idle = reset.iter().map(|name| ((*name).to_owned(), crate::RESET_IDLE)).collect();
         let mut config = Config::new(cairn_gossip::Config::new("127.0.0.1:1".parse().unwrap()));
         config.unacked_max = 3;
         config.sessions_max = 2;
@@ -195,9 +195,11 @@ fn reset_consumer_resumes_at_the_present_with_a_gap_until_it_acknowledges() {
     let mut harness = Harness::with_reset(&[], &["a"]);
     harness.events(1, 1..=2);
     harness.open(7, "a", None);
-    assert_eq!(harness.outputs(), ["opened 7, missed None"], "a write would hide the gap");
-    harness.close(7);
-    harness.events(1, 3..=3);
+    harness.persisted(1);
+    assert_eq!(harness.outputs(), ["write 1 at 2", "opened 7, missed None"]);
+
+    let mut harness = Harness::with_reset(&[("a", cursor(&[(1, 2)]))], &["a"]);
+    harness.events(1, 1..=3);
     harness.open(8, "a", None);
     assert_eq!(harness.outputs(), ["opened 8, missed None", "8 gets 1/3"]);
     harness.close(8);

@@ -42,7 +42,8 @@ pub(super) fn set_up(args: &Args) -> Result<Report, Failure> {
     let address = api_address(api, &own, keys.keyring.cluster());
     let earlier = keys.record.as_ref().map_or(issued_seeds, |record| record.seeds.clone());
     let seeds = if earlier.contains(&own) { earlier } else { vec![own] };
-    let channels = host.settings.values("channels").to_vec();
+    let recorded = keys.record.as_ref().map(|record| record.channels.clone());
+    let channels = given_or(host.settings.values("channels"), recorded.unwrap_or_default());
     let record = FleetRecord { fleet, seeds: given_or(&args.seed, seeds), channels };
     // The marker comes first: an id that is found only in the record may have been used on a lost disk.
     if is_new {

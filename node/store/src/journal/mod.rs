@@ -37,7 +37,7 @@ const CHANNELS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("channel
 const NOTICES: TableDefinition<'_, (u8, &str), &[u8]> = TableDefinition::new("notices");
 pub(crate) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition::new("heads");
 const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors");
-/// Idle time of each consumer, in seconds. A name without a cursor has lost it. Releases before 0.5 ignore the table.
+/// Idle time of each consumer, in seconds. [`cairn_core::RESET_IDLE`] marks a lost cursor. Releases before 0.5 ignore the table.
 const IDLE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumers_idle_s");
 /// Ownership of each consumer name. Releases before 0.6 ignore the table.
 const OWNERS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumer_owners");
@@ -418,8 +418,7 @@ impl WriteTx<'_> {
             names.push(name.value().to_owned());
         }
         drop(cursors);
-        // An idle time of zero has no row.
-        names.iter().try_for_each(|name| self.set_idle(name, Duration::from_secs(1)))
+        names.iter().try_for_each(|name| self.set_idle(name, cairn_core::RESET_IDLE))
     }
 
     pub(crate) fn set_owner(&mut self, name: &str, owner: &Owner) -> Result<(), StoreError> {
