@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
 use super::disk::Disk;
@@ -118,9 +119,9 @@ impl World {
 
     /// Blocks a disk's writes. The node accepts new data meanwhile, as it does until it notices the hang.
     pub(super) fn hang_disk(&mut self, index: usize) -> bool {
-        let duration = self.rng.around(self.faults.shortage_for);
-        let node = &mut self.nodes[index];
-        node.disk_busy_until = node.disk_busy_until.max(self.now.plus(duration));
+        let until = self.now.plus(self.rng.around(self.faults.shortage_for));
+        let (node, faults_end) = (&mut self.nodes[index], Time::ZERO.plus(self.config.duration));
+        node.disk_busy_until = node.disk_busy_until.max(until.min(faults_end));
         true
     }
 
