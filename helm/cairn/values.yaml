@@ -105,10 +105,10 @@ agents:
     command: ""
     # From 100ms to 5s.
     interval: 1s
-    # Time that a starting server has for its first success. With a sidecar, it includes the pull of the game's image.
+    # Time that a server has to start or restart. With a sidecar, it includes the pull of the game's image.
     grace: 1m
-    # Consecutive failures that fail a canary.
-    failures: 10
+    # Consecutive failures that fail a canary, in place of the grace for a restart. 0 sets no such limit.
+    failures: 0
   # Seeds to join through, each as HOST:PORT, such as cairn-controllers.cairn.svc:7601. The controllers and
   # DaemonSet agents of this release are always included.
   seeds: []

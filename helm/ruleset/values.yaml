@@ -27,3 +27,5 @@ gates: []
 noGameGates: false
 # Report a step as stalled after this time, excluding bake time. Default: 10m.
 progressDeadline: ""
+# Response to a stalled step: hold or rollback. Default: hold.
+onStall: ""

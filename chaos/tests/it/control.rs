@@ -112,13 +112,16 @@ fn assert_covered(coverage: &Coverage, expected: &[(&str, &[&str])]) {
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn harmful_versions_are_stopped_and_good_ones_complete() {
-    let coverage = sweep(0..SCENARIOS_COUNT * 3, &Config { has_games: true, ..Config::default() });
+    let coverage = sweep(0..SCENARIOS_COUNT * 8, &Config { has_games: true, ..Config::default() });
     for name in [
         "good versions Completed",
         "CrashLoop, Crashes: RolledBack",
         "CrashOnce, Steady: Completed",
         "AgentCrash, Steady: Completed",
         "Hang, Steady: Held",
+        "OneOfTwoDies, Jobs: Held",
+        "CrashLater, EarlierOutage: RolledBack",
+        "good version, RollingUpdate: Completed",
         "controller restarted",
     ] {
         assert!(coverage.of(name) > 0, "`{name}` never occurred in:\n{coverage}");
@@ -129,12 +132,13 @@ fn harmful_versions_are_stopped_and_good_ones_complete() {
 #[ignore = "slow: a sweep of seeds"]
 fn pending_and_pinned_canaries_are_no_evidence() {
     let config = Config { has_games: true, ..Config::default() };
-    let coverage = sweep(DEFERRAL_SEEDS.take(4), &config);
+    let coverage = sweep(DEFERRAL_SEEDS.take(5), &config);
     for name in [
         "Pinned: Completed",
         "Busy: Completed",
         "BusyAndFailingOnce: RolledBack",
         "OneBusyHost: Completed",
+        "PartlyBusy: Completed",
     ] {
         assert!(coverage.of(name) > 0, "`{name}` never occurred in:\n{coverage}");
     }

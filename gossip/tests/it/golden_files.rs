@@ -270,6 +270,11 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let sample = from_hex(include_str!("golden/directive-4-no-game-gates.hex"));
     assert_eq!(hex(&ungated.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(ungated));
+    let mut unattended = staged.clone();
+    unattended.rollout.as_mut().unwrap().limits.rolls_back_on_stall = true;
+    let sample = from_hex(include_str!("golden/directive-4-on-stall.hex"));
+    assert_eq!(hex(&unattended.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(unattended));
     let mut measured = staged.clone();
     measured.rollout.as_mut().unwrap().limits.metric_gates =
         ["gold".into(), "crashes".into()].into();

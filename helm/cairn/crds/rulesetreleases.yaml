@@ -98,6 +98,10 @@ spec:
                     noGameGates:
                       description: Ignore crashed games, hung games and health probes; the other gates still apply.
                       type: boolean
+                    onStall:
+                      description: Response to a stalled step. The default is hold.
+                      type: string
+                      enum: [hold, rollback]
                     progressDeadline:
                       description: Report a step as stalled after this time, excluding bake time. The default is 10m.
                       type: string

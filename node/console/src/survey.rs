@@ -80,8 +80,9 @@ fn staged_rollout(rollout: &Rollout, progress: Option<&Progress>, members: &[Nod
     });
     let traffic = rollout.evaluations_min.map(|min| format!("Each step needs {min} evaluations."));
     let games = rollout.ignores_games.then(|| "The game gates are off.".to_owned());
+    let stall = rollout.rolls_back_on_stall.then(|| "A stalled step is rolled back.".to_owned());
     let metrics = rollout.metric_gates.iter().map(|name| format!("Metric gate: {name}."));
-    let optional = p99.into_iter().chain(traffic).chain(games).chain(metrics);
+    let optional = p99.into_iter().chain(traffic).chain(games).chain(stall).chain(metrics);
     Release {
         from: rollout.from.version.clone(),
         steps: rollout.steps.clone(),

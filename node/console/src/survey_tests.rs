@@ -105,6 +105,7 @@ fn start_rollout(responses: &mut Responses, state: &str, detail: &str) {
         failing_share: None,
         evaluations_min: None,
         ignores_games: false,
+        rolls_back_on_stall: false,
         metric_gates: Vec::new(),
         progress_deadline_ms: None,
         widened: 0,

@@ -42,6 +42,8 @@ pub struct ChannelView {
     pub without_content_support: Vec<String>,
     /// The live nodes that run a release before 0.6: their report's level is below `LEVEL_GAMES`.
     pub before_0_6: Vec<String>,
+    /// The live nodes that run a release before 0.7.
+    pub before_0_7: Vec<String>,
     /// The live nodes that reject values by time and player, and cannot follow approval rules. Includes `before_0_6`.
     pub without_targeting: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel and retains.
@@ -320,11 +322,14 @@ impl ChannelView {
         let current = current.filter(|current| identity(current) == identity(directive));
         if let Some(running) = current.and_then(|current| current.rollout) {
             // To pause or promote, an older command line signs the plan again without the fields it lacks.
-            let reason = "it would drop the rollout's metric gates; use Cairn 0.6 or later";
-            return match running.limits.metric_gates == *names {
-                true => Ok(()),
-                false => Err(Refusal::Invalid(reason.to_owned())),
+            let reason = match running.limits {
+                old if old.metric_gates != *names => "metric gates; use Cairn 0.6 or later",
+                old if old.rolls_back_on_stall && !rollout.limits.rolls_back_on_stall => {
+                    "--on-stall; use Cairn 0.7 or later"
+                }
+                _ => return Ok(()),
             };
+            return Err(Refusal::Invalid(format!("it would drop the rollout's {reason}")));
         }
         if !names.is_empty() && !self.before_0_6.is_empty() {
             let (feature, nodes) = ("a metric gate", self.before_0_6.clone());
@@ -348,6 +353,10 @@ impl ChannelView {
         // exempt, so that an old node that joins later cannot stall a rollout.
         let planned = directive.rollout.as_ref().filter(|_| directive.plan.is_none());
         let limits = planned.map(|rollout| rollout.limits.clone()).unwrap_or_default();
+        if limits.rolls_back_on_stall && !self.before_0_7.is_empty() {
+            let (feature, nodes) = ("a rollback of a stalled step", self.before_0_7.clone());
+            return Err(Refusal::Outdated { feature, release: "0.7", nodes });
+        }
         if limits.ignores_games && !self.before_0_6.is_empty() {
             let (feature, nodes) = ("turning the game gates off", self.before_0_6.clone());
             return Err(Refusal::Outdated { feature, release: "0.6", nodes });

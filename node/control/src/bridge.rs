@@ -307,8 +307,11 @@ pub fn report(current: &Channel, status: &Status, requested: &str) -> Report {
              and recreate this object",
             goal.generation, goal.version, newest.reason, newest.actor, newest.writer
         );
+        let is_stalled = newest.writer == CONTROLLER
+            && current.withdrawn.as_ref().is_some_and(|one| one.version == requested);
+        let reason = if is_stalled { "WentBack" } else { "Superseded" };
         let report = quarantine_report(current, requested)
-            .unwrap_or_else(|| Report::stalled("Superseded", message));
+            .unwrap_or_else(|| Report::stalled(reason, message));
         return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
     }
     let blocker = status

@@ -10,7 +10,7 @@ use cairn_types::status::Rejection;
 use cairn_types::traffic::{Games, Usage};
 
 use crate::archive::digests::{StateDigests, combine};
-use crate::games::{Adoption, GameHealth, GameState, History, Measurements, Tally};
+use crate::games::{Adoption, GameHealth, GameState, History, Hold, Measurements, Servers, Tally};
 use crate::kill::{Kill, Record, Register};
 use crate::report::{
     ChannelReport, Floor, Participation, Reachability, RelayedFailure, Report, StorageReport,
@@ -52,6 +52,7 @@ fn report(flags: u16) -> Report {
             step: Some(2),
             evaluations: 304,
             measured: Measurements::default(),
+            servers: Servers::default(),
         }],
         games: Vec::new(),
         challenges: Vec::new(),
@@ -172,6 +173,18 @@ fn status_report_with_game_health() {
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     (report.misses_members, report.disk_hung) = (false, true);
     let bytes = golden("report-disk-hung.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    let holds =
+        [Hold::Dead, Hold::Hung, Hold::Ended, Hold::Baking].into_iter().zip(["a", "b", "c", "d"]);
+    report.rollouts[1].servers = Servers {
+        count: 410,
+        hung_count: 411,
+        is_up: true,
+        is_partly_reloaded: false,
+        holds: holds.map(|(hold, name)| (hold, name.into())).collect(),
+        streak: Some(("world".into(), tally(412))),
+    };
+    let bytes = golden("report-servers.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

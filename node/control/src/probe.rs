@@ -1,25 +1,21 @@
 //! The liveness of a server without an SDK, derived from the results of its health probe.
-//!
-//! A new version gets a start-up grace only if the server is expected to start: it is down, or the agent may
-//! restart it. Otherwise failures count at once, because a pod may be deleted soon after its server crashes.
 
 use std::time::Duration;
 
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
-use cairn_types::liveness::Liveness;
+use cairn_types::liveness::{Server, ServerState};
 
-/// A server that was healthy on a version for less than this, and is down when its agent stops, has crashed.
-/// After that time, a crash cannot be distinguished from the end of a match.
-const EARLY_EXIT: Duration = Duration::from_secs(10);
+/// The consecutive failures that are a finding, unless a threshold is set.
+const REPORTED_FAILURES: u32 = 10;
 
 /// The failures that a probe tolerates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tolerance {
-    /// The time that a starting server has for its first success.
+    /// The time that a server has to start, and without a threshold also to restart.
     pub grace: Duration,
-    /// The consecutive failures at which the server has failed; at least 1.
-    pub threshold: u32,
+    /// The consecutive failures at which a server that has started fails a canary; at least 1.
+    pub threshold: Option<u32>,
 }
 
 #[derive(Debug)]
@@ -27,60 +23,65 @@ pub struct Probe {
     tolerance: Tolerance,
     /// Whether the agent runs a command that may restart the server for a new version.
     may_restart: bool,
-    /// The live version, and the time at which it took effect.
-    version: Option<(Digest, Time)>,
-    state: State,
-    /// The start of the last successful probe, or of the grace.
-    progressed_at: Time,
-    /// Whether the current outage is in `vanished`. It counts once, however many versions it spans.
-    is_counted: bool,
-    vanished: u64,
-    stalls: u64,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum State {
-    Starting,
-    Healthy,
-    Failing { count: u32, error: String },
+    version: Option<Digest>,
+    server: Server,
+    /// The first and the last success of the current run.
+    successes: Option<(Time, Time)>,
+    /// Failures before this time are those of an expected start.
+    starting_until: Time,
+    /// The end of the grace for the current start or restart.
+    deadline: Time,
+    failures: u32,
 }
 
 impl Probe {
     /// Returns a probe that has not run yet. `may_restart` gives every new version a start-up grace.
-    pub fn new(tolerance: Tolerance, may_restart: bool) -> Probe {
+    pub fn new(name: String, tolerance: Tolerance, may_restart: bool) -> Probe {
+        let state = ServerState::Starting;
         Probe {
             tolerance,
             may_restart,
             version: None,
-            state: State::Starting,
-            progressed_at: Time::ZERO,
-            is_counted: false,
-            vanished: 0,
-            stalls: 0,
+            server: Server { name, is_probed: true, state, ..Server::default() },
+            successes: None,
+            starting_until: Time::ZERO,
+            deadline: Time::ZERO,
+            failures: 0,
         }
     }
 
     /// Records the result of a probe that began at `started`, while `version` was in effect.
     pub fn record(&mut self, version: Digest, started: Time, result: Result<(), String>) {
-        if !self.has_probed(version) {
-            self.version = Some((version, started));
-            if self.may_restart || self.state != State::Healthy {
-                (self.state, self.progressed_at) = (State::Starting, started);
-            }
+        let (server, grace_end) = (&mut self.server, started.plus(self.tolerance.grace));
+        let is_new = self.version.replace(version) != Some(version);
+        let is_starting = is_new && (self.may_restart || server.state != ServerState::Up);
+        if is_starting || result.is_ok() {
+            (self.failures, server.error, server.has_failed) = (0, None, false);
+            (self.starting_until, self.deadline) = (grace_end, grace_end);
+        }
+        if is_starting && server.is_running() {
+            server.state = ServerState::Starting;
         }
         let Err(error) = result else {
-            (self.state, self.progressed_at, self.is_counted) = (State::Healthy, started, false);
+            let first = self.successes.filter(|_| server.is_running()).map(|(first, _)| first);
+            server.id += u64::from(!server.is_running());
+            server.state = ServerState::Up;
+            self.successes = Some((first.unwrap_or(started), started));
+            self.starting_until = Time::ZERO;
             return;
         };
-        let count = match self.state {
-            State::Starting if started.since(self.progressed_at) < self.tolerance.grace => return,
-            State::Starting | State::Healthy => 1,
-            State::Failing { count, .. } => count.saturating_add(1),
-        };
-        self.stalls += u64::from(self.state == State::Healthy);
-        self.state = State::Failing { count, error };
-        if count >= self.tolerance.threshold {
-            self.count_outage();
+        if started < self.starting_until {
+            return;
+        }
+        self.failures = self.failures.saturating_add(1);
+        let threshold = self.tolerance.threshold;
+        server.has_failed = threshold.map_or(started >= self.deadline, |max| self.failures >= max);
+        let is_reported = self.failures >= threshold.unwrap_or(REPORTED_FAILURES);
+        server.error = (server.has_failed || is_reported).then_some(error);
+        match server.state {
+            _ if threshold.is_none() || server.has_failed => server.state = ServerState::Ended,
+            ServerState::Up => server.state = ServerState::Stalled,
+            _ => {}
         }
     }
 
@@ -89,54 +90,38 @@ impl Probe {
         self.version = None;
     }
 
-    /// Records the agent's shutdown, after which a server that is down cannot reach the threshold.
+    /// Ends the run at the agent's shutdown. A sidecar is often stopped before a probe shows the crash.
     pub fn stop(&mut self) {
-        let is_early = |(_, since)| self.progressed_at.since(since) < EARLY_EXIT;
-        if self.state != State::Healthy && self.version.is_some_and(is_early) {
-            self.count_outage();
-        }
+        self.server.state = ServerState::Ended;
     }
 
-    /// Returns the last error, if the probe is at its threshold.
+    /// Returns the last error, if the probe keeps failing.
     pub fn error(&self) -> Option<&str> {
-        match &self.state {
-            State::Failing { count, error } if *count >= self.tolerance.threshold => Some(error),
-            _ => None,
+        self.server.error.as_deref()
+    }
+
+    /// Returns the server's state. Results for versions other than `live` do not show that it is up.
+    pub fn server(&self, live: Digest, now: Time) -> Server {
+        let (first, last) = self.successes.unwrap_or((now, now));
+        let server = Server { age: last.since(first), ..self.server.clone() };
+        match self.version == Some(live) {
+            true => Server { quiet_for: now.since(last), ..server },
+            false if server.is_running() => Server { state: ServerState::Starting, ..server },
+            false => Server { error: None, has_failed: false, ..server },
         }
-    }
-
-    /// Adds the server to the games that use an SDK. Results for versions other than `live` are ignored.
-    pub fn add_to(&self, games: &mut Liveness, live: Digest, now: Time) {
-        games.running = games.running.saturating_add(1);
-        games.unclean_exits += self.vanished;
-        games.stalls += self.stalls;
-        if !self.has_probed(live) || self.state == State::Starting {
-            games.is_starting = true;
-        } else {
-            games.quiet_for = games.quiet_for.max(now.since(self.progressed_at));
-            games.probe_error = games.probe_error.take().or(self.error().map(str::to_owned));
-        }
-    }
-
-    fn has_probed(&self, version: Digest) -> bool {
-        self.version.is_some_and(|(probed, _)| probed == version)
-    }
-
-    fn count_outage(&mut self) {
-        self.vanished += u64::from(!self.is_counted);
-        self.is_counted = true;
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::ServerState::{Ended, Stalled, Starting, Up};
     use super::*;
 
-    /// Runs one probe per second, with a grace of 4 s and a threshold of 3. `+` is a success, `-` a failure, `v` a
-    /// new version, and `.` the agent's stop.
-    fn run(script: &str, may_restart: bool) -> Liveness {
-        let tolerance = Tolerance { grace: Duration::from_secs(4), threshold: 3 };
-        let mut probe = Probe::new(tolerance, may_restart);
+    /// Runs one probe per second, with a grace of 4 s. `+` is a success, `-` a failure, `v` a new version, and
+    /// `.` the agent's stop.
+    fn run(script: &str, threshold: Option<u32>, may_restart: bool) -> Server {
+        let tolerance = Tolerance { grace: Duration::from_secs(4), threshold };
+        let mut probe = Probe::new("a".to_owned(), tolerance, may_restart);
         let (mut version, mut now) = (Digest([0; 32]), Time::ZERO);
         for step in script.chars() {
             match step {
@@ -149,63 +134,49 @@ mod tests {
                 }
             }
         }
-        let mut games = Liveness::default();
-        probe.add_to(&mut games, version, now);
-        games
+        probe.server(version, now)
     }
 
-    /// `expected` is the state, the stalls and the exits.
+    /// `expected` is the state, the number of restarts, and whether a canary fails.
     #[track_caller]
-    fn check(script: &str, expected: (&str, u64, u64)) {
-        let games = run(script, false);
-        let otherwise = if games.is_starting { "starting" } else { "running" };
-        let state = games.probe_error.as_deref().unwrap_or(otherwise);
-        assert_eq!(((state, games.stalls, games.unclean_exits), games.running), (expected, 1));
+    fn check(script: &str, threshold: Option<u32>, expected: (ServerState, u64, bool)) {
+        let server = run(script, threshold, false);
+        assert_eq!((server.state, server.id, server.has_failed), expected);
     }
 
     #[test]
-    fn failures_count_after_the_grace_or_the_first_success() {
-        check("", ("starting", 0, 0));
-        check("----", ("starting", 0, 0));
-        check("----+", ("running", 0, 0));
-        check("------", ("running", 0, 0));
-        check("-------", ("failed", 0, 1));
-        check("+---", ("failed", 1, 1));
+    fn a_server_has_one_grace_for_its_start_and_for_each_restart() {
+        check("----", None, (Starting, 0, false));
+        check("-----", None, (Ended, 0, true));
+        check("----+", None, (Up, 0, false));
+        check("+---", None, (Ended, 0, false));
+        check("+---+---+", None, (Up, 2, false));
+        check("+----", None, (Ended, 0, true));
+        check("++.", None, (Ended, 0, false));
     }
 
     #[test]
-    fn only_consecutive_failures_reach_the_threshold() {
-        check("+--+--+", ("running", 2, 0));
-        check("+------+", ("running", 1, 1));
-        check("+---+---", ("failed", 2, 2));
-    }
-
-    #[test]
-    fn only_a_success_is_progress() {
-        assert_eq!(run("+--", false).quiet_for, Duration::from_secs(2));
-        assert_eq!(run("+--+", false).quiet_for, Duration::ZERO);
+    fn a_threshold_counts_consecutive_failures_after_the_start() {
+        check("------", Some(3), (Starting, 0, false));
+        check("-------", Some(3), (Ended, 0, true));
+        check("+--", Some(3), (Stalled, 0, false));
+        check("+--+--+", Some(3), (Up, 0, false));
+        check("+---", Some(3), (Ended, 0, true));
+        check("+v---", Some(3), (Ended, 0, true));
     }
 
     #[test]
     fn a_new_version_inherits_neither_health_nor_failure() {
-        check("+v", ("starting", 0, 0));
-        check("+---v", ("starting", 1, 1));
-        check("+---v-------", ("failed", 1, 1));
+        check("+v", None, (Starting, 0, false));
+        check("+-----v", None, (Ended, 0, false));
+        check("+-----v----", None, (Ended, 0, false));
+        check("+-----v-----", None, (Ended, 0, true));
+        assert_eq!(run("+v----", Some(3), true).state, Starting);
     }
 
     #[test]
-    fn a_new_version_has_a_grace_only_if_the_server_is_expected_to_start() {
-        check("+v---", ("failed", 1, 1));
-        check("+-v---", ("starting", 1, 0));
-        let starting = Liveness { running: 1, is_starting: true, ..Liveness::default() };
-        assert_eq!(run("+v----", true), starting);
-    }
-
-    #[test]
-    fn a_pod_that_ends_early_counts_as_an_exit_but_a_finished_match_does_not() {
-        check("++++++++++++v+-.", ("running", 1, 1));
-        check("-.", ("starting", 0, 1));
-        check("+v++++++++++++-.", ("running", 1, 0));
-        check("+v+.", ("running", 0, 0));
+    fn a_run_lasts_from_its_first_success_to_its_last() {
+        let server = run("++-+++--", None, false);
+        assert_eq!((server.age.as_secs(), server.quiet_for.as_secs()), (2, 2));
     }
 }

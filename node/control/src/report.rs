@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use crate::archive::digests::StateDigests;
 use crate::deviation::Deviation;
-use crate::games::{GameHealth, Measurements};
+use crate::games::{GameHealth, Measurements, Servers};
 
 const FORMAT: u8 = 1;
 /// The feature level of release 0.2: directive format 4, scoped keys and long reports.
@@ -32,8 +32,10 @@ pub(crate) const LEVEL_CONTENT: u8 = 3;
 pub(crate) const LEVEL_GAMES: u8 = 4;
 /// The final feature level of release 0.6: values by time and player, and approval rules.
 pub(crate) const LEVEL_TARGETING: u8 = 5;
+/// The feature level of release 0.7: reports on each server, and rollbacks of stalled steps.
+pub(crate) const LEVEL_SERVERS: u8 = 6;
 /// The feature level of this release.
-pub(crate) const LEVEL: u8 = LEVEL_TARGETING;
+pub(crate) const LEVEL: u8 = LEVEL_SERVERS;
 
 /// Returns the reporting interval for fast-changing counts, so that a fleet sends at most 50 reports a
 /// second.
@@ -170,6 +172,9 @@ pub(crate) struct Participation {
     /// Empty before release 0.6.
     #[serde(skip)]
     pub(crate) measured: Measurements,
+    /// Empty before release 0.7.
+    #[serde(skip)]
+    pub(crate) servers: Servers,
 }
 
 /// A node's view of the coordinator.
@@ -319,6 +324,8 @@ impl Report {
         );
         let mut failed = Vec::new();
         for part in &mut self.rollouts {
+            others.extend(part.servers.holds.values_mut());
+            others.extend(part.servers.streak.as_mut().map(|(name, _)| name));
             failed.extend(&mut part.failed);
             others.extend(&mut part.measured.probe_error);
             others.extend(part.measured.errors.as_mut().map(|(_, reason)| reason));
@@ -354,16 +361,29 @@ impl Report {
         }
         let measured: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.measured).collect();
         let fields = (measured, &self.games, &self.challenges, self.floor, self.knows_members);
-        let all = (&fields, &self.deviations, &self.gate_holds, &self.secrets);
-        match (self.deviations.is_empty(), self.gate_holds.is_empty()) {
-            _ if self.disk_hung => postcard::to_extend(&(all, self.misses_members, true), bytes),
-            _ if self.misses_members => postcard::to_extend(&(all, true), bytes),
-            _ if !self.secrets.is_empty() => postcard::to_extend(&all, bytes),
-            (true, true) => postcard::to_extend(&fields, bytes),
-            (false, true) => postcard::to_extend(&(fields, &self.deviations), bytes),
-            (_, false) => postcard::to_extend(&(fields, &self.deviations, &self.gate_holds), bytes),
-        }
-        .unwrap_or_default()
+        let mut servers: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.servers).collect();
+        while servers.pop_if(|one| **one == Servers::default()).is_some() {}
+        let tail = (
+            &self.deviations,
+            &self.gate_holds,
+            &self.secrets,
+            self.misses_members,
+            self.disk_hung,
+            &servers,
+        );
+        let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
+        // An empty field takes one byte, and is omitted while it is last.
+        let are_empty = [
+            self.deviations.is_empty(),
+            self.gate_holds.is_empty(),
+            self.secrets.is_empty(),
+            !self.misses_members,
+            !self.disk_hung,
+            servers.is_empty(),
+        ];
+        let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
+        bytes.truncate(bytes.len().saturating_sub(omitted));
+        bytes
     }
 
     /// Decodes a report, skipping the fields of later releases. `None` for another format.
@@ -421,6 +441,8 @@ impl Report {
             misses_members: take_or_default(rest),
             disk_hung: take_or_default(rest),
         };
+        let servers: Vec<Servers> = take_or_default(rest);
+        report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
         let [added_by, steps]: [Vec<Option<u8>>; 2] = [added_by, steps];
@@ -474,6 +496,7 @@ mod tests {
             step: Some(2),
             evaluations: 300,
             measured: Measurements::default(),
+            servers: Servers::default(),
         };
         let mut rollouts: Vec<_> = names.clone().map(rollout).collect();
         rollouts[channels_count - 1].failed =

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_control::command::gates::{Failing, GateOptions, deadline_ms, evaluations};
+use cairn_control::command::gates::{Failing, GateOptions, OnStall, deadline_ms, evaluations};
 use cairn_control::command::plan;
 use cairn_gossip::rollout::{Share, gate_name, metric_gates};
 use cairn_gossip::{RolloutStrategy, Step};
@@ -45,6 +45,10 @@ pub struct StepArgs {
     /// Report a step as stalled after this time, excluding bake time [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = deadline_ms)]
     progress_deadline: Option<u32>,
+    /// Response to a stalled step. A rollback quarantines the version only for a dead or hung server
+    /// [default: hold]
+    #[arg(long, value_name = "hold|rollback")]
+    on_stall: Option<OnStall>,
 }
 
 impl StepArgs {
@@ -87,6 +91,7 @@ impl StepArgs {
             no_game_gates: self.no_game_gates.then_some(true),
             metric_gates: (!self.gate.is_empty()).then(|| self.gate.iter().cloned().collect()),
             progress_deadline_ms: self.progress_deadline,
+            on_stall: self.on_stall,
         }
     }
 
@@ -101,6 +106,7 @@ impl StepArgs {
             (!self.gate.is_empty(), "--gate"),
             (self.no_game_gates, "--no-game-gates"),
             (self.progress_deadline.is_some(), "--progress-deadline"),
+            (self.on_stall.is_some(), "--on-stall"),
         ];
         flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
     }

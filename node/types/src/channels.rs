@@ -243,6 +243,9 @@ pub struct Rollout {
     /// The names of the gates on external metrics.
     #[serde(default)]
     pub metric_gates: Vec<String>,
+    /// Whether the leader rolls back a step that is stalled.
+    #[serde(default)]
+    pub rolls_back_on_stall: bool,
     /// The share of nodes, in basis points, that are canaries in every step. The leader raises it to replace
     /// canaries that were lost.
     #[serde(default)]
@@ -267,6 +270,7 @@ impl From<&cairn_gossip::Rollout> for Rollout {
             evaluations_min: rollout.limits.evaluations_min,
             ignores_games: rollout.limits.ignores_games,
             metric_gates: rollout.limits.metric_gates.iter().cloned().collect(),
+            rolls_back_on_stall: rollout.limits.rolls_back_on_stall,
             widened: rollout.widened,
         }
     }
@@ -290,6 +294,7 @@ impl Rollout {
                 evaluations_min: self.evaluations_min,
                 ignores_games: self.ignores_games,
                 metric_gates: self.metric_gates.iter().cloned().collect(),
+                rolls_back_on_stall: self.rolls_back_on_stall,
             },
             widened: self.widened,
         })

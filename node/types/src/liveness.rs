@@ -1,29 +1,58 @@
-//! The liveness of one channel's games on one node, as their SDKs or a health probe show it.
+//! The liveness of one channel's servers on one node, as their SDKs or a health probe show it.
 
 use std::time::Duration;
 
 /// A snapshot. Games that report neither progress nor exits, such as those with a 0.5 SDK, are not in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Liveness {
-    /// The game processes that are connected, including idle ones. A health probe counts as one.
-    pub running: u32,
-    /// The longest time since any non-idle game made progress.
-    pub quiet_for: Duration,
-    /// The processes that have ended without an orderly exit since the agent started. A probe that
-    /// reaches its failure threshold counts as one.
-    pub unclean_exits: u64,
-    /// Number of probe failures that directly followed a success, outside the start-up grace.
-    pub stalls: u64,
-    /// A probe is in its start-up grace, and has not succeeded yet.
-    pub is_starting: bool,
-    /// The last error of a probe that is at its failure threshold.
-    pub probe_error: Option<String>,
+    /// The processes that have ended recently, oldest first, and then the current servers.
+    pub servers: Vec<Server>,
     /// The reason that a game gave when it signaled a failure of the live version.
     pub signal: Option<String>,
     /// Set if games with an SDK are connected, and none of them has loaded the live version.
     pub lag: Option<Lag>,
     /// The sorted names of the versions, other than the live one, that games have pinned.
     pub pinned: Vec<String>,
+}
+
+/// One run of a game process, or of a server with a health probe.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Server {
+    /// Each run has its own id. Those of probed servers are unique only together with the name.
+    pub id: u64,
+    /// The name of the executable or of the instance.
+    pub name: String,
+    pub is_probed: bool,
+    pub state: ServerState,
+    /// The length of the run so far.
+    pub age: Duration,
+    /// The time since the last progress; zero while a game is declared idle.
+    pub quiet_for: Duration,
+    /// The last error of a probe that keeps failing.
+    pub error: Option<String>,
+    /// Whether the probe has failed for long enough to fail a canary.
+    pub has_failed: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ServerState {
+    /// A probe has not succeeded on the live version yet.
+    Starting,
+    #[default]
+    Up,
+    /// A probe fails, below a threshold that the operator has set.
+    Stalled,
+    /// The run has ended with an orderly exit.
+    Closed,
+    /// The run has ended in any other way.
+    Ended,
+}
+
+impl Server {
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        !matches!(self.state, ServerState::Closed | ServerState::Ended)
+    }
 }
 
 /// The state of games that have not loaded the live version.

@@ -178,20 +178,11 @@ async fn games_do_what_cairn_says_in_each_deployment() -> Result<()> {
         }
         Ok(())
     };
-    // A known bug shows that the checks see the games.
-    let known = async {
-        let dir = TempDir::with_prefix("cairn-chaos-")?;
-        let scenario = include_str!("../../../chaos/scenarios/known-lobby-hides-dead-game.toml");
-        let (output, _) = run(dir.path(), scenario, None).await?;
-        let text = output_text(&output);
-        ensure!(output.status.code() == Some(0) && text.contains("C9.harm_passed: "), "{text}");
-        Ok(())
-    };
     tokio::try_join!(
         check(include_str!("../../../chaos/scenarios/embedded.toml")),
         check(include_str!("../../../chaos/scenarios/etcd.toml")),
         check(include_str!("../../../chaos/scenarios/sidecars.toml")),
-        known,
+        check(include_str!("../../../chaos/scenarios/lobby.toml")),
     )
     .map(drop)
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::kill::Barrier;
+use cairn_control::probe::Probe;
 use cairn_control::recovery::Start;
 use cairn_control::{Control, NodeRole, Profile, authority, election};
 use cairn_core::Agent;
@@ -250,6 +251,7 @@ impl Cluster {
         let process = self.processes[slot].as_mut();
         let Some(process) = process.filter(|process| !process.host.is_leaving) else { return };
         process.host.is_leaving = true;
+        process.host.games.probes.iter_mut().for_each(Probe::stop);
         self.etcd.resign(process.id());
         self.report(slot);
         self.world.handle_gossip(slot, Input::Leaving);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_control::admission::ChannelView;
 use cairn_control::kill::Barrier;
+use cairn_control::probe::Probe;
 use cairn_control::{Control, Facts, Host};
 use cairn_core::files::{Reloader, Reloaders};
 use cairn_core::{ActivationRecord, Agent, StageFault};
@@ -13,7 +14,7 @@ use cairn_gossip::{Directive, Notice, Rollout, SignedDirective, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
-use cairn_types::liveness::{Lag, Liveness};
+use cairn_types::liveness::{Lag, Liveness, Server};
 use cairn_types::status::{Rejection, Status};
 
 use super::archive::Archiver;
@@ -71,10 +72,12 @@ impl Machine {
 /// An agent's view of its simulated games.
 #[derive(Debug, Default)]
 pub(super) struct Games {
-    pub(super) running: u32,
-    pub(super) unclean_exits: u64,
-    /// The oldest progress report among the games that are not idle.
-    pub(super) oldest_progress: Option<Time>,
+    /// The processes with an SDK: the latest that have ended, and those that ran at the last frame.
+    pub(super) ended: Vec<Server>,
+    pub(super) running: Vec<Server>,
+    pub(super) probes: Vec<Probe>,
+    /// The first and the last frame of this agent process.
+    pub(super) frames: Option<(Time, Time)>,
     /// A version that no game uses, because all are pinned to an earlier one.
     pub(super) unused_version: Option<Digest>,
 }
@@ -130,11 +133,18 @@ impl Host for SimHost {
     }
 
     fn liveness(&self, channel: &str) -> Liveness {
-        let Games { running, unclean_exits, oldest_progress, unused_version } = self.games;
-        let unused = self.serving.get(channel).filter(|live| Some(live.digest) == unused_version);
-        let lag = unused.map(|_| Lag::Pinned);
-        let quiet_for = oldest_progress.map(|at| self.now.since(at)).unwrap_or_default();
-        Liveness { running, quiet_for, unclean_exits, lag, ..Liveness::default() }
+        let Games { ended, running, probes, frames, unused_version } = &self.games;
+        let live = self.serving.get(channel).map(|live| live.digest);
+        let lag = live.filter(|_| live == *unused_version).map(|_| Lag::Pinned);
+        let elapsed = frames.map(|(_, last)| self.now.since(last)).unwrap_or_default();
+        let running = running.iter().map(|one| {
+            // An idle game is never quiet.
+            let elapsed = elapsed * u32::from(!one.quiet_for.is_zero());
+            Server { quiet_for: one.quiet_for + elapsed, ..one.clone() }
+        });
+        let probed = probes.iter().filter_map(|probe| Some(probe.server(live?, self.now)));
+        let servers = ended.iter().cloned().chain(running).chain(probed).collect();
+        Liveness { servers, lag, ..Liveness::default() }
     }
 
     fn key_list(&self) -> Notice {

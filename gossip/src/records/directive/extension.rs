@@ -23,6 +23,7 @@ const IGNORES_GAMES: u16 = 11;
 const LINE: u16 = 12;
 const METRIC_GATES: u16 = 13;
 const EXPECTS_RECEIPT: u16 = 14;
+const ROLLS_BACK_ON_STALL: u16 = 15;
 const UNREPORTED: u16 = 16;
 
 /// The encoded fields, in ascending order of their tags.
@@ -51,6 +52,7 @@ impl Extensions {
             field(LINE, self.lineage.line.as_ref()),
             field(METRIC_GATES, Some(&self.limits.metric_gates).filter(|all| !all.is_empty())),
             field(EXPECTS_RECEIPT, self.lineage.expects_receipt.then_some(())),
+            field(ROLLS_BACK_ON_STALL, self.limits.rolls_back_on_stall.then_some(())),
             field(UNREPORTED, Some(&self.lineage.unreported).filter(|all| !all.is_empty())),
         ]
         .into_iter()
@@ -81,6 +83,7 @@ impl Extensions {
                         .map_err(|reason| Fault::Malformed { subject, reason })?;
                 }
                 EXPECTS_RECEIPT => found.lineage.expects_receipt = true,
+                ROLLS_BACK_ON_STALL => found.limits.rolls_back_on_stall = true,
                 UNREPORTED => found.lineage.unreported = value(subject, bytes)?,
                 optional if optional.is_multiple_of(2) => {}
                 required => {

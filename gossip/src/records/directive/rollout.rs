@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::directive::{
     DIRECTIVE_FORMAT, Directive, EXTENDED_FORMAT, Quarantined, SignedDirective, prior_versions,
+    unquarantine,
 };
 use crate::records::head::BundleRef;
 use crate::types::id::NodeId;
@@ -123,6 +124,8 @@ pub struct Limits {
     pub ignores_games: bool,
     /// The names of the gates on external metrics. The controllers' settings define them.
     pub metric_gates: BTreeSet<String>,
+    /// Whether the leader rolls back a step that is stalled.
+    pub rolls_back_on_stall: bool,
 }
 
 /// Validates the name of a metric gate.
@@ -243,8 +246,10 @@ pub fn rank(salt: u64, node: &NodeId) -> u16 {
 pub enum RolloutAction {
     /// Starts the next step, or completes the rollout after the last.
     Advance,
-    /// Returns all nodes to the baseline.
+    /// Returns all nodes to the baseline, and quarantines the version.
     RollBack,
+    /// Like `RollBack`, without the quarantine. Needs [`Limits::rolls_back_on_stall`].
+    Withdraw,
     /// The same step with more canaries: the new [`Rollout::widened`].
     Widen(u16),
 }
@@ -300,7 +305,7 @@ impl Directive {
             RolloutAction::Widen(widened) => {
                 next.rollout = Some(Rollout { widened, ..rollout.clone() })
             }
-            RolloutAction::RollBack => {
+            RolloutAction::RollBack | RolloutAction::Withdraw => {
                 // A rollback ranks above every other outcome of the plan.
                 next.generation = if is_extended {
                     last_generation
@@ -309,8 +314,12 @@ impl Directive {
                 };
                 next.target = rollout.baseline.clone();
                 next.prior = prior_versions(next.prior, &rollout.baseline.digest);
-                let abandoned = Quarantined::new(&self.target, &next.reason);
-                next.quarantined = abandoned.prepend_to(next.quarantined, &rollout.baseline.digest);
+                next.quarantined = unquarantine(next.quarantined, &rollout.baseline.digest);
+                if action == RolloutAction::RollBack {
+                    let abandoned = Quarantined::new(&self.target, &next.reason);
+                    next.quarantined =
+                        abandoned.prepend_to(next.quarantined, &rollout.baseline.digest);
+                }
             }
         }
         Some(next)
@@ -373,9 +382,12 @@ impl Directive {
                 let abandoned = Quarantined::new(&plan.target, "");
                 let quarantined =
                     abandoned.prepend_to(plan.quarantined.clone(), &planned.baseline.digest);
+                let unchanged = unquarantine(plan.quarantined.clone(), &planned.baseline.digest);
+                let is_withdrawal = planned.limits.rolls_back_on_stall
+                    && digests(&self.quarantined) == digests(&unchanged);
                 self.target == planned.baseline
                     && self.prior == prior_versions(plan.prior.clone(), &planned.baseline.digest)
-                    && digests(&self.quarantined) == digests(&quarantined)
+                    && (digests(&self.quarantined) == digests(&quarantined) || is_withdrawal)
             }
         };
         if is_valid {
@@ -511,6 +523,17 @@ mod tests {
             (&version(3), &None, 10)
         );
         assert_eq!(current.prior, plan.prior);
+    }
+
+    #[test]
+    fn only_a_plan_that_rolls_back_on_a_stall_allows_a_rollback_without_quarantine() {
+        let mut plan = Directive { format: EXTENDED_FORMAT, ..plan() };
+        assert!(successor(&plan, RolloutAction::Withdraw).check_plan(&plan).is_err());
+        plan.rollout.as_mut().unwrap().limits.rolls_back_on_stall = true;
+        let withdrawal = successor(&plan, RolloutAction::Withdraw);
+        assert_eq!((withdrawal.check_plan(&plan), withdrawal.target), (Ok(()), version(2)));
+        assert_eq!(withdrawal.quarantined, []);
+        assert_eq!(successor(&plan, RolloutAction::RollBack).check_plan(&plan), Ok(()));
     }
 
     #[test]

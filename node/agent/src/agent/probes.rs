@@ -8,6 +8,8 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_runtime::live::LiveTable;
 use cairn_servers::{Identity, Layout, Server};
+use cairn_types::liveness;
+use cairn_types::status::RELOAD_PENDING_CODE;
 use tokio::task::JoinSet;
 
 use super::files::Files;
@@ -46,15 +48,34 @@ impl Probes {
                 Layout::None => servers.iter().any(reloads),
                 _ => reloads(server),
             };
-            let (server, probe) =
-                (Arc::new(server.clone()), Probe::new(config.tolerance, may_restart));
-            Some(Probed { index, server, interval: config.interval, probe, due: Some(Time::ZERO) })
+            let name = match &server.layout {
+                Layout::Instance(instance) => format!("instance {}", instance.name),
+                _ => "the server".to_owned(),
+            };
+            let probe = Probe::new(name, config.tolerance, may_restart);
+            let (server, interval) = (Arc::new(server.clone()), config.interval);
+            Some(Probed { index, server, interval, probe, due: Some(Time::ZERO) })
         });
         Probes { node, servers: probed.collect(), running: JoinSet::new() }
     }
 
-    pub(super) fn for_channel(&self, channel: &str) -> impl Iterator<Item = &Probe> {
-        self.servers.iter().filter(move |one| one.server.channel == channel).map(|one| &one.probe)
+    /// Returns the probed servers of a channel, except the busy ones, which do not run its `live` version.
+    pub(super) fn servers(
+        &self,
+        channel: &str,
+        live: Digest,
+        files: &Files,
+        now: Time,
+    ) -> impl Iterator<Item = liveness::Server> {
+        let is_busy = move |one: &Probed| {
+            let files = files.reloaders_of(one.index, channel);
+            files
+                .and_then(|files| files.report(0).1)
+                .is_some_and(|fault| fault.code == RELOAD_PENDING_CODE)
+        };
+        let all =
+            self.servers.iter().filter(move |one| one.server.channel == channel && !is_busy(one));
+        all.map(move |one| one.probe.server(live, now))
     }
 
     pub(super) fn next_poll(&self) -> Option<Time> {
@@ -114,10 +135,9 @@ impl Probes {
         }
     }
 
-    /// Notifies the probes of a graceful shutdown. Returns whether any probe is configured.
-    pub(super) fn stop(&mut self) -> bool {
+    /// Notifies the probes of a graceful shutdown.
+    pub(super) fn stop(&mut self) {
         self.servers.iter_mut().for_each(|one| one.probe.stop());
-        !self.servers.is_empty()
     }
 
     /// Kills the commands that are still running.

@@ -114,7 +114,7 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
         active: BTreeMap::new(),
         pity: PityMap::new(),
     };
-    let Some(evaluated) = live.evaluate(&[request]).pop() else {
+    let Some(evaluated) = live.fire(request) else {
         return Err("the evaluation returned no result".to_owned());
     };
     let evaluated = evaluated.map_err(|error| error.to_string())?;

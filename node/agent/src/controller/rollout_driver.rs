@@ -120,7 +120,8 @@ fn log(action: Action, directive: &Directive) {
             tracing::info!(channel, generation, version, "bridge release confirmed")
         }
         Action::RollBack => {
-            let failed = directive.quarantined.first().map(|failed| &failed.version.version);
+            let plan = directive.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
+            let failed = plan.map(|plan| plan.target.version);
             tracing::warn!(channel, generation, failed, version, reason, "rollout rolled back");
         }
         Action::ReapplyBreakGlass => {

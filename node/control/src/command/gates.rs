@@ -28,6 +28,8 @@ pub struct GateOptions {
     pub metric_gates: Option<BTreeSet<String>>,
     /// The time after which a step is stalled, in milliseconds.
     pub progress_deadline_ms: Option<u32>,
+    /// The leader's response to a stalled step.
+    pub on_stall: Option<OnStall>,
 }
 
 impl GateOptions {
@@ -52,7 +54,34 @@ impl GateOptions {
         limits.evaluations_min = self.min_evaluations.or(limits.evaluations_min);
         limits.ignores_games = self.no_game_gates.unwrap_or(limits.ignores_games);
         limits.progress_deadline_ms = self.progress_deadline_ms.or(limits.progress_deadline_ms);
+        limits.rolls_back_on_stall =
+            self.on_stall.map_or(limits.rolls_back_on_stall, |one| one == OnStall::Rollback);
         strategy
+    }
+}
+
+/// The leader's response to a stalled step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnStall {
+    Hold,
+    Rollback,
+}
+
+impl FromStr for OnStall {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<OnStall, &'static str> {
+        match text {
+            "hold" => Ok(OnStall::Hold),
+            "rollback" => Ok(OnStall::Rollback),
+            _ => Err("write hold or rollback"),
+        }
+    }
+}
+
+impl fmt::Display for OnStall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if *self == OnStall::Hold { "hold" } else { "rollback" })
     }
 }
 

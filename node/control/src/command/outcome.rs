@@ -165,15 +165,19 @@ impl Goal {
         let Some(newest) = current.chain.first().filter(|_| is_replaced) else { return Ok(()) };
         let (version, to, reason) = (&self.version, &newest.version, sanitize(&newest.reason));
         let is_quarantined = current.quarantined.iter().any(|one| one.digest == self.digest);
-        if self.is_staged
-            && is_quarantined
-            && [CONTROLLER, ROLLBACK].contains(&newest.writer.as_str())
-        {
+        let is_stalled = newest.writer == CONTROLLER
+            && current.withdrawn.as_ref().is_some_and(|one| one.digest == self.digest);
+        let has_failed = is_quarantined && [CONTROLLER, ROLLBACK].contains(&newest.writer.as_str());
+        if self.is_staged && (has_failed || is_stalled) {
+            let hint = match is_quarantined {
+                true => "fix it and publish a new version; `cairn history` has the details",
+                false => "it is not quarantined: remove the cause, and roll it out again",
+            };
             return Err(Failure::new(
                 Exit::Rollout,
                 format!("{version} was rolled back to {to}: {reason}"),
             )
-            .hint("fix it and publish a new version; `cairn history` has the details"));
+            .hint(hint));
         }
         let message = format!(
             "{version} was superseded: {} made {to} live in the meantime: {reason}",

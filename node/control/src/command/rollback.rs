@@ -57,7 +57,9 @@ pub fn reverted_without_quarantine(current: &Channel, from: &str) -> Option<Bund
 
 /// Returns the directive with which the leader or a bridge has just returned a rollout to its baseline.
 fn automatic_rollback(current: &Channel) -> Option<&Step> {
-    let is_withdrawal = |step: &&Step| step.writer == BRIDGE && step.reason.contains(WITHDRAWN);
+    let is_withdrawal = |step: &&Step| {
+        step.writer == CONTROLLER || (step.writer == BRIDGE && step.reason.contains(WITHDRAWN))
+    };
     if current.withdrawn.is_some() {
         return current.chain.iter().take_while(|step| step.step.is_none()).find(is_withdrawal);
     }

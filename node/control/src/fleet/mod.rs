@@ -13,7 +13,9 @@ use cairn_merkle::Digest;
 pub(crate) use self::lag::Lag;
 pub(crate) use self::queries::Queries;
 use crate::games::{History, Tally};
-use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_TARGETING, Report};
+use crate::report::{
+    LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, LEVEL_TARGETING, Report,
+};
 
 /// Maximum lead over a valid record at which a member's generation still raises the generation floor. Reports
 /// are not signed, so one member must not be able to use up a channel's generations.
@@ -214,7 +216,12 @@ impl Fleet {
         let games = member.into_iter().flat_map(|one| &one.report).flat_map(|one| &one.games);
         for health in games.filter(|health| replica.channel(&health.channel).is_some()) {
             let departed = self.departed.entry(health.channel.clone()).or_default();
-            health.history.0.iter().rev().for_each(|(version, one)| departed.add(*version, *one));
+            health
+                .history
+                .0
+                .iter()
+                .rev()
+                .for_each(|(version, one)| departed.add(*version, *one, Tally::default()));
         }
     }
 
@@ -247,6 +254,10 @@ impl Fleet {
 
     pub(crate) fn contains(&self, node: &NodeId) -> bool {
         self.members.contains_key(node)
+    }
+
+    pub(crate) fn is_down(&self, node: &NodeId) -> bool {
+        self.members.get(node).is_some_and(|member| member.live.is_none())
     }
 
     /// Returns the live members, then those that are down; each group in order of ids.
@@ -317,6 +328,11 @@ impl Fleet {
     /// Returns the active members that run a release before 0.6.
     pub(crate) fn before_0_6(&self) -> impl Iterator<Item = &Member> {
         self.active().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_GAMES))
+    }
+
+    /// Returns the active members that run a release before 0.7.
+    pub(crate) fn before_0_7(&self) -> impl Iterator<Item = &Member> {
+        self.active().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_SERVERS))
     }
 
     /// Returns the active members that reject values by time and player.

@@ -1,32 +1,98 @@
-//! The health of games: each node measures its own, and rollouts compare canaries with the baseline.
+//! The health of servers: each node measures its own, and rollouts compare canaries with the baseline.
 
 mod monitor;
+mod slot;
 mod tally;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cairn_merkle::Digest;
 use cairn_types::error_rate::ErrorSample;
-use cairn_types::liveness::{Lag, Liveness};
+use cairn_types::liveness::{Lag, Liveness, Server};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::monitor::{Monitor, Observation};
-pub(crate) use self::tally::{Comparison, Tally};
+pub(crate) use self::monitor::{CanaryStep, Monitor, Observation};
+pub(crate) use self::tally::Tally;
 
+/// A run is short below this length, whatever the bake time.
+const SHORT_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of versions in a [`History`]: the live version, a baseline and a superseded canary.
 const VERSIONS_MAX: usize = 3;
 
-/// The current state of a channel's games on one node.
+/// Returns the length below which a replacement has ended early. Longer runs may be ended by successive deploys.
+pub(crate) fn early_limit(bake: Duration) -> Duration {
+    bake.clamp(SHORT_MAX, SHORT_MAX * 10)
+}
+
+/// The reason why a server holds a step, most serious first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Hold {
+    /// It ran steadily, and is missing.
+    Dead,
+    Hung,
+    /// It is missing, and may have been a match.
+    Ended,
+    /// It is back, and has not been up for the bake time since.
+    Baking,
+}
+
+/// A node's servers during a rollout. A node on the baseline reports only `count` and `is_up`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Servers {
+    /// The servers that run or are expected back.
+    pub(crate) count: u32,
+    pub(crate) hung_count: u32,
+    /// Whether some server is up on the node's version.
+    pub(crate) is_up: bool,
+    /// Whether some instance has reloaded the version, while another is busy.
+    pub(crate) is_partly_reloaded: bool,
+    /// One server's name for each reason.
+    pub(crate) holds: BTreeMap<Hold, String>,
+    /// The server with the most replacements that have ended early in succession, and those runs.
+    pub(crate) streak: Option<(String, Tally)>,
+}
+
+impl Servers {
+    /// Derives the servers of an agent before 0.7, which reports on all of them together.
+    pub(crate) fn of_older(Measurements { canary, baseline, state, .. }: &Measurements) -> Servers {
+        let name = || "a game".to_owned();
+        let hold = match state {
+            GameState::Missing => Some(Hold::Ended),
+            GameState::Silent => Some(Hold::Hung),
+            _ => None,
+        };
+        let is_on_baseline = *canary == Tally::default() && baseline.game_ms > 0;
+        Servers {
+            count: (*state != GameState::Absent || is_on_baseline).into(),
+            hung_count: (hold == Some(Hold::Hung)).into(),
+            is_up: *state == GameState::Running || is_on_baseline,
+            is_partly_reloaded: false,
+            holds: hold.map(|hold| (hold, name())).into_iter().collect(),
+            streak: canary.exits.checked_sub(1).map(|exits| (name(), Tally { exits, ..*canary })),
+        }
+    }
+
+    pub(crate) fn state(&self) -> GameState {
+        let has = |hold| self.holds.contains_key(&hold);
+        match self.count {
+            _ if has(Hold::Dead) || has(Hold::Ended) => GameState::Missing,
+            _ if has(Hold::Hung) => GameState::Silent,
+            0 => GameState::Absent,
+            _ if self.is_up => GameState::Running,
+            _ => GameState::Starting,
+        }
+    }
+}
+
+/// The summary of [`Servers`] that the evidence stores, and that leaders of release 0.6 read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum GameState {
-    /// No game is observed, and the last one, if any, exited cleanly.
     #[default]
     Absent,
-    /// A health probe is in its start-up grace.
     Starting,
-    /// Every game makes progress, or is declared idle.
     Running,
-    /// A game has stopped making progress.
     Silent,
-    /// The last game ended without an orderly exit.
     Missing,
 }
 
@@ -46,7 +112,7 @@ impl Adoption {
     pub(crate) fn of(games: &Liveness) -> Adoption {
         match games.lag {
             Some(Lag::Active) => Adoption::Pending,
-            None if games.running > 0 => Adoption::Loaded,
+            None if games.servers.iter().any(Server::is_running) => Adoption::Loaded,
             _ => Adoption::Unknown,
         }
     }
@@ -65,8 +131,8 @@ impl History {
         self.0.iter().filter(|(digest, _)| *digest == version).map(|(_, tally)| *tally).sum()
     }
 
-    pub(crate) fn add(&mut self, version: Digest, tally: Tally) {
-        let total = self.of(version) + tally;
+    pub(crate) fn add(&mut self, version: Digest, added: Tally, removed: Tally) {
+        let total = (self.of(version) + added).without(removed);
         self.0.retain(|(digest, _)| *digest != version);
         self.0.insert(0, (version, total));
         self.0.truncate(VERSIONS_MAX);
@@ -94,7 +160,7 @@ pub(crate) struct Measurements {
     pub(crate) baseline: Tally,
     pub(crate) state: GameState,
     pub(crate) adoption: Adoption,
-    /// The error of a probe that reached its failure threshold on the new version.
+    /// The error of a probe that has failed for too long on the new version.
     pub(crate) probe_error: Option<String>,
     /// The latest evaluations on the baseline, including those before the rollout.
     pub(crate) baseline_errors: ErrorSample,

@@ -1,170 +1,224 @@
-//! Turns snapshots of a channel's games on this node into tallies and findings.
+//! Assigns the runs of a channel's servers on this node to [slots](super::slot), and sums up their state.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
-use cairn_types::liveness::Liveness;
+use cairn_types::liveness::{Liveness, Server, ServerState};
 
-use super::tally::{Comparison, LOOP_UPTIME_MS, Tally};
-use super::{GameHealth, GameState, History};
+use super::slot::{SILENCE_TIMEOUT, Slot, Status};
+use super::{Adoption, GameHealth, History, Hold, SHORT_MAX, Servers, Tally};
 
-/// A game without progress for this long is silent.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Exits within this time count as one: they have one cause, such as the restart of a service.
-const BURST_WINDOW: Duration = Duration::from_secs(1);
+/// A process of this age can be a server.
+const STEADY_MIN: Duration = Duration::from_secs(2);
+/// Time for which the jobs of a program are remembered.
+const JOBS_TTL: Duration = Duration::from_secs(3_600);
+/// Bounds the slots and the programs with jobs, because games are not trusted.
+const ENTRIES_MAX: usize = 1_024;
 /// Maximum time that one observation adds. A suspended agent has no data for the gap.
-const OBSERVATION_MAX: Duration = Duration::from_secs(2);
-/// A crash loop is over after this time without an exit: twice the longest restart backoff of Kubernetes.
-const LOOP_EXPIRY: Duration = Duration::from_secs(600);
+const OBSERVATION_MAX_MS: u64 = 2_000;
+
+/// The step in which this node serves a rollout's version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CanaryStep {
+    pub(crate) index: u8,
+    pub(crate) bake: Duration,
+}
 
 /// The result of one snapshot.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Observation {
     /// The change since the previous snapshot.
     pub(crate) delta: Tally,
-    /// The version that was served since the previous snapshot.
-    pub(crate) version: Option<Digest>,
-    /// Games are still recovering from a rollback or an earlier hang, so `delta` is excluded from the
-    /// baseline.
-    pub(crate) is_recovering: bool,
-    pub(crate) state: GameState,
-    pub(crate) liveness: Liveness,
+    pub(crate) servers: Servers,
+    pub(crate) adoption: Adoption,
+    /// The error of a probe that fails this canary.
+    pub(crate) probe_error: Option<String>,
+    /// The longest time since a server that is up made progress. `None` while one is starting.
+    pub(crate) quiet_for: Option<Duration>,
 }
 
-impl Observation {
-    /// Returns whether every observed game has made progress within `period`.
-    pub(crate) fn has_progressed(&self, period: Duration) -> bool {
-        self.liveness.running == 0
-            || (self.state == GameState::Running && self.liveness.quiet_for <= period)
-    }
-}
-
-/// Exits in quick succession.
-#[derive(Debug)]
-struct Streak {
-    tally: Tally,
-    last_exit: Time,
-    /// The game time since `last_exit`.
-    stable_ms: u64,
-    is_loop: bool,
-}
-
-/// The games of one channel on this node.
+/// The servers of one channel on this node.
 #[derive(Debug, Default)]
 pub(crate) struct Monitor {
-    observed_at: Option<Time>,
-    last: Liveness,
-    state: GameState,
+    observed_at: Time,
     version: Option<Digest>,
-    recovering_since: Option<Time>,
+    step: Option<CanaryStep>,
+    slots: Vec<Slot>,
+    /// The processes that had ended at the last snapshot.
+    ended: BTreeSet<u64>,
+    /// For each program with short processes beside the servers: their longest run, and the latest ending.
+    jobs: BTreeMap<String, (Duration, Time)>,
+    signal: Option<String>,
     history: History,
     reported: History,
-    streak: Option<Streak>,
-    /// Totals over all versions, excluding crash loops and the current streak.
-    baseline: Tally,
 }
 
 impl Monitor {
-    /// Takes a snapshot while the node serves `version`. Exits are ignored while the agent `is_leaving`,
-    /// because the whole host is shutting down.
+    /// Takes a snapshot while the node serves `version`.
     pub(crate) fn observe(
         &mut self,
-        liveness: Liveness,
+        liveness: &Liveness,
         version: Option<Digest>,
+        step: Option<CanaryStep>,
         is_quarantined: impl Fn(Digest) -> bool,
-        is_leaving: bool,
         now: Time,
     ) -> Observation {
-        let state = self.next_state(&liveness);
-        let delta = if is_leaving { Tally::default() } else { self.delta(&liveness, state, now) };
-        (self.observed_at, self.state, self.last) = (Some(now), state, liveness.clone());
-        let previous = std::mem::replace(&mut self.version, version).or(version);
-        let is_recovering = self.recovering_since.is_some();
-        if let Some(previous) = previous.filter(|_| !is_recovering && delta != Tally::default()) {
-            self.history.add(previous, delta);
-        }
-        self.track_streak(delta, previous != version, now);
-        if previous != version {
-            let is_return = version.is_some_and(|one| self.history.of(one) != Tally::default());
-            // A process that has never made progress is not hung: it is silent on every version.
-            let has_worked = self.baseline.game_ms
-                > self.baseline.silent_ms + SILENCE_TIMEOUT.as_millis() as u64;
-            let is_inherited = is_recovering || (state == GameState::Silent && has_worked);
-            let is_rollback = is_return || previous.is_some_and(is_quarantined);
-            self.recovering_since = (is_rollback || is_inherited).then_some(now);
-        }
-        self.recovering_since
-            .take_if(|at| state == GameState::Running && liveness.quiet_for < now.since(*at));
-        Observation { delta, version: previous, is_recovering, state, liveness }
-    }
-
-    fn next_state(&self, liveness: &Liveness) -> GameState {
-        let has_vanished = liveness.unclean_exits > self.last.unclean_exits;
-        match liveness.running {
-            0 if has_vanished || self.state == GameState::Missing => GameState::Missing,
-            0 => GameState::Absent,
-            _ if liveness.probe_error.is_some() => GameState::Silent,
-            _ if liveness.is_starting => GameState::Starting,
-            _ if liveness.quiet_for >= SILENCE_TIMEOUT => GameState::Silent,
-            _ => GameState::Running,
-        }
-    }
-
-    fn delta(&self, liveness: &Liveness, state: GameState, now: Time) -> Tally {
+        let previous = std::mem::replace(&mut self.version, version);
+        let is_new_step = std::mem::replace(&mut self.step, step) != step || previous != version;
         // Both ends are rounded, so that frequent snapshots lose no time.
-        let millis = |at: Time| at.since(Time::ZERO).as_millis();
-        let elapsed = millis(now).saturating_sub(millis(self.observed_at.unwrap_or(now)));
-        let game_ms =
-            elapsed.min(OBSERVATION_MAX.as_millis()) as u64 * u64::from(self.last.running);
-        let (silent_ms, fell_silent) = match (self.state, state) {
-            (GameState::Silent, _) => (game_ms, false),
-            (_, GameState::Silent) => {
-                (SILENCE_TIMEOUT.as_millis() as u64 * u64::from(liveness.running), true)
+        let last = std::mem::replace(&mut self.observed_at, now).as_millis();
+        let elapsed = now.as_millis().saturating_sub(last).min(OBSERVATION_MAX_MS);
+        let mut delta: Tally = self.slots.iter().map(|slot| slot.time(elapsed)).sum();
+        for slot in &mut self.slots {
+            if previous != version {
+                slot.change_version(previous.is_some_and(&is_quarantined), now);
             }
-            _ => (0, false),
+            if is_new_step && step.is_some() {
+                slot.begin_step(now);
+            }
+        }
+        delta = delta + self.update_slots(&liveness.servers, is_new_step, now);
+        let exits = self.slots.iter_mut().map(|slot| std::mem::take(&mut slot.outage_exits)).sum();
+        if let Some(version) = version.filter(|_| delta != Tally::default() || exits > 0) {
+            self.history.add(version, delta, Tally { exits, ..Tally::default() });
+        }
+        self.signal.clone_from(&liveness.signal);
+        Observation { delta, adoption: Adoption::of(liveness), ..self.summary(now) }
+    }
+
+    fn update_slots(&mut self, servers: &[Server], is_new_step: bool, now: Time) -> Tally {
+        let (bake, mut incidents) = (self.step.map(|step| step.bake), Tally::default());
+        let is_same = |one: &Server, other: &Server| match one.is_probed {
+            true => other.is_probed && one.name == other.name,
+            false => !other.is_probed && one.id == other.id,
         };
-        let is_burst =
-            self.streak.as_ref().is_some_and(|one| now.since(one.last_exit) < BURST_WINDOW);
-        Tally {
-            game_ms,
-            silent_ms,
-            exits: u64::from(liveness.unclean_exits > self.last.unclean_exits && !is_burst),
-            stalls: u64::from(fell_silent || liveness.stalls > self.last.stalls),
+        self.jobs.retain(|_, (_, at)| now.since(*at) < JOBS_TTL);
+        for server in servers
+            .iter()
+            .filter(|one| one.is_probed || !self.ended.contains(&one.id))
+            .collect::<Vec<_>>()
+        {
+            let known = self.slots.iter().position(|slot| is_same(&slot.server, server));
+            let Some(index) = known.or_else(|| self.assign(server, is_new_step, now)) else {
+                self.note_job(server, now);
+                continue;
+            };
+            let new = self.slots[index].update(server, bake.unwrap_or_default(), now);
+            incidents = incidents + new;
+            // A rolling update may start the replacement first.
+            let is_successor = |slot: &&mut Slot| {
+                let Server { name, age, .. } = &slot.server;
+                slot.is_added
+                    && slot.status == Status::Up
+                    && *name == server.name
+                    && *age * 2 < server.age
+            };
+            if let Some(successor) =
+                self.slots.iter_mut().filter(|_| new.exits > 0).find(is_successor)
+            {
+                successor.is_added = false;
+                self.slots.remove(index);
+            }
         }
+        let ended = servers.iter().filter(|one| !one.is_probed && !one.is_running());
+        self.ended = ended.map(|one| one.id).collect();
+        // A busy instance is not listed, and a free slot may still be baking.
+        for slot in self.slots.iter_mut().filter(|slot| slot.status != Status::Missing) {
+            if !servers.iter().any(|one| is_same(one, &slot.server)) {
+                let server = Server { state: ServerState::Closed, ..slot.server.clone() };
+                slot.update(&server, bake.unwrap_or_default(), now);
+            }
+        }
+        self.slots.retain(|slot| slot.status != Status::Free || !slot.is_abandoned(now));
+        incidents
     }
 
-    fn track_streak(&mut self, delta: Tally, is_new_version: bool, now: Time) {
-        match &mut self.streak {
-            streak if delta.exits > 0 => {
-                let tally = streak.as_ref().map_or(delta, |streak| streak.tally + delta);
-                let is_loop = streak.as_ref().is_some_and(|streak| streak.is_loop)
-                    || tally.compare_exits(self.baseline) == Comparison::CrashLoop;
-                *streak = Some(Streak { tally, last_exit: now, stable_ms: 0, is_loop });
-            }
-            Some(streak) => {
-                streak.tally = streak.tally + delta;
-                streak.stable_ms += delta.game_ms;
-            }
-            None => self.baseline = self.baseline + delta,
+    /// Finds the slot of a process that has none, unless it is an extra, short one.
+    fn assign(&mut self, server: &Server, is_new_step: bool, now: Time) -> Option<usize> {
+        let Server { name, age, is_probed, .. } = server;
+        let job = self.jobs.get(name).map(|(run, _)| (*run * 2).clamp(STEADY_MIN, SHORT_MAX));
+        if !is_probed && job.is_some_and(|limit| *age < limit) {
+            return None;
         }
-        let ended = self.streak.take_if(|streak| {
-            is_new_version
-                || streak.stable_ms >= LOOP_UPTIME_MS
-                || now.since(streak.last_exit) >= LOOP_EXPIRY
+        let up = self.slots.iter().filter(|slot| slot.server.is_running() || slot.server.is_probed);
+        let is_steady = *age >= STEADY_MIN;
+        let is_server = up.map(|slot| slot.server.age).max().is_none_or(|eldest| {
+            *is_probed || *age >= SHORT_MAX || (is_steady && (is_new_step || *age * 2 >= eldest))
         });
-        if let Some(streak) = ended.filter(|streak| !streak.is_loop) {
-            self.baseline = self.baseline + streak.tally;
+        let vacancy = |status, is_allowed: bool, may_rename: bool| {
+            let fits = |slot: &Slot| {
+                slot.status == status
+                    && !slot.server.is_probed
+                    && (may_rename || slot.server.name == *name)
+            };
+            self.slots.iter().position(fits).filter(|_| is_allowed && !is_probed)
+        };
+        let found = (vacancy(Status::Missing, true, false))
+            .or_else(|| vacancy(Status::Free, is_steady || is_server, false))
+            .or_else(|| vacancy(Status::Missing, is_server, true));
+        found.or_else(|| {
+            (is_server && self.slots.len() < ENTRIES_MAX).then(|| {
+                let mut slot = Slot::new(!is_new_step, now);
+                if is_new_step {
+                    slot.begin_step(now);
+                }
+                self.slots.push(slot);
+                self.slots.len() - 1
+            })
+        })
+    }
+
+    /// Remembers a short process that has ended, so that the next one is not taken for a replacement.
+    fn note_job(&mut self, server: &Server, now: Time) {
+        let is_job = server.state == ServerState::Ended
+            || (server.state == ServerState::Closed && server.age < STEADY_MIN);
+        let has_room = self.jobs.len() < ENTRIES_MAX;
+        if is_job && has_room && self.slots.iter().any(|slot| slot.status == Status::Up) {
+            let (run, at) = self.jobs.entry(server.name.clone()).or_default();
+            (*run, *at) = (server.age.max(*run), now);
         }
     }
 
-    /// Returns whether no game runs or is expected back.
-    pub(crate) fn is_absent(&self) -> bool {
-        self.state == GameState::Absent
+    fn summary(&self, now: Time) -> Observation {
+        let is_canary = self.step.is_some();
+        let judged = || self.slots.iter().filter(|slot| is_canary && slot.is_judged());
+        let with = |status| judged().filter(move |slot| slot.status == status);
+        let mut holds = BTreeMap::<Hold, String>::new();
+        for (slot, hold) in judged().filter_map(|slot| Some((slot, slot.hold()?))) {
+            holds.entry(hold).or_insert_with(|| slot.server.name.clone());
+        }
+        let streaks = judged().filter_map(|slot| Some((slot.server.name.clone(), slot.streak()?)));
+        let is_counted = |slot: &&Slot| match slot.status {
+            Status::Free => false,
+            Status::Up | Status::Starting => true,
+            _ => slot.server.is_probed || slot.is_looping(now) || (is_canary && slot.is_judged()),
+        };
+        let servers = Servers {
+            count: self.slots.iter().filter(is_counted).count() as u32,
+            hung_count: with(Status::Hung).count() as u32,
+            is_up: self.slots.iter().any(Slot::is_up),
+            is_partly_reloaded: false,
+            holds,
+            streak: streaks.max_by_key(|(_, streak)| streak.exits),
+        };
+        let failed = judged().find(|slot| slot.server.has_failed);
+        let quiet_for = with(Status::Up).map(|slot| slot.server.quiet_for).max();
+        Observation {
+            servers,
+            probe_error: failed.and_then(|slot| slot.server.error.clone()),
+            quiet_for: with(Status::Starting)
+                .next()
+                .is_none()
+                .then(|| quiet_for.unwrap_or_default()),
+            ..Observation::default()
+        }
     }
 
-    fn is_looping(&self) -> bool {
-        self.streak.as_ref().is_some_and(|streak| streak.is_loop)
+    /// Returns whether no server runs or is expected back.
+    pub(crate) fn is_absent(&self) -> bool {
+        self.slots.iter().all(|slot| slot.status == Status::Free)
     }
 
     /// Brings the reported history up to date, if it is outdated or this is the node's last report.
@@ -175,19 +229,29 @@ impl Monitor {
         if is_leaving || self.history.0.iter().any(needs_report) {
             self.reported.clone_from(&self.history);
         }
+        // Successive pods that end during their start are an outage, like a crash loop in place.
+        let exits = self.slots.iter().filter(|slot| slot.has_failed_to_start()).count() as u64;
+        if let Some(version) = self.version.filter(|_| is_leaving && exits > 0) {
+            self.reported.add(version, Tally::default(), Tally { exits, ..Tally::default() });
+        }
     }
 
     /// Returns the channel's entry in this node's report, unless there is nothing to report.
     pub(crate) fn report(&self, channel: &str) -> Option<GameHealth> {
-        let Liveness { probe_error, signal, .. } = &self.last;
-        let problem = match probe_error {
+        let is_looping = self.slots.iter().any(|slot| slot.is_looping(self.observed_at));
+        let problem = match self.slots.iter().find_map(|slot| slot.server.error.as_ref()) {
             Some(error) => Some(format!("the health probe fails: {error}")),
-            None => self.is_looping().then(|| "a game is in a crash loop".to_owned()),
+            None => is_looping.then(|| "a game is in a crash loop".to_owned()),
         };
-        let is_hung = self.state == GameState::Silent && probe_error.is_none();
-        let warning = match signal {
+        let is_hung =
+            |slot: &Slot| slot.status == Status::Hung && slot.server.quiet_for >= SILENCE_TIMEOUT;
+        let warning = match &self.signal {
             Some(reason) => Some(format!("a game signals a failure: {reason}")),
-            None => is_hung.then(|| "a game has stopped making progress".to_owned()),
+            None => self
+                .slots
+                .iter()
+                .any(is_hung)
+                .then(|| "a game has stopped making progress".to_owned()),
         };
         let history = self.reported.clone();
         (problem.is_some() || warning.is_some() || !history.0.is_empty()).then(|| GameHealth {
@@ -200,89 +264,4 @@ impl Monitor {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const OLD: Digest = Digest([1; 32]);
-    const NEW: Digest = Digest([2; 32]);
-
-    #[derive(Default)]
-    struct Node {
-        monitor: Monitor,
-        games: Liveness,
-        seconds: u64,
-    }
-
-    impl Node {
-        /// Simulates one game that runs or hangs for `seconds`.
-        fn run(&mut self, version: Digest, seconds: u64, is_hung: bool) {
-            self.games.running = 1;
-            for _ in 0..seconds {
-                self.seconds += 1;
-                self.games.quiet_for =
-                    (self.games.quiet_for + Duration::from_secs(1)) * u32::from(is_hung);
-                let now = Time::from_millis(self.seconds * 1_000);
-                self.monitor.observe(self.games.clone(), Some(version), |_| false, false, now);
-            }
-        }
-
-        fn restart(&mut self, version: Digest, times: usize, uptime_seconds: u64) {
-            for _ in 0..times {
-                self.games.unclean_exits += 1;
-                self.run(version, uptime_seconds, false);
-            }
-        }
-    }
-
-    #[test]
-    fn a_crash_loop_is_reported_until_the_game_stays_up_or_the_version_changes() {
-        let mut node = Node::default();
-        node.restart(NEW, 2, 5);
-        assert!(!node.monitor.is_looping());
-        node.restart(NEW, 1, 5);
-        assert!(node.monitor.is_looping());
-        node.run(NEW, 60, false);
-        assert!(!node.monitor.is_looping());
-        node.restart(NEW, 50, 5);
-        assert!(node.monitor.is_looping());
-        node.run(OLD, 1, false);
-        assert!(!node.monitor.is_looping());
-    }
-
-    #[test]
-    fn terminated_matches_and_simultaneous_exits_are_not_crash_loops() {
-        let mut node = Node::default();
-        node.games.unclean_exits = 20;
-        node.run(OLD, 5, false);
-        assert!(!node.monitor.is_looping());
-        node.restart(OLD, 20, 300);
-        node.restart(OLD, 3, 20);
-        assert!(!node.monitor.is_looping());
-    }
-
-    #[test]
-    fn inherited_hang_is_not_counted_against_fixed_version() {
-        const FIXED: Digest = Digest([3; 32]);
-        for versions in [&[NEW, OLD, FIXED][..], &[NEW, FIXED]] {
-            let mut node = Node::default();
-            node.run(OLD, 30, false);
-            versions.iter().for_each(|version| node.run(*version, 30, true));
-            node.restart(FIXED, 1, 6);
-            assert_eq!(
-                node.monitor.history.of(FIXED),
-                Tally { game_ms: 5_000, ..Tally::default() }
-            );
-        }
-    }
-
-    #[test]
-    fn a_hang_that_outlasts_a_rollback_does_not_count_against_the_baseline() {
-        let mut node = Node::default();
-        node.run(OLD, 10, false);
-        node.run(NEW, 20, true);
-        node.run(OLD, 100, true);
-        node.restart(OLD, 1, 6);
-        assert_eq!(node.monitor.history.of(OLD), Tally { game_ms: 15_000, ..Tally::default() });
-        assert_eq!(node.monitor.history.of(NEW).stalls, 1);
-    }
-}
+mod tests;

@@ -1,10 +1,14 @@
 //! A node's part in staged rollouts, as a canary and as the leader.
 
+use std::time::Duration;
+
 use cairn_core::Agent;
 use cairn_gossip::Time;
+use cairn_types::liveness::{Server, ServerState};
 
 use super::Control;
 use super::scans::{self, Scan};
+use crate::games::CanaryStep;
 use crate::host::Host;
 use crate::report::Participation;
 use crate::rollout::{
@@ -25,7 +29,8 @@ impl Control {
         for channel in &self.profile.channels {
             let mut liveness = host.liveness(channel);
             if self.profile.defects.crashes_ignored.is_on() {
-                liveness.unclean_exits = 0;
+                let ended = liveness.servers.iter_mut().filter(|one| !one.is_running());
+                ended.for_each(|one| one.state = ServerState::Closed);
             }
             let version = host.serving(channel).map(|serving| serving.digest);
             let is_quarantined = |digest| {
@@ -33,7 +38,19 @@ impl Control {
                 directive.flat_map(|one| &one.quarantined).any(|one| one.version.digest == digest)
             };
             let monitor = self.monitors.entry(channel.clone()).or_default();
-            let games = monitor.observe(liveness, version, is_quarantined, is_leaving, now);
+            let directive = core.replica().directive(channel);
+            let rollout = directive
+                .filter(|one| Some(one.target.digest) == version)
+                .and_then(|one| one.rollout.as_ref());
+            let step = rollout.map(|one| CanaryStep {
+                index: one.step,
+                bake: Duration::from_millis(one.bake_ms.into()),
+            });
+            let mut games = monitor.observe(&liveness, version, step, is_quarantined, now);
+            // An SDK before 0.6 is connected, and reports neither progress nor exits.
+            games.servers.is_up |= step.is_some()
+                && !liveness.servers.iter().any(Server::is_running)
+                && host.usage(channel).is_some_and(|usage| !usage.games.is_empty());
             let challenge =
                 self.rollouts.challenges().find(|one| one.0 == channel).map(|one| one.1);
             let part = self.gatekeeper.check(&context, channel, &games, challenge);

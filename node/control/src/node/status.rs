@@ -261,6 +261,7 @@ impl Control {
                 before_0_2: self.fleet.outdated().map(Member::name).collect(),
                 before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
                 before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
+                before_0_7: self.fleet.before_0_7().map(Member::name).collect(),
                 without_targeting: self.fleet.without_targeting().map(Member::name).collect(),
                 without_content_support: self
                     .fleet

@@ -4,6 +4,7 @@ use cairn_gossip::rollout::{FULL_SHARE, rank};
 use cairn_gossip::{NodeId, Rollout, Step};
 use cairn_types::channels::Node;
 
+use crate::games::Hold;
 use crate::report::name_list;
 
 /// A node in a rollout.
@@ -15,9 +16,11 @@ pub(super) struct Participant {
     /// The challenges that the node has confirmed. `None` if it cannot confirm: its release is before 0.6, or
     /// its game is silent, which either blocks the step or is normal on the baseline.
     pub(super) confirmed: Option<Vec<u64>>,
-    pub(super) block_reason: Option<&'static str>,
-    /// The node's health probe has not succeeded yet.
-    pub(super) is_starting: bool,
+    /// The reason why one of its servers holds the step, and its description.
+    pub(super) hold: Option<(Hold, String)>,
+    /// The reason why time on this node is no bake time.
+    pub(super) lacks_evidence: Option<&'static str>,
+    pub(super) has_servers: bool,
     /// The current step added the node.
     pub(super) is_new: bool,
     pub(super) stage: Stage,
@@ -62,7 +65,7 @@ impl From<&Participant> for Node {
             Stage::Activating => ("coming", None),
             Stage::Pending => ("pending", Stage::Pending.deferral().map(str::to_owned)),
             Stage::Pinned => ("pinned", Stage::Pinned.deferral().map(str::to_owned)),
-            Stage::Active => ("active", participant.block_reason.map(str::to_owned)),
+            Stage::Active => ("active", participant.hold.clone().map(|(_, text)| text)),
             Stage::Failed(reason) => ("failed", Some(reason.clone())),
         };
         Node { name: participant.name.clone(), stage: stage.to_owned(), reason }
@@ -99,15 +102,10 @@ fn canaries(nodes: &[Participant]) -> impl Iterator<Item = &Participant> {
 
 /// Returns whether most of the canaries that the step added are deferred. A large step always has some busy
 /// server, but must not pass on the canaries of earlier steps alone, unless it added none.
-fn is_mostly_deferred(nodes: &[Participant]) -> bool {
+pub(super) fn is_mostly_deferred(nodes: &[Participant]) -> bool {
     let has_new = canaries(nodes).any(|node| node.is_new);
     let added = || canaries(nodes).filter(|node| node.is_new == has_new);
     added().filter(|node| node.stage.deferral().is_some()).count() * 2 > added().count()
-}
-
-/// Returns whether games or deferred canaries hold the step, so that it neither bakes nor passes.
-pub(super) fn is_held(nodes: &[Participant]) -> bool {
-    nodes.iter().any(|node| node.block_reason.is_some()) || is_mostly_deferred(nodes)
 }
 
 /// Names the deferred canaries, by reason.
@@ -120,9 +118,9 @@ fn deferrals(nodes: &[Participant]) -> Vec<String> {
     [Stage::Pending, Stage::Pinned].into_iter().filter_map(describe).collect()
 }
 
-/// Returns whether some canary serves the version, and is past its start-up.
+/// Returns whether some canary serves the version, with a server that is up if the channel has any.
 pub(super) fn is_served(nodes: &[Participant]) -> bool {
-    at_stage(nodes, &Stage::Active).any(|node| !node.is_starting)
+    at_stage(nodes, &Stage::Active).any(|node| node.lacks_evidence.is_none())
 }
 
 /// Returns the assessment of a step that has failed.
@@ -155,17 +153,12 @@ pub(super) fn assess(
             is_frozen,
         );
     }
-    let held = nodes.iter().find_map(|node| node.block_reason).map(|reason| {
-        let same = nodes.iter().filter(|node| node.block_reason == Some(reason));
-        format!("{}: {reason}", name_list(&same.map(|node| &node.name).collect::<Vec<_>>()))
-    });
     let stopped = match (is_frozen, rollout.paused) {
         (true, _) => Some("the channel is frozen"),
         (_, is_paused) => is_paused.then_some("the rollout is paused"),
     };
-    let reasons: Vec<&str> = stopped.into_iter().chain(held.as_deref()).collect();
-    if !reasons.is_empty() || is_mostly_deferred(nodes) {
-        return (Health::Waiting, explain(&reasons));
+    if stopped.is_some() || is_mostly_deferred(nodes) {
+        return (Health::Waiting, explain(stopped.as_slice()));
     }
     for (stage, problem) in
         [(Stage::Unreported, "no report yet from"), (Stage::Activating, "not active yet:")]
@@ -181,7 +174,11 @@ pub(super) fn assess(
     };
     match at_stage(nodes, &Stage::Active).count() {
         0 => waiting("no live node takes part in this step"),
-        _ if !is_served(nodes) => waiting("no health probe of a canary has succeeded yet"),
+        _ if !is_served(nodes) => {
+            let all = at_stage(nodes, &Stage::Active);
+            let canary = all.max_by_key(|node| node.has_servers);
+            waiting(canary.and_then(|node| node.lacks_evidence).unwrap_or_default())
+        }
         active => (
             Health::Healthy,
             explain(&[&format!("{active} of {included} nodes are active{tolerated}")]),
@@ -189,7 +186,7 @@ pub(super) fn assess(
     }
 }
 
-/// Returns the [`Rollout::widened`] that replaces any lost canaries. `peak` is the step's highest canary
+/// Returns the [`Rollout::widened`] that replaces any lost canaries, or adds one with servers if none has any. `peak` is the step's highest canary
 /// count. Only percentage steps are refilled, up to their share: zones and labels are the operator's choice
 /// of nodes.
 pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize) -> Option<u16> {
@@ -201,12 +198,16 @@ pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize)
         .filter_map(|step| if let Step::BasisPoints(part) = step { Some(*part) } else { None })
         .max()?;
     let spare = at_stage(nodes, &Stage::Baseline).filter(|node| node.has_games);
-    let mut ranks: Vec<u16> = spare.map(|node| rank(rollout.salt, &node.node)).collect();
+    let mut ranks: Vec<_> =
+        spare.map(|one| (rank(rollout.salt, &one.node), one.has_servers)).collect();
     ranks.sort_unstable();
+    let is_empty = |node: &Participant| node.stage == Stage::Active && !node.has_servers;
+    let needed = ranks.iter().position(|(_, has_servers)| *has_servers);
+    let needed = needed.filter(|_| canaries(nodes).all(is_empty)).map_or(0, |index| index + 1);
     let canaries = canaries_count(nodes);
     let share = ((canaries + ranks.len()) * usize::from(part)).div_ceil(usize::from(FULL_SHARE));
-    ranks.truncate(share.min(peak.max(1)).saturating_sub(canaries));
-    ranks.last().map(|rank| rank + 1).filter(|widened| *widened > rollout.widened)
+    ranks.truncate(share.min(peak.max(1)).saturating_sub(canaries).max(needed));
+    ranks.last().map(|(rank, _)| rank + 1).filter(|widened| *widened > rollout.widened)
 }
 
 #[cfg(test)]
@@ -241,8 +242,9 @@ pub(super) mod tests {
             name: format!("n{index}"),
             has_games: true,
             confirmed: None,
-            block_reason: None,
-            is_starting: false,
+            hold: None,
+            lacks_evidence: None,
+            has_servers: false,
             is_new: false,
             stage: stage.clone(),
         };
@@ -312,6 +314,8 @@ pub(super) mod tests {
         assert_eq!(added(half.clone(), &fleet[1..], 0), 1);
         assert_eq!(added(Rollout { paused: true, ..half.clone() }, &fleet, 9), 0);
         assert_eq!(added(rollout(Step::Label("canary".to_owned())), &fleet[1..], 1), 0);
+        fleet[1..].iter_mut().for_each(|node| node.has_servers = true);
+        assert_eq!(added(half.clone(), &fleet, 1), 1, "the only canary has no server");
         fleet.iter_mut().for_each(|node| node.has_games = false);
         assert_eq!(added(half, &fleet[1..], 1), 0);
     }

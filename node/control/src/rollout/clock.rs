@@ -4,12 +4,21 @@ use std::time::Duration;
 
 use cairn_gossip::{Rollout, Time};
 
-use super::assessment::{Health, Participant, canaries_count, is_held, is_served};
+use super::assessment::{Health, Participant, canaries_count, is_mostly_deferred, is_served};
 
 /// Default time that a step may spend not baking before it is stalled, as for Kubernetes Deployments.
 pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
 /// Maximum time that one observation adds. A suspended node has no data for the gap.
 const OBSERVATION_MAX: Duration = Duration::from_secs(2);
+
+/// The cause of a restart of the bake time, with the name of the node.
+#[derive(Debug)]
+pub(super) enum Restart {
+    /// A canary's agent has crashed.
+    Agent(String),
+    /// A server has ended, and its own node cannot bake the replacement again.
+    Server(String),
+}
 
 /// The time that the current step has taken, by this node's monotonic clock.
 #[derive(Debug)]
@@ -28,6 +37,10 @@ pub(super) struct StepClock {
     pub(super) waited: Duration,
     /// The bake time that the first restart discarded.
     discarded: Duration,
+    /// Whether only servers that bake again hold the step.
+    pub(super) is_baking_again: bool,
+    /// The time that servers have baked again. Up to one bake time of it does not count towards the deadline.
+    baked_again: Duration,
     pub(super) canaries_peak: usize,
     /// The cause of the latest restart of the bake time.
     pub(super) restart_cause: Option<String>,
@@ -45,6 +58,8 @@ impl StepClock {
             baked: Duration::ZERO,
             waited: Duration::ZERO,
             discarded: Duration::ZERO,
+            is_baking_again: false,
+            baked_again: Duration::ZERO,
             canaries_peak: 0,
             restart_cause: None,
         }
@@ -63,22 +78,34 @@ impl StepClock {
         let elapsed = elapsed.min(OBSERVATION_MAX + self.scan_period);
         self.has_started |= health == Health::Healthy;
         self.canaries_peak = self.canaries_peak.max(canaries_count(nodes));
-        let is_served = is_served(nodes) && !is_held(nodes) && !has_gate_hold;
+        let is_served = is_served(nodes) && !is_mostly_deferred(nodes) && !has_gate_hold;
         let is_baking = self.has_started && is_served && !is_paused && health != Health::Failing;
         let was_baking = std::mem::replace(&mut self.is_baking, is_baking);
         if is_paused {
-            (self.waited, self.discarded) = (Duration::ZERO, Duration::ZERO);
+            self.restart_deadline();
         } else if was_baking && is_baking && !self.is_baked(rollout) {
             self.baked += elapsed;
         } else {
             self.waited += elapsed;
+            self.baked_again += if self.is_baking_again { elapsed } else { Duration::ZERO };
         }
+    }
+
+    pub(super) fn restart_deadline(&mut self) {
+        (self.waited, self.discarded, self.baked_again) = Default::default();
     }
 
     /// Starts the bake time again. From the second time on, the lost time counts towards the deadline, so that
     /// recurring incidents stall the step.
-    pub(super) fn restart(&mut self, cause: String) {
+    pub(super) fn restart(&mut self, cause: Restart) {
         let lost = std::mem::take(&mut self.baked);
+        let cause = match cause {
+            Restart::Agent(node) => format!("the agent crashed on {node}"),
+            Restart::Server(node) => {
+                self.baked_again += lost;
+                format!("a server ended on {node}")
+            }
+        };
         if self.restart_cause.replace(cause).is_some() {
             self.waited += lost;
         } else {
@@ -90,11 +117,12 @@ impl StepClock {
         self.baked >= Duration::from_millis(rollout.bake_ms.into())
     }
 
-    /// Returns whether the step is past its deadline. Even with restarts, a step stalls after at most its
-    /// bake time plus its deadline.
-    pub(super) fn is_stalled(&self, rollout: &Rollout) -> bool {
-        let left = Duration::from_millis(rollout.bake_ms.into()).saturating_sub(self.baked);
-        self.waited + self.discarded.saturating_sub(left) > deadline(rollout)
+    /// Returns whether the step is more than `margin` past its deadline. That takes at most the deadline and
+    /// one bake time, or two if servers restart.
+    pub(super) fn is_stalled(&self, rollout: &Rollout, margin: Duration) -> bool {
+        let bake = Duration::from_millis(rollout.bake_ms.into());
+        let lost = self.waited + self.discarded.saturating_sub(bake.saturating_sub(self.baked));
+        lost > deadline(rollout) + self.baked_again.min(bake) + margin
     }
 }
 
@@ -166,17 +194,30 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_does_not_postpone_the_deadline() {
+    fn a_crash_of_an_agent_does_not_postpone_the_deadline() {
         let mut rollout = rollout(Step::BasisPoints(100));
         rollout.limits.progress_deadline_ms = Some(1_000);
         let mut clock = StepClock::new(0, Time::ZERO);
         clock.baked = Duration::from_secs(3);
-        clock.restart("a crash".to_owned());
+        clock.restart(Restart::Agent("a".to_owned()));
         let stalled = [0, 1, 2].map(|seconds| {
             clock.baked = Duration::from_secs(seconds);
-            clock.is_stalled(&rollout)
+            clock.is_stalled(&rollout, Duration::ZERO)
         });
         assert_eq!(stalled, [false, false, true]);
+    }
+
+    #[test]
+    fn servers_may_bake_again_for_one_bake_time() {
+        let (mut rollout, nodes) = (rollout(Step::BasisPoints(100)), nodes(&[Active]));
+        rollout.limits.progress_deadline_ms = Some(1_000);
+        let mut clock = StepClock { is_baking_again: true, ..StepClock::new(0, Time::ZERO) };
+        let stalled_at = (0..20).find(|second| {
+            let now = Time::from_millis(second * 1_000);
+            clock.advance(&rollout, false, false, Health::Healthy, &nodes, now);
+            clock.is_stalled(&rollout, Duration::ZERO)
+        });
+        assert_eq!(stalled_at, Some(8), "two bake times of 3 s, and over 1 s more");
     }
 
     #[test]

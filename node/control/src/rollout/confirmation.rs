@@ -22,12 +22,15 @@ pub(super) struct Challenge {
     issued: Time,
     /// The canaries at the time of issue. Later canaries are exempt, or constant churn would block the step.
     canaries: BTreeSet<NodeId>,
+    /// Those that have confirmed while none of their servers held the step. In a large step, some server is
+    /// always restarting, so each canary passes by itself.
+    passed: BTreeSet<NodeId>,
 }
 
 impl Challenge {
     pub(super) fn new(nonce: u64, nodes: &[Participant], now: Time) -> Challenge {
         let canaries = at_stage(nodes, &Stage::Active).map(|one| one.node).collect();
-        Challenge { nonce, issued: now, canaries }
+        Challenge { nonce, issued: now, canaries, passed: BTreeSet::new() }
     }
 
     fn remaining<'a>(&self, nodes: &'a [Participant]) -> impl Iterator<Item = &'a Participant> {
@@ -39,12 +42,17 @@ impl Challenge {
         self.remaining(nodes).next().is_none()
     }
 
-    /// Returns the names of the canaries that have yet to confirm.
-    pub(super) fn pending<'a>(&self, nodes: &'a [Participant]) -> Vec<&'a str> {
-        let is_pending = |one: &&Participant| {
-            one.confirmed.as_ref().is_some_and(|all| !all.contains(&self.nonce))
+    /// Records the answers, and returns the canaries that have yet to pass.
+    pub(super) fn update<'a>(&mut self, nodes: &'a [Participant]) -> Vec<&'a Participant> {
+        let passes = |one: &&Participant| {
+            one.hold.is_none() && one.confirmed.as_ref().is_none_or(|all| all.contains(&self.nonce))
         };
-        self.remaining(nodes).filter(is_pending).map(|one| one.name.as_str()).collect()
+        self.passed.extend(at_stage(nodes, &Stage::Active).filter(passes).map(|one| one.node));
+        self.remaining(nodes).filter(|one| self.awaits(&one.node)).collect()
+    }
+
+    pub(super) fn awaits(&self, node: &NodeId) -> bool {
+        self.canaries.contains(node) && !self.passed.contains(node)
     }
 
     pub(super) fn is_overdue(&self, now: Time) -> bool {

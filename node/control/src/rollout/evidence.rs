@@ -40,11 +40,6 @@ pub(super) struct BootStats {
 }
 
 impl BootStats {
-    pub(super) fn has_seen_game(&self) -> bool {
-        self.games != Tally::default()
-            || !matches!(self.state, GameState::Absent | GameState::Missing)
-    }
-
     pub(super) fn of(report: &Report, part: &Participation) -> BootStats {
         BootStats {
             name: report.name.clone(),
@@ -55,14 +50,6 @@ impl BootStats {
             probe_error: part.measured.probe_error.clone(),
         }
     }
-}
-
-/// An event on a canary that may restart the bake time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Incident {
-    Exit,
-    Stall,
-    AgentCrash,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,17 +113,10 @@ impl Evidence {
         self.failures != stored.failures
     }
 
-    /// Merges a boot's measurements, and adds its new incidents to `incidents`.
-    pub(super) fn record(
-        &mut self,
-        id: BootId,
-        stats: BootStats,
-        incidents: &mut Vec<(NodeId, Incident)>,
-    ) {
+    /// Merges a boot's measurements. Returns whether they have a new exit or stall.
+    pub(super) fn record(&mut self, id: BootId, stats: BootStats) -> bool {
         let known = self.boots.entry(id).or_default();
-        incidents.extend((stats.games.exits > known.games.exits).then_some((id.0, Incident::Exit)));
-        incidents
-            .extend((stats.games.stalls > known.games.stalls).then_some((id.0, Incident::Stall)));
+        let has_incident = known.games.merge_max(stats.games).has_other_incidents(known.games);
         let games = known.games.merge_max(stats.games);
         *known = BootStats {
             name: stats.name,
@@ -146,11 +126,12 @@ impl Evidence {
             games,
             probe_error: known.probe_error.take().or(stats.probe_error),
         };
+        has_incident
     }
 
     /// Keeps the larger sample of the baseline.
     pub(super) fn record_baseline(&mut self, games: Tally, errors: ErrorSample) {
-        if games.game_ms >= self.baseline.game_ms || games.has_incidents_since(self.baseline) {
+        if games.game_ms >= self.baseline.game_ms || games.exits > self.baseline.exits {
             self.baseline = games;
         }
         if errors.attempts() > self.baseline_errors.attempts() {
@@ -159,9 +140,9 @@ impl Evidence {
     }
 
     /// Merges a stored copy.
-    pub(super) fn merge(&mut self, stored: Evidence, incidents: &mut Vec<(NodeId, Incident)>) {
+    pub(super) fn merge(&mut self, stored: Evidence) {
         self.failures.extend(stored.failures);
-        stored.boots.into_iter().for_each(|(id, stats)| self.record(id, stats, incidents));
+        stored.boots.into_iter().for_each(|(id, stats)| _ = self.record(id, stats));
         self.record_baseline(stored.baseline, stored.baseline_errors);
     }
 
@@ -179,6 +160,13 @@ impl Evidence {
     /// Returns a node's boots, oldest first.
     pub(super) fn boots_of(&self, node: NodeId) -> impl DoubleEndedIterator<Item = &BootStats> {
         self.boots.range((node, 0)..=(node, u64::MAX)).map(|(_, stats)| stats)
+    }
+
+    /// Returns whether a node had servers when its agent stopped, and none has reported since.
+    pub(super) fn has_lost_servers(&self, node: NodeId) -> bool {
+        let has_seen = |one: &BootStats| one.state != GameState::Absent || one.games.game_ms > 0;
+        let latest = self.boots_of(node).rev().enumerate().find(|(_, one)| has_seen(one));
+        latest.is_some_and(|(restarts, one)| restarts > 0 && one.state != GameState::Absent)
     }
 
     /// Returns the boots of the nodes that have not failed.
@@ -231,9 +219,20 @@ mod tests {
 
     #[test]
     fn merge_is_idempotent() {
-        let (mut merged, mut incidents) = (Evidence::new(evidence().identity), Vec::new());
-        merged.merge(evidence(), &mut incidents);
-        merged.merge(evidence(), &mut incidents);
-        assert_eq!((merged.evaluations(2), merged.failures.len(), incidents.len()), (110, 1, 4));
+        let mut merged = Evidence::new(evidence().identity);
+        merged.merge(evidence());
+        merged.merge(evidence());
+        assert_eq!((merged.evaluations(2), merged.failures.len()), (110, 1));
+    }
+
+    #[test]
+    fn servers_are_expected_across_a_restart_of_the_agent() {
+        let (mut evidence, node) = (evidence(), NodeId([1; 16]));
+        let mut is_lost = |boot, state| {
+            evidence.record((node, boot), BootStats { state, ..BootStats::default() });
+            evidence.has_lost_servers(node)
+        };
+        assert!(is_lost(3, GameState::Absent) && is_lost(4, GameState::Absent));
+        assert!(!is_lost(4, GameState::Running));
     }
 }

@@ -1,260 +1,218 @@
-//! Compares the health of the canaries' games with the baseline's.
+//! The gates on servers: a step passes if the canaries' servers stay up, and fails if they do not come back.
 //!
-//! There are two baselines: the baseline version's whole history, and its nodes during the rollout. The
-//! second covers an outage that hits every version at once. Behavior that resembles either does not fail a
-//! gate.
+//! Each canary reports on its own [servers](crate::games::Servers). The leader adds what no node sees: the
+//! baseline, which says what is normal, and servers that are replaced together with their sidecar.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-use cairn_gossip::NodeId;
+use cairn_gossip::{NodeId, Time};
 
-use super::evidence::{Evidence, Incident};
-use crate::games::{Adoption, Comparison, GameState, Tally};
+use super::evidence::BootId;
+use crate::games::{GameState, Hold, Measurements, Servers, Tally, early_limit};
 
-/// The games on the baseline version.
-#[derive(Debug, Default)]
-pub(super) struct Baselines {
-    pub(super) history: Tally,
-    pub(super) concurrent: Tally,
-    /// The history of each node with far more exits than the rest. Both totals exclude these nodes, so that a
-    /// broken host cannot mask crashes on other canaries.
-    pub(super) outliers: BTreeMap<NodeId, Tally>,
+/// The baseline's record during a rollout replaces its history once that predicts so many endings.
+const PREDICTED_MIN: f64 = 4.0;
+/// A shorter record counts as this long, so that one ending just before activation shows no high rate.
+const CONCURRENT_MS_MIN: u64 = 30_000;
+/// The time by which reports may overtake each other.
+const REPORT_SKEW: Duration = Duration::from_secs(1);
+/// Maximum number of departed nodes that one step remembers.
+const DEPARTED_MAX: usize = 1_024;
+
+/// Returns whether `part` is a small part of `all`.
+pub(super) fn is_few(part: u64, all: u64) -> bool {
+    part.saturating_mul(10) <= all
 }
 
-/// The result of a rollout's game gates.
-#[derive(Debug)]
-pub(super) struct GateResult {
+/// One agent's report on the rollout.
+pub(super) struct Witness<'a> {
+    pub(super) id: BootId,
+    pub(super) name: &'a str,
+    pub(super) measured: &'a Measurements,
+    pub(super) servers: Cow<'a, Servers>,
+    pub(super) is_canary: bool,
+    pub(super) is_live: bool,
+    pub(super) is_leaving: bool,
+}
+
+/// The state of the gates in one rollout. A new leader rebuilds it from the reports.
+#[derive(Debug, Default)]
+pub(super) struct GameGates {
+    boots: BTreeMap<BootId, Boot>,
+    /// The baseline's record on the boots that are forgotten.
+    retired: Tally,
+    /// For each generation of sidecars in this step, the time at which the first left with an ended server.
+    generations: Vec<Time>,
+    /// The name and the run of each of those that replaced another.
+    replacements: BTreeMap<NodeId, (String, Duration)>,
+}
+
+#[derive(Debug, Default)]
+struct Boot {
+    baseline: Tally,
+    canary_since: Option<Time>,
+    has_left: bool,
+}
+
+/// The result of the gates.
+#[derive(Debug, Default)]
+pub(super) struct Verdict {
     /// Name and reason of each canary that fails.
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
-    /// The outliers that are no worse than before.
-    exempt: BTreeSet<NodeId>,
-    /// The remaining canaries, taken together, resemble the baseline in these respects.
-    usual_exits: bool,
-    usual_stalls: bool,
-    usual_silence: bool,
-    /// Games on the baseline end without an orderly exit too.
-    has_baseline_exits: bool,
-    is_adopted: bool,
+    /// A canary that has just left with a server that ended before its bake time was over.
+    pub(super) departed: Option<String>,
+    /// Whether the channel has servers, so that only those are evidence.
+    pub(super) is_observed: bool,
+    /// Whether the canaries' servers end and pause no more than is normal.
+    pub(super) is_normal: bool,
+    /// Whether the canaries' servers are matches, which need no replacement.
+    pub(super) is_routine: bool,
+    pub(super) is_silence_normal: bool,
 }
 
-impl GateResult {
-    /// The result while the game gates are disabled.
-    pub(super) const IGNORED: GateResult = GateResult {
-        failures: BTreeMap::new(),
-        exempt: BTreeSet::new(),
-        usual_exits: true,
-        usual_stalls: true,
-        usual_silence: true,
-        has_baseline_exits: true,
-        is_adopted: true,
-    };
+impl Verdict {
+    /// Returns the most serious reason for which a canary holds the step, and its description.
+    pub(super) fn hold(&self, servers: &Servers) -> Option<(Hold, String)> {
+        servers.holds.iter().find_map(|(hold, name)| {
+            let (is_normal, text) = match hold {
+                Hold::Dead => (false, "is down"),
+                Hold::Hung => (self.is_silence_normal, "has stopped making progress"),
+                Hold::Ended => (self.is_normal && self.is_routine, "has ended, and is not back"),
+                Hold::Baking => (self.is_normal, "is back, and bakes again"),
+            };
+            (!is_normal).then(|| (*hold, format!("{name} {text}")))
+        })
+    }
+}
 
-    /// `silent_now` is the fraction of live canaries whose games are making no progress. The totals would
-    /// barely show a hang of all canaries near the end of a long bake.
-    pub(super) fn new(evidence: &Evidence, baselines: &Baselines, silent_now: f64) -> GateResult {
-        let Baselines { history, concurrent, ref outliers } = *baselines;
-        let compare = |tally: Tally| match concurrent.exits {
-            0 => tally.compare_exits(history),
-            _ => tally.compare_exits(history).min(tally.compare_exits(concurrent)),
+impl GameGates {
+    pub(super) fn begin_step(&mut self) {
+        (self.generations, self.replacements) = Default::default();
+    }
+
+    /// Judges the current reports. `history` is the fleet's whole record on the baseline, `total` the
+    /// canaries' on the new version, and `is_usable` selects the nodes whose baseline counts.
+    pub(super) fn judge(
+        &mut self,
+        witnesses: &[Witness<'_>],
+        (history, total): (Tally, Tally),
+        is_usable: impl Fn(&NodeId) -> bool,
+        bake: Duration,
+        now: Time,
+    ) -> Verdict {
+        let departed = self.record(witnesses, bake, now);
+        let live = |is_canary| {
+            witnesses.iter().filter(move |one| one.is_live && one.is_canary == is_canary)
         };
-        let mut nodes = BTreeMap::<NodeId, Tally>::new();
-        for (node, stats) in evidence.passing() {
-            let tally = nodes.entry(node).or_default();
-            *tally = *tally + stats.games;
-        }
-        let is_as_before = |node: &NodeId, tally: &mut Tally| {
-            outliers.get(node).is_some_and(|own| tally.compare_exits(*own) == Comparison::Similar)
+        let count = |is_canary, of: fn(&Servers) -> u32| -> u64 {
+            live(is_canary).map(|one| u64::from(of(&one.servers))).sum()
         };
-        let exempt: BTreeSet<NodeId> =
-            nodes.extract_if(.., is_as_before).map(|one| one.0).collect();
-        let mut reasons = BTreeMap::new();
-        for (node, tally) in nodes.extract_if(.., |_, one| compare(*one) == Comparison::CrashLoop) {
-            let exits = tally.exits;
-            reasons.insert(node, format!("its game crashed {exits} times (gate.crashed)"));
-        }
-        // A pod that is not restarted crashes only once, so the loop shows only in the sum.
-        let pool: Tally = nodes.values().copied().sum();
-        let comparison = compare(pool);
-        for (node, stats) in evidence.passing().filter(|(_, stats)| stats.games.exits > 0) {
-            let stays_down =
-                [history, concurrent].iter().all(|one| stats.games.has_longer_outages(*one));
-            let reason = match &stats.probe_error {
-                _ if exempt.contains(&node) => continue,
-                Some(error) if stays_down || comparison >= Comparison::MuchHigher => {
+        let [canaries, others] = [true, false].map(|side| count(side, |servers| servers.count));
+        let usable = self.boots.iter().filter(|((node, _), _)| is_usable(node));
+        let concurrent = self.retired + usable.map(|(_, boot)| boot.baseline).sum();
+        let baseline = baseline(history, concurrent);
+
+        let is_routine = history.is_routine(canaries + others);
+        let is_normal = |of: fn(Tally) -> u64, is_credible: bool| {
+            let is_current = of(concurrent) > 0 || others == 0;
+            let is_credible = is_credible || is_few(of(total), canaries);
+            of(total) == 0 || (baseline.allows(total, of) && is_current && is_credible)
+        };
+        let is_loop = |streak, total| {
+            let servers = if others > 0 { others } else { canaries };
+            baseline.shows_loop(servers, streak, total, live(true).count().max(1) as u64)
+        };
+        let mut failures = BTreeMap::new();
+        for one in witnesses.iter().filter(|one| one.is_canary) {
+            let Measurements { canary, probe_error, .. } = one.measured;
+            let reason = match (probe_error, &one.servers.streak) {
+                (Some(error), _)
+                    if !baseline.allows_silence(canary.silent_ms.max(1), canary.game_ms) =>
+                {
                     format!("its health probe failed: {error} (gate.probe)")
                 }
-                _ if comparison == Comparison::CrashLoop => {
-                    format!("its game crashed, {} times on all canaries (gate.crashed)", pool.exits)
+                (_, Some((server, streak))) if is_loop(*streak, *canary) => {
+                    let count = streak.exits.saturating_add(1);
+                    format!("{server} crashed {count} times in a row (gate.crashed)")
                 }
                 _ => continue,
             };
-            reasons.entry(node).or_insert(reason);
-            nodes.remove(&node);
+            failures.insert(one.id.0, (one.name.to_owned(), reason));
         }
-        let pool: Tally = nodes.into_values().sum();
-        let with_name =
-            |(node, reason)| Some((node, (evidence.boots_of(node).next()?.name.clone(), reason)));
-        GateResult {
-            failures: reasons.into_iter().filter_map(with_name).collect(),
-            exempt,
-            usual_exits: compare(pool) == Comparison::Similar,
-            has_baseline_exits: history.exits > 0 || concurrent.exits > 0,
-            is_adopted: evidence.is_adopted(),
-            usual_stalls: pool.has_similar_stalls(history) || pool.has_similar_stalls(concurrent),
-            usual_silence: [history, concurrent]
-                .iter()
-                .any(|one| pool.has_similar_silence(*one) && one.allows_silence(silent_now)),
+        if is_loop(self.streak(live(true), now), total) {
+            let count = self.generations.len();
+            let reason = format!("its server crashed, in {count} successive pods (gate.crashed)");
+            let all = self.replacements.iter();
+            failures.extend(all.map(|(node, (name, _))| (*node, (name.clone(), reason.clone()))));
         }
-    }
-
-    /// Describes an incident, if it restarts the bake time.
-    pub(super) fn restart_cause(&self, node: NodeId, incident: Incident) -> Option<&'static str> {
-        match incident {
-            Incident::Exit | Incident::Stall if self.exempt.contains(&node) => None,
-            Incident::Exit => (!self.usual_exits).then_some("a game crashed"),
-            Incident::Stall => {
-                (!self.usual_stalls && !self.usual_silence).then_some("a game stopped responding")
-            }
-            Incident::AgentCrash => Some("the agent crashed"),
+        Verdict {
+            failures,
+            departed,
+            is_observed: canaries + others > 0 || total.exits > 0,
+            is_normal: is_normal(|one| one.exits, is_routine) && is_normal(|one| one.stalls, true),
+            is_routine,
+            is_silence_normal: baseline.allows_silence(count(true, |one| one.hung_count), canaries),
         }
     }
 
-    /// Returns the reason why a live canary blocks the step.
-    pub(super) fn block_reason(&self, evidence: &Evidence, node: NodeId) -> Option<&'static str> {
-        let boots = evidence.boots_of(node).rev().enumerate();
-        let mut with_games =
-            boots.filter(|(_, stats)| stats.has_seen_game() || stats.state == GameState::Missing);
-        let (restarts, stats) = with_games.next()?;
-        match stats.state {
-            _ if self.exempt.contains(&node) => None,
-            GameState::Missing if stats.games.exits > 0 && !self.usual_exits => {
-                Some("a game crashed and has not restarted")
+    /// Records the reports. Returns a canary that has just left with a server that had not baked.
+    fn record(&mut self, witnesses: &[Witness<'_>], bake: Duration, now: Time) -> Option<String> {
+        let (mut earlier, mut departed) = (std::mem::take(&mut self.boots), None);
+        for one in witnesses {
+            let Measurements { canary, baseline, state, .. } = one.measured;
+            let known = earlier.remove(&one.id).unwrap_or_default();
+            let boot = self.boots.entry(one.id).or_insert(Boot { baseline: *baseline, ..known });
+            let since = one.is_canary.then(|| *boot.canary_since.get_or_insert(now));
+            let has_ended = one.is_leaving && *state == GameState::Missing && canary.exits > 0;
+            let Some(since) = since.filter(|_| has_ended && !boot.has_left) else { continue };
+            boot.has_left = true;
+            let run = Duration::from_millis(canary.game_ms.saturating_sub(canary.silent_ms));
+            let run = run / one.servers.count.max(1);
+            departed = (run < bake).then(|| one.name.to_owned()).or(departed);
+            let is_before =
+                |at: &&Time| **at <= since.plus(REPORT_SKEW) && now.since(**at) > REPORT_SKEW;
+            let generation = self.generations.iter().take_while(is_before).count();
+            if run >= early_limit(bake) {
+                // A server can stay up on the version, so only this ending may begin a streak.
+                (self.generations, self.replacements) = (vec![now], BTreeMap::new());
+            } else {
+                self.generations.extend((generation == self.generations.len()).then_some(now));
+                if generation > 0 && self.replacements.len() < DEPARTED_MAX {
+                    self.replacements.insert(one.id.0, (one.name.to_owned(), run));
+                }
             }
-            GameState::Missing if !self.has_baseline_exits => {
-                Some("a game has not restarted since an earlier rollback")
-            }
-            GameState::Silent if !self.usual_silence => Some("a game has stopped making progress"),
-            GameState::Running if restarts > 0 => {
-                Some("no game has reported since the agent restarted")
-            }
-            GameState::Running if stats.adoption == Adoption::Pending && !self.is_adopted => {
-                Some("no game has loaded the version")
-            }
-            _ => None,
+        }
+        self.retired = self.retired + earlier.into_values().map(|boot| boot.baseline).sum();
+        departed
+    }
+
+    /// Returns the successive sidecars whose servers ended early, less one for each canary that outlives them.
+    /// Beside canaries that stay up, early endings may be an autoscaler's.
+    fn streak<'a>(&self, canaries: impl Iterator<Item = &'a Witness<'a>>, now: Time) -> Tally {
+        let runs: Duration = self.replacements.values().map(|(_, run)| *run).sum();
+        let mean = runs / self.replacements.len().max(1) as u32;
+        let outlives = |one: &&Witness<'_>| {
+            let since = self.boots.get(&one.id).and_then(|boot| boot.canary_since);
+            let is_older = |since| self.generations.get(1).is_some_and(|second| since < *second);
+            one.servers.is_up && since.is_some_and(|at| is_older(at) && now.since(at) > mean * 2)
+        };
+        let exits = self.generations.len().saturating_sub(1 + canaries.filter(outlives).count());
+        Tally {
+            exits: exits as u64,
+            game_ms: (mean * exits as u32).as_millis() as u64,
+            ..Tally::default()
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use cairn_merkle::Digest;
-
-    use super::super::evidence::BootStats;
-    use super::*;
-
-    const CLEAN: Tally = Tally { game_ms: 86_400_000, silent_ms: 0, exits: 0, stalls: 0 };
-
-    /// Returns one canary for each count of exits, whose game ran for ten seconds.
-    fn canaries(exits: &[u64]) -> Evidence {
-        let mut evidence = Evidence::new((Digest([1; 32]), Digest([2; 32]), 0));
-        for (index, &exits) in (0..).zip(exits) {
-            let state = if exits > 0 { GameState::Missing } else { GameState::Running };
-            let stats = BootStats {
-                games: Tally { game_ms: 10_000, exits, ..CLEAN },
-                state,
-                ..BootStats::default()
-            };
-            evidence.boots.insert((NodeId([index; 16]), 1), stats);
-        }
-        evidence
-    }
-
-    fn evaluate(evidence: &Evidence, [history, concurrent]: [Tally; 2], silent: f64) -> GateResult {
-        GateResult::new(
-            evidence,
-            &Baselines { history, concurrent, ..Baselines::default() },
-            silent,
-        )
-    }
-
-    fn silent_canary(games: Tally, probe_error: Option<String>) -> Evidence {
-        let mut evidence = canaries(&[]);
-        let stats =
-            BootStats { games, probe_error, state: GameState::Silent, ..BootStats::default() };
-        evidence.boots.insert((NodeId([0; 16]), 1), stats);
-        evidence
-    }
-
-    #[test]
-    fn step_is_blocked_until_one_canary_loads_new_version() {
-        let holds = |adoptions: [Adoption; 2]| {
-            let mut evidence = canaries(&[0, 0]);
-            evidence
-                .boots
-                .values_mut()
-                .zip(adoptions)
-                .for_each(|(stats, one)| stats.adoption = one);
-            evaluate(&evidence, [CLEAN; 2], 0.0).block_reason(&evidence, NodeId([0; 16])).is_some()
-        };
-        assert!(holds([Adoption::Pending, Adoption::Unknown]));
-        assert!(!holds([Adoption::Pending, Adoption::Loaded]) && !holds([Adoption::Unknown; 2]));
-    }
-
-    #[test]
-    fn broken_host_does_not_mask_crashes_on_other_canaries() {
-        let broken = Tally { game_ms: 200_000, exits: 100, ..CLEAN };
-        assert!(broken.is_outlier_of(CLEAN + broken) && !broken.is_outlier_of(broken + broken));
-        let outliers = [(NodeId([0; 16]), broken)].into();
-        let baselines = Baselines { history: CLEAN, concurrent: CLEAN, outliers };
-        let failures = GateResult::new(&canaries(&[5, 5]), &baselines, 0.0).failures;
-        assert_eq!(Vec::from_iter(failures.into_keys()), [NodeId([1; 16])]);
-    }
-
-    #[test]
-    fn occasional_silence_on_the_baseline_does_not_excuse_a_late_hang_of_all_canaries() {
-        let usual = Tally { game_ms: 300_000, silent_ms: 30_000, ..CLEAN };
-        let evidence = silent_canary(usual, None);
-        let holds =
-            |share| evaluate(&evidence, [usual; 2], share).block_reason(&evidence, NodeId([0; 16]));
-        assert!(holds(1.0).is_some() && holds(0.1).is_none());
-    }
-
-    #[test]
-    fn an_earlier_short_outage_does_not_excuse_a_server_that_stays_down() {
-        let outage = |silent_ms| Tally { game_ms: 600_000, silent_ms, exits: 1, stalls: 1 };
-        let failed = |ms| {
-            let evidence = silent_canary(outage(ms), Some("refused".into()));
-            evaluate(&evidence, [outage(20_000); 2], 1.0).failures.len()
-        };
-        assert_eq!([failed(30_000), failed(120_000)], [0, 1]);
-    }
-
-    #[test]
-    fn a_crash_loop_fails_on_one_node_or_across_pods() {
-        let failed = |exits: &[u64]| evaluate(&canaries(exits), [CLEAN; 2], 0.0).failures.len();
-        assert_eq!([failed(&[1, 1]), failed(&[3, 1]), failed(&[1, 1, 0, 1])], [0, 1, 3]);
-    }
-
-    #[test]
-    fn an_outage_that_also_hits_the_baseline_is_excused() {
-        let (evidence, outage) = (canaries(&[5]), Tally { game_ms: 30_000, exits: 12, ..CLEAN });
-        let result = evaluate(&evidence, [CLEAN + outage, outage], 0.0);
-        assert!(result.failures.is_empty());
-        assert_eq!(result.block_reason(&evidence, NodeId([0; 16])), None);
-    }
-
-    #[test]
-    fn a_missing_game_holds_the_step_across_a_restart_of_the_agent() {
-        let (mut evidence, node) = (canaries(&[1]), NodeId([0; 16]));
-        let mut hold = |state| {
-            evidence.boots.insert((node, 2), BootStats { state, ..BootStats::default() });
-            evaluate(&evidence, [CLEAN; 2], 0.0).block_reason(&evidence, node)
-        };
-        assert_eq!(hold(GameState::Absent), Some("a game crashed and has not restarted"));
-        assert_eq!(hold(GameState::Running), None);
-        assert_eq!(
-            hold(GameState::Missing),
-            Some("a game has not restarted since an earlier rollback")
-        );
-    }
+/// Returns the baseline. Its record during the rollout shows an outage that hits every version, and does not
+/// show an earlier one.
+fn baseline(history: Tally, concurrent: Tally) -> Tally {
+    let earlier = history.without(concurrent);
+    let is_informative = earlier.scaled(earlier.exits, concurrent) >= PREDICTED_MIN;
+    let concurrent = Tally { game_ms: concurrent.game_ms.max(CONCURRENT_MS_MIN), ..concurrent };
+    let predicted = earlier.scaled(earlier.exits, concurrent);
+    if concurrent.exits as f64 > predicted || is_informative { concurrent } else { history }
 }

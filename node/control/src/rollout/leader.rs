@@ -112,7 +112,7 @@ impl Leader {
                     let action = match transition {
                         RolloutAction::Advance if next.rollout.is_some() => Action::Advance,
                         RolloutAction::Advance => Action::Complete,
-                        RolloutAction::RollBack => Action::RollBack,
+                        RolloutAction::RollBack | RolloutAction::Withdraw => Action::RollBack,
                         RolloutAction::Widen(_) => Action::ReplaceCanary,
                     };
                     (action, next)

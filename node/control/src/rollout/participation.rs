@@ -11,7 +11,7 @@ use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
 use super::{Identity, identity};
 use crate::fleet::Fleet;
-use crate::games::{Adoption, GameState, Measurements, Observation, Tally};
+use crate::games::{Measurements, Observation, Servers, Tally};
 use crate::host::Host;
 use crate::report::{LEVEL_GAMES, Participation, report_interval};
 
@@ -40,6 +40,7 @@ struct LocalState {
     /// The current challenges, and when each was first seen.
     challenges: BTreeMap<u64, Time>,
     reported: Measurements,
+    reported_servers: Servers,
     reported_evaluations: u32,
     refreshed_at: Option<Time>,
 }
@@ -63,8 +64,8 @@ impl Gatekeeper {
         let (rollout, identity) = (directive.rollout.as_ref()?, identity(directive)?);
         let mut part = earlier.filter(|one| one.0 == identity).map(|one| one.1).unwrap_or_default();
         let added_by = rollout.added_by(&core.selector());
-        let is_canary = added_by.is_some()
-            && host.serving(channel).is_some_and(|one| one.digest == directive.target.digest);
+        let version = host.serving(channel).map(|one| one.digest);
+        let is_canary = added_by.is_some() && version == Some(directive.target.digest);
 
         let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| is_canary);
         let is_final = part.confirm(challenges, rollout, games, now) || is_leaving;
@@ -72,11 +73,16 @@ impl Gatekeeper {
             || part.refreshed_at.is_none_or(|at| now.since(at) >= report_interval(core.replica()));
         // Read before the gates, so that they cover every evaluation that is reported.
         let total = if is_canary { host.evaluations(channel) } else { 0 };
-        if is_pending(host, directive) {
+        let reloaded = reloaded_while_pending(host, directive);
+        if reloaded == Some(0) {
             part.skip_evaluations(total);
         }
         part.count_evaluations(rollout, total, is_due);
-        part.count_games(directive, games, is_due, is_final);
+        let is_on_target = version == Some(directive.target.digest);
+        let servers = Servers { is_partly_reloaded: reloaded > Some(0), ..games.servers.clone() };
+        if is_on_target || version == Some(rollout.baseline.digest) {
+            part.count_games(is_on_target, games, servers, is_due, is_final);
+        }
         if is_due {
             part.refreshed_at = Some(now);
             let sample = host.error_rates(channel).of(rollout.baseline.digest);
@@ -97,6 +103,7 @@ impl Gatekeeper {
             step: Some(rollout.step),
             evaluations: part.reported_evaluations,
             measured: part.reported.clone(),
+            servers: part.reported_servers.clone(),
         };
         self.0.insert(channel.to_owned(), (identity, part));
         Some(participation)
@@ -117,7 +124,8 @@ impl LocalState {
         let (earlier, mut is_new) = (std::mem::take(&mut self.reported.confirmed), false);
         for (nonce, seen) in &self.challenges {
             let is_known = earlier.contains(nonce);
-            if is_known || rollout.limits.ignores_games || games.has_progressed(now.since(*seen)) {
+            let has_progressed = games.quiet_for.is_some_and(|quiet| quiet <= now.since(*seen));
+            if is_known || rollout.limits.ignores_games || has_progressed {
                 self.reported.confirmed.push(*nonce);
                 is_new |= !is_known;
             }
@@ -144,43 +152,40 @@ impl LocalState {
         }
     }
 
+    /// Adds an observation. Counts are rate-limited; what may hold or fail a step is reported at once.
     fn count_games(
         &mut self,
-        directive: &Directive,
+        is_on_target: bool,
         games: &Observation,
+        servers: Servers,
         is_due: bool,
         is_final: bool,
     ) {
-        let (reported, baseline) =
-            (&mut self.reported, directive.rollout.as_ref().map(|one| one.baseline.digest));
+        let (reported, known) = (&mut self.reported, &self.reported_servers);
         let mut is_urgent = is_final;
-        if games.version == Some(directive.target.digest) {
+        if is_on_target {
             self.canary = self.canary + games.delta;
-            if games.delta.exits > 0 && reported.probe_error.is_none() {
-                reported.probe_error.clone_from(&games.liveness.probe_error);
-            }
-            is_urgent |= self.canary.has_incidents_since(reported.canary);
-            let state = match games.state {
-                // The game stopped on a good version, possibly permanently.
-                GameState::Missing if self.canary.exits == 0 && !games.is_recovering => {
-                    GameState::Absent
-                }
-                state => state,
-            };
-            is_urgent |= std::mem::replace(&mut reported.state, state) != state;
-            reported.adoption = reported.adoption.merge(Adoption::of(&games.liveness));
-        } else if games.version == baseline && !games.is_recovering {
+            is_urgent |= self.canary.has_other_incidents(reported.canary)
+                || servers != Servers { count: servers.count, ..known.clone() }
+                || (servers.count == 0) != (known.count == 0)
+                || (reported.probe_error.is_none() && games.probe_error.is_some());
+            reported.probe_error = reported.probe_error.take().or(games.probe_error.clone());
+            (reported.state, reported.adoption) =
+                (servers.state(), reported.adoption.merge(games.adoption));
+        } else {
             self.baseline = self.baseline + games.delta;
+            // The first incident on the baseline may show that the new version is not at fault.
+            let none = Tally::default();
+            is_urgent |= self.baseline.has_other_incidents(none)
+                && !reported.baseline.has_other_incidents(none);
         }
-        // Report the first baseline incident as fast as a canary's: it may show that the new version is not
-        // at fault.
-        let none = Tally::default();
-        is_urgent |=
-            self.baseline.has_incidents_since(none) && !reported.baseline.has_incidents_since(none);
         let is_outdated = self.canary.needs_report(reported.canary, true)
             || self.baseline.needs_report(reported.baseline, true);
         if is_urgent || (is_due && is_outdated) {
             (reported.canary, reported.baseline) = (self.canary, self.baseline);
+        }
+        if is_urgent || is_due {
+            self.reported_servers = servers;
         }
     }
 
@@ -209,10 +214,12 @@ impl LocalState {
     }
 }
 
-fn is_pending(host: &dyn Host, directive: &Directive) -> bool {
-    host.files(&directive.channel).is_some_and(|files| {
-        files.report(directive.generation).1.is_some_and(|fault| fault.code == RELOAD_PENDING_CODE)
-    })
+/// Returns the number of instances that have reloaded the target, if another one has postponed that.
+fn reloaded_while_pending(host: &dyn Host, directive: &Directive) -> Option<usize> {
+    let files = host.files(&directive.channel)?;
+    files.report(directive.generation).1.filter(|fault| fault.code == RELOAD_PENDING_CODE)?;
+    let loaded = files.0.iter().filter_map(|one| one.report(directive.generation).0);
+    Some(loaded.filter(|record| record.digest == directive.target.digest).count())
 }
 
 /// Returns the reload failure, if any. It counts as a failed gate, even if a later reload succeeds.

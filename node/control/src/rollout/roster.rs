@@ -1,6 +1,7 @@
 //! Collects the evidence of one rollout from the reports, and determines the stage of each node.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::rollout::FULL_SHARE;
@@ -12,16 +13,16 @@ use cairn_types::status::{Rejection, is_transient};
 
 use super::Identity;
 use super::assessment::{Participant, Stage};
-use super::clock::StepClock;
-use super::evidence::{BREACH, BootId, BootStats, Evidence, Incident};
-use super::game_gates::{Baselines, GateResult};
+use super::clock::{Restart, StepClock};
+use super::evidence::{BREACH, BootId, BootStats, Evidence};
+use super::game_gates::{GameGates, Verdict, Witness};
 use super::metric_gates::MetricGate;
 use super::participation::ERROR_GATE;
 use super::restarts::{Exposure, Restarts};
 use crate::defects::Defects;
 use crate::fleet::{Fleet, Member};
-use crate::games::GameState;
-use crate::report::{LEVEL_GAMES, Participation, Report};
+use crate::games::{Adoption, GameState, Hold, Servers, Tally};
+use crate::report::{LEVEL_GAMES, LEVEL_SERVERS, Participation, Report};
 
 /// The longest wait for other nodes' error rates before a canary is compared without them.
 const BASELINE_WAIT: Duration = Duration::from_secs(5);
@@ -61,6 +62,7 @@ pub(super) struct Roster {
     /// The nodes that reported their own failure, and whether the node or a watcher still reports it.
     pub(super) self_reported: BTreeMap<NodeId, bool>,
     restarts: Restarts,
+    pub(super) games: GameGates,
     pub(super) nodes: Vec<Participant>,
 }
 
@@ -78,6 +80,7 @@ impl Roster {
             is_restored: false,
             self_reported: BTreeMap::new(),
             restarts: Restarts::default(),
+            games: GameGates::default(),
             nodes: Vec::new(),
         }
     }
@@ -89,30 +92,24 @@ impl Roster {
         step: &StepClock,
         stored: Option<Evidence>,
         view: &View<'_>,
-    ) -> Option<String> {
-        let mut incidents = Vec::new();
+    ) -> Option<Restart> {
         self.evidence.generation = directive.generation;
         self.is_restored = view.is_leader && (self.is_restored || stored.is_some());
         if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten.is_on())
             && stored.identity == self.evidence.identity
             && stored.generation >= self.first_generation
         {
-            self.evidence.merge(stored, &mut incidents);
+            self.evidence.merge(stored);
         }
         if view.defects.forget_failures.is_on() {
             self.evidence.failures.clear();
         }
         self.record_failures(directive, view);
         self.record_crashes(directive, step, view);
-        self.record_boots(directive, view, &mut incidents);
-        let baselines = self.record_baselines(directive, rollout, view);
-        let mut gates = match rollout.limits.ignores_games {
-            true => GateResult::IGNORED,
-            false => {
-                GateResult::new(&self.evidence, &baselines, self.silent_share(directive, view))
-            }
-        };
-        let mut failures = std::mem::take(&mut gates.failures);
+        let [crashed, troubled] = self.record_boots(directive, view);
+        let witnesses = self.witnesses(directive, view);
+        let mut verdict = self.judge(&witnesses, (directive, rollout), view);
+        let mut failures = std::mem::take(&mut verdict.failures);
         // The reports with the baseline's errors may be slower than a canary's. The step waits for them in any case.
         let is_unreported = |one: &Member| {
             one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Unreported)
@@ -127,19 +124,20 @@ impl Roster {
             self.evidence.failures.clone_from(&failures);
         }
         failures.remove(&BREACH);
-        incidents.retain(|(node, _)| !failures.contains_key(node));
         self.nodes = self.participants(directive, step, &failures, view);
         if view.defects.deferred_is_evidence.is_on() {
             let deferred = self.nodes.iter_mut().filter(|one| one.stage.deferral().is_some());
             deferred.for_each(|one| one.stage = Stage::Active);
         }
         if !rollout.limits.ignores_games {
-            self.apply_game_states(&gates, view.defects);
+            self.apply_verdict(&verdict, &witnesses, view.defects);
         }
-        incidents.into_iter().find_map(|(node, incident)| {
-            let name = &self.evidence.boots_of(node).next_back()?.name;
-            Some(format!("{} on {name}", gates.restart_cause(node, incident)?))
-        })
+        let name = |node: Option<NodeId>| {
+            let node = node.filter(|node| !failures.contains_key(node))?;
+            Some(self.evidence.boots_of(node).next_back()?.name.clone())
+        };
+        let ended = verdict.departed.or(name(troubled)).filter(|_| !verdict.is_normal);
+        name(crashed).map(Restart::Agent).or(ended.map(Restart::Server))
     }
 
     /// Records the first breach of a metric gate. This node relays it even if it stops being a watcher.
@@ -148,69 +146,84 @@ impl Roster {
         self.self_reported.insert(BREACH, false);
     }
 
-    fn record_boots(
-        &mut self,
-        directive: &Directive,
-        view: &View<'_>,
-        incidents: &mut Vec<(NodeId, Incident)>,
-    ) {
+    /// Returns a canary whose agent has just restarted after a crash, and one with a new exit or stall whose
+    /// agent is too old to bake a server again by itself.
+    fn record_boots(&mut self, directive: &Directive, view: &View<'_>) -> [Option<NodeId>; 2] {
+        let (mut crashed, mut troubled) = (None, None);
         for (id, report) in view.reports() {
             let Some(part) = self.canary(directive, report) else { continue };
             let is_restart = !self.evidence.boots.contains_key(&id)
                 && self.evidence.boots_of(id.0).next().is_some();
             if is_restart && report.follows_crash && part.added_by == part.step {
-                incidents.push((id.0, Incident::AgentCrash));
+                crashed = Some(id.0);
             }
-            self.evidence.record(id, BootStats::of(report, part), incidents);
+            if self.evidence.record(id, BootStats::of(report, part)) && report.level < LEVEL_SERVERS
+            {
+                troubled = Some(id.0);
+            }
         }
         self.evidence.trim(|node| *node == view.boot.0 || view.fleet.contains(node));
+        [crashed, troubled]
     }
 
-    /// Returns the baseline's games over its whole history, and during this rollout.
-    fn record_baselines(
-        &mut self,
-        directive: &Directive,
-        rollout: &Rollout,
-        view: &View<'_>,
-    ) -> Baselines {
-        if view.defects.baseline_ignored.is_on() {
-            return Baselines::default();
-        }
-        let (channel, version) = (&directive.channel, rollout.baseline.digest);
-        let histories = || {
-            view.reports().filter_map(|((node, _), report)| {
-                Some((
-                    node,
-                    report.games.iter().find(|one| one.channel == *channel)?.history.of(version),
-                ))
-            })
-        };
-        let total = view.fleet.departed(channel, version) + histories().map(|one| one.1).sum();
-        let outliers: BTreeMap<_, _> =
-            histories().filter(|one| one.1.is_outlier_of(total)).collect();
+    fn witnesses<'a>(&self, directive: &Directive, view: &'a View<'_>) -> Vec<Witness<'a>> {
         let generations = self.first_generation..=directive.generation;
-        let measured = || {
-            view.reports().filter_map(|((node, _), report)| {
-                let part = report.rollout(channel)?;
-                generations.contains(&part.generation).then_some((node, &part.measured))
+        let witness = |(id, report): (BootId, &'a Report)| {
+            let part = report.rollout(&directive.channel)?;
+            let servers = match report.level {
+                LEVEL_SERVERS.. => Cow::Borrowed(&part.servers),
+                LEVEL_GAMES.. => Cow::Owned(Servers::of_older(&part.measured)),
+                _ => Cow::Owned(Servers { is_up: part.included, ..Servers::default() }),
+            };
+            generations.contains(&part.generation).then(|| Witness {
+                id,
+                name: &report.name,
+                measured: &part.measured,
+                servers,
+                is_canary: part.included,
+                is_live: !report.is_leaving && !view.fleet.is_down(&id.0),
+                is_leaving: report.is_leaving,
             })
         };
-        let errors = ErrorRates::pooled(measured().map(|one| &one.1.baseline_errors)).sample();
-        self.evidence.record_baseline(total.without(outliers.values().copied().sum()), errors);
-        let usual = measured().filter(|(node, _)| !outliers.contains_key(node));
-        let concurrent = usual.map(|one| one.1.baseline).sum();
-        Baselines { history: self.evidence.baseline, concurrent, outliers }
+        view.reports().filter_map(witness).collect()
     }
 
-    /// Returns the fraction of live canaries with games whose games are making no progress.
-    fn silent_share(&self, directive: &Directive, view: &View<'_>) -> f64 {
-        let count = |state| {
-            let reports = view.fleet.active().filter_map(|one| one.report.as_deref());
-            let parts = reports.chain([view.own]).filter_map(|one| self.canary(directive, one));
-            parts.filter(|part| part.measured.state == state).count() as f64
+    /// Records the baseline, and applies the gates on servers.
+    fn judge(
+        &mut self,
+        witnesses: &[Witness<'_>],
+        (directive, rollout): (&Directive, &Rollout),
+        view: &View<'_>,
+    ) -> Verdict {
+        let (channel, version) = (&directive.channel, rollout.baseline.digest);
+        let healths = || {
+            view.reports().filter_map(|((node, _), report)| {
+                Some((node, report.games.iter().find(|one| one.channel == *channel)?))
+            })
         };
-        let silent = count(GameState::Silent);
-        silent / (silent + count(GameState::Running)).max(1.0)
+        // A few broken hosts are not what is normal. If most are broken, it is an outage.
+        let mut broken: BTreeSet<NodeId> =
+            healths().filter(|one| one.1.problem.is_some()).map(|one| one.0).collect();
+        if broken.len() * 2
+            >= witnesses.iter().filter(|one| one.is_live && one.servers.count > 0).count()
+        {
+            broken.clear();
+        }
+        let usable = healths().filter(|one| !broken.contains(&one.0));
+        let history = view.fleet.departed(channel, version)
+            + usable.map(|one| one.1.history.of(version)).sum();
+        let errors = ErrorRates::pooled(witnesses.iter().map(|one| &one.measured.baseline_errors));
+        let is_ignored = view.defects.baseline_ignored.is_on();
+        if !is_ignored {
+            self.evidence.record_baseline(history, errors.sample());
+        }
+        if rollout.limits.ignores_games {
+            return Verdict { is_normal: true, ..Verdict::default() };
+        }
+        let total: Tally = self.evidence.passing().map(|(_, stats)| stats.games).sum();
+        let is_usable = |node: &NodeId| !is_ignored && !broken.contains(node);
+        let bake = Duration::from_millis(rollout.bake_ms.into());
+        self.games.judge(witnesses, (self.evidence.baseline, total), is_usable, bake, view.now)
     }
 
     /// Returns the canaries without a baseline of their own whose error rate exceeds the fleet's.
@@ -230,16 +243,33 @@ impl Roster {
         failures.collect()
     }
 
-    fn apply_game_states(&mut self, gates: &GateResult, defects: Defects) {
-        // Another instance or match on a deferred canary may have started the version, and hung.
-        let has_version = |stage: &Stage| *stage == Stage::Active || stage.deferral().is_some();
-        for one in self.nodes.iter_mut().filter(|one| has_version(&one.stage)) {
-            let state = self.evidence.boots_of(one.node).next_back().map(|stats| stats.state);
-            one.block_reason = gates
-                .block_reason(&self.evidence, one.node)
-                .filter(|_| !defects.silence_passes.is_on());
-            one.is_starting = state == Some(GameState::Starting);
-            one.confirmed.take_if(|_| state == Some(GameState::Silent));
+    fn apply_verdict(&mut self, verdict: &Verdict, witnesses: &[Witness<'_>], defects: Defects) {
+        let witnesses: BTreeMap<_, _> = witnesses.iter().map(|one| (one.id.0, one)).collect();
+        let is_adopted = self.evidence.is_adopted();
+        for one in &mut self.nodes {
+            let Some(Witness { servers, measured, .. }) = witnesses.get(&one.node) else {
+                continue;
+            };
+            let is_lost = self.evidence.has_lost_servers(one.node);
+            one.has_servers =
+                servers.is_up || servers.count > 0 || measured.canary.game_ms > 0 || is_lost;
+            // Another instance or match on a deferred canary may have started the version, and hung.
+            if one.stage != Stage::Active && one.stage.deferral().is_none() {
+                continue;
+            }
+            let lost = || (Hold::Dead, "no game has reported since the agent restarted".to_owned());
+            one.hold =
+                verdict.hold(servers).or(is_lost.then(lost)).filter(|(hold, _)| match hold {
+                    Hold::Baking => !defects.bake_not_restarted.is_on(),
+                    _ => !defects.silence_passes.is_on(),
+                });
+            one.lacks_evidence = match measured.adoption {
+                Adoption::Pending if !is_adopted => Some("no game has loaded the version"),
+                _ if servers.is_up || !verdict.is_observed => None,
+                _ if servers.count > 0 => Some("no server of a canary is up on the version"),
+                _ => Some("no canary has a server"),
+            };
+            one.confirmed.take_if(|_| measured.state == GameState::Silent);
         }
     }
 
@@ -260,8 +290,9 @@ impl Roster {
                 .filter(|report| report.level >= LEVEL_GAMES)
                 .and_then(|report| report.rollout(&directive.channel))
                 .map(|part| part.measured.confirmed.clone()),
-            block_reason: None,
-            is_starting: false,
+            hold: None,
+            lacks_evidence: None,
+            has_servers: false,
             is_new: report
                 .and_then(|report| report.rollout(&directive.channel))
                 .is_some_and(|part| part.added_by == Some(step.index)),
@@ -399,6 +430,7 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
         && report.deviations.iter().any(|one| one.is_pinned_canary && one.channel == part.channel);
     match part.included {
         false => Stage::Baseline,
+        true if part.servers.is_partly_reloaded => Stage::Active,
         true if served.rejected.as_ref().is_some_and(Rejection::is_pending) => Stage::Pending,
         true if active != (directive.generation, Some(directive.target.digest)) => {
             Stage::Activating

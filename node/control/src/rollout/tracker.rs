@@ -10,19 +10,24 @@ use cairn_types::channels::Progress;
 use cairn_types::duration::show;
 
 use super::assessment::{
-    Health, Stage, assess, at_stage, failing, is_held, is_served, replacement,
+    Health, Stage, assess, at_stage, canaries_count, failing, is_mostly_deferred, is_served,
+    replacement,
 };
 use super::clock::{StepClock, deadline};
 use super::confirmation::Challenge;
 use super::evidence::{BREACH, Evidence};
+use super::game_gates::is_few;
 use super::identity;
 use super::metric_gates::{GateState, MetricGate, Query, Reading};
 use super::roster::{Roster, View};
+use crate::games::Hold;
 use crate::report::{RelayedFailure, name_list};
 
 /// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and
 /// the coordinator.
 const RELAYED_MAX: usize = 64;
+/// Time that a leader has to roll back a stalled step, before the stall is reported.
+const ROLLBACK_MARGIN: Duration = Duration::from_secs(30);
 
 /// The running rollouts of all channels, served here or not.
 #[derive(Debug, Default)]
@@ -45,6 +50,8 @@ struct RolloutState {
     /// This node's own challenge while it leads, and otherwise a copy of the leader's.
     challenge: Option<Challenge>,
     is_confirmed: bool,
+    /// The way in which a failing step ends.
+    ending: RolloutAction,
     /// This node's measurements, by the gate's name.
     gates: BTreeMap<String, GateState>,
     /// The reasons for which metric gates hold the step, according to the leader.
@@ -75,6 +82,10 @@ impl Rollouts {
                 known.unwrap_or_else(|| RolloutState::new(Roster::new(identity, record), view.now));
             if is_new_role || tracked.roster.evidence.generation != directive.generation {
                 tracked.challenge = None;
+            }
+            // The time without a leader is not the version's fault.
+            if is_new_role && rollout.limits.rolls_back_on_stall {
+                tracked.step.restart_deadline();
             }
             tracked.observe(directive, rollout, self.loaded.remove(channel), view);
             self.running.insert(channel.to_owned(), tracked);
@@ -177,7 +188,7 @@ impl Rollouts {
             (self.running.get(&directive.channel)?, directive.rollout.as_ref()?);
         match tracked.health {
             _ if directive.freeze => None,
-            Health::Failing => Some((RolloutAction::RollBack, tracked.detail.clone())),
+            Health::Failing => Some((tracked.ending, tracked.detail.clone())),
             Health::Healthy if tracked.is_confirmed => {
                 Some((RolloutAction::Advance, tracked.detail.clone()))
             }
@@ -187,7 +198,7 @@ impl Rollouts {
                     replacement(rollout, &tracked.roster.nodes, tracked.step.canaries_peak)?;
                 Some((
                     RolloutAction::Widen(widened),
-                    "a canary left and was replaced by another node".to_owned(),
+                    "a canary left or has no server, so another node was added".to_owned(),
                 ))
             }
         }
@@ -221,7 +232,8 @@ impl Rollouts {
             let version = &directive.target.version;
             return Some(format!("the rollout of {version} has failed: {}", tracked.detail));
         }
-        tracked.step.is_stalled(rollout).then(|| {
+        let margin = ROLLBACK_MARGIN * rollout.limits.rolls_back_on_stall.into();
+        tracked.step.is_stalled(rollout, margin).then(|| {
             let step = cairn_types::channels::Rollout::from(rollout).step_label();
             let unmoved = match tracked.health {
                 Health::Healthy if tracked.is_ready(rollout) && (tracked.is_confirmed || tracked.challenge.is_none()) => ", but no leader advances it",
@@ -244,6 +256,7 @@ impl RolloutState {
             has_traffic: false,
             challenge: None,
             is_confirmed: false,
+            ending: RolloutAction::RollBack,
             gates: BTreeMap::new(),
             gate_holds: Vec::new(),
         }
@@ -259,6 +272,7 @@ impl RolloutState {
         let View { defects, now, .. } = *view;
         if self.step.index != rollout.step {
             self.step = StepClock::new(rollout.step, now);
+            self.roster.games.begin_step();
         }
         let restart_cause = self.roster.update((directive, rollout), &self.step, stored, view);
         let nodes = &self.roster.nodes;
@@ -293,6 +307,41 @@ impl RolloutState {
             self.add_detail("no game was observed");
         }
         self.apply_metric_gates(directive, rollout, view);
+        let is_down = self.apply_holds();
+        let is_stuck =
+            view.is_leader && !is_paused && self.step.is_stalled(rollout, Duration::ZERO);
+        self.ending = RolloutAction::RollBack;
+        let is_decided =
+            self.health == Health::Failing || (self.health == Health::Healthy && self.is_confirmed);
+        if rollout.limits.rolls_back_on_stall && is_stuck && !is_decided {
+            self.ending = if is_down { RolloutAction::RollBack } else { RolloutAction::Withdraw };
+            self.health = Health::Failing;
+            self.detail =
+                format!("the step stalled for {}: {}", show(deadline(rollout)), self.detail);
+        }
+    }
+
+    /// Names the servers that hold the step, and returns whether one is dead or hung. Of the canaries that have
+    /// passed, a few may have servers that are restarting.
+    fn apply_holds(&mut self) -> bool {
+        let nodes = &self.roster.nodes;
+        let all = nodes.iter().filter_map(|one| Some((one, one.hold.as_ref()?)));
+        let down = all.clone().filter(|(_, (hold, _))| *hold != Hold::Baking).count();
+        let are_few_down = is_few(down as u64, canaries_count(nodes) as u64);
+        let holding = all.filter(|(one, (hold, _))| {
+            self.challenge.as_ref().is_none_or(|challenge| challenge.awaits(&one.node))
+                || (*hold != Hold::Baking && !are_few_down)
+        });
+        let worst = holding.clone().map(|(_, hold)| hold).min();
+        self.step.is_baking_again = worst.is_some_and(|(hold, _)| *hold == Hold::Baking);
+        let Some(worst) = worst.filter(|_| self.health != Health::Failing) else { return false };
+        let names: Vec<_> =
+            holding.filter(|(_, hold)| *hold == worst).map(|(one, _)| &one.name).collect();
+        self.detail = format!("{}: {}; {}", name_list(&names), worst.1, self.detail);
+        if !self.step.is_baking_again {
+            self.health = Health::Waiting;
+        }
+        !self.step.is_baking_again
     }
 
     fn nonce(&self) -> Option<u64> {
@@ -357,7 +406,7 @@ impl RolloutState {
         let leader_nonce = view.fleet.challenges(&directive.channel).next();
         self.challenge.take_if(|one| {
             !is_ready
-                || is_held(nodes)
+                || is_mostly_deferred(nodes)
                 || one.is_void(nodes)
                 || (!view.is_leader && leader_nonce != Some(one.nonce))
         });
@@ -366,9 +415,11 @@ impl RolloutState {
             self.challenge = nonce.map(|nonce| Challenge::new(nonce, nodes, view.now));
         }
         self.is_confirmed = is_ready && view.defects.silence_passes.is_on();
-        let Some(challenge) = &self.challenge else { return };
-        let pending = challenge.pending(nodes);
+        let Some(challenge) = &mut self.challenge else { return };
+        let pending = challenge.update(nodes);
         self.is_confirmed |= pending.is_empty();
+        let pending = pending.iter().filter(|one| one.hold.is_none()).map(|one| &one.name);
+        let pending: Vec<_> = pending.collect();
         if !pending.is_empty() && challenge.is_overdue(view.now) {
             self.add_detail(&format!("waiting for confirmation from {}", name_list(&pending)));
         }

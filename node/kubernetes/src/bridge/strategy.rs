@@ -72,6 +72,7 @@ fn set_gate(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), 
         "noGameGates" => {
             options.no_game_gates = Some(value.as_bool().ok_or("write true or false")?)
         }
+        "onStall" => options.on_stall = Some(text.parse()?),
         "progressDeadline" => options.progress_deadline_ms = Some(deadline_ms(&text)?),
         _ => return Err("this version of the bridge does not support it".to_owned()),
     }
@@ -109,6 +110,7 @@ mod tests {
     fn invalid_unknown_or_pruned_gate_is_rejected_by_name() {
         for (gates, rendered, name) in [
             (r#","maxFailing":70000"#, "", "maxFailing"),
+            (r#","onStall":"abort""#, "", "onStall"),
             (r#","progressDeadline":"0s""#, "", "progressDeadline"),
             (r#","noGameGates":"yes""#, "", "noGameGates"),
             (r#","gates":"crashes""#, "", "gates"),

@@ -81,6 +81,7 @@ fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, 
         Some("gates") if let Some(names) = &gates.metric_gates => {
             format!("gates: {}", serde_json::json!(names))
         }
+        Some("onStall") if let Some(response) = gates.on_stall => format!("onStall: {response}"),
         Some("allowBreaking") => format!("allowBreaking: {allow_breaking}"),
         Some("progressDeadline") if let Some(deadline) = deadline => {
             format!("progressDeadline: {}", duration::format_exact(deadline))

@@ -15,6 +15,7 @@ use super::error::{EvalError, Hints};
 use super::location::Location;
 use super::pity::UnknownPity;
 use super::roll::ItemDrop;
+use super::traffic::Caller;
 
 /// An untyped value from a caller. Numbers stay text, so that they never pass through floating point.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,6 +104,11 @@ impl Live {
         self.evaluate_with(requests, |evaluated| evaluated)
     }
 
+    /// Evaluates a timer that this agent fires.
+    pub fn fire(&self, request: EvalRequest) -> Option<Result<Evaluated<'_>, EvalError>> {
+        self.evaluate_for(Caller::Timer, &[request], |evaluated| evaluated).pop()
+    }
+
     /// Like [`Live::evaluate`], but passes each result to `finish` immediately. If `finish` encodes the
     /// result, the next evaluation reuses its memory. Time spent in `finish` does not count as evaluation
     /// time.
@@ -111,11 +117,20 @@ impl Live {
         requests: &[EvalRequest<S>],
         finish: impl Fn(Evaluated<'a>) -> T,
     ) -> Vec<Result<T, EvalError>> {
+        self.evaluate_for(Caller::Game, requests, finish)
+    }
+
+    fn evaluate_for<'a, S: Borrow<str> + Ord, T>(
+        &'a self,
+        caller: Caller,
+        requests: &[EvalRequest<S>],
+        finish: impl Fn(Evaluated<'a>) -> T,
+    ) -> Vec<Result<T, EvalError>> {
         let (started, mut finishing) = (Instant::now(), Duration::ZERO);
         // Group by location, so that the sandbox switches scope once per location.
         let mut order: Vec<usize> = (0..requests.len()).collect();
         order.sort_by_key(|at| requests.get(*at).map(|request| &request.location));
-        let batch = self.with_metering(self.default_scope(), |evaluator| {
+        let batch = self.with_metering(self.default_scope(), caller, |evaluator| {
             let mut scratch = Scratch::default();
             let mut results: Vec<_> = requests.iter().map(|_| None).collect();
             for at in order {

@@ -1,13 +1,22 @@
 //! The progress and the exits of one channel's games, from their connections' reports.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
 use cairn_sdk::report::Activity;
-use cairn_types::liveness::{Lag, Liveness};
+use cairn_types::liveness::{Lag, Liveness, Server, ServerState};
 
 use super::LiveTable;
+
+/// Number of ended runs that are kept, and the time for which they are. Snapshots are taken every few seconds.
+const ENDED_MAX: usize = 256;
+const ENDED_TTL: Duration = Duration::from_secs(30);
+/// Time for which the reports of a crashed process may still arrive on its other connections.
+const REPORTS_IN_FLIGHT: Duration = Duration::from_secs(1);
+
+/// A process, or a connection that is a process of its own.
+type Process = Result<u64, u64>;
 
 /// The connections that report activity. Older SDKs never do, so their liveness is not checked.
 #[derive(Default)]
@@ -15,47 +24,76 @@ pub(super) struct LivenessTracker {
     readers: BTreeMap<u64, Reader>,
     /// The digests and names of the pinned versions, by connection.
     pub(super) pins: BTreeMap<u64, Vec<(Digest, String)>>,
-    crashes: u64,
+    runs: BTreeMap<Process, Run>,
+    /// The latest runs that have ended, oldest first.
+    ended: VecDeque<(Instant, Server)>,
+    runs_count: u64,
+}
+
+/// The time from a process's first report until its last reader closes, or any reader disconnects abruptly.
+struct Run {
+    id: u64,
+    program: String,
+    started: Instant,
+}
+
+impl Run {
+    fn server(&self, state: ServerState, now: Instant) -> Server {
+        let (name, age) = (self.program.clone(), now.duration_since(self.started));
+        Server { id: self.id, name, state, age, ..Server::default() }
+    }
 }
 
 struct Reader {
-    /// `None` if the connection is a process of its own.
-    process: Option<u64>,
+    process: Process,
     /// `None` while the reader is idle.
     progressed_at: Option<Instant>,
-    /// Another reader of the same process has disconnected abruptly since this reader's last progress.
-    is_crash_counted: bool,
+    /// The time at which another reader of the process disconnected abruptly.
+    orphaned_at: Option<Instant>,
 }
 
 impl LivenessTracker {
     pub(super) fn report(
         &mut self,
         connection: u64,
-        process: Option<u64>,
+        (process, program): (Option<u64>, &str),
         activity: Activity,
         now: Instant,
     ) {
-        let new = Reader { process, progressed_at: Some(now), is_crash_counted: false };
+        let process = process.ok_or(connection);
+        let new = Reader { process, progressed_at: Some(now), orphaned_at: None };
         let reader = self.readers.entry(connection).or_insert(new);
+        reader.orphaned_at.take_if(|at| now.duration_since(*at) >= REPORTS_IN_FLIGHT);
+        let process = reader.process;
+        if reader.orphaned_at.is_none() && !self.runs.contains_key(&process) {
+            self.runs_count += 1;
+            let program = if program.is_empty() { "a game" } else { program }.to_owned();
+            self.runs.insert(process, Run { id: self.runs_count, program, started: now });
+        }
         match activity {
             Activity::Quiet => reader.progressed_at = reader.progressed_at.or(Some(now)),
-            Activity::Active => {
-                (reader.progressed_at, reader.is_crash_counted) = (Some(now), false)
-            }
+            Activity::Active => reader.progressed_at = Some(now),
             Activity::Idle => reader.progressed_at = None,
             Activity::Closed => {
                 self.readers.remove(&connection);
+                if self.readers.values().all(|other| other.process != process) {
+                    self.end(process, ServerState::Closed, now);
+                }
             }
         }
     }
 
-    pub(super) fn disconnect(&mut self, connection: u64) {
+    pub(super) fn disconnect(&mut self, connection: u64, now: Instant) {
         self.pins.remove(&connection);
         let Some(gone) = self.readers.remove(&connection) else { return };
-        self.crashes += u64::from(!gone.is_crash_counted);
-        for reader in self.readers.values_mut() {
-            reader.is_crash_counted |= gone.process.is_some() && reader.process == gone.process;
-        }
+        self.end(gone.process, ServerState::Ended, now);
+        let others = self.readers.values_mut().filter(|reader| reader.process == gone.process);
+        others.for_each(|reader| reader.orphaned_at = Some(now));
+    }
+
+    fn end(&mut self, process: Process, state: ServerState, now: Instant) {
+        self.ended.extend(self.runs.remove(&process).map(|run| (now, run.server(state, now))));
+        self.ended.drain(..self.ended.len().saturating_sub(ENDED_MAX));
     }
 
     pub(super) fn is_idle(&self, connection: u64) -> bool {
@@ -81,11 +119,10 @@ impl LivenessTracker {
                 if *digest == live {
                     return None;
                 }
-                pinned.insert(reader.process.ok_or(*id));
+                pinned.insert(reader.process);
             }
         }
-        let others =
-            self.readers.iter().filter(|(id, one)| !pinned.contains(&one.process.ok_or(**id)));
+        let others = self.readers.iter().filter(|(_, one)| !pinned.contains(&one.process));
         let mut others = others.map(|(id, _)| *id);
         let lag = match others.clone().all(|id| self.is_idle(id)) {
             true if !pinned.is_empty() => return Some(Lag::Pinned),
@@ -97,23 +134,28 @@ impl LivenessTracker {
 
     /// A process progresses if any of its readers does: a worker thread may have nothing to do.
     fn snapshot(&self, now: Instant) -> Liveness {
-        let mut processes: BTreeMap<_, Option<Instant>> = BTreeMap::new();
-        for (connection, reader) in &self.readers {
-            let latest = processes.entry(reader.process.ok_or(*connection)).or_default();
+        let mut progress: BTreeMap<Process, Option<Instant>> = BTreeMap::new();
+        for reader in self.readers.values() {
+            let latest = progress.entry(reader.process).or_default();
             *latest = reader.progressed_at.max(*latest);
         }
-        let earliest = processes.values().flatten().min();
-        Liveness {
-            running: processes.len() as u32,
-            quiet_for: earliest.map(|at| now.duration_since(*at)).unwrap_or_default(),
-            unclean_exits: self.crashes,
-            ..Liveness::default()
-        }
+        let ended = self.ended.iter().filter(|(at, _)| now.duration_since(*at) < ENDED_TTL);
+        let running = self.runs.iter().map(|(process, run)| {
+            let progressed_at = progress.get(process).copied().flatten().unwrap_or(now);
+            Server {
+                quiet_for: now.duration_since(progressed_at),
+                ..run.server(ServerState::Up, now)
+            }
+        });
+        let mut running: Vec<Server> = running.collect();
+        running.sort_unstable_by_key(|server| server.id);
+        let servers = ended.map(|(_, server)| server.clone()).chain(running).collect();
+        Liveness { servers, ..Liveness::default() }
     }
 }
 
 impl LiveTable {
-    /// The liveness of a channel's games with an SDK. The fields of health probes keep their defaults.
+    /// The liveness of a channel's games with an SDK.
     pub fn liveness(&self, channel: &str) -> Liveness {
         let Some(usage) = self.usage.get(channel) else { return Liveness::default() };
         let live = self.load(channel);
@@ -128,8 +170,6 @@ impl LiveTable {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use cairn_sdk::report::Activity::{Active, Closed, Idle, Quiet};
 
     use super::*;
@@ -138,17 +178,21 @@ mod tests {
 
     /// Plays one event per second on (connection, process); `None` disconnects. Returns the running
     /// processes, the seconds without progress and the crashed processes, one second after the last event.
-    fn play(events: &[(u64, u64, Option<Activity>)]) -> (u32, u64, u64) {
+    fn play(events: &[(u64, u64, Option<Activity>)]) -> (usize, u64, usize) {
         let (mut tracker, mut now) = (LivenessTracker::default(), Instant::now());
         for &(connection, process, activity) in events {
             match activity {
-                Some(activity) => tracker.report(connection, Some(process), activity, now),
-                None => tracker.disconnect(connection),
+                Some(activity) => {
+                    tracker.report(connection, (Some(process), "game"), activity, now)
+                }
+                None => tracker.disconnect(connection, now),
             }
             now += Duration::from_secs(1);
         }
-        let seen = tracker.snapshot(now);
-        (seen.running, seen.quiet_for.as_secs(), seen.unclean_exits)
+        let servers = tracker.snapshot(now).servers;
+        let count = |state| servers.iter().filter(|one| one.state == state).count();
+        let quiet_for = servers.iter().map(|one| one.quiet_for).max().unwrap_or_default();
+        (count(ServerState::Up), quiet_for.as_secs(), count(ServerState::Ended))
     }
 
     #[test]
@@ -171,9 +215,9 @@ mod tests {
     fn games_lag_until_one_has_loaded_the_live_version() {
         let (mut tracker, now) = (LivenessTracker::default(), Instant::now());
         assert_eq!(tracker.lag(LIVE, |_| false), None);
-        tracker.report(1, None, Idle, now);
+        tracker.report(1, (None, "game"), Idle, now);
         assert_eq!(tracker.lag(LIVE, |_| false), Some(Lag::Idle));
-        tracker.report(2, None, Active, now);
+        tracker.report(2, (None, "game"), Active, now);
         assert_eq!(tracker.lag(LIVE, |_| false), Some(Lag::Active));
         assert_eq!(tracker.lag(LIVE, |connection| connection == 2), None);
     }
@@ -181,19 +225,19 @@ mod tests {
     #[test]
     fn process_runs_the_versions_of_its_pins() {
         let (mut tracker, now) = (LivenessTracker::default(), Instant::now());
-        tracker.report(1, Some(1), Active, now);
-        tracker.report(2, Some(1), Active, now);
+        tracker.report(1, (Some(1), "game"), Active, now);
+        tracker.report(2, (Some(1), "game"), Active, now);
         tracker.pins.insert(1, vec![(Digest([2; 32]), "old".into())]);
         for (other_process, lag) in
             [(Active, None), (Idle, Some(Lag::Pinned)), (Closed, Some(Lag::Pinned))]
         {
-            tracker.report(3, Some(2), other_process, now);
+            tracker.report(3, (Some(2), "game"), other_process, now);
             assert_eq!(tracker.lag(LIVE, |_| true), lag);
         }
         tracker.pins.insert(2, vec![(LIVE, "live".into())]);
         assert_eq!(tracker.lag(LIVE, |_| true), None);
         assert_eq!(tracker.pinned(LIVE), ["old"]);
-        tracker.disconnect(1);
+        tracker.disconnect(1, now);
         assert!(tracker.pinned(LIVE).is_empty());
     }
 
@@ -201,6 +245,14 @@ mod tests {
     fn crash_is_counted_once_per_process() {
         let events = [(1, 1, Some(Active)), (2, 1, Some(Active)), (1, 1, None), (2, 1, None)];
         assert_eq!(play(&events), (0, 0, 1));
+
+        let (mut tracker, now) = (LivenessTracker::default(), Instant::now());
+        (1..=2).for_each(|connection| tracker.report(connection, (Some(1), "game"), Active, now));
+        tracker.disconnect(1, now);
+        tracker.report(2, (Some(1), "game"), Active, now);
+        assert_eq!(tracker.snapshot(now).servers.len(), 1, "the report was in flight");
+        tracker.report(2, (Some(1), "game"), Active, now + REPORTS_IN_FLIGHT);
+        assert_eq!(tracker.snapshot(now).servers.len(), 2, "the process lives on");
     }
 
     #[test]

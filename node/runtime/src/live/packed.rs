@@ -11,6 +11,7 @@ use cairn_sdk::{Context, Decision, Emission, Evaluator, Pity, Scope, Version};
 
 use super::Live;
 use super::error::EvalError;
+use super::traffic::Caller;
 
 /// One evaluation or roll request. It is untrusted, and every byte is validated.
 #[derive(Debug)]
@@ -70,7 +71,7 @@ impl EvalSession {
             live.count_error(input.on, &cause);
             ResultSink::fail(sink, &cause);
         };
-        let pooled = live.with_metering(scope, |evaluator| {
+        let pooled = live.with_metering(scope, Caller::Game, |evaluator| {
             for input in batch {
                 let result = restore_pity(pity, has_pity, version, input).and_then(|()| {
                     let decision = evaluator.decide(context(contexts, version, input)?)?;

@@ -21,12 +21,26 @@ pub(super) struct Traffic {
     usage: Arc<ChannelUsage>,
     /// For the agent's own evaluations. Most games evaluate in their own process.
     meter: OnceLock<Meter>,
+    /// For the timers that the agent fires, which are no use of a trigger by a game.
+    timer_meter: OnceLock<Meter>,
     counts: Mutex<Counts>,
+}
+
+/// The origin of an evaluation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Caller {
+    Game,
+    Timer,
 }
 
 impl Traffic {
     pub(super) fn new(usage: Arc<ChannelUsage>) -> Traffic {
-        Traffic { usage, meter: OnceLock::new(), counts: Mutex::default() }
+        Traffic {
+            usage,
+            meter: OnceLock::new(),
+            timer_meter: OnceLock::new(),
+            counts: Mutex::default(),
+        }
     }
 }
 
@@ -71,7 +85,12 @@ fn label(name: &str) -> &str {
 
 impl Live {
     fn meter(&self) -> Option<&Meter> {
-        let Traffic { usage, meter, .. } = self.traffic.as_deref()?;
+        self.meter_of(Caller::Game)
+    }
+
+    fn meter_of(&self, caller: Caller) -> Option<&Meter> {
+        let Traffic { usage, meter, timer_meter, .. } = self.traffic.as_deref()?;
+        let meter = if caller == Caller::Timer { timer_meter } else { meter };
         Some(meter.get_or_init(|| self.loaded.version().new_meter(usage.is_sampling)))
     }
 
@@ -79,10 +98,11 @@ impl Live {
     pub(super) fn with_metering<T>(
         &self,
         scope: &Scope,
+        caller: Caller,
         work: impl FnOnce(&mut Evaluator) -> T,
     ) -> cairn_sdk::Result<T> {
         self.loaded.with_sandbox(scope, self.kills(), |evaluator| {
-            evaluator.set_recorder(self.meter().map(|meter| meter.recorder(scope)));
+            evaluator.set_recorder(self.meter_of(caller).map(|meter| meter.recorder(scope)));
             let result = work(evaluator);
             evaluator.set_recorder(None);
             result
@@ -116,7 +136,10 @@ impl Live {
                     .map(|(kind, count)| Count { kind, name: read.name().to_owned(), count })
             });
         let (counts, error) = (counts.collect(), (!message.is_empty()).then(|| message.to_owned()));
-        self.record_batch(Batch { digest: self.digest(), counts, error, inputs: Vec::new() });
+        self.record_batch(
+            Batch { digest: self.digest(), counts, error, inputs: Vec::new() },
+            Caller::Game,
+        );
     }
 
     /// Records the report of a game that evaluates in its own process.
@@ -126,17 +149,20 @@ impl Live {
             sanitize_prefix(reason, TEXT_CHARS_MAX)
         });
         self.metrics.signal(SignalSource::Reader(game.reader), alarm);
-        self.record_batch(batch);
+        self.record_batch(batch, Caller::Game);
     }
 
     /// Records the errors of a client that could not encode its requests for this version.
     pub fn record_errors(&self, trigger: &str, count: u32, message: &str) {
         let counts = vec![Count { kind: Count::ERRORS, name: trigger.to_owned(), count }];
         let error = Some(message.to_owned());
-        self.record_batch(Batch { digest: self.digest(), counts, error, inputs: Vec::new() });
+        self.record_batch(
+            Batch { digest: self.digest(), counts, error, inputs: Vec::new() },
+            Caller::Game,
+        );
     }
 
-    fn record_batch(&self, batch: Batch) {
+    fn record_batch(&self, batch: Batch, caller: Caller) {
         let Some(traffic) = &self.traffic else { return };
         let (counts, now, is_live) =
             (counts_of(&batch), Instant::now(), batch.digest == self.digest());
@@ -149,7 +175,7 @@ impl Live {
         }
         let mut state = traffic.usage.state();
         state.totals.merge(&counts);
-        if is_live {
+        if is_live && caller == Caller::Game {
             counts.evaluations.keys().for_each(|trigger| state.mark_used(trigger, now));
         }
         if traffic.usage.is_sampling {
@@ -160,8 +186,12 @@ impl Live {
     /// The channel's usage, brought up to date with the agent's own evaluations.
     pub fn channel_usage(&self) -> Option<&Arc<ChannelUsage>> {
         let traffic = self.traffic.as_deref()?;
-        let batches = traffic.meter.get().map(Meter::collect).unwrap_or_default();
-        batches.into_iter().for_each(|batch| self.record_batch(batch));
+        for (meter, caller) in
+            [(&traffic.meter, Caller::Game), (&traffic.timer_meter, Caller::Timer)]
+        {
+            let batches = meter.get().map(Meter::collect).unwrap_or_default();
+            batches.into_iter().for_each(|batch| self.record_batch(batch, caller));
+        }
         Some(&traffic.usage)
     }
 

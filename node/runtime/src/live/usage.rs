@@ -82,8 +82,9 @@ impl Presence {
 
     /// Records the game's activity. Unless the last one is `Closed`, dropping the guard counts as a crash.
     pub fn report(&self, activity: Activity) {
-        let mut state = self.usage.state();
-        let process = state.games.get(&self.connection).and_then(|(game, _)| game.process);
+        let state = &mut *self.usage.state();
+        let game = state.games.get(&self.connection).map(|(game, _)| game);
+        let process = game.map_or((None, ""), |game| (game.process, game.program.as_str()));
         state.liveness.report(self.connection, process, activity, Instant::now());
     }
 
@@ -97,7 +98,7 @@ impl Drop for Presence {
     fn drop(&mut self) {
         let mut state = self.usage.state();
         state.games.remove(&self.connection);
-        state.liveness.disconnect(self.connection);
+        state.liveness.disconnect(self.connection, Instant::now());
     }
 }
 

@@ -29,14 +29,14 @@ pub(super) struct Args {
     #[arg(long, env = "CAIRN_HEALTH_INTERVAL", value_name = "DURATION", default_value = "1s",
           value_parser = interval)]
     health_interval: Duration,
-    /// Time that a starting server has for its first successful health probe
+    /// Time that a server has to start or restart, until a health probe succeeds
     #[arg(long, env = "CAIRN_HEALTH_GRACE", value_name = "DURATION", default_value = "1m",
           value_parser = duration::parse)]
     health_grace: Duration,
-    /// Consecutive failed health probes that fail a canary
-    #[arg(long, env = "CAIRN_HEALTH_FAILURES", value_name = "COUNT", default_value = "10",
+    /// Consecutive failed health probes that fail a canary, in place of the grace for a restart
+    #[arg(long, env = "CAIRN_HEALTH_FAILURES", value_name = "COUNT",
           value_parser = clap::value_parser!(u32).range(1..))]
-    health_failures: u32,
+    health_failures: Option<u32>,
 }
 
 impl Args {
@@ -75,7 +75,7 @@ impl Args {
         })?;
         let tolerance = Tolerance {
             grace: table.parse("health_grace", duration::parse)?.unwrap_or(self.health_grace),
-            threshold: failures.unwrap_or(self.health_failures),
+            threshold: failures.or(self.health_failures),
         };
         let command = table.parse("health_command", values::command)?.flatten();
         let url = table.get("health_url").filter(|entry| entry.value.as_str() != Some(""));

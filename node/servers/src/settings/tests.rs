@@ -80,7 +80,7 @@ fn instance_is_read_with_bom_crlf_and_the_agents_defaults() {
     assert_eq!(Some(instance.directory.with_file_name("private")), server.secrets);
     assert_eq!((instance.mode, server.hooks.busy_exit_code), (0o660, Some(75)));
     assert_eq!((server.hooks.reload.as_deref(), server.hooks.timeout.as_secs()), (Some("a\nb"), 7));
-    assert_eq!((probe.interval.as_secs(), probe.tolerance.threshold), (2, 3));
+    assert_eq!((probe.interval.as_secs(), probe.tolerance.threshold), (2, Some(3)));
     let values: Vec<_> = server.variables.values().map(ToString::to_string).collect();
     assert_eq!(values, ["16", "10.50", "true", "07", "-1000"]);
 }

@@ -21,7 +21,7 @@ async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
     let staged = "--steps label=node-1,100% --bake 100ms --watch --reason test";
     cli.ok(&format!("rollout 2.0.0 {staged}")).await?;
 
-    // The bake time ends long before the probe reaches its threshold.
+    // The bake time ends long before the grace does.
     let error = cli.stderr(exit::ROLLED_BACK, &format!("rollout 3.0.0 {staged}")).await?;
     let reason = "--health-command failed (exit status: 1): broken";
     assert_contains(&error, &["3.0.0 was rolled back to 2.0.0", "gate.probe", reason])?;
@@ -36,32 +36,37 @@ async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
     .await
 }
 
-/// As with Agones: no server is restarted, and each pod is deleted before its probe reaches the threshold.
+/// As with Agones: no server is restarted, and each sidecar is stopped before its probe shows the crash.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pods_that_are_deleted_after_a_crash_fail_the_canary() -> Result<()> {
+async fn successive_pods_that_end_early_fail_the_canary() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
-    for pod in 1..=3 {
+    let add_pod = async |cluster: &mut Cluster, pod| {
         let log = cluster.host_path(pod, "probes").display().to_string();
-        let probe = format!("CAIRN_HEALTH_COMMAND=echo $CAIRN_VERSION | tee -a '{log}' | grep ^1");
-        let settings = [
-            &probe,
-            "CAIRN_HEALTH_INTERVAL=100ms",
-            "CAIRN_HEALTH_FAILURES=9999",
-            "CAIRN_ZONE=pods",
-        ];
-        cluster.add_agent(&[PROD], &settings).await?;
-    }
+        let probe = format!("CAIRN_HEALTH_COMMAND=echo $CAIRN_VERSION >> '{log}'");
+        cluster.add_agent(&[PROD], &[&probe, "CAIRN_ZONE=pods"]).await
+    };
+    add_pod(&mut cluster, 1).await?;
     cluster.publish_motds(&["one", "two"]).await?;
     cluster.release(PROD, "1.0.0").await?;
-    let staged = "rollout 2.0.0 --steps zone=pods,100% --bake 10m --watch --reason test";
-    let mut rollout = cluster.cli(0)?.spawn(staged)?;
+    let cli = cluster.cli(0)?;
+    cli.ok("rollout 2.0.0 --steps zone=pods,100% --bake 10m --reason test").await?;
     for pod in 1..=3 {
-        // A second probe starts only after the first has been recorded.
-        let log = cluster.host_path(pod, "probes");
-        eventually(async || assert_contains(&fs::read_to_string(&log)?, &["2.0.0\n2.0.0"])).await?;
+        if pod > 1 {
+            let progress = cli.json("rollout status").await?;
+            ensure!(progress["state"] == "waits", "after {} pods: {progress}", pod - 1);
+            add_pod(&mut cluster, pod).await?;
+        }
+        let (log, probes) = (cluster.host_path(pod, "probes"), "2.0.0\n".repeat(3));
+        eventually(async || assert_contains(&fs::read_to_string(&log)?, &[&probes])).await?;
         cluster.stop(pod).await?;
+        eventually(async || {
+            let progress = cli.json("rollout status").await?;
+            ensure!(progress["state"] != "holds", "{progress}");
+            Ok(())
+        })
+        .await?;
     }
-    let error = rollout.wait().await?.try_exits(exit::ROLLED_BACK)?.stderr;
-    assert_contains(&error, &["2.0.0 was rolled back to 1.0.0", "gate.crashed"])
+    let error = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
+    assert_contains(&error, &["2.0.0 was rolled back to 1.0.0", "3 successive pods"])
 }

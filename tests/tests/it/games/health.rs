@@ -95,6 +95,47 @@ async fn stalled_game_blocks_step_until_marked_idle() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_step_is_rolled_back_and_only_a_dead_server_quarantines() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    let cli = cluster.cli(0)?;
+    let unattended = format!("{STAGED} --bake 1s --progress-deadline 2s --on-stall rollback");
+    let error =
+        cli.stderr(exit::ROLLED_BACK, &format!("{unattended} --min-evaluations 9 --watch")).await?;
+    assert_contains(&error, &["was rolled back", "0 of 9 evaluations", "not quarantined"])?;
+    cli.exits(exit::ROLLED_BACK, "rollout status --watch").await?;
+    cli.exits(exit::CONFLICT, "rollback --reason test").await?;
+    cluster.await_live(PROD, "1.0.0").await?;
+
+    let game = start_game(&cluster).await?;
+    cli.ok(&format!("{unattended} --manual")).await?;
+    game.0.abort();
+    await_progress(&cluster, &["node-1", "is down"]).await?;
+    cli.ok("rollout resume --reason test").await?;
+    let error = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
+    assert_contains(&error, &["node-1", "is down"])?;
+    assert_contains(&cli.stderr(exit::USAGE, &unattended).await?, &["--override"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_timer_that_the_agent_fires_is_no_use_by_a_game() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster_with_baseline(&[]).await?;
+    let timer = "timer \"beat\" {\n every = \"1s\"\n}\nrule \"tick\" {\n on = timer.beat\n broadcast \"tick\" {}\n}\nrule \"loot\"";
+    publish(&cluster, "2.0.0", &[("rule \"loot\"", timer)]).await?;
+    cluster.release(PROD, "2.0.0").await?;
+    eventually(async || {
+        ensure!(cluster.metric(0, "cairn_evaluations_total").await? > 0.0);
+        Ok(())
+    })
+    .await?;
+    let usage = &cluster.status(0).await?["usage"];
+    ensure!(*usage == serde_json::json!([]), "{usage}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clean_exits_pass_and_evaluations_accumulate() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = cluster_with_baseline(&[&[]]).await?;

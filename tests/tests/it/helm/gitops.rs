@@ -96,7 +96,7 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
     env.await_reason(OBJECT, "Live").await?;
 
     let gates = "--steps 50% --bake 1h --manual --max-failing 10% --max-refused 0.5% --gate crashes \
-                 --max-p99 2s --min-evaluations 500 --no-game-gates --progress-deadline 20m";
+                 --max-p99 2s --min-evaluations 500 --no-game-gates --progress-deadline 20m --on-stall rollback";
     ensure!(package(&env, gates).await?.get("helm_timeout") == Some(&Value::Null));
     env.fleet.cli(0)?.ok("rollout freeze --reason weekend").await?;
     env.release(new).await?;
@@ -107,7 +107,8 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
     env.await_reason(OBJECT, "InSteps").await?;
     let expected = json!({"steps": ["50%", "100%"], "bake_ms": 3_600_000, "paused": true,
         "failing_share": 1_000, "refused_max": 50, "p99_us_max": 2_000_000, "metric_gates": ["crashes"],
-        "evaluations_min": 500, "ignores_games": true, "progress_deadline_ms": 1_200_000});
+        "evaluations_min": 500, "ignores_games": true, "progress_deadline_ms": 1_200_000,
+        "rolls_back_on_stall": true});
     check_rollout(&env, expected).await?;
 
     env.fleet.cli(0)?.ok("rollout resume --reason healthy").await?;

@@ -102,9 +102,8 @@ fn files_and_health_probes_reach_only_the_agents_of_games() {
 
         let pod =
             render_game_with(version, &format!("{SEEDS},cairn.agents.health.url=tcp://game:1"));
-        for part in [r#"HEALTH_URL","value":"tcp://game:1""#, r#"HEALTH_FAILURES","value":"10""#] {
-            assert!(pod.contains(part), "{pod}");
-        }
+        assert!(pod.contains(r#"HEALTH_URL","value":"tcp://game:1""#), "{pod}");
+        assert!(!pod.contains("HEALTH_FAILURES"), "{pod}");
     }
 }
 

@@ -17,7 +17,9 @@ impl GameRollout {
         let is_canary =
             self.cluster.machines[slot].as_ref().is_some_and(|one| !one.labels.is_empty());
         let has_target = self.served_duration(slot).is_some();
-        let is_first = has_target && outage.is_none() && deferral != Deferral::OneBusyHost;
+        let is_first = has_target
+            && outage.is_none()
+            && !matches!(deferral, Deferral::OneBusyHost | Deferral::PartlyBusy);
         if is_first {
             self.record_outage(slot, "the version was deferred", Some(now.plus(self.bake * 2)));
         }
@@ -25,17 +27,22 @@ impl GameRollout {
             Deferral::Pinned => false,
             Deferral::Busy | Deferral::BusyAndFailingOnce => is_canary && !is_over,
             Deferral::OneBusyHost => slot + 1 == self.games.len(),
+            Deferral::PartlyBusy => true,
         };
         let Some(process) = &mut self.cluster.processes[slot] else { return };
         let (host, is_pinned) = (&mut process.host, deferral == Deferral::Pinned && !is_over);
         host.games.unused_version = is_pinned.then_some(self.target.digest);
         let Some(live) = host.serving.get(CHANNEL) else { return };
         let fault = |code: &str| StageFault { code: code.to_owned(), detail: "exit 1".to_owned() };
-        let results = [
-            (is_busy && has_target).then(|| Reload::Busy(fault(RELOAD_PENDING_CODE))),
-            (is_first && deferral == Deferral::BusyAndFailingOnce)
-                .then(|| Reload::Failed(fault(RELOAD_FAILED_CODE))),
-        ];
+        let busy = (is_busy && has_target).then(|| Reload::Busy(fault(RELOAD_PENDING_CODE)));
+        let other = match deferral {
+            Deferral::BusyAndFailingOnce => {
+                is_first.then(|| Reload::Failed(fault(RELOAD_FAILED_CODE)))
+            }
+            Deferral::PartlyBusy => None,
+            _ => busy.clone(),
+        };
+        let results = [busy, other];
         host.instances.resize_with(results.len(), Reloader::default);
         let mut has_reloaded = false;
         for (instance, result) in host.instances.iter_mut().zip(results) {

@@ -4,21 +4,24 @@
 
 mod deferral;
 mod game;
+mod host;
 mod regression;
 mod scenario;
 
 use std::time::Duration;
 
 use cairn_control::command::plan;
+use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{BundleRef, Step, Time};
 
-use self::game::{FRAME, Game, RESTART, State};
-use self::scenario::{Behavior, Regression, Scenario};
+use self::game::{FRAME, Game, RESTART};
+use self::scenario::{Behavior, Disturbance, Regression, Scenario};
 pub use self::scenario::{DEFERRAL_SEEDS, SCENARIOS_COUNT};
 use super::client::{Intent, Request};
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
 use super::lifecycle::LABEL;
+use super::process::Node;
 use super::{CHANNELS, Config, Report, faults};
 use crate::sim::rng::Rng;
 use crate::timeline::{Ending, RolloutResult, Writer};
@@ -26,8 +29,10 @@ use crate::timeline::{Ending, RolloutResult, Writer};
 const CHANNEL: &str = CHANNELS[1];
 /// The first slots hold controllers without games. The canaries follow.
 const CONTROLLERS: usize = 2;
-/// The controllers, two canaries and two hosts on the baseline.
-const NODES_MIN: u32 = 6;
+/// The controllers, two canaries and a host on the baseline.
+const NODES_MIN: u32 = 5;
+/// In a fleet of this size, the ground truth is recorded once per frame, and usual crashes must cost little time.
+const LARGE_FLEET: usize = 50;
 /// The time that the fleet gets to form, and then to serve its first version.
 const SETTLING: Duration = Duration::from_secs(5);
 /// Timeout after which a rollout that should end counts as stalled.
@@ -45,6 +50,10 @@ struct GameRollout {
     /// Delay from loading the new version to its regression.
     onset: Duration,
     bake: Duration,
+    canaries_count: usize,
+    /// The start of the scenario's disturbance, once it is known.
+    disturbed_at: Option<Time>,
+    started_at: Time,
     target: BundleRef,
 }
 
@@ -68,11 +77,14 @@ impl GameRollout {
                 rng.between(500, 3_000)
             }
             Some(Regression::AgentCrashLoop) => rng.between(2_000, 6_000),
-            _ => rng.between(500, bake_ms),
+            Some(Regression::CrashLater) => 15_000,
+            // A probe needs a second to notice.
+            _ => rng.between(500, bake_ms - 1_500),
         };
         let period_s = match scenario.behavior {
             Behavior::Crashes | Behavior::Pauses => rng.between(40, 300),
-            _ => rng.between(6, 40),
+            Behavior::RareCrashes => bake_ms / 10,
+            _ => rng.between(20, 40),
         };
         GameRollout {
             target: cluster.versions.build(CHANNEL, None, &mut rng),
@@ -80,6 +92,9 @@ impl GameRollout {
             period: Duration::from_secs(period_s),
             onset: Duration::from_millis(onset_ms),
             bake: Duration::from_millis(bake_ms),
+            canaries_count: 0,
+            disturbed_at: None,
+            started_at: Time::ZERO,
             cluster,
             scenario,
             rng,
@@ -90,46 +105,100 @@ impl GameRollout {
         self.scenario.regression == Some(Regression::FailuresAroundRestart)
     }
 
+    fn start_host(&mut self, slot: usize) {
+        let mut machine = self.cluster.dedicated_machine(CHANNEL, slot < CONTROLLERS);
+        let is_canary = (CONTROLLERS..CONTROLLERS + self.canaries_count).contains(&slot);
+        machine.labels = is_canary.then(|| LABEL.to_owned()).into_iter().collect();
+        self.cluster.machines[slot] = Some(machine);
+        self.cluster.start_on_new_disk(slot);
+    }
+
     /// Starts the agents and their games, and runs them on the baseline for a while.
     fn start_fleet(&mut self) {
-        let canaries = if self.tolerates_a_failure() { 2 } else { 1 + self.rng.below(2) };
-        for slot in self.cluster.slots() {
-            let mut machine = self.cluster.dedicated_machine(CHANNEL, slot < CONTROLLERS);
-            let is_canary = (CONTROLLERS..CONTROLLERS + canaries).contains(&slot);
-            machine.labels = is_canary.then(|| LABEL.to_owned()).into_iter().collect();
-            self.cluster.machines[slot] = Some(machine);
-            self.cluster.start_on_new_disk(slot);
-        }
+        self.canaries_count = if self.tolerates_a_failure() { 2 } else { 1 + self.rng.below(2) };
+        self.cluster.slots().for_each(|slot| self.start_host(slot));
         self.run_for(SETTLING);
         let target = self.cluster.versions.build(CHANNEL, None, &mut self.rng);
         self.submit(Intent::Release { target, strategy: None, watch: false });
         self.run_for(SETTLING);
         let is_observed = self.scenario.behavior != Behavior::Unobserved;
-        let count = if is_observed { [1, 1, 2, 4][self.rng.below(4)] } else { 0 };
-        let now = self.cluster.world.now;
-        for games in &mut self.games[CONTROLLERS..] {
+        let count = match self.scenario.regression {
+            _ if !is_observed => 0,
+            _ if self.scenario.has_pods => 1,
+            Some(Regression::OneOfTwoDies) => 2,
+            _ => [1, 1, 2, 4][self.rng.below(4)],
+        };
+        let (now, disturbance) = (self.cluster.world.now, self.scenario.disturbance);
+        let has_empty_hosts = disturbance == Some(Disturbance::EmptyHosts);
+        let first = if has_empty_hosts { self.games.len() - 2 } else { CONTROLLERS };
+        for games in &mut self.games[first..] {
             games.resize_with(count, || Game::starting_at(now.plus(self.rng.around(SETTLING))));
         }
-        let (name, GameRollout { period, bake, .. }) = (self.scenario.name(), &*self);
-        let line = format!("{name} every {period:?}; {count} games per host, bake time {bake:?}");
+        let GameRollout { scenario, period, bake, .. } = &*self;
+        let line =
+            format!("{scenario:?} every {period:?}; {count} games per host, bake time {bake:?}");
         self.cluster.log(line);
-        let warm_up = self.rng.between(30, 120);
-        self.run_for(Duration::from_secs(warm_up));
+        // The baseline shows that servers are matches only after a few of them.
+        let has_matches =
+            matches!(self.scenario.behavior, Behavior::Matches | Behavior::TerminatedMatches);
+        // Jobs that first appear after a server has died cannot be told from its replacements.
+        if disturbance == Some(Disturbance::Jobs) && self.scenario.regression.is_some() {
+            self.disturbed_at = Some(now.plus(SETTLING * 3));
+        }
+        let warm_up = Duration::from_secs(self.rng.between(30, 120));
+        self.run_for(warm_up.max(self.period * 4 * has_matches.into()));
+        if let Some(Disturbance::EarlierDeploy | Disturbance::EarlierOutage) = disturbance {
+            self.disturbed_at = Some(self.cluster.world.now.plus(FRAME));
+            let recovery = self.rng.between(40, 90);
+            self.run_for(Duration::from_secs(recovery));
+        }
     }
 
     fn roll_out(&mut self) {
-        let mut strategy = plan::strategy(vec![Step::Label(LABEL.to_owned())], self.bake).ok();
+        self.started_at = self.cluster.world.now;
+        let latest = if self.scenario.disturbance == Some(Disturbance::Outage) {
+            self.bake / 3
+        } else {
+            self.planned()
+        };
+        let delay = self.rng.duration((Duration::ZERO, latest));
+        self.disturbed_at.get_or_insert(self.started_at.plus(delay));
+        let first = match self.scenario.disturbance {
+            _ if self.scenario.has_one_step => Step::BasisPoints(FULL_SHARE),
+            Some(Disturbance::EmptyHosts) => Step::BasisPoints(100),
+            _ => Step::Label(LABEL.to_owned()),
+        };
+        let mut strategy = plan::strategy(vec![first], self.bake).ok();
         if let Some(strategy) = &mut strategy {
             strategy.gates.failing_max = self.tolerates_a_failure().into();
         }
-        self.submit(Intent::Release { target: self.target.clone(), strategy, watch: false });
-        if !self.tolerates_a_failure() && self.rng.percent(40) {
+        // The command is refused while the only pod with the label is being replaced.
+        let writes_count = self.cluster.observer.timeline.writes.len();
+        while self.cluster.observer.timeline.writes.len() == writes_count
+            && !self.cluster.world.done
+        {
+            self.submit(Intent::Release {
+                target: self.target.clone(),
+                strategy: strategy.clone(),
+                watch: false,
+            });
+            self.run_for(SETTLING / 2);
+        }
+        if !self.tolerates_a_failure() && !self.is_large() && self.rng.percent(40) {
             let delay = self.rng.duration((SETTLING, self.bake));
             self.run_for(delay);
             self.restart_controllers();
         }
         let may_be_held = self.scenario.allowed_endings().contains(&Ending::Held);
         self.run_for(if may_be_held { self.bake * 4 } else { ROLLOUT_MAX });
+    }
+
+    fn planned(&self) -> Duration {
+        self.bake * if self.scenario.has_one_step { 1 } else { 2 }
+    }
+
+    fn is_large(&self) -> bool {
+        self.games.len() >= LARGE_FLEET
     }
 
     fn submit(&mut self, intent: Intent) {
@@ -170,34 +239,12 @@ impl GameRollout {
                 if self.cluster.world.done || !self.cluster.step() {
                     return;
                 }
-                self.cluster.observe();
+                if !self.is_large() {
+                    self.cluster.observe();
+                }
             }
             self.cluster.slots().skip(CONTROLLERS).for_each(|slot| self.run_frame(slot));
             self.cluster.observe();
-        }
-    }
-
-    /// Runs one frame of a host's games, and reports their state to its agent.
-    fn run_frame(&mut self, slot: usize) {
-        let (now, behavior) = (self.cluster.world.now, self.scenario.behavior);
-        for index in 0..self.games[slot].len() {
-            if self.games[slot][index].run_frame(behavior, self.period, &mut self.rng, now) {
-                self.cluster.log(format!("a game crashes on {}", self.cluster.name(slot)));
-                self.count_crash(slot);
-            }
-        }
-        self.apply_regression(slot);
-        self.apply_deferral(slot);
-        let Some(process) = &mut self.cluster.processes[slot] else { return };
-        let running = self.games[slot].iter().filter(|game| game.state != State::Down);
-        process.host.games.running = running.clone().count() as u32;
-        let awake = running.filter(|game| game.state != State::Idle);
-        process.host.games.oldest_progress = awake.map(|game| game.last_progress).min();
-    }
-
-    fn count_crash(&mut self, slot: usize) {
-        if let Some(process) = &mut self.cluster.processes[slot] {
-            process.host.games.unclean_exits += 1;
         }
     }
 
@@ -205,8 +252,10 @@ impl GameRollout {
     fn ending(&self) -> Option<(Ending, String)> {
         let write = self.cluster.observer.timeline.writes.last()?;
         let directive = &write.directive;
-        let has_ended =
-            matches!(write.writer, Writer::Controller(_)) && directive.rollout.is_none();
+        let has_spread =
+            self.scenario.harms_all() && directive.rollout.as_ref().is_some_and(|one| one.step > 0);
+        let has_ended = matches!(write.writer, Writer::Controller(_))
+            && (directive.rollout.is_none() || has_spread);
         let is_live = directive.target == self.target;
         let ending = if is_live { Ending::Completed } else { Ending::RolledBack };
         has_ended.then(|| (ending, directive.reason.clone()))
@@ -214,9 +263,20 @@ impl GameRollout {
 
     fn record_result(&mut self) {
         let (ending, reason) = self.ending().unwrap_or_else(|| {
-            let status = self.cluster.node(0).map(|mut node| node.status());
-            (Ending::Held, status.unwrap_or_default().problems.join("; "))
+            let progress = self.cluster.node(0).map(|Node { process, core, now }| {
+                process.control.progress(core, CHANNEL, now).detail
+            });
+            (Ending::Held, progress.unwrap_or_default())
         });
+        let elapsed = self.cluster.world.now.since(self.started_at);
+        if self.scenario.behavior == Behavior::RareCrashes
+            && self.is_large()
+            && elapsed > self.planned() * 2
+        {
+            self.cluster
+                .world
+                .violate("C9", format!("{elapsed:?} for a plan of {:?}", self.planned()));
+        }
         let (name, observer) = (self.scenario.name(), &mut self.cluster.observer);
         observer.coverage.count(format!("{name}: {ending:?}"));
         if self.scenario.allowed_endings() == [Ending::Completed] {
@@ -228,7 +288,7 @@ impl GameRollout {
             version: self.target.clone(),
             allowed: self.scenario.allowed_endings(),
             ending,
-            description: format!("{name}: {reason}"),
+            description: format!("{:?}: {reason}", self.scenario),
         });
     }
 }

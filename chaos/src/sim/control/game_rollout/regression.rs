@@ -27,7 +27,7 @@ impl GameRollout {
         let (now, games) = (self.cluster.world.now, 0..self.games[slot].len());
         let is_first = slot == VICTIM && self.cluster.observer.timeline.outages.is_empty();
         match regression {
-            Regression::CrashLoop => {
+            Regression::CrashLoop | Regression::CrashLater => {
                 for index in games {
                     let game = &self.games[slot][index];
                     if game.state == State::Ticking && now.since(game.since) >= self.onset {
@@ -40,6 +40,7 @@ impl GameRollout {
                     self.crash_game(slot, index, regression == Regression::CrashOnce)
                 });
             }
+            Regression::OneOfTwoDies if is_first => self.crash_game(slot, 0, false),
             Regression::Hang if is_first => {
                 self.games[slot][0].enter(State::Hung, None, now);
                 self.record_outage(slot, "a game hung", None);
@@ -62,15 +63,8 @@ impl GameRollout {
     fn crash_game(&mut self, slot: usize, index: usize, restarts: bool) {
         let now = self.cluster.world.now;
         let until = restarts.then(|| now.plus(self.rng.duration(RESTART)));
-        self.games[slot][index].enter(State::Down, until, now);
-        self.count_crash(slot);
-        // Only the crash itself counts while the host's other games run.
-        let is_alone = self.games[slot].len() == 1;
-        self.record_outage(
-            slot,
-            "a game crashed",
-            until.map(|until| if is_alone { until } else { now }),
-        );
+        self.end_game(slot, index, until);
+        self.record_outage(slot, "a game crashed", until);
     }
 
     fn crash_agent(&mut self, slot: usize) {

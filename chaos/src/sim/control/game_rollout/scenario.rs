@@ -14,6 +14,8 @@ pub(super) enum Behavior {
     /// Each process plays one match and is ended by SIGTERM, which looks like a crash.
     TerminatedMatches,
     Crashes,
+    /// One server in a hundred crashes during a bake time.
+    RareCrashes,
     /// Games stop ticking at random, for long enough to count as unresponsive.
     Pauses,
     /// Games stop ticking while empty, and report themselves as idle.
@@ -27,6 +29,10 @@ pub(super) enum Behavior {
 pub(super) enum Regression {
     /// Every game crashes within seconds of loading the version.
     CrashLoop,
+    /// Every game crashes 15 s after loading the version.
+    CrashLater,
+    /// One of two games on one canary crashes, and is not restarted.
+    OneOfTwoDies,
     /// One canary's games crash once, and are restarted.
     CrashOnce,
     /// One canary's games crash, and are not restarted.
@@ -41,21 +47,47 @@ pub(super) enum Regression {
     FailuresAroundRestart,
 }
 
+/// An event of ordinary life, which has nothing to do with the version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Disturbance {
+    /// Every server ends once during the rollout, at the same time.
+    Deploy,
+    /// Every server ends once during the rollout, one host after another.
+    RollingUpdate,
+    /// Short processes of the same program run beside the servers, and exit without closing the SDK.
+    Jobs,
+    /// All servers are in a crash loop for a while during the first step, whatever their version.
+    Outage,
+    /// As `Deploy`, shortly before the rollout.
+    EarlierDeploy,
+    /// As `Outage`, shortly before the rollout.
+    EarlierOutage,
+    /// Only the last two hosts have games, and the first step is 1%.
+    EmptyHosts,
+}
+
 /// The reason why hosts do not run the new version at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deferral {
     /// Every game is pinned to the baseline for two bake times.
     Pinned,
-    /// One of each canary's two instances is busy for two bake times.
+    /// Each canary's two instances are busy for two bake times.
     Busy,
-    /// As `Busy`, while the other instance of one canary fails its first reload.
+    /// One instance of each canary is busy, while the other of one canary fails its first reload.
     BusyAndFailingOnce,
     /// One host of the last step stays busy.
     OneBusyHost,
+    /// One of each host's two instances stays busy.
+    PartlyBusy,
 }
 
-const DEFERRALS: [Deferral; 4] =
-    [Deferral::Pinned, Deferral::Busy, Deferral::BusyAndFailingOnce, Deferral::OneBusyHost];
+const DEFERRALS: [Deferral; 5] = [
+    Deferral::Pinned,
+    Deferral::Busy,
+    Deferral::BusyAndFailingOnce,
+    Deferral::OneBusyHost,
+    Deferral::PartlyBusy,
+];
 
 /// The seeds that cycle through the scenarios with pending and pinned hosts, instead of the others.
 pub const DEFERRAL_SEEDS: Range<u64> = 1_000_000..2_000_000;
@@ -65,9 +97,16 @@ pub(super) struct Scenario {
     pub(super) behavior: Behavior,
     pub(super) regression: Option<Regression>,
     pub(super) deferral: Option<Deferral>,
+    pub(super) disturbance: Option<Disturbance>,
+    /// Whether the servers have a health probe instead of an SDK.
+    pub(super) is_probed: bool,
+    /// Whether each server has a sidecar, which is replaced with it.
+    pub(super) has_pods: bool,
+    /// Whether the first step is also the last, so that no node stays on the baseline.
+    pub(super) has_one_step: bool,
 }
 
-const ALL: [(Behavior, Option<Regression>); 16] = [
+const UNDISTURBED: [(Behavior, Option<Regression>); 19] = [
     (Behavior::Steady, None),
     (Behavior::Matches, None),
     (Behavior::TerminatedMatches, None),
@@ -84,27 +123,78 @@ const ALL: [(Behavior, Option<Regression>); 16] = [
     (Behavior::Steady, Some(Regression::AgentCrash)),
     (Behavior::Steady, Some(Regression::AgentCrashLoop)),
     (Behavior::Steady, Some(Regression::FailuresAroundRestart)),
+    (Behavior::RareCrashes, None),
+    (Behavior::Steady, Some(Regression::CrashLater)),
+    (Behavior::Steady, Some(Regression::OneOfTwoDies)),
 ];
 
-/// Number of scenarios with games. This many consecutive seeds cover them all.
-pub const SCENARIOS_COUNT: u64 = ALL.len() as u64;
+/// The scenarios with steady games and a disturbance.
+const DISTURBED: [(Disturbance, Option<Regression>); 10] = [
+    (Disturbance::Deploy, None),
+    (Disturbance::RollingUpdate, None),
+    (Disturbance::Jobs, None),
+    (Disturbance::Outage, None),
+    (Disturbance::EmptyHosts, None),
+    (Disturbance::EmptyHosts, Some(Regression::CrashLoop)),
+    (Disturbance::Jobs, Some(Regression::OneOfTwoDies)),
+    (Disturbance::EarlierDeploy, Some(Regression::CrashLater)),
+    (Disturbance::EarlierOutage, Some(Regression::CrashLoop)),
+    (Disturbance::EarlierOutage, Some(Regression::CrashLater)),
+];
+
+/// Number of scenarios with games. This many consecutive seeds cover them all, and eight times as many also cover
+/// them with probes, with pods and with one step.
+pub const SCENARIOS_COUNT: u64 = (UNDISTURBED.len() + DISTURBED.len()) as u64;
 
 impl Scenario {
     pub(super) fn of(seed: u64) -> Scenario {
+        let mut scenario = Scenario {
+            behavior: Behavior::Steady,
+            regression: None,
+            deferral: None,
+            disturbance: None,
+            is_probed: false,
+            has_pods: false,
+            has_one_step: false,
+        };
         if DEFERRAL_SEEDS.contains(&seed) {
-            let deferral = Some(DEFERRALS[seed as usize % DEFERRALS.len()]);
-            return Scenario { behavior: Behavior::Steady, regression: None, deferral };
+            scenario.deferral = Some(DEFERRALS[seed as usize % DEFERRALS.len()]);
+            return scenario;
         }
-        let (behavior, regression) = ALL[(seed % SCENARIOS_COUNT) as usize];
-        Scenario { behavior, regression, deferral: None }
+        let (index, variant) = ((seed % SCENARIOS_COUNT) as usize, seed / SCENARIOS_COUNT);
+        match index.checked_sub(UNDISTURBED.len()).map(|index| DISTURBED[index]) {
+            None => (scenario.behavior, scenario.regression) = UNDISTURBED[index],
+            Some((one, regression)) => {
+                (scenario.disturbance, scenario.regression) = (Some(one), regression)
+            }
+        }
+        let Scenario { behavior, regression, disturbance, .. } = scenario;
+        let is_host_fault =
+            !matches!(regression, None | Some(Regression::CrashLoop | Regression::CrashLater));
+        let needs_baseline =
+            matches!(disturbance, Some(Disturbance::Outage | Disturbance::EmptyHosts));
+        scenario.is_probed = variant & 1 != 0 && behavior != Behavior::Unobserved;
+        scenario.has_pods =
+            variant & 2 != 0 && !is_host_fault && disturbance != Some(Disturbance::EmptyHosts);
+        scenario.has_one_step = variant & 4 != 0
+            && !needs_baseline
+            && regression != Some(Regression::FailuresAroundRestart);
+        scenario
     }
 
     pub(super) fn name(self) -> String {
+        let life =
+            self.disturbance.map_or(format!("{:?}", self.behavior), |one| format!("{one:?}"));
         match (self.regression, self.deferral) {
-            (None, None) => format!("good version, {:?}", self.behavior),
+            (None, None) => format!("good version, {life}"),
             (None, Some(deferral)) => format!("{deferral:?}"),
-            (Some(regression), _) => format!("{regression:?}, {:?}", self.behavior),
+            (Some(regression), _) => format!("{regression:?}, {life}"),
         }
+    }
+
+    /// Returns whether every server fails on the version, so that it must not get past the first step.
+    pub(super) fn harms_all(self) -> bool {
+        matches!(self.regression, Some(Regression::CrashLoop | Regression::CrashLater))
     }
 
     pub(super) fn allowed_endings(self) -> &'static [Ending] {
@@ -113,16 +203,20 @@ impl Scenario {
             None => &[Ending::Completed],
             Some(
                 Regression::CrashLoop
+                | Regression::CrashLater
                 | Regression::AgentCrashLoop
                 | Regression::FailuresAroundRestart,
             ) => &[Ending::RolledBack],
-            Some(Regression::CrashPermanently | Regression::Hang) => {
-                &[Ending::Held, Ending::RolledBack]
+            Some(Regression::CrashPermanently | Regression::OneOfTwoDies | Regression::Hang) => {
+                if self.is_probed {
+                    &[Ending::RolledBack]
+                } else {
+                    &[Ending::Held]
+                }
             }
-            // Several games may crash together, and an agent may be declared down before it is back.
-            Some(Regression::CrashOnce | Regression::AgentCrash) => {
-                &[Ending::Completed, Ending::RolledBack]
-            }
+            Some(Regression::CrashOnce) => &[Ending::Completed],
+            // An agent may be declared down before it is back.
+            Some(Regression::AgentCrash) => &[Ending::Completed, Ending::RolledBack],
         }
     }
 }

@@ -89,9 +89,8 @@ impl Host for Components {
     fn liveness(&self, channel: &str) -> Liveness {
         let mut games = self.live.liveness(channel);
         if let Some(live) = self.live.load(channel) {
-            for probe in self.probes.for_channel(channel) {
-                probe.add_to(&mut games, live.digest(), self.clock.now());
-            }
+            let (files, now) = (&self.activator.files, self.clock.now());
+            games.servers.extend(self.probes.servers(channel, live.digest(), files, now));
         }
         games
     }

@@ -127,11 +127,7 @@ impl EventLoop {
         let Some(drain) = self.drain.filter(|_| self.fx.ended().is_none()) else { return };
         let all_others_leave = || self.control.are_all_peers_leaving(&self.core);
         if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
-            // Server exits on a leaving node are ignored, so report them before setting `is_leaving`.
-            if self.io.probes.stop() {
-                self.fx.schedule_report();
-                self.drive();
-            }
+            self.io.probes.stop();
             self.io.is_leaving = true;
             self.fx.schedule_report();
             self.drive();

@@ -1,0 +1,177 @@
+use super::*;
+
+const OLD: Digest = Digest([1; 32]);
+const NEW: Digest = Digest([2; 32]);
+const FIXED: Digest = Digest([3; 32]);
+const BAKE: Duration = Duration::from_secs(30);
+
+/// A node that takes one snapshot a second. `NEW` is quarantined once it has been replaced.
+#[derive(Default)]
+struct Node {
+    monitor: Monitor,
+    servers: Vec<Server>,
+    hung: BTreeSet<u64>,
+    version: Option<Digest>,
+    seconds: u64,
+    last: Observation,
+}
+
+impl Node {
+    /// Returns a node whose servers have run `OLD` for 30 s. Their ids count from 0.
+    fn with(names: &[&str]) -> Node {
+        let mut node = Node { version: Some(OLD), ..Node::default() };
+        names.iter().for_each(|name| _ = node.start(name));
+        node.run(30);
+        node
+    }
+
+    fn start(&mut self, name: &str) -> u64 {
+        let id = self.servers.len() as u64;
+        self.servers.push(Server { id, name: name.to_owned(), ..Server::default() });
+        id
+    }
+
+    fn end(&mut self, id: u64, state: ServerState) {
+        self.servers[id as usize].state = state;
+    }
+
+    /// Runs a process for `seconds`, ends it without an orderly exit, and waits for a second.
+    fn run_and_end(&mut self, name: &str, seconds: u64) {
+        let id = self.start(name);
+        self.run(seconds);
+        self.end(id, ServerState::Ended);
+        self.run(1);
+    }
+
+    fn serve(&mut self, version: Digest) {
+        self.version = Some(version);
+        self.run(1);
+    }
+
+    fn run(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.seconds += 1;
+            for server in self.servers.iter_mut().filter(|one| one.is_running()) {
+                server.age += Duration::from_secs(1);
+                server.quiet_for += Duration::from_secs(self.hung.contains(&server.id).into());
+            }
+            let mut liveness = Liveness { servers: self.servers.clone(), ..Liveness::default() };
+            liveness.servers.sort_by_key(Server::is_running);
+            let step = (self.version != Some(OLD)).then_some(CanaryStep { index: 0, bake: BAKE });
+            let now = Time::from_millis(self.seconds * 1_000);
+            self.last = self.monitor.observe(&liveness, self.version, step, |one| one == NEW, now);
+        }
+    }
+
+    fn holds(&self) -> Vec<(Hold, &str)> {
+        self.last.servers.holds.iter().map(|(hold, name)| (*hold, name.as_str())).collect()
+    }
+
+    fn streak(&self) -> u64 {
+        self.last.servers.streak.as_ref().map_or(0, |(_, streak)| streak.exits)
+    }
+
+    fn has_problem(&self) -> bool {
+        self.monitor.report("h/p").is_some_and(|health| health.problem.is_some())
+    }
+}
+
+#[test]
+fn a_restarted_server_is_missing_and_then_bakes_again() {
+    let mut node = Node::with(&["lobby", "world"]);
+    node.serve(NEW);
+    node.end(1, ServerState::Ended);
+    node.run(100);
+    assert_eq!(node.holds(), [(Hold::Dead, "world")]);
+    node.start("world");
+    node.run(30);
+    assert_eq!((node.holds(), node.streak()), (vec![(Hold::Baking, "world")], 0));
+    node.run(1);
+    assert_eq!(node.holds(), []);
+}
+
+#[test]
+fn an_orderly_exit_and_a_server_that_was_down_before_leave_nothing_missing() {
+    let mut node = Node::with(&["a", "b", "c"]);
+    node.end(0, ServerState::Ended);
+    node.run(1);
+    node.serve(NEW);
+    node.end(1, ServerState::Closed);
+    node.run(1);
+    assert_eq!((node.holds(), node.last.servers.count), (vec![], 1));
+}
+
+#[test]
+fn jobs_neither_count_nor_replace_a_server_of_the_same_program() {
+    let mut node = Node::with(&["python3"]);
+    node.serve(NEW);
+    (0..5).for_each(|_| node.run_and_end("python3", 1));
+    assert_eq!((node.holds(), node.monitor.history.of(NEW).exits), (vec![], 0));
+    node.end(0, ServerState::Ended);
+    (0..5).for_each(|_| node.run_and_end("python3", 1));
+    assert_eq!((node.holds(), node.streak()), (vec![(Hold::Dead, "python3")], 0));
+    assert!(!node.has_problem());
+}
+
+#[test]
+fn a_replacement_may_start_first_or_have_another_name() {
+    for (name, overlap) in [("game", 1), ("game", 70), ("game-2", 0)] {
+        let mut node = Node::with(&["game"]);
+        node.run(100);
+        node.serve(NEW);
+        node.start(name);
+        node.run(overlap);
+        node.end(0, ServerState::Ended);
+        node.run(32);
+        assert_eq!((node.holds(), node.last.servers.count), (vec![], 1), "{name} {overlap}");
+    }
+}
+
+#[test]
+fn a_crash_loop_is_reported_until_it_ends_and_is_no_part_of_the_baseline() {
+    let mut node = Node::with(&["game"]);
+    node.end(0, ServerState::Ended);
+    node.run_and_end("game", 2);
+    assert!(!node.has_problem());
+    (0..9).for_each(|_| node.run_and_end("game", 2));
+    assert!(node.has_problem());
+    node.start("game");
+    node.run(16);
+    assert_eq!((node.has_problem(), node.monitor.history.of(OLD).exits), (false, 0));
+}
+
+#[test]
+fn a_game_that_never_starts_is_a_crash_loop_and_terminated_matches_are_not() {
+    for (seconds, expected) in [(1, true), (20, false)] {
+        let mut node = Node::with(&[]);
+        (0..10).for_each(|_| node.run_and_end("game", seconds));
+        assert_eq!(node.has_problem(), expected);
+    }
+}
+
+#[test]
+fn a_loop_that_began_on_the_baseline_is_no_evidence_until_it_ends() {
+    let mut node = Node::with(&[]);
+    (0..3).for_each(|_| node.run_and_end("game", 1));
+    node.serve(FIXED);
+    (0..3).for_each(|_| node.run_and_end("game", 1));
+    node.start("game");
+    node.run(9);
+    assert_eq!((node.streak(), node.last.servers.is_up, node.last.servers.count), (0, false, 1));
+    node.run(1);
+    assert!(node.last.servers.is_up);
+}
+
+#[test]
+fn a_hang_that_outlasts_a_rollback_holds_the_fix_and_spares_the_baseline() {
+    let mut node = Node::with(&["game"]);
+    node.serve(NEW);
+    node.hung.insert(0);
+    node.run(20);
+    assert_eq!(node.holds(), [(Hold::Hung, "game")]);
+    node.serve(OLD);
+    node.run(100);
+    node.serve(FIXED);
+    assert_eq!(node.holds(), [(Hold::Hung, "game")]);
+    assert!(node.monitor.history.of(OLD).silent_ms <= 1_000);
+}

@@ -1,0 +1,210 @@
+//! A slot: one server of this node, and the successive runs that replace it.
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+use cairn_types::liveness::{Server, ServerState};
+
+use super::tally::START_MS;
+use super::{Hold, Tally, early_limit};
+
+/// A server without progress for this long is hung.
+pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A vacant slot is not waiting for a restart after this time: twice the longest backoff of Kubernetes.
+const VACANCY_MAX: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Status {
+    Starting,
+    Up,
+    Hung,
+    /// The last run ended without an orderly exit.
+    Missing,
+    #[default]
+    Free,
+}
+
+/// The expectation of a slot in the current step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Role {
+    /// It ran steadily before the step.
+    Steady,
+    /// It is new, or its runs have always ended.
+    #[default]
+    Transient,
+    /// It has been down since before the step.
+    Exempt,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Slot {
+    /// The latest run.
+    pub(super) server: Server,
+    pub(super) status: Status,
+    /// The start of `status`.
+    since: Time,
+    role: Role,
+    /// Whether the slot was created in this step, so that it may be the early replacement of another.
+    pub(super) is_added: bool,
+    /// The time of a rollback since which the server has made no progress.
+    harmed_at: Option<Time>,
+    /// The runs before the streak, without crash loops.
+    record: Tally,
+    /// The replacements that have ended early in succession. `None` once one has stayed up.
+    streak: Option<Tally>,
+    /// Whether the streak was a crash loop before the live version.
+    is_inherited: bool,
+    /// The exits of crash loops that are over. They are an outage, and say nothing about what is normal.
+    pub(super) outage_exits: u64,
+    /// The start of the step, or the server's latest return.
+    baking_since: Time,
+    is_baking_again: bool,
+}
+
+impl Slot {
+    pub(super) fn new(is_added: bool, now: Time) -> Slot {
+        Slot { is_added, baking_since: now, ..Slot::default() }
+    }
+
+    pub(super) fn change_version(&mut self, is_rollback: bool, now: Time) {
+        if is_rollback && self.role != Role::Exempt && !self.is_inherited {
+            (self.harmed_at, self.streak) = (Some(now), None);
+        }
+        self.is_inherited = self.is_looping(now);
+        if !self.is_inherited {
+            self.end_streak();
+        }
+    }
+
+    pub(super) fn begin_step(&mut self, now: Time) {
+        let all = self.record + self.streak.unwrap_or_default() + run_of(&self.server, 0);
+        self.role = match self.status {
+            Status::Hung | Status::Missing if self.harmed_at.is_none() => Role::Exempt,
+            _ if all.is_routine(1) => Role::Transient,
+            _ => Role::Steady,
+        };
+        (self.baking_since, self.is_baking_again, self.is_added) = (now, false, false);
+    }
+
+    /// Applies the state of the slot's current or next run, and returns its incidents. `bake` is zero outside
+    /// rollouts.
+    pub(super) fn update(&mut self, server: &Server, bake: Duration, now: Time) -> Tally {
+        let status = match server.state {
+            ServerState::Starting => Status::Starting,
+            ServerState::Up if server.quiet_for < SILENCE_TIMEOUT => Status::Up,
+            ServerState::Up | ServerState::Stalled => Status::Hung,
+            ServerState::Closed => Status::Free,
+            ServerState::Ended => Status::Missing,
+        };
+        let is_change = status != self.status || server.id != self.server.id;
+        let enters = |other| is_change && status == other;
+        let is_baked = now.since(self.baking_since) >= bake + server.quiet_for;
+        let is_incident = enters(Status::Missing) || enters(Status::Hung);
+        if is_incident || matches!(self.status, Status::Hung | Status::Missing) {
+            self.is_baking_again |= is_incident && !is_baked;
+            self.baking_since = now;
+        } else {
+            self.is_baking_again &= !is_baked;
+        }
+        self.since = if is_change { now } else { self.since };
+        (self.status, self.server) = (status, server.clone());
+        let is_short = server.age < early_limit(bake);
+        let has_stayed_up = server.is_running() && (!is_short || self.has_outlived_loop());
+        match &mut self.streak {
+            Some(streak) if enters(Status::Missing) && is_short => {
+                *streak = *streak + run_of(server, 1)
+            }
+            _ if enters(Status::Missing) || enters(Status::Free) => {
+                self.end_streak();
+                self.record = self.record + run_of(server, 0);
+                self.streak = enters(Status::Missing).then(Tally::default);
+            }
+            _ if has_stayed_up => self.end_streak(),
+            _ => {}
+        }
+        let incidents = Tally {
+            exits: enters(Status::Missing).into(),
+            stalls: enters(Status::Hung).into(),
+            ..Tally::default()
+        };
+        if status == Status::Up {
+            self.role = if self.role == Role::Exempt { Role::Transient } else { self.role };
+            self.harmed_at.take_if(|at| server.quiet_for < now.since(*at));
+        }
+        if self.harmed_at.is_some() { Tally::default() } else { incidents }
+    }
+
+    /// Returns the slot's share of `ms`. A server that a rolled-back version has left down has none.
+    pub(super) fn time(&self, ms: u64) -> Tally {
+        match self.status {
+            _ if self.harmed_at.is_some() && self.status != Status::Up => Tally::default(),
+            Status::Up => Tally { game_ms: ms, ..Tally::default() },
+            Status::Hung | Status::Missing if self.server.is_running() || self.server.is_probed => {
+                Tally { game_ms: ms, silent_ms: ms, ..Tally::default() }
+            }
+            _ => Tally::default(),
+        }
+    }
+
+    fn crash_loop(&self) -> Option<Tally> {
+        // The record may be one long match, so it counts as that of two servers.
+        self.streak.filter(|streak| self.record.shows_loop(2, *streak, *streak, 1))
+    }
+
+    fn has_outlived_loop(&self) -> bool {
+        let needed = |streak: Tally| START_MS.max(streak.game_ms / streak.exits * 8);
+        self.crash_loop().is_some_and(|streak| run_of(&self.server, 0).game_ms >= needed(streak))
+    }
+
+    fn end_streak(&mut self) {
+        let is_outage = self.crash_loop().is_some_and(|one| one.game_ms / one.exits < START_MS);
+        match self.streak.take() {
+            Some(streak) if is_outage => self.outage_exits += streak.exits + 1,
+            Some(streak) => self.record = self.record + Tally { exits: streak.exits + 1, ..streak },
+            None => {}
+        }
+        self.is_inherited = false;
+    }
+
+    pub(super) fn is_looping(&self, now: Time) -> bool {
+        self.crash_loop().is_some() && !self.is_abandoned(now)
+    }
+
+    pub(super) fn has_failed_to_start(&self) -> bool {
+        self.status == Status::Missing && run_of(&self.server, 0).game_ms < START_MS
+    }
+
+    pub(super) fn is_abandoned(&self, now: Time) -> bool {
+        !self.server.is_running() && now.since(self.since) >= VACANCY_MAX
+    }
+
+    /// Returns whether the slot's state says anything about the live version.
+    pub(super) fn is_judged(&self) -> bool {
+        self.role != Role::Exempt && !self.is_inherited
+    }
+
+    /// Returns whether the server is up. One that was in a crash loop must have got past its start.
+    pub(super) fn is_up(&self) -> bool {
+        self.status == Status::Up
+            && (!self.is_inherited || run_of(&self.server, 0).game_ms >= START_MS)
+    }
+
+    pub(super) fn streak(&self) -> Option<Tally> {
+        self.streak.filter(|streak| streak.exits > 0)
+    }
+
+    pub(super) fn hold(&self) -> Option<Hold> {
+        match self.status {
+            Status::Missing if self.role == Role::Steady || self.server.is_probed => {
+                Some(Hold::Dead)
+            }
+            Status::Missing => Some(Hold::Ended),
+            Status::Hung => Some(Hold::Hung),
+            _ => self.is_baking_again.then_some(Hold::Baking),
+        }
+    }
+}
+
+fn run_of(server: &Server, exits: u64) -> Tally {
+    Tally { game_ms: server.age.as_millis() as u64, exits, ..Tally::default() }
+}
