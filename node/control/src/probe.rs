@@ -6,8 +6,12 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
+use crate::games::SHORT_MAX;
+
 /// The consecutive failures that are a finding, unless a threshold is set.
 const REPORTED_FAILURES: u32 = 10;
+/// The lone failures that count as pauses. If more follow in quick succession, the server restarts between probes.
+const PAUSES_MAX: u32 = 2;
 
 /// The failures that a probe tolerates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +36,8 @@ pub struct Probe {
     /// The end of the grace for the current start or restart.
     deadline: Time,
     failures: u32,
+    /// The lone failures in quick succession, and the time of the last.
+    pauses: (u32, Time),
 }
 
 impl Probe {
@@ -47,6 +53,7 @@ impl Probe {
             starting_until: Time::ZERO,
             deadline: Time::ZERO,
             failures: 0,
+            pauses: (0, Time::ZERO),
         }
     }
 
@@ -54,6 +61,11 @@ impl Probe {
     pub fn record(&mut self, version: Digest, started: Time, result: Result<(), String>) {
         let (server, grace_end) = (&mut self.server, started.plus(self.tolerance.grace));
         let is_new = self.version.replace(version) != Some(version);
+        if result.is_ok() && server.state == ServerState::Stalled {
+            self.pauses = (self.pauses.0.saturating_add(1), started);
+        } else if result.is_ok() && started.since(self.pauses.1) >= SHORT_MAX {
+            self.pauses.0 = 0;
+        }
         let is_starting = is_new && (self.may_restart || server.state != ServerState::Up);
         if is_starting || result.is_ok() {
             (self.failures, server.error, server.has_failed) = (0, None, false);
@@ -78,8 +90,12 @@ impl Probe {
         server.has_failed = threshold.map_or(started >= self.deadline, |max| self.failures >= max);
         let is_reported = self.failures >= threshold.unwrap_or(REPORTED_FAILURES);
         server.error = (server.has_failed || is_reported).then_some(error);
+        let is_pause =
+            server.state == ServerState::Up && self.failures == 1 && self.pauses.0 < PAUSES_MAX;
         match server.state {
-            _ if threshold.is_none() || server.has_failed => server.state = ServerState::Ended,
+            _ if server.has_failed || (threshold.is_none() && !is_pause) => {
+                server.state = ServerState::Ended;
+            }
             ServerState::Up => server.state = ServerState::Stalled,
             _ => {}
         }
@@ -91,8 +107,11 @@ impl Probe {
     }
 
     /// Ends the run at the agent's shutdown. A sidecar is often stopped before a probe shows the crash.
-    pub fn stop(&mut self) {
-        self.server.state = ServerState::Ended;
+    /// Leaders before 0.7 count every such ending as a crash.
+    pub fn stop(&mut self, has_older_leader: bool) {
+        if !has_older_leader || self.server.state != ServerState::Up {
+            self.server.state = ServerState::Ended;
+        }
     }
 
     /// Returns the last error, if the probe keeps failing.
@@ -126,7 +145,7 @@ mod tests {
         for step in script.chars() {
             match step {
                 'v' => version.0[0] += 1,
-                '.' => probe.stop(),
+                '.' => probe.stop(false),
                 _ => {
                     now = now.plus(Duration::from_secs(1));
                     let result = if step == '+' { Ok(()) } else { Err("failed".to_owned()) };
@@ -156,6 +175,14 @@ mod tests {
     }
 
     #[test]
+    fn lone_failures_are_pauses_until_they_repeat() {
+        check("+-", None, (Stalled, 0, false));
+        check("+-+-+", None, (Up, 0, false));
+        check("+-+-+-+-+", None, (Up, 2, false));
+        check(&format!("+-+-{}-+", "+".repeat(61)), None, (Up, 0, false));
+    }
+
+    #[test]
     fn a_threshold_counts_consecutive_failures_after_the_start() {
         check("------", Some(3), (Starting, 0, false));
         check("-------", Some(3), (Ended, 0, true));
@@ -176,7 +203,7 @@ mod tests {
 
     #[test]
     fn a_run_lasts_from_its_first_success_to_its_last() {
-        let server = run("++-+++--", None, false);
+        let server = run("++--+++--", None, false);
         assert_eq!((server.age.as_secs(), server.quiet_for.as_secs()), (2, 2));
     }
 }

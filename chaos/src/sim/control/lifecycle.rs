@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::kill::Barrier;
-use cairn_control::probe::Probe;
 use cairn_control::recovery::Start;
 use cairn_control::{Control, NodeRole, Profile, authority, election};
 use cairn_core::Agent;
@@ -251,7 +250,7 @@ impl Cluster {
         let process = self.processes[slot].as_mut();
         let Some(process) = process.filter(|process| !process.host.is_leaving) else { return };
         process.host.is_leaving = true;
-        process.host.games.probes.iter_mut().for_each(Probe::stop);
+        process.host.games.probes.iter_mut().for_each(|probe| probe.stop(false));
         self.etcd.resign(process.id());
         self.report(slot);
         self.world.handle_gossip(slot, Input::Leaving);

@@ -136,8 +136,8 @@ impl Probes {
     }
 
     /// Notifies the probes of a graceful shutdown.
-    pub(super) fn stop(&mut self) {
-        self.servers.iter_mut().for_each(|one| one.probe.stop());
+    pub(super) fn stop(&mut self, has_older_leader: bool) {
+        self.servers.iter_mut().for_each(|one| one.probe.stop(has_older_leader));
     }
 
     /// Kills the commands that are still running.

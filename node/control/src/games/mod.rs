@@ -16,7 +16,7 @@ pub(crate) use self::monitor::{CanaryStep, Monitor, Observation};
 pub(crate) use self::tally::Tally;
 
 /// A run is short below this length, whatever the bake time.
-const SHORT_MAX: Duration = Duration::from_secs(60);
+pub(crate) const SHORT_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of versions in a [`History`]: the live version, a baseline and a superseded canary.
 const VERSIONS_MAX: usize = 3;
 
@@ -35,6 +35,17 @@ pub(crate) enum Hold {
     Ended,
     /// It is back, and has not been up for the bake time since.
     Baking,
+    /// A version that was rolled back has left it dead or hung.
+    Inherited,
+    /// Its probe has not passed on the new version yet.
+    Starting,
+}
+
+impl Hold {
+    /// Returns whether the server stops the bake time.
+    pub(crate) fn is_down(self) -> bool {
+        !matches!(self, Hold::Baking | Hold::Starting)
+    }
 }
 
 /// A node's servers during a rollout. A node on the baseline reports only `count` and `is_up`.
@@ -77,7 +88,7 @@ impl Servers {
         let has = |hold| self.holds.contains_key(&hold);
         match self.count {
             _ if has(Hold::Dead) || has(Hold::Ended) => GameState::Missing,
-            _ if has(Hold::Hung) => GameState::Silent,
+            _ if has(Hold::Hung) || has(Hold::Inherited) => GameState::Silent,
             0 => GameState::Absent,
             _ if self.is_up => GameState::Running,
             _ => GameState::Starting,

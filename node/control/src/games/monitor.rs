@@ -8,6 +8,7 @@ use cairn_merkle::Digest;
 use cairn_types::liveness::{Liveness, Server, ServerState};
 
 use super::slot::{SILENCE_TIMEOUT, Slot, Status};
+use super::tally::START_MS;
 use super::{Adoption, GameHealth, History, Hold, SHORT_MAX, Servers, Tally};
 
 /// A process of this age can be a server.
@@ -71,12 +72,16 @@ impl Monitor {
         let last = std::mem::replace(&mut self.observed_at, now).as_millis();
         let elapsed = now.as_millis().saturating_sub(last).min(OBSERVATION_MAX_MS);
         let mut delta: Tally = self.slots.iter().map(|slot| slot.time(elapsed)).sum();
+        let matches = self.slots.iter().filter(|slot| is_new_step && !slot.server.is_probed);
+        let matches: BTreeMap<_, _> = matches
+            .filter_map(|slot| Some((slot.server.name.clone(), slot.match_length()?)))
+            .collect();
         for slot in &mut self.slots {
             if previous != version {
                 slot.change_version(previous.is_some_and(&is_quarantined), now);
             }
             if is_new_step && step.is_some() {
-                slot.begin_step(now);
+                slot.begin_step(matches.get(&slot.server.name).copied(), now);
             }
         }
         delta = delta + self.update_slots(&liveness.servers, is_new_step, now);
@@ -106,6 +111,21 @@ impl Monitor {
                 continue;
             };
             let new = self.slots[index].update(server, bake.unwrap_or_default(), now);
+            // A job that starts before the servers, or with them, looks like one.
+            let is_beside = |slot: &Slot| slot.is_up() && slot.server.age > server.age;
+            if bake.is_none() && self.slots[index].may_be_job() && self.slots.iter().any(is_beside)
+            {
+                let exits = self.slots.remove(index).runs().exits;
+                if let Some(version) = self.version {
+                    self.history.add(
+                        version,
+                        Tally::default(),
+                        Tally { exits, ..Tally::default() },
+                    );
+                }
+                self.note_job(server, now);
+                continue;
+            }
             incidents = incidents + new;
             // A rolling update may start the replacement first.
             let is_successor = |slot: &&mut Slot| {
@@ -145,7 +165,8 @@ impl Monitor {
         let up = self.slots.iter().filter(|slot| slot.server.is_running() || slot.server.is_probed);
         let is_steady = *age >= STEADY_MIN;
         let is_server = up.map(|slot| slot.server.age).max().is_none_or(|eldest| {
-            *is_probed || *age >= SHORT_MAX || (is_steady && (is_new_step || *age * 2 >= eldest))
+            let limit = if is_new_step { Duration::from_millis(START_MS) } else { SHORT_MAX };
+            *is_probed || *age >= limit || (is_steady && *age * 2 >= eldest)
         });
         let vacancy = |status, is_allowed: bool, may_rename: bool| {
             let fits = |slot: &Slot| {
@@ -162,7 +183,7 @@ impl Monitor {
             (is_server && self.slots.len() < ENTRIES_MAX).then(|| {
                 let mut slot = Slot::new(!is_new_step, now);
                 if is_new_step {
-                    slot.begin_step(now);
+                    slot.begin_step(None, now);
                 }
                 self.slots.push(slot);
                 self.slots.len() - 1

@@ -59,6 +59,7 @@ pub(super) struct Slot {
     /// The start of the step, or the server's latest return.
     baking_since: Time,
     is_baking_again: bool,
+    has_started: bool,
 }
 
 impl Slot {
@@ -67,7 +68,7 @@ impl Slot {
     }
 
     pub(super) fn change_version(&mut self, is_rollback: bool, now: Time) {
-        if is_rollback && self.role != Role::Exempt && !self.is_inherited {
+        if is_rollback && self.is_judged() && !self.is_abandoned(now) {
             (self.harmed_at, self.streak) = (Some(now), None);
         }
         self.is_inherited = self.is_looping(now);
@@ -76,11 +77,19 @@ impl Slot {
         }
     }
 
-    pub(super) fn begin_step(&mut self, now: Time) {
-        let all = self.record + self.streak.unwrap_or_default() + run_of(&self.server, 0);
+    /// Returns the mean length of the slot's runs, if they end as matches do.
+    pub(super) fn match_length(&self) -> Option<Duration> {
+        let all = self.runs();
+        all.is_routine(1).then(|| Duration::from_millis(all.game_ms / all.exits))
+    }
+
+    /// `match_length` is that of the program's runs in any slot.
+    pub(super) fn begin_step(&mut self, match_length: Option<Duration>, now: Time) {
+        let is_match = self.match_length().is_some()
+            || match_length.is_some_and(|length| self.server.age < length * 4);
         self.role = match self.status {
             Status::Hung | Status::Missing if self.harmed_at.is_none() => Role::Exempt,
-            _ if all.is_routine(1) => Role::Transient,
+            _ if is_match => Role::Transient,
             _ => Role::Steady,
         };
         (self.baking_since, self.is_baking_again, self.is_added) = (now, false, false);
@@ -108,6 +117,7 @@ impl Slot {
         }
         self.since = if is_change { now } else { self.since };
         (self.status, self.server) = (status, server.clone());
+        self.has_started |= run_of(server, 0).game_ms >= START_MS;
         let is_short = server.age < early_limit(bake);
         let has_stayed_up = server.is_running() && (!is_short || self.has_outlived_loop());
         match &mut self.streak {
@@ -183,10 +193,19 @@ impl Slot {
         self.role != Role::Exempt && !self.is_inherited
     }
 
-    /// Returns whether the server is up. One that was in a crash loop must have got past its start.
+    /// Returns whether the server is up. One that was in a crash loop must have outlived it.
     pub(super) fn is_up(&self) -> bool {
-        self.status == Status::Up
-            && (!self.is_inherited || run_of(&self.server, 0).game_ms >= START_MS)
+        self.status == Status::Up && !self.is_inherited
+    }
+
+    /// Returns whether the slot is vacant, and none of its processes has got past its start.
+    pub(super) fn may_be_job(&self) -> bool {
+        self.status == Status::Missing && !self.server.is_probed && !self.has_started
+    }
+
+    /// Returns the slot's runs, without crash loops that are over.
+    pub(super) fn runs(&self) -> Tally {
+        self.record + self.streak.unwrap_or_default() + run_of(&self.server, 0)
     }
 
     pub(super) fn streak(&self) -> Option<Tally> {
@@ -195,6 +214,8 @@ impl Slot {
 
     pub(super) fn hold(&self) -> Option<Hold> {
         match self.status {
+            Status::Missing | Status::Hung if self.harmed_at.is_some() => Some(Hold::Inherited),
+            Status::Starting if self.server.is_probed => Some(Hold::Starting),
             Status::Missing if self.role == Role::Steady || self.server.is_probed => {
                 Some(Hold::Dead)
             }

@@ -453,6 +453,11 @@ impl Control {
             && long_lived.next().is_none_or(|lowest| own < lowest.node)
     }
 
+    /// Returns whether a live controller runs a release before 0.7, as of the last poll.
+    pub fn has_controller_before_0_7(&self) -> bool {
+        self.fleet.before_0_7().any(|member| member.is_controller())
+    }
+
     /// Returns whether other nodes are known, and all have announced their shutdown.
     pub fn are_all_peers_leaving(&mut self, core: &Agent) -> bool {
         self.fleet.refresh(core.replica());

@@ -39,6 +39,8 @@ pub(super) struct StepClock {
     discarded: Duration,
     /// Whether only servers that bake again hold the step.
     pub(super) is_baking_again: bool,
+    /// The time since which a dead or hung server has held the step.
+    pub(super) held_since: Option<Time>,
     /// The time that servers have baked again. Up to one bake time of it does not count towards the deadline.
     baked_again: Duration,
     pub(super) canaries_peak: usize,
@@ -59,6 +61,7 @@ impl StepClock {
             waited: Duration::ZERO,
             discarded: Duration::ZERO,
             is_baking_again: false,
+            held_since: None,
             baked_again: Duration::ZERO,
             canaries_peak: 0,
             restart_cause: None,

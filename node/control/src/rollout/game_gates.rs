@@ -4,13 +4,13 @@
 //! baseline, which says what is normal, and servers that are replaced together with their sidecar.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::{NodeId, Time};
 
 use super::evidence::BootId;
-use crate::games::{GameState, Hold, Measurements, Servers, Tally, early_limit};
+use crate::games::{GameState, Hold, Measurements, SHORT_MAX, Servers, Tally, early_limit};
 
 /// The baseline's record during a rollout replaces its history once that predicts so many endings.
 const PREDICTED_MIN: f64 = 4.0;
@@ -53,6 +53,8 @@ pub(super) struct GameGates {
 struct Boot {
     baseline: Tally,
     canary_since: Option<Time>,
+    /// The time since which no server has run or been expected.
+    empty_since: Option<Time>,
     has_left: bool,
 }
 
@@ -63,6 +65,8 @@ pub(super) struct Verdict {
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
     /// A canary that has just left with a server that ended before its bake time was over.
     pub(super) departed: Option<String>,
+    /// The nodes that have had no server for longer than a pause between matches.
+    pub(super) drained: BTreeSet<NodeId>,
     /// Whether the channel has servers, so that only those are evidence.
     pub(super) is_observed: bool,
     /// Whether the canaries' servers end and pause no more than is normal.
@@ -81,6 +85,8 @@ impl Verdict {
                 Hold::Hung => (self.is_silence_normal, "has stopped making progress"),
                 Hold::Ended => (self.is_normal && self.is_routine, "has ended, and is not back"),
                 Hold::Baking => (self.is_normal, "is back, and bakes again"),
+                Hold::Inherited => (false, "is down or hung since an earlier version: restart it"),
+                Hold::Starting => (false, "has not passed its health probe yet"),
             };
             (!is_normal).then(|| (*hold, format!("{name} {text}")))
         })
@@ -147,7 +153,12 @@ impl GameGates {
             let all = self.replacements.iter();
             failures.extend(all.map(|(node, (name, _))| (*node, (name.clone(), reason.clone()))));
         }
+        let is_drained = |one: &&Witness<'_>| {
+            let since = self.boots.get(&one.id).and_then(|boot| boot.empty_since);
+            since.is_some_and(|since| now.since(since) >= SHORT_MAX)
+        };
         Verdict {
+            drained: live(true).filter(is_drained).map(|one| one.id.0).collect(),
             failures,
             departed,
             is_observed: canaries + others > 0 || total.exits > 0,
@@ -164,6 +175,7 @@ impl GameGates {
             let Measurements { canary, baseline, state, .. } = one.measured;
             let known = earlier.remove(&one.id).unwrap_or_default();
             let boot = self.boots.entry(one.id).or_insert(Boot { baseline: *baseline, ..known });
+            boot.empty_since = (one.servers.count == 0).then(|| boot.empty_since.unwrap_or(now));
             let since = one.is_canary.then(|| *boot.canary_since.get_or_insert(now));
             let has_ended = one.is_leaving && *state == GameState::Missing && canary.exits > 0;
             let Some(since) = since.filter(|_| has_ended && !boot.has_left) else { continue };

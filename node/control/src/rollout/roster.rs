@@ -251,8 +251,8 @@ impl Roster {
                 continue;
             };
             let is_lost = self.evidence.has_lost_servers(one.node);
-            one.has_servers =
-                servers.is_up || servers.count > 0 || measured.canary.game_ms > 0 || is_lost;
+            let is_paused = measured.canary.game_ms > 0 && !verdict.drained.contains(&one.node);
+            one.has_servers = servers.is_up || servers.count > 0 || is_paused || is_lost;
             // Another instance or match on a deferred canary may have started the version, and hung.
             if one.stage != Stage::Active && one.stage.deferral().is_none() {
                 continue;

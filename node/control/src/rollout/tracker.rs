@@ -7,7 +7,7 @@ use cairn_gossip::rollout::RolloutAction;
 use cairn_gossip::{Directive, Replica, Rollout, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
-use cairn_types::duration::show;
+use cairn_types::duration::{format_exact, show};
 
 use super::assessment::{
     Health, Stage, assess, at_stage, canaries_count, failing, is_mostly_deferred, is_served,
@@ -307,7 +307,10 @@ impl RolloutState {
             self.add_detail("no game was observed");
         }
         self.apply_metric_gates(directive, rollout, view);
-        let is_down = self.apply_holds();
+        self.step.held_since = self.apply_holds().then(|| self.step.held_since.unwrap_or(view.now));
+        // A server that happens to be restarting is not the cause of a stall.
+        let is_down =
+            self.step.held_since.is_some_and(|at| view.now.since(at) >= deadline(rollout) / 2);
         let is_stuck =
             view.is_leader && !is_paused && self.step.is_stalled(rollout, Duration::ZERO);
         self.ending = RolloutAction::RollBack;
@@ -316,21 +319,21 @@ impl RolloutState {
         if rollout.limits.rolls_back_on_stall && is_stuck && !is_decided {
             self.ending = if is_down { RolloutAction::RollBack } else { RolloutAction::Withdraw };
             self.health = Health::Failing;
-            self.detail =
-                format!("the step stalled for {}: {}", show(deadline(rollout)), self.detail);
+            let waited = format_exact(deadline(rollout));
+            self.detail = format!("the step stalled for {waited}: {}", self.detail);
         }
     }
 
-    /// Names the servers that hold the step, and returns whether one is dead or hung. Of the canaries that have
-    /// passed, a few may have servers that are restarting.
+    /// Names the servers that hold the step, and returns whether one has died or hung in it. Of the canaries
+    /// that have passed, a few may have servers that are restarting.
     fn apply_holds(&mut self) -> bool {
         let nodes = &self.roster.nodes;
         let all = nodes.iter().filter_map(|one| Some((one, one.hold.as_ref()?)));
-        let down = all.clone().filter(|(_, (hold, _))| *hold != Hold::Baking).count();
+        let down = all.clone().filter(|(_, (hold, _))| hold.is_down()).count();
         let are_few_down = is_few(down as u64, canaries_count(nodes) as u64);
         let holding = all.filter(|(one, (hold, _))| {
             self.challenge.as_ref().is_none_or(|challenge| challenge.awaits(&one.node))
-                || (*hold != Hold::Baking && !are_few_down)
+                || (hold.is_down() && !are_few_down)
         });
         let worst = holding.clone().map(|(_, hold)| hold).min();
         self.step.is_baking_again = worst.is_some_and(|(hold, _)| *hold == Hold::Baking);
@@ -338,10 +341,10 @@ impl RolloutState {
         let names: Vec<_> =
             holding.filter(|(_, hold)| *hold == worst).map(|(one, _)| &one.name).collect();
         self.detail = format!("{}: {}; {}", name_list(&names), worst.1, self.detail);
-        if !self.step.is_baking_again {
+        if worst.0.is_down() {
             self.health = Health::Waiting;
         }
-        !self.step.is_baking_again
+        worst.0.is_down() && worst.0 != Hold::Inherited
     }
 
     fn nonce(&self) -> Option<u64> {

@@ -163,6 +163,58 @@ fn a_loop_that_began_on_the_baseline_is_no_evidence_until_it_ends() {
 }
 
 #[test]
+fn a_slower_loop_that_follows_one_on_the_baseline_does_not_bake() {
+    let mut node = Node::with(&[]);
+    (0..3).for_each(|_| node.run_and_end("game", 3));
+    node.serve(FIXED);
+    node.start("game");
+    node.run(15);
+    assert!(!node.last.servers.is_up);
+}
+
+#[test]
+fn a_job_is_no_server_although_it_runs_as_the_agent_or_the_step_starts() {
+    let mut node = Node { version: Some(OLD), ..Node::default() };
+    (0..4).for_each(|_| node.run_and_end("backup", 3));
+    let job = node.start("backup");
+    node.start("game");
+    node.run(3);
+    node.end(job, ServerState::Ended);
+    (0..2).for_each(|_| node.run_and_end("backup", 3));
+    assert_eq!((node.has_problem(), node.monitor.history.of(OLD).exits), (false, 0));
+    node.run(30);
+    let job = node.start("export");
+    node.run(3);
+    node.serve(NEW);
+    node.end(job, ServerState::Ended);
+    (0..3).for_each(|_| node.run_and_end("export", 4));
+    assert_eq!((node.holds(), node.streak()), (vec![], 0));
+}
+
+#[test]
+fn a_match_at_peak_load_ends_like_the_other_matches() {
+    let mut node = Node::with(&[]);
+    (0..4).for_each(|_| node.run_and_end("match", 20));
+    let [_, extra] = ["match"; 2].map(|name| node.start(name));
+    node.run(15);
+    node.serve(NEW);
+    node.end(extra, ServerState::Ended);
+    node.run(1);
+    assert_eq!(node.holds(), [(Hold::Ended, "match")]);
+}
+
+#[test]
+fn a_rollback_does_not_bring_back_a_retired_server() {
+    let mut node = Node::with(&["game", "retired"]);
+    node.serve(NEW);
+    node.end(1, ServerState::Ended);
+    node.run(601);
+    node.serve(OLD);
+    node.serve(FIXED);
+    assert_eq!(node.holds(), []);
+}
+
+#[test]
 fn a_hang_that_outlasts_a_rollback_holds_the_fix_and_spares_the_baseline() {
     let mut node = Node::with(&["game"]);
     node.serve(NEW);
@@ -172,6 +224,6 @@ fn a_hang_that_outlasts_a_rollback_holds_the_fix_and_spares_the_baseline() {
     node.serve(OLD);
     node.run(100);
     node.serve(FIXED);
-    assert_eq!(node.holds(), [(Hold::Hung, "game")]);
+    assert_eq!(node.holds(), [(Hold::Inherited, "game")]);
     assert!(node.monitor.history.of(OLD).silent_ms <= 1_000);
 }
