@@ -6,6 +6,7 @@ pub(crate) mod diff;
 pub(crate) mod fetch;
 pub(crate) mod recent;
 pub(crate) mod referral;
+pub(crate) mod repairs;
 pub(crate) mod root;
 pub(crate) mod serve;
 pub(crate) mod transfer;

@@ -197,6 +197,7 @@ impl Core {
                 }
                 let view = &self.overlay.view;
                 self.sync.anti_entropy.expire_idle(fx.now, |peer_id| view.contains(peer_id));
+                self.sync.sessions.repairs.expire(fx);
                 self.statuses.table.expire(fx.now);
                 let old_view: Vec<_> = self.overlay.view.up().collect();
                 let nearer =
@@ -325,7 +326,9 @@ impl Core {
                 diff::respond(peer, root, &prefixes, &self.records.content, fx);
             }
             Body::TrieResponse { root, summaries } => {
-                self.sync.sessions.on_response(peer, root, &summaries, &self.records.content, fx);
+                let records =
+                    (&self.records.content, |key: &Digest| self.records.is_in_transit(key));
+                self.sync.sessions.on_response(peer, root, &summaries, records, fx);
             }
             Body::RecordRequest { keys } => self.on_record_request(peer, &keys, fx),
             Body::RecordResponse { records } => self.on_records(peer, records, None, trace, fx),
@@ -535,7 +538,9 @@ impl Core {
         let same = root == self.records.content.root();
         self.sync.has_synced |= same;
         self.sync.anti_entropy.root_compared(peer, same, fx);
-        if !same {
+        if same {
+            self.sync.sessions.repairs.on_compared(peer, (root, root), &[], |_| false, fx);
+        } else {
             self.sync.sessions.start(peer, root, &self.records.content, fx);
         }
         same

@@ -68,6 +68,7 @@ pub use config::Config;
 #[doc(hidden)]
 pub use config::Defects;
 pub use content::bundles::BundleProgress;
+pub use content::repairs::{Repair, RepairOutcome};
 pub use content::serve::chunk_response;
 pub use events::log::Located;
 pub use events::position_index::PositionIndex;

@@ -315,6 +315,18 @@ impl Replica {
         self.core.sync.anti_entropy.divergence_age(now)
     }
 
+    /// Returns the live peers with a difference that has outlasted its repairs, and its trie keys.
+    pub fn diverged(&self) -> impl Iterator<Item = (Peer, Vec<Digest>)> {
+        let is_live = |peer: &Peer| self.member(&peer.node).is_some_and(|one| one.peer == *peer);
+        let limit = self.config().anti_entropy.diverged_after;
+        self.core.sync.sessions.repairs.diverged(limit).filter(move |(peer, _)| is_live(peer))
+    }
+
+    /// Describes the record with a trie key, unless this node lacks it.
+    pub fn record_name(&self, key: &Digest) -> Option<String> {
+        self.core.records.name_of(key)
+    }
+
     pub fn log_bytes(&self) -> u64 {
         self.core.events.log.bytes
     }

@@ -229,6 +229,7 @@ impl World {
             | Output::NoticeRevoked(_)
             | Output::DeadLettered { .. }
             | Output::ProposalRefused { .. }
+            | Output::Repair(_)
             | Output::BundleStored { .. }
             | Output::BundleRejected { .. } => {}
         }

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use cairn_merkle::{ASKS_PER_FRAME, Diff, Digest, Prefix, Summary};
+use cairn_merkle::{ASKS_PER_FRAME, Diff, Difference, Digest, Prefix, Summary};
 
+use crate::content::repairs::{FOLLOWED_MAX, Repairs};
 use crate::content::root::Content;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::Class;
@@ -21,12 +22,14 @@ struct Session {
     root: Digest,
     nonce: u64,
     last_progress: Time,
+    differences: Vec<Difference>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     sessions: BTreeMap<Peer, Session>,
     nonce: u64,
+    pub(crate) repairs: Repairs,
 }
 
 impl Sessions {
@@ -49,7 +52,8 @@ impl Sessions {
         }
         self.nonce += 1;
         fx.stats.diffs += 1;
-        self.sessions.insert(to, Session { diff, root, nonce: self.nonce, last_progress: fx.now });
+        let (nonce, differences) = (self.nonce, Vec::new());
+        self.sessions.insert(to, Session { diff, root, nonce, last_progress: fx.now, differences });
         fx.arm(fx.config.anti_entropy.diff_timeout, Due::Diff(to, self.nonce));
         request(to, root, &prefixes, fx);
     }
@@ -60,7 +64,7 @@ impl Sessions {
         from: Peer,
         root: Digest,
         summaries: &[Summary],
-        content: &Content,
+        (content, is_in_transit): (&Content, impl Fn(&Digest) -> bool),
         fx: &mut Effects<'_>,
     ) {
         let Some(session) = self.sessions.get_mut(&from) else { return };
@@ -79,8 +83,18 @@ impl Sessions {
                     fx.send(from, Body::RecordRequest { keys }, Class::Directive);
                 }
                 request(from, root, &step.ask, fx);
+                session.differences.extend(step.differs);
+                session.differences.truncate(FOLLOWED_MAX);
                 if step.done {
+                    let found = std::mem::take(&mut session.differences);
                     self.sessions.remove(&from);
+                    self.repairs.on_compared(
+                        from,
+                        (content.root(), root),
+                        &found,
+                        is_in_transit,
+                        fx,
+                    );
                 }
             }
             Err(error) => {

@@ -5,6 +5,7 @@ use cairn_merkle::Digest;
 
 use super::Core;
 use super::broadcast::{Route, TREE_GRACE};
+use super::state::RecordState;
 use crate::content::bundles::check_lengths;
 use crate::content::channel::OfferOutcome;
 use crate::content::root::ContentKey;
@@ -12,6 +13,7 @@ use crate::interface::effects::{Done, Due, Effects};
 use crate::interface::output::{Alarm, Class, Output, ProposeError};
 use crate::records::directive::{ChannelRecord, Directive, SignedDirective};
 use crate::records::head::{BlobRef, BundleHead};
+use crate::records::notice::Notice;
 use crate::types::fault::Fault;
 use crate::types::id::{NodeId, Peer};
 use crate::wire::frame::{Body, Frame, Record};
@@ -25,6 +27,38 @@ const RECORD_BYTES_MAX: usize = 512;
 pub(super) fn locate(digest: Digest, Member { peer, addr }: Member, fx: &mut Effects<'_>) {
     let frame = Frame::new(Body::RecordRequest { keys: vec![ContentKey::Bundle(digest).digest()] });
     fx.out.push(Output::Send { to: peer, at: Some(addr), frame, class: Class::Directive });
+}
+
+impl RecordState {
+    /// Returns the retained bundle whose content has this trie key, also while that content is missing.
+    fn bundle_of(&self, key: &Digest) -> Option<&Digest> {
+        self.bundles.retained.keys().find(|digest| ContentKey::Bundle(**digest).digest() == *key)
+    }
+
+    /// Returns whether a trie key is content that may be on its way. Only the node that lacks it can tell that
+    /// its download has failed.
+    pub(crate) fn is_in_transit(&self, key: &Digest) -> bool {
+        let progress = self.bundle_of(key).and_then(|digest| self.bundles.progress(digest));
+        progress.is_some_and(|one| self.content.find(key).is_some() || !one.lacks_source)
+    }
+
+    /// Describes the record with a trie key, unless this node lacks it.
+    pub(crate) fn name_of(&self, key: &Digest) -> Option<String> {
+        let version = |digest: &Digest| match self.bundles.head_of(digest) {
+            Some(head) => format!("{} {}", head.ruleset, head.bundle.version),
+            None => format!("version {}", &digest.to_string()[..12]),
+        };
+        let missing = || self.bundle_of(key).map(|digest| ContentKey::Bundle(*digest));
+        Some(match &self.content.find(key).cloned().or_else(missing)? {
+            ContentKey::Channel(name) => format!("channel {name}"),
+            ContentKey::Bundle(digest) => format!("the content of {}", version(digest)),
+            ContentKey::Head(digest) => format!("the listing of {}", version(digest)),
+            ContentKey::Notice((Notice::KEYS, _)) => "the key list".to_owned(),
+            ContentKey::Notice((Notice::EPOCH, _)) => "the event epoch".to_owned(),
+            ContentKey::Notice((Notice::KILL, name)) => format!("kill switch {name}"),
+            ContentKey::Notice((_, name)) => format!("notice {name}"),
+        })
+    }
 }
 
 impl Core {

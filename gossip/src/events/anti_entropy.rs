@@ -13,6 +13,7 @@ use crate::wire::join_point::JoinState;
 use cairn_merkle::Digest;
 
 use crate::causality::vector::{STREAMS_MAX, VersionVector};
+use crate::content::repairs::AGE_STEP_MAX;
 use crate::events::log::Log;
 use crate::events::retention::UNREACHABLE_FACTOR;
 use crate::interface::effects::{Due, Effects};
@@ -29,9 +30,6 @@ const LEASE: Duration = Duration::from_millis(300);
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// Minimum interval between two heartbeats to one peer.
 const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Maximum time that one comparison adds to the age of a divergence. Heartbeats go to random peers, so two
-/// comparisons can be far apart and each see a different release in transit.
-const DIVERGENCE_STEP_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 struct PeerState {
@@ -468,8 +466,7 @@ impl PeerState {
     }
 
     fn divergence_age(&self, now: Time) -> Duration {
-        self.divergence
-            .map_or(Duration::ZERO, |(age, at)| age + now.since(at).min(DIVERGENCE_STEP_MAX))
+        self.divergence.map_or(Duration::ZERO, |(age, at)| age + now.since(at).min(AGE_STEP_MAX))
     }
 }
 

@@ -453,6 +453,8 @@ pub enum Output {
     /// the replica. Publishes are rejected until then.
     NewKeyNeeded(DuplicateIdentity),
     Alarm(Alarm),
+    /// Traces the outcome of a difference from a peer's records.
+    Repair(Box<crate::Repair>),
 }
 
 // Former names.

@@ -223,3 +223,62 @@ groups:
           description: >-
             Only the node that accepted them has them. Find it with the query `cairn_events_set_aside > 0`, and
             run `cairn events aside` there to list them, then publish them again or drop them.
+
+  # Each node lists the whole fleet's findings, so these rules take the maximum. They omit the codes that have an alert
+  # above.
+  - name: cairn.findings
+    rules:
+      - alert: CairnProblems
+        expr: |
+          max by (job, fleet, code) (
+            (cairn_findings{severity="problem", code!~"coordinator_.*|rollout_stalled|no_controller_key|revoked_record|generation_ahead|certificate_expiring|content_missing|foreign_fleet|two_coordinators|not_durable|seed_unreachable|member_down|member_lagging|version_rejected|disk_full|dead_letters"} > 0)
+            * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          )
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Cairn has {{ $value }} problem(s) of the kind {{ $labels.code }}.'
+          description: >-
+            `cairn status` names the nodes and the next step. docs/troubleshooting.md has an entry for each code.
+
+      - alert: CairnGameWarnings
+        expr: |
+          max by (job, fleet, code) (
+            (cairn_findings{severity="game_warning"} > 0)
+            * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Cairn has {{ $value }} warning(s) about games, of the kind {{ $labels.code }}.'
+          description: >-
+            `cairn status` names the nodes and the next step. docs/troubleshooting.md has an entry for each code.
+
+      - alert: CairnWarnings
+        expr: |
+          max by (job, fleet, code) (
+            (
+              cairn_findings{severity="warning", code!~"no_leader|reload_pending|games_pinned"} > 0
+              or (cairn_findings{code="member_down"} > 0 unless on (job) up == 0)
+            )
+            * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Cairn has {{ $value }} warning(s) of the kind {{ $labels.code }}.'
+          description: >-
+            `cairn status` names the nodes and the next step. docs/troubleshooting.md has an entry for each code.
+
+      - alert: CairnServersNotUpdated
+        expr: |
+          max by (job, fleet, code) (
+            (cairn_findings{code=~"reload_pending|games_pinned"} > 0)
+            * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          )
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: 'Some game servers have kept an earlier version ({{ $labels.code }}).'
+          description: >-
+            This is normal for the length of a match. `cairn status` names the nodes; empty or restart their servers.

@@ -128,8 +128,24 @@ pub fn log_line(text: &str) {
         .and_then(|()| out.flush());
 }
 
+tokio::task_local! {
+    static LISTENER: Box<dyn Fn(&str) + Send>;
+}
+
+/// Runs a command, and also passes each warning that it prints to `listener`.
+pub async fn with_warnings<T>(
+    listener: impl Fn(&str) + Send + 'static,
+    command: impl Future<Output = T>,
+) -> T {
+    LISTENER.scope(Box::new(listener), command).await
+}
+
 /// Writes a line of progress or advice to stderr; it is lost when stderr is closed.
 pub fn note(text: &str) {
+    if let Some(warning) = text.trim_start().strip_prefix("warning: ") {
+        // There is no listener outside `with_warnings`.
+        _ = LISTENER.try_with(|listener| listener(warning));
+    }
     let mut out = io::stderr().lock();
     let text = text::sanitize_lines(text);
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.write_all(b"\n"));

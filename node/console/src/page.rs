@@ -55,6 +55,8 @@ pub struct Submission {
     /// The equivalent command line.
     pub command: String,
     pub outcome: Outcome,
+    /// The warnings that the command has printed so far.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -263,6 +265,7 @@ fn submissions(ctx: &PageContext) -> Markup {
                             p { (reason) @if let Some(hint) = hint { br; (sentence(hint)) } }
                         }
                     }
+                    @for warning in &submission.warnings { li class="act" { "Warning: " (warning) } }
                 }
             }
         }
@@ -270,13 +273,15 @@ fn submissions(ctx: &PageContext) -> Markup {
 }
 
 fn problems(view: &View) -> Markup {
-    if view.problems.is_empty() {
+    if view.problems.is_empty() && view.warnings.is_empty() {
         return html! {};
     }
     html! {
         section id="troubles" {
-            h2 { "Problems" }
-            @for problem in &view.problems { (problem_item(problem, view.now_ms)) }
+            @for (heading, all) in [("Problems", &view.problems), ("Warnings", &view.warnings)] {
+                @if !all.is_empty() { h2 { (heading) } }
+                @for problem in all { (problem_item(problem, view.now_ms)) }
+            }
         }
     }
 }
@@ -285,7 +290,9 @@ fn problem_item(problem: &Problem, now_ms: u64) -> Markup {
     html! {
         article {
             h3 { (problem.summary) }
-            p class="soft" { "first seen " (ago(now_ms.saturating_sub(problem.since_ms))) }
+            @if problem.since_ms > 0 {
+                p class="soft" { code { (problem.code) } ", first seen " (ago(now_ms.saturating_sub(problem.since_ms))) }
+            }
             @if !problem.affected.is_empty() {
                 ul {
                     @for node in problem.affected.iter().take(SHOWN_MAX) {

@@ -1,6 +1,7 @@
 //! The headline: the channel's overall health and the recommended action. No I/O.
 
 use cairn_gossip::rollout::CONTROLLER;
+use cairn_types::health::Code;
 use cairn_types::text::plural;
 
 use crate::fleet::NodeInfo;
@@ -12,6 +13,8 @@ use crate::view::{
 const SETTLED_PERCENT_MIN: usize = 90;
 /// Maximum number of disabled rules named in the headline. The rest are only counted.
 const DISABLED_NAMED_MAX: usize = 3;
+/// Maximum number of warnings in the headline.
+const WARNINGS_MAX: usize = 3;
 /// Maximum number of pending nodes named in the headline. The rest are only counted.
 const PENDING_NAMED_MAX: usize = 5;
 
@@ -34,6 +37,10 @@ pub fn headline(view: &View) -> Headline {
         headline.health = headline.health.max(Health::Warning);
         headline.notes.extend(problems.iter().map(|problem| problem.summary.clone()));
     }
+    let warnings = view.warnings.iter().filter(|one| one.code != Code::ReloadPending.name());
+    headline
+        .notes
+        .extend(warnings.take(WARNINGS_MAX).map(|one| format!("Warning: {}", one.summary)));
     headline.notes.extend(rollback_note(&view.history));
     headline.notes.extend(kill_switch_note(&view.kill_switches));
     if view.frozen {

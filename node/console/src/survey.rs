@@ -36,6 +36,7 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
         let known = progress.as_ref().filter(|known| known.generation == channel.generation);
         Release { version, automatic, healthy_ms, ..staged_rollout(rollout, known, &members) }
     });
+    let (problems, warnings) = crate::problems::group(status);
     let mut view = View {
         agent: status.name.clone(),
         channel: channel.channel.clone(),
@@ -49,7 +50,8 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
         release,
         fleet: fleet(&members, channel.version.as_deref(), tracker.zone_times_ms()),
         propagation: tracker.propagation(),
-        problems: tracker.problems(responses, &members, now_ms),
+        problems,
+        warnings,
         kill_switches: kills.iter().filter(|kill| kill.off).map(kill_switch).collect(),
         rules: rules.clone(),
         history: changes(history),

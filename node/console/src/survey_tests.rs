@@ -4,6 +4,7 @@ use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Step};
+use cairn_types::health::{Code, Finding, Severity};
 use cairn_types::status::MemberState;
 use serde_json::{Value, json};
 
@@ -93,6 +94,29 @@ fn view_of(responses: &Responses) -> View {
     build_view(responses, &mut Tracker::default(), 1_000)
 }
 
+fn add_findings(responses: &mut Responses, code: Code, count: usize) {
+    let finding =
+        |index| Finding::new(code, "it is broken", "fix it").on_node(&format!("game-{index}"));
+    responses.status.set_findings((0..count).map(finding).collect());
+}
+
+#[test]
+fn every_code_is_on_the_page_and_the_screen_and_only_a_warning_is_healthy() {
+    for finding in cairn_types::health::examples() {
+        let mut responses = responses(3);
+        responses.status.set_findings(vec![finding.clone()]);
+        let view = view_of(&responses);
+        let (page, screen) = (
+            page(&view, &PageContext::default()),
+            crate::terminal::screen(&view, None, 200, false),
+        );
+        assert!(page.contains(&finding.message) && screen.contains(&finding.message), "{screen}");
+        assert!(page.contains(&finding.next_step[1..]), "{finding:?}");
+        let is_harmless = finding.severity == Severity::Warning && finding.code != "canary_failing";
+        assert_eq!(view.headline.health == Health::Healthy, is_harmless);
+    }
+}
+
 /// Starts a staged rollout of 1.4.3, whose first step covers the first two members.
 fn start_rollout(responses: &mut Responses, state: &str, detail: &str) {
     let from = responses.channel.versions[0].clone();
@@ -166,19 +190,21 @@ fn headline_reports_health_and_recommended_action() {
     let down = |responses: &mut Responses| {
         responses.status.members[3].state = MemberState::Down;
         responses.status.members[3].detail = Some("for 3.0 s".to_owned());
-        responses.status.problems = vec!["game-4 DOWN for 3.0 s".to_owned()];
+        add_findings(responses, Code::MemberDown, 1);
     };
-    check(&down, Health::Warning, "19 of 20 nodes serve 1.4.2; 1 node is DOWN.", "cairn doctor");
+    check(&down, Health::Warning, "19 of 20 nodes serve 1.4.2; 1 node is DOWN.", "fix it");
     let rejecting = |responses: &mut Responses| {
         responses.status.members[..5].iter_mut().for_each(|one| one.state = MemberState::Rejecting);
+        add_findings(responses, Code::VersionRejected, 5);
     };
     let sentence = "15 of 20 nodes serve 1.4.2; 5 nodes reject the version.";
-    check(&rejecting, Health::Critical, sentence, "Roll back");
+    check(&rejecting, Health::Critical, sentence, "fix it");
     let unreachable = |responses: &mut Responses| {
+        // An agent of release 0.6 has only messages.
         responses.status.problems = vec!["no agent reaches the coordinator: refused".to_owned()];
     };
     let sentence = "Every node serves 1.4.2, but no agent reaches the coordinator: refused.";
-    check(&unreachable, Health::Warning, sentence, "--break-glass");
+    check(&unreachable, Health::Warning, sentence, "troubleshooting");
     let canary =
         |responses: &mut Responses| start_rollout(responses, "holds", "2 of 2 nodes are active");
     check(&canary, Health::Progressing, "Canary: 1.4.3 on 2 of 20 nodes.", "the rollout advances");
@@ -227,6 +253,7 @@ fn page_stays_small_with_5000_nodes() {
             member.state = MemberState::Lagging;
         }
     }
+    add_findings(&mut responses, Code::MemberLagging, 500);
     let view = view_of(&responses);
     assert_eq!((view.fleet.nodes, view.problems[0].count), (5_000, 500));
     let page = page(&view, &PageContext::default());
@@ -303,8 +330,6 @@ fn repeated_polls_track_propagation_and_activity() {
     );
     let activity: Vec<&str> = all.activity.iter().map(|activity| activity.text.as_str()).collect();
     assert_eq!(activity, ["game-3 went DOWN", "alice made 1.4.2 live: because"]);
-    let later = build_view(&responses, &mut tracker, 9_000);
-    assert_eq!(later.problems[0].since_ms, 1_500);
 }
 
 #[test]

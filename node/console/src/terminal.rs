@@ -57,9 +57,10 @@ pub fn screen(view: &View, outage: Option<&Outage>, columns: usize, colour: bool
     if let Some(propagation) = &view.propagation {
         text.line(&format!("  {}", propagation_text(propagation)));
     }
-    if !view.problems.is_empty() {
-        text.heading("PROBLEMS");
-        for problem in &view.problems {
+    let lists = [("PROBLEMS", &view.problems), ("WARNINGS", &view.warnings)];
+    for (heading, all) in lists.into_iter().filter(|(_, all)| !all.is_empty()) {
+        text.heading(heading);
+        for problem in all {
             text.line(&format!("  {}", problem.summary));
             for node in problem.affected.iter().take(SHOWN_MAX) {
                 text.line(&format!("    {}: {}", node.name, node.detail));

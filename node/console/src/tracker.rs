@@ -1,4 +1,4 @@
-//! State derived from successive polls: propagation times, problem start times and activity. No I/O.
+//! State derived from successive polls: propagation times and activity. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -6,9 +6,7 @@ use cairn_ruleset::value::instant_text;
 use cairn_types::text::plural;
 
 use crate::fleet::NodeInfo;
-use crate::problems::find_problems;
-use crate::responses::Responses;
-use crate::view::{Activity, BUCKETS_MS, Events, NodeState, Problem, Propagation, Timestamp};
+use crate::view::{Activity, BUCKETS_MS, Events, NodeState, Propagation, Timestamp};
 
 /// Maximum length of the activity feed. The oldest entry is evicted first.
 const ACTIVITY_MAX: usize = 40;
@@ -30,7 +28,6 @@ pub struct Tracker {
     pending: BTreeSet<String>,
     /// Time at which the current step became healthy.
     healthy_since: Option<u64>,
-    first_seen: BTreeMap<String, u64>,
     states: BTreeMap<String, NodeState>,
     activity: VecDeque<Activity>,
     /// Time at which `events` was last sampled.
@@ -136,22 +133,6 @@ impl Tracker {
     pub fn healthy_for(&mut self, is_healthy: bool, now_ms: u64) -> Option<u64> {
         self.healthy_since = is_healthy.then(|| self.healthy_since.unwrap_or(now_ms));
         self.healthy_since.map(|since| now_ms.saturating_sub(since))
-    }
-
-    /// Returns the current problems with their first-seen times, and drops resolved problems.
-    pub fn problems(
-        &mut self,
-        responses: &Responses,
-        nodes: &[NodeInfo],
-        now_ms: u64,
-    ) -> Vec<Problem> {
-        let mut seen = BTreeMap::new();
-        let problems = find_problems(responses, nodes, |description| {
-            let since = self.first_seen.get(description).copied().unwrap_or(now_ms);
-            *seen.entry(description.to_owned()).or_insert(since)
-        });
-        self.first_seen = seen;
-        problems
     }
 
     /// Samples the event counter and returns the total and the rate.

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_types::health::Severity;
 use cairn_types::signers::Authorship;
 use cairn_types::traffic::Traffic;
 use serde::Serialize;
@@ -40,6 +41,8 @@ pub struct View {
     /// Most severe first.
     #[serde(rename = "troubles")]
     pub problems: Vec<Problem>,
+    /// The findings that do not affect the headline.
+    pub warnings: Vec<Problem>,
     #[serde(rename = "off")]
     pub kill_switches: Vec<KillSwitch>,
     /// Rules and fragments that can be disabled.
@@ -212,9 +215,11 @@ pub const BUCKETS_MS: [u64; 5] = [500, 1_500, 3_000, 10_000, 30_000];
 /// Node count per bucket of [`BUCKETS_MS`], plus an overflow bucket.
 pub type Arrivals = [usize; BUCKETS_MS.len() + 1];
 
-/// A problem that needs an operator's attention.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+/// The findings that have one code and channel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Problem {
+    pub code: String,
+    pub severity: Severity,
     #[serde(rename = "what")]
     pub summary: String,
     /// The affected nodes, possibly truncated.
@@ -222,7 +227,7 @@ pub struct Problem {
     pub affected: Vec<AffectedNode>,
     /// Total number of affected nodes; 0 if the problem is not about specific nodes.
     pub count: usize,
-    /// Time at which the problem was first observed.
+    /// Time at which the problem was first observed; 0 if the agent is too old to say.
     pub since_ms: u64,
     #[serde(rename = "todo")]
     pub remedy: String,

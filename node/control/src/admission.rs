@@ -439,7 +439,7 @@ fn predecessor<'a>(
 pub use self::ChannelView as Known;
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use cairn_gossip::{BundleRef, Gates, Limits, Rollout, Signature};
 
     use super::*;
@@ -461,7 +461,7 @@ mod tests {
         (directive, ChannelRecord::following(record, signed))
     }
 
-    fn staged(limits: Limits) -> Directive {
+    pub(crate) fn staged(limits: Limits) -> Directive {
         let (first, record) = change(None, 1, ROLLOUT);
         Directive {
             format: EXTENDED_FORMAT,

@@ -1,7 +1,7 @@
 //! The ways in which a node's servers deviate from its live version: edited files and pinned games.
 
 use cairn_types::liveness::{Lag, Liveness};
-use cairn_types::status::{Pins, Status};
+use cairn_types::status::Pins;
 use serde::{Deserialize, Serialize};
 
 use crate::host::Host;
@@ -37,17 +37,10 @@ impl Deviation {
         })
     }
 
-    /// Adds the deviations of the node `name`. Drift is a problem, but not a blocker: a release repairs it.
-    pub(crate) fn add_to(&self, status: &mut Status, name: &str) {
-        let Deviation { channel, drift, pinned, .. } = self.clone();
-        status
-            .problems
-            .extend(drift.map(|drift| format!("{name} has DRIFT on {channel}: {drift}")));
-        if !pinned.is_empty() {
-            let versions = pinned.join(", ");
-            status.warnings.push(format!("{name} on {channel}: games are pinned to {versions}"));
-            status.pins.push(Pins { name: name.to_owned(), channel, versions: pinned });
-        }
+    /// Returns the pinned versions of the node `name`, if it has any.
+    pub(crate) fn pins(&self, name: &str) -> Option<Pins> {
+        let (channel, versions) = (self.channel.clone(), self.pinned.clone());
+        (!versions.is_empty()).then(|| Pins { name: name.to_owned(), channel, versions })
     }
 }
 
@@ -62,14 +55,5 @@ pub(crate) mod tests {
             pinned: vec!["1.0.0".to_owned()],
             is_pinned_canary: true,
         }
-    }
-
-    #[test]
-    fn drift_is_a_problem_and_a_pin_is_not() {
-        let mut status = Status::default();
-        deviation("h/p").add_to(&mut status, "game-1");
-        assert_eq!(status.problems, ["game-1 has DRIFT on h/p: server.cfg is modified"]);
-        assert_eq!(status.warnings, ["game-1 on h/p: games are pinned to 1.0.0"]);
-        assert_eq!(status.pins[0].versions, ["1.0.0"]);
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use cairn_gossip::{Notice, Replica, Time};
 
 use cairn_types::durability::{ContentUsage, Durability, SkippedRecord, StateKind};
+use cairn_types::health::{Code, Finding};
 
 use crate::admission::Order;
 pub use crate::archive::digests::StateDigests;
@@ -246,8 +247,8 @@ impl Tracker {
         }
     }
 
-    /// Returns the problems to show in `status`, one sentence each.
-    pub(crate) fn problems(&self, status: &Durability, now: Time) -> Vec<String> {
+    /// Returns the findings about the coordinator's copy of the fleet's state.
+    pub(crate) fn findings(&self, status: &Durability, now: Time) -> Vec<Finding> {
         let is_overdue = self.pending_since.is_some_and(|since| now.since(since) >= GRACE);
         let pending = is_overdue.then(|| {
             let kinds: Vec<&str> = status.pending.iter().map(|kind| kind.name()).collect();
@@ -255,14 +256,22 @@ impl Tracker {
                 [StateKind::Content] => "raise --etcd-budget, or publish the live versions again",
                 _ => "keep the agents' state directories until it has",
             };
-            format!(
-                "not durable yet: the coordinator has not confirmed the current {}; {fix}",
-                kinds.join(", ")
+            let kinds = kinds.join(", ");
+            let cause =
+                format!("not durable yet: the coordinator has not confirmed the current {kinds}");
+            Finding::with_fix(Code::NotDurable, &cause, fix)
+        });
+        let error = status.error.iter().map(|error| {
+            let fix = "check etcd's quota, and that its user has readwrite on the whole prefix";
+            Finding::new(
+                Code::NotDurable,
+                format!("the fleet's state cannot be stored: {error}"),
+                fix,
             )
         });
-        let error =
-            status.error.iter().map(|error| format!("the fleet's state cannot be stored: {error}"));
-        let skipped = status.skipped.iter().map(|one| format!("{one}; {}", one.fix()));
+        let skipped = status.skipped.iter();
+        let skipped =
+            skipped.map(|one| Finding::with_fix(Code::RecordSkipped, &one.to_string(), one.fix()));
         pending.into_iter().chain(error).chain(skipped).collect()
     }
 }

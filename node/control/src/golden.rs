@@ -60,6 +60,8 @@ fn report(flags: u16) -> Report {
         knows_members: false,
         misses_members: false,
         disk_hung: false,
+        is_overloaded: false,
+        diverged: Vec::new(),
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -185,6 +187,10 @@ fn status_report_with_game_health() {
         streak: Some(("world".into(), tally(412))),
     };
     let bytes = golden("report-servers.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    report.is_overloaded = true;
+    report.diverged = vec![(NodeId([7; 16]), vec!["channel hunt/prod".into()])];
+    let bytes = golden("report-findings.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

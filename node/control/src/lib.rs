@@ -32,6 +32,7 @@ pub mod disk;
 pub mod durability;
 pub mod election;
 mod epoch;
+mod findings;
 mod fleet;
 mod games;
 #[cfg(test)]

@@ -6,12 +6,8 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
-use crate::games::SHORT_MAX;
-
 /// The consecutive failures that are a finding, unless a threshold is set.
 const REPORTED_FAILURES: u32 = 10;
-/// The lone failures that count as pauses. If more follow in quick succession, the server restarts between probes.
-const PAUSES_MAX: u32 = 2;
 
 /// The failures that a probe tolerates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +24,7 @@ pub struct Probe {
     /// Whether the agent runs a command that may restart the server for a new version.
     may_restart: bool,
     version: Option<Digest>,
+    is_reloaded: bool,
     server: Server,
     /// The first and the last success of the current run.
     successes: Option<(Time, Time)>,
@@ -36,8 +33,6 @@ pub struct Probe {
     /// The end of the grace for the current start or restart.
     deadline: Time,
     failures: u32,
-    /// The lone failures in quick succession, and the time of the last.
-    pauses: (u32, Time),
 }
 
 impl Probe {
@@ -48,25 +43,24 @@ impl Probe {
             tolerance,
             may_restart,
             version: None,
+            is_reloaded: false,
             server: Server { name, is_probed: true, state, ..Server::default() },
             successes: None,
             starting_until: Time::ZERO,
             deadline: Time::ZERO,
             failures: 0,
-            pauses: (0, Time::ZERO),
         }
     }
 
     /// Records the result of a probe that began at `started`, while `version` was in effect.
     pub fn record(&mut self, version: Digest, started: Time, result: Result<(), String>) {
         let (server, grace_end) = (&mut self.server, started.plus(self.tolerance.grace));
-        let is_new = self.version.replace(version) != Some(version);
-        if result.is_ok() && server.state == ServerState::Stalled {
-            self.pauses = (self.pauses.0.saturating_add(1), started);
-        } else if result.is_ok() && started.since(self.pauses.1) >= SHORT_MAX {
-            self.pauses.0 = 0;
-        }
+        let is_reloaded = std::mem::take(&mut self.is_reloaded);
+        let is_new = self.version.replace(version) != Some(version) || is_reloaded;
         let is_starting = is_new && (self.may_restart || server.state != ServerState::Up);
+        if result.is_ok() && !server.is_running() {
+            server.follows_blip = self.failures == 1;
+        }
         if is_starting || result.is_ok() {
             (self.failures, server.error, server.has_failed) = (0, None, false);
             (self.starting_until, self.deadline) = (grace_end, grace_end);
@@ -90,12 +84,8 @@ impl Probe {
         server.has_failed = threshold.map_or(started >= self.deadline, |max| self.failures >= max);
         let is_reported = self.failures >= threshold.unwrap_or(REPORTED_FAILURES);
         server.error = (server.has_failed || is_reported).then_some(error);
-        let is_pause =
-            server.state == ServerState::Up && self.failures == 1 && self.pauses.0 < PAUSES_MAX;
         match server.state {
-            _ if server.has_failed || (threshold.is_none() && !is_pause) => {
-                server.state = ServerState::Ended;
-            }
+            _ if threshold.is_none() || server.has_failed => server.state = ServerState::Ended,
             ServerState::Up => server.state = ServerState::Stalled,
             _ => {}
         }
@@ -103,7 +93,12 @@ impl Probe {
 
     /// Records that the server is being reloaded, so that the next result counts as that of a new version.
     pub fn pause(&mut self) {
-        self.version = None;
+        self.is_reloaded = true;
+    }
+
+    /// Records that the server has declined its reload, so that it gets no new grace.
+    pub fn resume(&mut self) {
+        self.is_reloaded = false;
     }
 
     /// Ends the run at the agent's shutdown. A sidecar is often stopped before a probe shows the crash.
@@ -123,7 +118,7 @@ impl Probe {
     pub fn server(&self, live: Digest, now: Time) -> Server {
         let (first, last) = self.successes.unwrap_or((now, now));
         let server = Server { age: last.since(first), ..self.server.clone() };
-        match self.version == Some(live) {
+        match self.version == Some(live) && !self.is_reloaded {
             true => Server { quiet_for: now.since(last), ..server },
             false if server.is_running() => Server { state: ServerState::Starting, ..server },
             false => Server { error: None, has_failed: false, ..server },
@@ -175,11 +170,9 @@ mod tests {
     }
 
     #[test]
-    fn lone_failures_are_pauses_until_they_repeat() {
-        check("+-", None, (Stalled, 0, false));
-        check("+-+-+", None, (Up, 0, false));
-        check("+-+-+-+-+", None, (Up, 2, false));
-        check(&format!("+-+-{}-+", "+".repeat(61)), None, (Up, 0, false));
+    fn a_lone_failure_is_marked() {
+        let marks = ["+-+", "+-++", "+--+", "+-+--+"].map(|one| run(one, None, false).follows_blip);
+        assert_eq!(marks, [true, true, false, false]);
     }
 
     #[test]

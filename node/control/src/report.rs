@@ -106,6 +106,10 @@ pub(crate) struct Report {
     pub(crate) misses_members: bool,
     /// The cause of `disk_full` is a hung disk. Not reported before 0.7.
     pub(crate) disk_hung: bool,
+    /// The node has run late for a while. Not reported before 0.7, like `diverged`.
+    pub(crate) is_overloaded: bool,
+    /// Some peers with a difference that has outlasted its repairs, and the records among it that the node has.
+    pub(crate) diverged: Vec<(NodeId, Vec<String>)>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -297,7 +301,8 @@ impl Report {
         loop {
             let bytes = self.to_bytes();
             if bytes.len() > bytes_max
-                && (self.usage.pop().is_some()
+                && (self.diverged.pop().is_some()
+                    || self.usage.pop().is_some()
                     || self.games.pop().is_some()
                     || self.gate_holds.pop().is_some()
                     || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
@@ -370,6 +375,8 @@ impl Report {
             self.misses_members,
             self.disk_hung,
             &servers,
+            self.is_overloaded,
+            &self.diverged,
         );
         let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -380,6 +387,8 @@ impl Report {
             !self.misses_members,
             !self.disk_hung,
             servers.is_empty(),
+            !self.is_overloaded,
+            self.diverged.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -440,8 +449,10 @@ impl Report {
             secrets: take_or_default(rest),
             misses_members: take_or_default(rest),
             disk_hung: take_or_default(rest),
+            ..Report::default()
         };
         let servers: Vec<Servers> = take_or_default(rest);
+        (report.is_overloaded, report.diverged) = (take_or_default(rest), take_or_default(rest));
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -458,7 +469,7 @@ impl Report {
 }
 
 /// Returns the next field, or its default if the sender's release does not have it.
-fn take_or_default<T: Default + DeserializeOwned>(rest: &mut &[u8]) -> T {
+pub(crate) fn take_or_default<T: Default + DeserializeOwned>(rest: &mut &[u8]) -> T {
     let (field, after) = postcard::take_from_bytes(std::mem::take(rest)).unwrap_or_default();
     *rest = after;
     field
@@ -536,6 +547,8 @@ mod tests {
             follows_crash: true,
             disk_full: true,
             disk_hung: true,
+            is_overloaded: true,
+            diverged: Vec::new(),
             zone: "eu-west".to_owned(),
             level: LEVEL,
             truncated: false,

@@ -8,6 +8,7 @@ use cairn_gossip::rollout::gate_name;
 use cairn_types::duration;
 use cairn_types::failure::Failure;
 
+use crate::http;
 use crate::prometheus::{self, Prometheus};
 use crate::settings::{Table, tables};
 
@@ -45,7 +46,8 @@ pub type ValidateCommand = fn(&str) -> Result<(), &'static str>;
 /// # Errors
 /// Exit code 2, naming the gate.
 pub fn parse(json: &str, validate: ValidateCommand) -> Result<Gates, Failure> {
-    let all = tables("gates", json, &[KEYS, prometheus::KEYS].concat(), GATES_MAX)?;
+    let all =
+        tables("gates", json, &[&KEYS[..], &http::KEYS, &prometheus::KEYS].concat(), GATES_MAX)?;
     let named = |table: &Table| -> Result<(String, Gate), Failure> {
         Ok((gate_name(&table.name).map_err(|reason| table.error(reason))?, gate(table, validate)?))
     };
@@ -53,7 +55,8 @@ pub fn parse(json: &str, validate: ValidateCommand) -> Result<Gates, Failure> {
 }
 
 fn gate(table: &Table, validate: ValidateCommand) -> Result<Gate, Failure> {
-    let prometheus_key = prometheus::KEYS.into_iter().find(|key| table.get(key).is_some());
+    let prometheus_key =
+        http::KEYS.into_iter().chain(prometheus::KEYS).find(|key| table.get(key).is_some());
     let source = match (table.text("command")?, prometheus_key) {
         (Some(_), Some(key)) => return Err(table.error(format!("`command` excludes `{key}`"))),
         (Some(line), None) if !line.trim().is_empty() => {

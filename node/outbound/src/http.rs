@@ -1,152 +1,104 @@
-//! One bounded HTTP or HTTPS request. No error contains any part of the URL.
+//! One bounded HTTP or HTTPS request. No error contains any part of a URL, because some services put their
+//! secret even in the host name.
 
-use std::fmt;
-use std::path::Path;
-use std::str::FromStr;
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use bytes::Bytes;
 use cairn_types::duration;
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONNECTION, HOST, USER_AGENT};
-use hyper::{Request, Response, Uri};
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{CertificateError, ClientConfig, RootCertStore};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use cairn_types::failure::Failure;
+use reqwest::redirect::Policy;
+use reqwest::{Client, Proxy, RequestBuilder, Response, Url};
+use rustls::CertificateError;
 
+use crate::settings::Table;
+use crate::tls;
+
+/// The keys of a table that say how to reach its server.
+pub(crate) const KEYS: [&str; 5] = ["url", "url_file", "ca_file", "proxy", "proxy_file"];
 /// A larger response fails the request.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// `http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH][?QUERY]`. It cannot be displayed, because some services put
-/// their secret even in the host name.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Url {
-    is_https: bool,
-    host: String,
-    port: Option<u16>,
-    path: String,
-    /// Empty, or with its `?`.
-    query: String,
-    authorization: Option<String>,
-}
-
-impl fmt::Debug for Url {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("Url(..)")
-    }
-}
-
-impl FromStr for Url {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Url, &'static str> {
-        const EXPECTED: &str = "expected one URL, as http[s]://HOST[:PORT][/PATH]";
-        let uri: Uri = text.parse().map_err(|_| EXPECTED)?;
-        let is_https = match uri.scheme_str() {
-            Some("https") => true,
-            Some("http") => false,
-            _ => return Err(EXPECTED),
-        };
-        let authority = uri.authority().filter(|one| !one.host().is_empty()).ok_or(EXPECTED)?;
-        let (user, address) =
-            authority.as_str().rsplit_once('@').unwrap_or(("", authority.as_str()));
-        let port = authority.port_u16().filter(|port| *port > 0);
-        if port.is_none() && address != authority.host() {
-            return Err("the URL's port must be from 1 to 65535");
-        }
-        let authorization = (!user.is_empty()).then(|| {
-            let mut pair: Vec<u8> = percent_encoding::percent_decode_str(user).collect();
-            pair.extend((!user.contains(':')).then_some(b':'));
-            format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(pair))
-        });
-        Ok(Url {
-            is_https,
-            host: authority.host().to_owned(),
-            port,
-            path: uri.path().to_owned(),
-            query: uri.query().map(|query| format!("?{query}")).unwrap_or_default(),
-            authorization,
-        })
-    }
-}
-
-impl Url {
-    /// Appends `path`, which starts with a slash, and keeps the query.
-    #[must_use]
-    pub fn join(self, path: &str) -> Url {
-        Url { path: format!("{}{path}", self.path.trim_end_matches('/')), ..self }
-    }
-}
-
-/// A URL with the certificate authorities that verify it. Redirects are not followed.
+/// The server of a table. Each request reads the table's files again, so secrets can be rotated without a
+/// restart. Redirects are not followed, and the environment's proxy variables are ignored.
 #[derive(Clone, Debug)]
-pub struct Endpoint {
-    url: Url,
-    tls: Option<Arc<ClientConfig>>,
-}
+pub(crate) struct Endpoint(Arc<Table>);
 
 impl Endpoint {
-    /// For an `https` URL, reads `ca_file`, or else the system's certificate authorities.
-    pub fn new(url: Url, ca_file: Option<&Path>) -> Result<Endpoint, String> {
-        let tls = url.is_https.then(|| tls(ca_file)).transpose()?;
-        Ok(Endpoint { url, tls: tls.map(Arc::new) })
+    /// Checks the table's settings, and the files that they name.
+    pub(crate) fn new(table: &Table) -> Result<Endpoint, Failure> {
+        request(table, |_| {}).map(|_| Endpoint(Arc::new(table.clone())))
     }
 
-    /// Posts `body` and returns the whole response, whatever its status.
-    pub async fn post(
+    /// Posts `body` to the URL after `adjust`, and returns as soon as the response's head has arrived.
+    pub(crate) async fn post(
         &self,
+        adjust: fn(&mut Url),
         headers: &[(&str, &str)],
         body: String,
-        timeout: Duration,
-    ) -> Result<Response<Bytes>, String> {
-        within(timeout, async {
-            let (head, body) = self.send(headers, body).await?.into_parts();
-            match Limited::new(body, RESPONSE_BYTES_MAX).collect().await {
-                Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
-                Err(_) => {
-                    Err(format!("the response is incomplete or over {RESPONSE_BYTES_MAX} bytes"))
-                }
-            }
-        })
-        .await
+    ) -> Result<Response, String> {
+        let table = self.0.clone();
+        let request = tokio::task::spawn_blocking(move || request(&table, adjust)).await;
+        let request = request.map_err(|error| error.to_string())?.map_err(|one| one.message)?;
+        let request = headers.iter().fold(request, |all, (name, value)| all.header(*name, *value));
+        request.body(body).send().await.map_err(describe)
     }
+}
 
-    /// Posts `body` and returns as soon as the response's head has arrived.
-    pub(crate) async fn send(
-        &self,
-        headers: &[(&str, &str)],
-        body: String,
-    ) -> Result<Response<Incoming>, String> {
-        let Url { is_https, host, port, path, query, authorization } = &self.url;
-        let mut request = Request::post(format!("{path}{query}"))
-            .header(HOST, port.map_or_else(|| host.clone(), |port| format!("{host}:{port}")))
-            .header(USER_AGENT, concat!("cairn/", env!("CARGO_PKG_VERSION")))
-            .header(CONNECTION, "close");
-        if let Some(value) = authorization {
-            request = request.header(AUTHORIZATION, value.as_str());
+fn request(table: &Table, adjust: fn(&mut Url)) -> Result<RequestBuilder, Failure> {
+    let missing = || table.error("it needs either `url` or `url_file`");
+    let (mut url, proxy) =
+        (read_url(table, "url")?.ok_or_else(missing)?, read_url(table, "proxy")?);
+    adjust(&mut url);
+    let needs_tls = proxy.iter().chain([&url]).any(|one| one.scheme() == "https");
+    let tls = tls::config(needs_tls, table.text("ca_file")?).map_err(|text| table.error(text))?;
+    let builder = Client::builder().use_preconfigured_tls(tls).redirect(Policy::none()).no_proxy();
+    let builder = builder.user_agent(concat!("cairn/", env!("CARGO_PKG_VERSION")));
+    let client = match proxy {
+        Some(proxy) => Proxy::all(proxy).and_then(|proxy| builder.proxy(proxy).build()),
+        None => builder.build(),
+    };
+    let request = client.map_err(|error| table.error(describe(error)))?.post(url);
+    Ok(table.secret("token_file")?.into_iter().fold(request, RequestBuilder::bearer_auth))
+}
+
+/// Reads a URL from the key `name`, or from the file that `NAME_file` names.
+fn read_url(table: &Table, name: &str) -> Result<Option<Url>, Failure> {
+    let file = format!("{name}_file");
+    let (key, text) = match (table.text(name)?, table.secret(&file)?) {
+        (None, None) => return Ok(None),
+        (Some(text), None) if text.contains('@') => {
+            return Err(table
+                .error(format!("`{name}` must not contain a password"))
+                .hint(format!("put the URL in a private file, and set `{file}`")));
         }
-        for (name, value) in headers {
-            request = request.header(*name, *value);
+        (Some(text), None) => (name, text.to_owned()),
+        (None, Some(text)) => (file.as_str(), text),
+        _ => return Err(table.error(format!("it needs either `{name}` or `{file}`"))),
+    };
+    parse(&text).map(Some).map_err(|reason| table.error(format!("`{key}`: {reason}")))
+}
+
+fn parse(text: &str) -> Result<Url, &'static str> {
+    let is_one = |url: &Url| {
+        matches!(url.scheme(), "http" | "https")
+            && url.port() != Some(0)
+            && !text.contains(char::is_whitespace)
+    };
+    let expected = "expected one URL, as http[s]://HOST[:PORT][/PATH], with a port from 1 to 65535";
+    Url::parse(text).ok().filter(is_one).ok_or(expected)
+}
+
+/// Reads a response's body.
+pub(crate) async fn body(mut response: Response) -> Result<Vec<u8>, String> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(describe)? {
+        body.extend(chunk);
+        if body.len() > RESPONSE_BYTES_MAX {
+            return Err(format!("the response is over {RESPONSE_BYTES_MAX} bytes"));
         }
-        let request = request
-            .body(Full::new(Bytes::from(body)))
-            .map_err(|error| format!("invalid request: {error}"))?;
-        let host = host.trim_matches(['[', ']']);
-        let port = port.unwrap_or(if *is_https { 443 } else { 80 });
-        let stream = TcpStream::connect((host, port)).await;
-        let stream = stream.map_err(|error| format!("cannot connect: {error}"))?;
-        let Some(tls) = self.tls.clone() else { return exchange(stream, request).await };
-        let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
-        let stream = TlsConnector::from(tls).connect(name, stream).await;
-        exchange(stream.map_err(|error| tls_failure(&error))?, request).await
     }
+    Ok(body)
 }
 
 pub(crate) async fn within<T>(
@@ -158,45 +110,24 @@ pub(crate) async fn within<T>(
         .unwrap_or_else(|_| Err(format!("no response within {}", duration::format_exact(timeout))))
 }
 
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    request: Request<Full<Bytes>>,
-) -> Result<Response<Incoming>, String> {
-    let failed = |error: hyper::Error| format!("no valid response: {error}");
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
-    // The task ends when the request or its response is dropped, and its errors reach them.
-    tokio::spawn(connection);
-    sender.send_request(request).await.map_err(failed)
-}
-
-fn tls(ca_file: Option<&Path>) -> Result<ClientConfig, String> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(match ca_file {
-        Some(path) => CertificateDer::pem_file_iter(path)
-            .and_then(|certificates| certificates.collect::<Result<Vec<_>, _>>())
-            .map_err(|error| format!("{} cannot be read: {error}", path.display()))?,
-        None => rustls_native_certs::load_native_certs().certs,
+/// Describes an error by its root cause.
+fn describe(error: reqwest::Error) -> String {
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &dyn Error), |one| {
+        // An I/O error skips the error that it wraps.
+        let wrapped = one.downcast_ref().and_then(std::io::Error::get_ref);
+        wrapped.map(|inner| inner as &dyn Error).or((*one).source())
     });
-    if roots.is_empty() {
-        return Err("no CA certificate found for https; set `ca_file` to a PEM file".to_owned());
-    }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder =
-        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    Ok(builder
-        .map_err(|error| error.to_string())?
-        .with_root_certificates(roots)
-        .with_no_client_auth())
-}
-
-fn tls_failure(error: &std::io::Error) -> String {
-    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+    let cause = causes.last().unwrap_or(&error);
+    match cause.downcast_ref() {
         // Its text would name the host.
         Some(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext {
             ..
         })) => "TLS failed: the certificate is for another host name".to_owned(),
-        _ => format!("TLS failed: {error}"),
+        Some(_) => format!("TLS failed: {cause}"),
+        None if error.is_connect() => format!("cannot connect: {cause}"),
+        None if error.is_builder() => format!("invalid request: {cause}"),
+        None => format!("no valid response: {cause}"),
     }
 }
 
@@ -204,77 +135,124 @@ fn tls_failure(error: &std::io::Error) -> String {
 mod tests {
     use cairn_harness::TIMEOUT;
     use cairn_harness::receiver::Receiver;
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
     use rustls::pki_types::PrivatePkcs8KeyDer;
+    use serde_json::{Value, json};
+    use tempfile::NamedTempFile;
     use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
     use tokio::net::TcpListener;
 
     use super::*;
 
+    fn endpoint(table: &Value) -> Endpoint {
+        let (json, keys) = (json!({"a": table}).to_string(), [&KEYS[..], &["token_file"]].concat());
+        Endpoint::new(&crate::settings::tables("gates", &json, &keys, 1).unwrap()[0]).unwrap()
+    }
+
+    fn file(text: &str) -> NamedTempFile {
+        let file = NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        file
+    }
+
+    async fn post(endpoint: &Endpoint) -> Result<Vec<u8>, String> {
+        within(TIMEOUT, async { body(endpoint.post(|_| {}, &[], "1".into()).await?).await }).await
+    }
+
     #[test]
-    fn only_complete_urls_are_accepted_and_none_is_shown() {
-        for text in [
-            "",
-            "host/a",
-            "ftp://host",
-            "http://:80",
-            "http://host:0",
-            "http://host:65536",
-            "http://a\nb",
-        ] {
-            assert!(text.parse::<Url>().is_err(), "{text}");
+    fn only_complete_urls_are_accepted() {
+        let ports = ["http://:80", "http://host:0", "http://host:65536"];
+        for text in ["", "host/a", "ftp://host", "http://a\nb"].into_iter().chain(ports) {
+            assert!(parse(text).is_err(), "{text}");
         }
-        assert_eq!(format!("{:?}", "http://[::1]/secret".parse::<Url>().unwrap()), "Url(..)");
     }
 
     #[tokio::test]
-    async fn request_has_the_path_query_and_credentials_of_the_url() {
+    async fn each_request_has_the_current_url_and_token() {
         let receiver = Receiver::start().unwrap();
-        let url: Url = format!("http://a:b%40@{}/x/?y=1", receiver.address()).parse().unwrap();
-        let endpoint = Endpoint::new(url.join("/z"), None).unwrap();
-        assert_eq!(endpoint.post(&[], "1".to_owned(), TIMEOUT).await.unwrap().status(), 200);
-        let head = &receiver.requests()[0].head;
-        assert!(head.starts_with("POST /x/z?y=1 ") && head.contains("Basic YTpiQA=="), "{head}");
+        let url = file(&format!("http://a:b%40@{}/x?y=1", receiver.address()));
+        post(&endpoint(&json!({"url_file": url.path()}))).await.unwrap();
+        let token = file("old");
+        let endpoint = endpoint(&json!({"url_file": url.path(), "token_file": token.path()}));
+        std::fs::write(&url, format!("http://{}/rotated\n", receiver.address())).unwrap();
+        std::fs::write(&token, "new\n").unwrap();
+        post(&endpoint).await.unwrap();
+        let heads: Vec<String> = receiver.requests().iter().map(|one| one.head.clone()).collect();
+        assert!(heads[0].starts_with("POST /x?y=1 ") && heads[0].contains("Basic YTpiQA=="));
+        assert!(heads[1].starts_with("POST /rotated ") && heads[1].contains("Bearer new"));
+    }
+
+    #[tokio::test]
+    async fn a_proxy_gets_the_request_and_its_own_credentials() {
+        let proxy = Receiver::start().unwrap();
+        let setting = file(&format!("http://a:b%40@{}", proxy.address()));
+        let table = json!({"url": "http://hooks.invalid/x", "proxy_file": setting.path()});
+        post(&endpoint(&table)).await.unwrap();
+        let head = &proxy.requests()[0].head;
+        assert!(head.starts_with("POST http://hooks.invalid/x "), "{head}");
+        assert!(head.contains("proxy-authorization: Basic YTpiQA=="), "{head}");
     }
 
     #[tokio::test]
     async fn silent_server_times_out() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
-        let endpoint = Endpoint::new(url, None).unwrap();
-        let result = endpoint.post(&[], String::new(), Duration::from_millis(20)).await;
+        let endpoint =
+            endpoint(&json!({"url": format!("http://{}", listener.local_addr().unwrap())}));
+        let result = within(Duration::from_millis(20), post(&endpoint)).await;
         assert_eq!(result.unwrap_err(), "no response within 20ms");
     }
 
-    async fn post_over_tls(name: &str, is_trusted: bool) -> Result<Bytes, String> {
-        let generate = || rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
-        let (own, other) = (generate(), generate());
-        let ca = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&ca, if is_trusted { own.cert.pem() } else { other.cert.pem() }).unwrap();
-        let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
+    /// Posts through a proxy's tunnel to a server whose self-signed certificate is for `name`.
+    async fn post_over_tls(
+        name: &str,
+        is_trusted: bool,
+        is_ca: &IsCa,
+        year: i32,
+    ) -> Result<Vec<u8>, String> {
+        let generate = || {
+            let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+            (params.is_ca, params.not_after) = (*is_ca, rcgen::date_time_ymd(year, 1, 1));
+            let key = KeyPair::generate().unwrap();
+            (params.self_signed(&key).unwrap(), key)
+        };
+        let ((own, key), (other, _)) = (generate(), generate());
+        let ca = file(&if is_trusted { own.pem() } else { other.pem() });
+        let key = PrivatePkcs8KeyDer::from(key.serialize_der());
         let config = rustls::ServerConfig::builder().with_no_client_auth();
-        let config = config.with_single_cert(vec![own.cert.der().clone()], key.into()).unwrap();
+        let config = config.with_single_cert(vec![own.der().clone()], key.into()).unwrap();
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("https://{}", listener.local_addr().unwrap()).parse().unwrap();
+        let proxy = format!("http://{}", listener.local_addr().unwrap());
         let serve = async {
-            let Ok(stream) = acceptor.accept(listener.accept().await.unwrap().0).await else {
-                return;
-            };
+            let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+            let connect = lines.next_line().await.unwrap().unwrap();
+            assert_eq!(connect, "CONNECT hooks.invalid:443 HTTP/1.1");
+            while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+            let mut stream = lines.into_inner().into_inner();
+            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            let Ok(stream) = acceptor.accept(stream).await else { return None };
             let mut lines = BufReader::new(stream).lines();
             while !lines.next_line().await.unwrap().unwrap().is_empty() {}
             let response = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
             lines.get_mut().write_all(response).await.unwrap();
             lines.get_mut().flush().await.unwrap();
+            Some(lines)
         };
-        let endpoint = Endpoint::new(url, Some(ca.path())).unwrap();
-        tokio::join!(endpoint.post(&[], String::new(), TIMEOUT), serve).0.map(Response::into_body)
+        let table = json!({"url": "https://hooks.invalid", "ca_file": ca.path(), "proxy": proxy});
+        let endpoint = endpoint(&table);
+        tokio::join!(post(&endpoint), serve).0
     }
 
     #[tokio::test]
-    async fn https_verifies_the_issuer_and_the_name() {
-        assert_eq!(post_over_tls("127.0.0.1", true).await.unwrap(), "ok");
-        assert!(post_over_tls("127.0.0.1", false).await.unwrap_err().starts_with("TLS failed"));
-        let error = post_over_tls("other.test", true).await.unwrap_err();
-        assert_eq!(error, "TLS failed: the certificate is for another host name");
+    async fn https_verifies_the_issuer_the_name_and_the_expiry() {
+        for is_ca in &[IsCa::NoCa, IsCa::Ca(BasicConstraints::Unconstrained)] {
+            assert_eq!(post_over_tls("hooks.invalid", true, is_ca, 4000).await.unwrap(), b"ok");
+            for (is_trusted, year) in [(false, 4000), (true, 2000)] {
+                let error = post_over_tls("hooks.invalid", is_trusted, is_ca, year).await;
+                assert!(error.unwrap_err().starts_with("TLS failed"));
+            }
+            let error = post_over_tls("other.test", true, is_ca, 4000).await.unwrap_err();
+            assert_eq!(error, "TLS failed: the certificate is for another host name");
+        }
     }
 }

@@ -4,7 +4,8 @@
 #![allow(clippy::disallowed_methods, reason = "an I/O crate: it uses the real clock")]
 
 pub mod gate;
-pub mod http;
+mod http;
 pub mod prometheus;
 pub mod settings;
+mod tls;
 pub mod webhook;

@@ -1,41 +1,30 @@
 //! Instant queries of the Prometheus HTTP API.
 
-use std::path::Path;
 use std::time::Duration;
 
 use cairn_control::rollout::{Query, Reading};
 use cairn_types::failure::Failure;
-use hyper::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::{StatusCode, Url};
 use serde_json::Value;
 
-use crate::http::{Endpoint, Url};
+use crate::http::{self, Endpoint};
 use crate::settings::Table;
 
-pub(crate) const KEYS: [&str; 5] = ["url", "query", "url_file", "token_file", "ca_file"];
+/// The keys beside [`http::KEYS`].
+pub(crate) const KEYS: [&str; 2] = ["query", "token_file"];
 const PLACEHOLDERS: [&str; 4] = ["{{channel}}", "{{version}}", "{{baseline}}", "{{canaries}}"];
 
 /// A server, and a query with placeholders.
 #[derive(Clone)]
 pub struct Prometheus {
     endpoint: Endpoint,
-    authorization: Option<String>,
     template: String,
 }
 
 impl Prometheus {
     pub(crate) fn new(table: &Table) -> Result<Prometheus, Failure> {
-        let url = match (table.text("url")?, table.secret("url_file")?) {
-            (Some(url), None) if url.contains('@') => {
-                return Err(table
-                    .error("`url` must not contain a password")
-                    .hint("put the URL in a private file, and set `url_file`"));
-            }
-            (Some(url), None) => url.parse::<Url>(),
-            (None, Some(url)) => url.parse(),
-            _ => Err("it needs either `url` or `url_file`"),
-        };
-        let url = url.map_err(|reason| table.error(reason))?.join("/api/v1/query");
+        let endpoint = Endpoint::new(table)?;
         let template = table.text("query")?.filter(|query| !query.trim().is_empty());
         let template = template.ok_or_else(|| table.error("`query` is missing"))?;
         let mut used = template
@@ -46,12 +35,7 @@ impl Prometheus {
                 .error(format!("`query` has the unknown placeholder {unknown}"))
                 .hint(format!("use {}", PLACEHOLDERS.join(", "))));
         }
-        let endpoint = Endpoint::new(url, table.text("ca_file")?.map(Path::new));
-        Ok(Prometheus {
-            endpoint: endpoint.map_err(|reason| table.error(reason))?,
-            authorization: table.secret("token_file")?.map(|token| format!("Bearer {token}")),
-            template: template.to_owned(),
-        })
+        Ok(Prometheus { endpoint, template: template.to_owned() })
     }
 
     /// Returns the current value of every series in the query's result.
@@ -60,12 +44,15 @@ impl Prometheus {
             "query={}",
             utf8_percent_encode(&render(&self.template, query), NON_ALPHANUMERIC)
         );
-        let mut headers = vec![("content-type", "application/x-www-form-urlencoded")];
-        headers.extend(self.authorization.as_deref().map(|value| ("authorization", value)));
-        let response = self.endpoint.post(&headers, body, timeout).await;
-        response
-            .and_then(|response| values(response.status(), response.body()))
-            .map_err(|reason| format!("Prometheus: {reason}"))
+        let headers = [("content-type", "application/x-www-form-urlencoded")];
+        let to_api = |url: &mut Url| {
+            url.set_path(&format!("{}/api/v1/query", url.path().trim_end_matches('/')))
+        };
+        let request = async {
+            let response = self.endpoint.post(to_api, &headers, body).await?;
+            values(response.status(), &http::body(response).await?)
+        };
+        http::within(timeout, request).await.map_err(|reason| format!("Prometheus: {reason}"))
     }
 }
 

@@ -14,6 +14,7 @@ const NAME_BYTES_MAX: usize = 63;
 const SECRET_BYTES_MAX: u64 = 16 << 10;
 
 /// One `[SETTING.NAME]` table.
+#[derive(Clone, Debug)]
 pub struct Table {
     pub name: String,
     setting: &'static str,

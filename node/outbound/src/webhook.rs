@@ -2,15 +2,16 @@
 
 mod format;
 
-use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use cairn_control::notify::{Message, Response};
 use cairn_types::failure::Failure;
-use hyper::header::RETRY_AFTER;
+use cairn_types::health::Severity;
+use reqwest::Url;
+use reqwest::header::RETRY_AFTER;
 
 use self::format::Format;
-use crate::http::{self, Endpoint, Url};
+use crate::http::{self, Endpoint};
 use crate::settings::{self, Table};
 
 const WEBHOOKS_MAX: usize = 16;
@@ -19,6 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub struct Webhook {
     pub name: String,
+    /// The least severity of the findings that it posts, if it posts any.
+    pub findings: Option<Severity>,
     format: Format,
     endpoint: Endpoint,
 }
@@ -26,7 +29,7 @@ pub struct Webhook {
 impl Webhook {
     /// Parses the setting `webhooks`, and reads the files that it names.
     pub fn parse_all(json: &str) -> Result<Vec<Webhook>, Failure> {
-        let keys = ["url_file", "format", "ca_file", "url"];
+        let keys = [&http::KEYS[..], &["format", "findings"]].concat();
         settings::tables("webhooks", json, &keys, WEBHOOKS_MAX)?
             .iter()
             .map(Webhook::parse)
@@ -45,21 +48,24 @@ impl Webhook {
             Some("discord") => Format::Discord,
             Some(_) => return Err(table.error("`format` must be json, slack or discord")),
         };
-        let url = table
-            .secret("url_file")?
-            .ok_or_else(|| table.error("`url_file` is missing").hint(HINT))?;
-        let url: Url =
-            url.parse().map_err(|reason| table.error(format!("`url_file`: {reason}")))?;
-        let endpoint = Endpoint::new(url, table.text("ca_file")?.map(Path::new));
-        let endpoint = endpoint.map_err(|reason| table.error(reason))?;
-        Ok(Webhook { name: table.name.clone(), format, endpoint })
+        let severity = |name| {
+            let found = Severity::ALL.into_iter().find(|one| one.name() == name);
+            found.ok_or_else(|| table.error("`findings` must be problem, game_warning or warning"))
+        };
+        let findings = table.text("findings")?.map(severity).transpose()?;
+        if table.get("url_file").is_none() {
+            return Err(table.error("`url_file` is missing").hint(HINT));
+        }
+        Ok(Webhook { name: table.name.clone(), findings, format, endpoint: Endpoint::new(table)? })
     }
 
     /// Posts once. `signer` names the message's key. The response's body is not read: it may quote the URL.
     pub async fn post(&self, message: &Message, signer: Option<&str>) -> Response {
         let (id, body) = (message.id.to_string(), self.format.body(message, signer).to_string());
         let headers = [("content-type", "application/json"), ("idempotency-key", id.as_str())];
-        match http::within(TIMEOUT, self.endpoint.send(&headers, body)).await {
+        let adjust =
+            if matches!(self.format, Format::Discord) { with_wait } else { |_: &mut Url| {} };
+        match http::within(TIMEOUT, self.endpoint.post(adjust, &headers, body)).await {
             Ok(response) => {
                 let header = response.headers().get(RETRY_AFTER).and_then(|one| one.to_str().ok());
                 let wait = header.and_then(|text| retry_after(text, SystemTime::now()));
@@ -70,6 +76,13 @@ impl Webhook {
             }
             Err(cause) => Response::Error(cause),
         }
+    }
+}
+
+/// Without `wait`, Discord reports success before it has stored the message, and may then drop it.
+fn with_wait(url: &mut Url) {
+    if url.query_pairs().all(|(key, _)| key != "wait") {
+        url.query_pairs_mut().append_pair("wait", "true");
     }
 }
 
@@ -105,7 +118,7 @@ mod tests {
             (json!({}), "webhooks.ops: `url_file` is missing"),
             (json!({"url": URL}), "`url` is a secret"),
             (json!({"url_file": URL}), "cannot be read"),
-            (json!({"url_file": file.path()}), "port must be"),
+            (json!({"url_file": file.path()}), "port from 1 to 65535"),
             (json!({"format": URL}), "json, slack or discord"),
             (json!({"fromat": URL}), "did you mean `format`?"),
         ] {

@@ -126,11 +126,14 @@ pub(crate) async fn start(
                 served = &mut serving => {
                     return served.map_err(|error| Failure::internal(format!("the console server stopped: {error}")));
                 }
-                Some((id, change)) = changes.recv(), if running.len() < CHANGES_MAX => running.push(async move {
-                    let began = Instant::now();
-                    let result = change.run(format).await;
-                    (id, began.elapsed(), result)
-                }),
+                Some((id, change)) = changes.recv(), if running.len() < CHANGES_MAX => {
+                    let (session, began) = (session.clone(), Instant::now());
+                    let listener = move |warning: &str| session.add_warning(id, warning);
+                    running.push(async move {
+                        let result = output::with_warnings(listener, change.run(format)).await;
+                        (id, began.elapsed(), result)
+                    });
+                }
                 Some((id, took, result)) = running.next() => session.finish(id, took, result),
             }
         }

@@ -11,6 +11,7 @@ use cairn_types::channels::{Channel, Channels};
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::health::{Finding, Severity, by_cause};
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{ChannelStatus, MemberState, MemberStatus, Status};
 use cairn_types::text::{plural, sanitize};
@@ -22,7 +23,7 @@ const EXAMPLES: &str = "Examples:
   cairn status --all    # list every node of a large fleet
   cairn status --check  # for monitoring: exit with 3 if there is a problem
   cairn status -o json  # for scripts";
-/// Maximum number of problems, and of warnings, printed above the tables.
+/// Maximum number of findings of one cause that are printed above the tables.
 const PROBLEMS_SHOWN_MAX: usize = 10;
 /// Maximum number of members that a terminal shows without `--all`. A larger fleet is summarized.
 const ROWS_MAX: usize = 20;
@@ -35,7 +36,7 @@ pub struct Args {
     /// Exit with 3 if this agent sees any problem in the fleet
     #[arg(long)]
     check: bool,
-    /// With --check, also exit with 3 for hung or stuck games and for failure signals
+    /// With --check, also exit with 3 for games that are gone, hung or stuck, or signal a failure
     #[arg(long, requires = "check")]
     strict: bool,
     /// List every member and game. Without it, a terminal shows a summary of more than 20 members
@@ -78,6 +79,23 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(if has_findings { Exit::Findings } else { Exit::Ok })
 }
 
+/// Lists a few findings of each cause, so that a fleet-wide one hides no other, and then its next step.
+fn findings(prefix: &str, all: &[Finding]) -> Option<String> {
+    let mut lines = Vec::new();
+    for group in by_cause(all) {
+        let shown = group.iter().take(PROBLEMS_SHOWN_MAX);
+        lines.extend(shown.map(|one| format!("{prefix} {}", sanitize(&one.message))));
+        if let more @ 1.. = group.len().saturating_sub(PROBLEMS_SHOWN_MAX) {
+            lines.push(format!("{prefix} … and {more} more, which -o json lists"));
+        }
+        let first = group[0];
+        if first.since_ms > 0 && first.cause() == first.message {
+            lines.push(format!("  {}: {}", sanitize(&first.code), sanitize(&first.next_step)));
+        }
+    }
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
 fn render(status: &Status, fleet_channels: &[Channel], may_summarize: bool) -> String {
     let is_summary = may_summarize && status.members.len() > ROWS_MAX;
     let mut header = vec![summary(status)];
@@ -91,16 +109,9 @@ fn render(status: &Status, fleet_channels: &[Channel], may_summarize: bool) -> S
     if is_summary {
         parts.extend(overview(status));
     }
-    let warnings = [&status.warnings[..], &status.game_warnings].concat();
-    for (prefix, all) in [("!", &status.problems), ("warning:", &warnings)] {
-        let lines = all.iter().take(PROBLEMS_SHOWN_MAX);
-        let mut lines: Vec<String> =
-            lines.map(|one| format!("{prefix} {}", sanitize(one))).collect();
-        if let more @ 1.. = all.len().saturating_sub(PROBLEMS_SHOWN_MAX) {
-            lines.push(format!("{prefix} … and {more} more, which -o json lists"));
-        }
-        parts.extend((!lines.is_empty()).then(|| lines.join("\n")));
-    }
+    let (problems, warnings): (Vec<_>, Vec<_>) =
+        status.all_findings().into_iter().partition(|one| one.severity == Severity::Problem);
+    parts.extend([findings("!", &problems), findings("warning:", &warnings)].into_iter().flatten());
     let killed = status.kills.iter().map(|kill| {
         let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;
         let line = format!(
@@ -339,6 +350,20 @@ mod tests {
     use cairn_types::status::MemberChannel;
 
     use super::*;
+
+    #[test]
+    fn every_code_is_shown_with_its_next_step_beside_a_fleet_wide_one() {
+        let mut all = cairn_types::health::examples();
+        all.splice(..0, vec![all[0].clone(); 100]);
+        all.iter_mut().for_each(|one| one.since_ms = 1);
+        let mut status = Status::default();
+        status.set_findings(all.clone());
+        let text = render(&status, &[], true);
+        for Finding { code, message, next_step, .. } in all {
+            assert!(text.contains(&message) && text.contains(&format!("{code}: {next_step}")));
+        }
+        assert!(text.contains("… and 91 more"), "{text}");
+    }
 
     #[test]
     fn only_a_large_fleet_is_summarized_and_a_rare_fault_stays_visible() {

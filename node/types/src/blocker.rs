@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::health::Code;
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blocker {
     pub kind: BlockerKind,
@@ -50,4 +52,10 @@ impl BlockerKind {
         (BlockerKind::ContentMissing, "content_missing"),
         (BlockerKind::ForeignFleet, "foreign_fleet"),
     ];
+
+    /// Returns the code of the blocker's finding, which has the same name.
+    pub fn code(self) -> Option<Code> {
+        let (_, name) = BlockerKind::ALL.into_iter().find(|(kind, _)| *kind == self)?;
+        Code::ALL.iter().copied().find(|code| code.name() == name)
+    }
 }

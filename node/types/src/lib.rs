@@ -32,6 +32,7 @@ pub mod events;
 pub mod exit;
 pub mod failure;
 pub mod finding;
+pub mod health;
 pub mod host;
 pub mod keys;
 pub mod kills;

@@ -9,6 +9,8 @@ pub struct Liveness {
     pub servers: Vec<Server>,
     /// The reason that a game gave when it signaled a failure of the live version.
     pub signal: Option<String>,
+    /// The error of a failing probe whose server has postponed its reload, and so is not among `servers`.
+    pub busy_error: Option<String>,
     /// Set if games with an SDK are connected, and none of them has loaded the live version.
     pub lag: Option<Lag>,
     /// The sorted names of the versions, other than the live one, that games have pinned.
@@ -32,6 +34,8 @@ pub struct Server {
     pub error: Option<String>,
     /// Whether the probe has failed for long enough to fail a canary.
     pub has_failed: bool,
+    /// Whether only one failed probe separates this run from the last, which may therefore not have ended.
+    pub follows_blip: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::blocker::Blocker;
 use crate::durability::Durability;
+use crate::health::{Finding, Severity};
 use crate::kills::KillStatus;
 use crate::traffic::Usage;
 
@@ -60,13 +61,16 @@ pub struct Status {
     /// Delivered events per stream, `origin-incarnation` → highest contiguous sequence.
     #[serde(default)]
     pub vector: std::collections::BTreeMap<String, u64>,
-    /// Problems that need attention, one sentence each; empty if healthy.
+    /// Everything that needs attention, most severe first. Read it through [`Status::all_findings`].
+    #[serde(default)]
+    pub findings: Vec<Finding>,
+    /// The messages of the findings that fail `status --check`; empty if healthy.
     #[serde(default)]
     pub problems: Vec<String>,
-    /// Conditions worth knowing that do not fail `status --check`, one sentence each.
+    /// The messages of the findings that never fail it.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// Games that hang, run an old version or report a failure. These fail only `status --check --strict`.
+    /// The messages of the findings that fail only `status --check --strict`.
     #[serde(default)]
     pub game_warnings: Vec<String>,
     /// The problems that keep a release or a rollback from succeeding, or soon will.
@@ -130,6 +134,29 @@ const CONTROLLERS_SHOWN_MAX: usize = 5;
 pub const NO_CHANNEL: &str = "(none)";
 
 impl Status {
+    /// Sets the findings, and the lists of their messages.
+    pub fn set_findings(&mut self, findings: Vec<Finding>) {
+        [self.problems, self.game_warnings, self.warnings] = Severity::ALL.map(|severity| {
+            let all = findings.iter().filter(|one| one.severity == severity);
+            all.map(|one| one.message.clone()).collect()
+        });
+        self.findings = findings;
+    }
+
+    /// Returns the findings, also those of an agent before 0.7, which reports only their messages.
+    pub fn all_findings(&self) -> Vec<Finding> {
+        if !self.findings.is_empty() {
+            return self.findings.clone();
+        }
+        let lists =
+            Severity::ALL.into_iter().zip([&self.problems, &self.game_warnings, &self.warnings]);
+        lists
+            .flat_map(|(severity, all)| {
+                all.iter().map(move |text| Finding::uncoded(severity, text))
+            })
+            .collect()
+    }
+
     /// Returns whether the node is in its initial join phase. Rollbacks wait for this, but not for absent
     /// members.
     pub fn is_starting(&self) -> bool {

@@ -360,6 +360,7 @@ impl Net {
             Output::NoticeRefused { fault, .. } => {
                 self.nodes.get_mut(&n).unwrap().refused.push(fault.to_string());
             }
+            Output::Repair(_) => {}
             Output::Alarm(alarm) => self.nodes.get_mut(&n).unwrap().alarms.push(alarm),
         }
     }

@@ -162,6 +162,7 @@ impl Activator {
             }
             (Goal::Serve(record), None) => self.activate(channel, record, core, kills, fx),
             (Goal::Serve(_), Some(fault)) => {
+                self.trace_refusal(&channel, &fault.code, &fault.detail);
                 tracing::warn!(
                     channel,
                     generation,
@@ -171,6 +172,12 @@ impl Activator {
                 self.retries.clear_through(&channel, generation);
             }
         }
+    }
+
+    /// Marks the trace of the channel's latest release as failed.
+    pub(super) fn trace_refusal(&self, channel: &str, code: &str, detail: &str) {
+        let context = self.traces.get(channel).map(String::as_str);
+        crate::telemetry::trace_refusal(&self.name, context, code, detail);
     }
 
     /// Handles the core's permanent rejection of a version.

@@ -10,12 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_core::files::{self, Action, Arrival, Changes, Reload, Reloader, Reloaders};
-use cairn_core::{ActivationRecord, Agent};
+use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
 use cairn_servers::{Deployer, Deployment, Identity, Server};
 use cairn_store::StoreError;
+use cairn_types::status::is_reload_fault;
 use tokio::sync::oneshot;
 
 use super::completion::{Completion, FilesDone};
@@ -159,12 +160,23 @@ impl Files {
         }
     }
 
-    pub(super) fn on_done(&mut self, server: usize, done: FilesDone, fx: &mut Effects) {
-        if let Some(server) = self.servers.get_mut(&server) {
-            let action = server.on_done(done, fx.now());
-            server.perform(action, fx);
-            fx.schedule_report();
-        }
+    /// Returns the server's channel and fault, if its reload has now failed for the first time.
+    pub(super) fn on_done(
+        &mut self,
+        server: usize,
+        done: FilesDone,
+        fx: &mut Effects,
+    ) -> Option<(String, StageFault)> {
+        let server = self.servers.get_mut(&server)?;
+        let failure = |one: &Managed| {
+            one.reloader.report(0).1.filter(|it| is_reload_fault(&it.code)).cloned()
+        };
+        let had_failed = failure(server).is_some();
+        let action = server.on_done(done, fx.now());
+        server.perform(action, fx);
+        fx.schedule_report();
+        let fault = failure(server).filter(|_| !had_failed)?;
+        Some((server.deployer.server().channel.clone(), fault))
     }
 
     pub(super) fn next_poll(&self) -> Option<Time> {

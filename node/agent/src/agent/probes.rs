@@ -30,9 +30,18 @@ struct Probed {
     due: Option<Time>,
 }
 
+impl Probed {
+    fn is_busy(&self, files: &Files) -> bool {
+        let files = files.reloaders_of(self.index, &self.server.channel);
+        files.and_then(|files| files.report(0).1).is_some_and(|one| one.code == RELOAD_PENDING_CODE)
+    }
+}
+
 pub(super) struct Outcome {
     /// The position in [`Probes::servers`].
     position: usize,
+    /// The channel's version when the probe started, and the one that the server had loaded.
+    live: Digest,
     version: Digest,
     started: Time,
     result: Result<(), String>,
@@ -67,15 +76,14 @@ impl Probes {
         files: &Files,
         now: Time,
     ) -> impl Iterator<Item = liveness::Server> {
-        let is_busy = move |one: &Probed| {
-            let files = files.reloaders_of(one.index, channel);
-            files
-                .and_then(|files| files.report(0).1)
-                .is_some_and(|fault| fault.code == RELOAD_PENDING_CODE)
-        };
-        let all =
-            self.servers.iter().filter(move |one| one.server.channel == channel && !is_busy(one));
-        all.map(move |one| one.probe.server(live, now))
+        let all = self.servers.iter().filter(move |one| one.server.channel == channel);
+        all.filter(|one| !one.is_busy(files)).map(move |one| one.probe.server(live, now))
+    }
+
+    /// Returns the error of a busy server's probe. A dead server cannot say that it is empty.
+    pub(super) fn busy_error(&self, channel: &str, files: &Files) -> Option<String> {
+        let all = self.servers.iter().filter(|one| one.server.channel == channel);
+        all.filter(|one| one.is_busy(files)).find_map(|one| one.probe.error()).map(str::to_owned)
     }
 
     pub(super) fn next_poll(&self) -> Option<Time> {
@@ -88,25 +96,36 @@ impl Probes {
             if one.due.take_if(|due| *due <= now).is_none() {
                 continue;
             }
+            let is_busy = one.is_busy(files);
             let files = files.reloaders_of(one.index, &one.server.channel);
             let is_reloading = files.as_ref().is_some_and(|files| files.is_reloading());
-            if is_reloading {
-                one.probe.pause();
+            match (is_reloading, is_busy) {
+                (true, _) => one.probe.pause(),
+                (false, true) => one.probe.resume(),
+                (false, false) => {}
             }
-            // Until the reload has finished, a probe would test the previous version.
-            let reloaded = files.map(|files| files.report(0).0.map(|one| one.digest));
-            let is_in_effect =
-                |digest| !is_reloading && reloaded.is_none_or(|reloaded| reloaded == Some(digest));
-            let Some(live) =
-                live.load(&one.server.channel).filter(|live| is_in_effect(live.digest()))
-            else {
+            // Until the reload has finished, a probe would test the previous version. A busy server keeps that.
+            let reloaded = files.map(|files| files.report(0).0);
+            let live = live.load(&one.server.channel).filter(|_| !is_reloading);
+            let tested = live.and_then(|live| match reloaded {
+                Some(Some(loaded)) if is_busy => {
+                    Some((live.digest(), loaded.digest, loaded.version.clone()))
+                }
+                Some(loaded)
+                    if !is_busy && loaded.is_none_or(|one| one.digest != live.digest()) =>
+                {
+                    None
+                }
+                _ => Some((live.digest(), live.digest(), live.version().to_owned())),
+            });
+            let Some((live, version, name)) = tested else {
                 one.due = Some(now.plus(one.interval));
                 continue;
             };
             let (server, node) = (one.server.clone(), self.node.clone());
             self.running.spawn(async move {
-                let result = server.run_probe(&node, live.version()).await;
-                Outcome { position, version: live.digest(), started: now, result }
+                let result = server.run_probe(&node, &name).await;
+                Outcome { position, live, version, started: now, result }
             });
         }
     }
@@ -118,11 +137,11 @@ impl Probes {
 
     /// Records an outcome, unless its version was replaced meanwhile, and schedules the next probe.
     pub(super) fn record(&mut self, outcome: Outcome, live: &LiveTable) {
-        let Outcome { position, version, started, result } = outcome;
+        let Outcome { position, live: was_live, version, started, result } = outcome;
         let Probed { server, interval, probe, due, .. } = &mut self.servers[position];
         let channel = &server.channel;
         *due = Some(started.plus(*interval));
-        if live.load(channel).is_none_or(|live| live.digest() != version) {
+        if live.load(channel).is_none_or(|live| live.digest() != was_live) {
             return;
         }
         let (had_failed, is_ok) = (probe.error().is_some(), result.is_ok());

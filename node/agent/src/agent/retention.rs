@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_core::Agent;
 use cairn_gossip::{STREAMS_MAX, Time};
 use cairn_store::{Store, StoreError};
+use cairn_types::health::{Code, Finding};
 use cairn_types::status::LogStatus;
 use tokio::sync::oneshot;
 
@@ -74,15 +75,25 @@ impl LogProblem {
     }
 }
 
-/// Returns the event-related warnings for `cairn status`.
-pub(super) fn warnings(core: &Agent, now: Time) -> Vec<String> {
+/// Returns the findings about this node's events.
+pub(super) fn findings(core: &Agent, log: &LogStatus, now: Time) -> Vec<Finding> {
+    let problem = LogProblem::most_severe(log).map(|kind| {
+        let code = if kind == LogProblem::DeadLetters { Code::DeadLetters } else { Code::EventLog };
+        Finding::new(code, kind.describe(log), "see docs/events.md for retention and its settings")
+    });
+    let keys = key_warning(core.replica(), now).map(|message| {
+        Finding::new(Code::KeyRetention, message, "give keys only to events that may be retried")
+    });
     let waiting = core.waiting_consumers().take(5).map(|name| {
-        format!(
-            "consumer `{name}` waits for events that its cursor covers and this agent lacks; if \
-             they were lost with their hosts, delivery resumes within three minutes"
+        Finding::with_fix(
+            Code::ConsumerWaiting,
+            &format!(
+                "consumer `{name}` waits for events that its cursor covers and this agent lacks"
+            ),
+            "if they were lost with their hosts, delivery resumes within three minutes",
         )
     });
-    key_warning(core.replica(), now).into_iter().chain(waiting).collect()
+    problem.into_iter().chain(keys).chain(waiting).collect()
 }
 
 /// Describes a key retention that is shorter than the documented four days.

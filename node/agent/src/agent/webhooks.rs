@@ -9,6 +9,7 @@ use cairn_gossip::{Input, Notice, Replica, Time};
 use cairn_outbound::webhook::Webhook;
 use cairn_trust::identity::Verifier;
 use cairn_types::clock::wall_ms;
+use cairn_types::health::{Code, Finding};
 
 use super::completion::Completion;
 use super::effects::Effects;
@@ -62,6 +63,9 @@ impl Webhooks {
         let stalls = control.stalls(replica);
         for (index, (webhook, notifier)) in self.all.iter_mut().enumerate() {
             notifier.observe(&stalls, wall_ms());
+            if let Some((all, least)) = control.findings(fx.now()).zip(webhook.findings) {
+                notifier.observe_findings(all, least, fx.now(), wall_ms());
+            }
             let view = View {
                 is_synchronized,
                 is_sender_alive: is_sender_alive(notifier.outbox(), replica),
@@ -89,18 +93,19 @@ impl Webhooks {
         }
     }
 
-    /// Returns the warnings about the fleet's webhooks. A removed webhook has no live sender, and no warning.
-    pub(super) fn warnings(&self, replica: &Replica, has_key: bool) -> Vec<String> {
+    /// Returns the findings about the fleet's webhooks. A removed webhook has no live sender, and none.
+    pub(super) fn findings(&self, replica: &Replica, has_key: bool) -> Vec<Finding> {
         let stored =
             replica.notices(Notice::OUTBOX).filter_map(|one| self.verifier.outbox(one).ok());
         let keyless = self.outboxes().filter(|_| !has_key).map(|Outbox { webhook, .. }| {
-            format!(
+            let message = format!(
                 "this controller cannot post to webhook {webhook}: it has no valid controller.key"
-            )
+            );
+            Finding::new(Code::WebhookFailing, message, "put a valid one into its trust directory")
         });
         stored
             .filter(|outbox| is_sender_alive(outbox, replica))
-            .flat_map(|outbox| outbox.warnings(wall_ms()))
+            .flat_map(|outbox| outbox.findings(wall_ms()))
             .chain(keyless)
             .collect()
     }

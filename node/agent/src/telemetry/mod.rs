@@ -18,7 +18,7 @@ mod trace;
 pub use exposition::prometheus_text;
 pub use metrics::Metrics;
 pub(crate) use state::NodeState;
-pub(crate) use trace::{ReleaseSpan, release_context};
+pub(crate) use trace::{ReleaseSpan, release_context, trace_refusal, trace_repair};
 pub use trace::{set_remote_parent, traceparent};
 
 use std::sync::OnceLock;

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use cairn_types::health::{Code, Finding};
 use cairn_types::status::{ChannelStatus, Progress, Rejection, is_reload_fault};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -16,7 +17,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use super::metrics::gauge;
 
 /// A snapshot of a node's control plane.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct NodeState {
     pub(crate) name: String,
     /// Absent until the fleet's first release, or until this node has joined.
@@ -30,6 +31,7 @@ pub(crate) struct NodeState {
     pub(crate) desired: Vec<(String, u64)>,
     /// Each webhook, with its numbers of queued and of dropped messages.
     pub(crate) webhooks: Vec<(String, usize, u64)>,
+    pub(crate) findings: Vec<Finding>,
 }
 
 /// Collects the latest [`NodeState`]. Exports nothing until the first snapshot is set.
@@ -56,6 +58,14 @@ impl Collector for State {
             ConstGauge::new(i64::from(value)).encode(metric)?;
         }
         encode_webhooks(&mut encoder, &state.webhooks)?;
+        encode_gauges(
+            &mut encoder,
+            ("findings", "Findings about the fleet that this node lists."),
+            Code::ALL.iter().map(|code| {
+                let count = state.findings.iter().filter(|one| one.code == code.name()).count();
+                ([("code", code.name()), ("severity", code.severity().name())], count as u64)
+            }),
+        )?;
         let role = if state.is_controller { "controller" } else { "agent" };
         let fleet = state.fleet.as_deref().unwrap_or_default();
         encode_gauges(
@@ -131,4 +141,25 @@ pub(super) fn encode_gauges<'a, const N: usize>(
         ConstGauge::new(gauge(value)).encode(metric.encode_family(&labels)?)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_code_is_exported() {
+        let (state, mut registry) =
+            (State::default(), prometheus_client::registry::Registry::default());
+        state.set(NodeState { findings: cairn_types::health::examples(), ..NodeState::default() });
+        registry.register_collector(Box::new(state));
+        let mut text = String::new();
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        for code in Code::ALL {
+            let (name, severity) = (code.name(), code.severity().name());
+            assert!(
+                text.contains(&format!("findings{{code=\"{name}\",severity=\"{severity}\"}} 1"))
+            );
+        }
+    }
 }

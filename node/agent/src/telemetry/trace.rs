@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_gossip::{Directive, SignedDirective};
+use cairn_gossip::{Directive, Repair, RepairOutcome, SignedDirective};
 use opentelemetry::Context;
 use opentelemetry::propagation::{Extractor, Injector, TextMapPropagator};
 use opentelemetry::trace::{SpanContext, SpanId, Status, TraceContextExt as _};
@@ -90,6 +90,40 @@ impl Drop for ReleaseSpan {
             self.span.set_status(Status::error("the directive was not accepted"));
         }
     }
+}
+
+/// Records a difference from the peer `peer_name`, with the names of its `records`, as a trace of its own.
+pub(crate) fn trace_repair(node: &str, peer_name: &str, repair: &Repair, records: &[String]) {
+    let outcome = match repair.outcome {
+        RepairOutcome::Repaired => "repaired",
+        RepairOutcome::Interrupted => "interrupted",
+        RepairOutcome::Diverged => "diverged",
+    };
+    let records = records.join(", ");
+    let span = tracing::info_span!(
+        parent: None,
+        "repair",
+        node,
+        peer = peer_name,
+        root = %repair.own_root,
+        peer_root = %repair.peer_root,
+        records,
+        records_count = repair.keys.len(),
+        open_ms = repair.open_for.as_millis() as u64,
+        omitted_count = repair.omitted_count,
+        outcome,
+    );
+    if repair.outcome == RepairOutcome::Diverged {
+        span.set_status(Status::error(format!("{node} and {peer_name} differ in {records}")));
+        tracing::warn!(peer = peer_name, records, "diverged: repairs do not end a difference");
+    }
+}
+
+/// Marks the trace of a release as failed, with a span for a node's refusal.
+pub(crate) fn trace_refusal(node: &str, context: Option<&str>, code: &str, detail: &str) {
+    let span = tracing::info_span!("reject", node, code);
+    set_remote_parent(&span, context);
+    span.set_status(Status::error(detail.to_owned()));
 }
 
 /// Gives the span of an accepted [`ReleaseSpan`] the id that all nodes use as their parent.

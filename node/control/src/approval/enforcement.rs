@@ -3,11 +3,12 @@
 use cairn_bundle::trust::Keyring;
 use cairn_gossip::BundleRef;
 use cairn_types::channels::Channel;
+use cairn_types::health::{Code, Finding};
 use cairn_types::status::{KeysStatus, Status};
 use cairn_types::suggest;
 
 use crate::command::line;
-use crate::fleet::{Fleet, Member};
+use crate::findings::Inputs;
 use crate::report::{LEVEL_TARGETING, name_list};
 
 /// Begins every problem and warning of this module.
@@ -40,37 +41,36 @@ pub fn findings(status: &Status) -> impl Iterator<Item = &String> {
     status.problems.iter().chain(&status.warnings).filter(|text| text.starts_with(PREFIX))
 }
 
-pub(crate) fn add_findings(status: &mut Status, fleet: &Fleet) {
+pub(crate) fn check(
+    Inputs { status, reports, stopped_before_0_6, .. }: &Inputs<'_>,
+) -> Vec<Finding> {
     if status.keys.approval.is_empty() {
-        return;
+        return Vec::new();
     }
-    let describe = |names: Vec<String>, action: &str| {
-        (!names.is_empty()).then(|| {
-            format!(
-                "{PREFIX} agents before 0.6 follow no rollout, rollback or kill switch; {action}: {}",
-                name_list(&names)
-            )
-        })
+    let describe = |code, names: &[String], action: &str| {
+        let cause =
+            format!("{PREFIX} agents before 0.6 follow no rollout, rollback or kill switch");
+        let fix = format!("{action}: {}", name_list(names));
+        (!names.is_empty()).then(|| Finding::with_fix(code, &cause, &fix))
     };
-    let running = fleet.without_targeting().map(Member::name).collect();
-    status.problems.extend(describe(running, "upgrade these"));
-    let stopped = fleet.all().filter(|one| {
-        let may_return = (one.live.is_none() || one.is_leaving()) && !one.is_ephemeral;
-        may_return && one.report.as_ref().is_some_and(|report| report.level < LEVEL_TARGETING)
-    });
-    let stopped = stopped.map(Member::name).collect();
-    status.warnings.extend(describe(stopped, "upgrade these before they start again"));
-    status.warnings.extend(unused_rules(status));
+    let running = reports.iter().filter(|(_, report)| report.level < LEVEL_TARGETING);
+    let running: Vec<String> = running.map(|(_, report)| report.name.clone()).collect();
+    let older = [
+        describe(Code::MemberTooOld, &running, "upgrade these"),
+        describe(Code::ApprovalRule, stopped_before_0_6, "upgrade these before they start again"),
+    ];
+    older.into_iter().flatten().chain(unused_rules(status)).collect()
 }
 
-fn unused_rules(status: &Status) -> Vec<String> {
+fn unused_rules(status: &Status) -> Vec<Finding> {
     let served = status.fleet_channels();
     let is_used = |rule: &str| match rule.strip_suffix('*') {
         Some(prefix) => served.iter().any(|name| name.starts_with(prefix)),
         None => served.contains(rule),
     };
     let describe = |rule: &String| {
-        format!("{PREFIX} no node serves {rule}; {}", suggest::hint(rule, served.iter().copied()))
+        let hint = suggest::hint(rule, served.iter().copied());
+        Finding::with_fix(Code::ApprovalRule, &format!("{PREFIX} no node serves {rule}"), &hint)
     };
     status.keys.approval.iter().filter(|rule| !is_used(rule)).map(describe).collect()
 }

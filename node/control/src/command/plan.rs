@@ -20,7 +20,7 @@ const DEFAULT_STEPS: [Step; 4] = [
     Step::BasisPoints(FULL_SHARE),
 ];
 /// The warning for a rollout that would stay at its first step.
-pub const NO_CONTROLLER_KEY: &str = "no live agent has a valid controller.key, so the rollout will \
+pub const NO_CONTROLLER_KEY: &str = "warning: no live agent has a valid controller.key, so the rollout will \
     neither advance nor roll back automatically; copy the key to the controllers, or use \
     `cairn rollout promote` and `abort`";
 /// The warning for a rollout in a fleet with older controllers.

@@ -1,23 +1,18 @@
 //! The member list of a status: each other node once, with its health.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cairn_gossip::{Replica, Time};
 use cairn_types::duration::show;
-use cairn_types::status::{
-    MemberChannel, MemberState, MemberStatus, Status, is_reload_fault, is_transient,
-};
-use cairn_types::suggest;
+use cairn_types::status::{MemberChannel, MemberState, MemberStatus, is_transient};
 
 use super::{Fleet, Lag, Member};
-use crate::archive::identity;
 use crate::channel::version_name;
-use crate::host::Facts;
-use crate::report::{ChannelReport, Report, name_list};
+use crate::report::{ChannelReport, Report};
 
 /// The status detail of a node with a full disk.
 const DISK_FULL: &str = "it rejects events and versions until disk space is freed";
-const DISK_HUNG: &str = "it rejects events and versions until its writes complete";
+pub(crate) const DISK_HUNG: &str = "it rejects events and versions until its writes complete";
 
 /// Returns all other nodes: the live ones, then those that are down. `own` is this node's report.
 pub(crate) fn statuses(
@@ -90,108 +85,7 @@ fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
     }
 }
 
-/// Returns everything that needs attention, one sentence each, blockers first.
-pub(crate) fn problems(status: &Status, facts: &Facts, lag: &Lag, now: Time) -> Vec<String> {
-    let blockers = status.blockers.iter();
-    let mut all: Vec<String> = blockers.map(|one| format!("{}; {}", one.cause, one.fix)).collect();
-    all.extend(
-        status
-            .keys
-            .refused
-            .iter()
-            .map(|reason| format!("other nodes trust a different root key: {reason}")),
-    );
-    all.extend(status.foreign_peer.iter().map(|reason| format!("{reason}; {}", identity::FIX)));
-    // An unreachable seed is harmless while other members are alive.
-    if !status.members.iter().any(|member| member.alive) {
-        let seeds = status.seeds.iter();
-        all.extend(seeds.map(|seed| {
-            format!("cannot join the cluster through seed {}: {}", seed.addr, seed.reason)
-        }));
-    }
-    all.extend(facts.cannot_store().then(|| {
-        let detail = disk_detail(facts.disk_hung);
-        format!("this node {}: {detail}", state_label(MemberState::DiskFull, detail, &[]))
-    }));
-    all.extend(status.channels.iter().filter_map(|own| {
-        let own = MemberChannel::from(own);
-        let (state, detail) = channel_health(&own, lag.expected_generation(&own.channel, now))?;
-        (state != MemberState::Pending)
-            .then(|| format!("this node {}: {detail}", state_label(state, &detail, &[own])))
-    }));
-    let is_unhealthy = |member: &&MemberStatus| member.state > MemberState::Stopped;
-    let members = status.members.iter().filter(is_unhealthy);
-    let names = status.members.iter().filter_map(|member| member.name.as_deref());
-    let names: Vec<&str> = names.chain([status.name.as_str()]).collect();
-    let is_shared = |name: &str| names.iter().filter(|other| **other == name).count() > 1;
-    all.extend(members.map(|member| {
-        let name = display_name(member.name.as_deref(), &member.node, &member.addr, is_shared);
-        let detail = member.detail.as_deref().unwrap_or_default();
-        let separator = if member.state == MemberState::Down { " " } else { ": " };
-        let label = state_label(member.state, detail, &member.channels);
-        format!("{name} {label}{separator}{detail}")
-    }));
-    all.extend(status.log.problem.clone());
-    all
-}
-
-/// Returns a warning for each pending reload of a live node.
-pub(crate) fn pending(status: &Status) -> Vec<String> {
-    let own = status.channels.iter().map(|one| (Some(&status.name), &one.channel, &one.rejected));
-    let others = status.members.iter().filter(|member| member.alive).flat_map(|member| {
-        member.channels.iter().map(|one| (member.name.as_ref(), &one.channel, &one.rejected))
-    });
-    let warnings = own.chain(others).filter_map(|(name, channel, fault)| {
-        let reason = &fault.as_ref().filter(|fault| fault.is_pending())?.reason;
-        Some(format!("{} is pending on {channel}: {reason}", name?))
-    });
-    warnings.collect()
-}
-
-/// Returns a warning for each channel that a live node serves, and that has never had a release.
-pub(crate) fn unreleased(status: &Status, replica: &Replica) -> Vec<String> {
-    let alive = || status.members.iter().filter(|member| member.alive);
-    // This node may not have received the fleet's releases yet.
-    if status.joining || status.storing_records || !(status.controller || alive().count() > 0) {
-        return Vec::new();
-    }
-    let own = status.channels.iter().map(|one| (&one.channel, one.generation, status.name.clone()));
-    let others = alive().flat_map(|member| {
-        member.channels.iter().map(move |one| (&one.channel, one.generation, member.label()))
-    });
-    let mut released: BTreeSet<&str> = replica.channels().collect();
-    let mut waiting = BTreeMap::<&str, Vec<String>>::new();
-    for (channel, generation, node) in own.chain(others) {
-        if generation == 0 {
-            waiting.entry(channel).or_default().push(node);
-        } else {
-            released.insert(channel);
-        }
-    }
-    waiting.retain(|channel, _| !released.contains(channel));
-    let warnings = waiting.into_iter().map(|(channel, nodes)| {
-        let fix = match suggest::nearest_by_edits(channel, released.iter().copied()) {
-            Some(near) => format!("did you mean `{near}`?"),
-            None => "roll out a version, or correct the `channels` setting".to_owned(),
-        };
-        format!("{channel} has never had a release, but is served by {}; {fix}", name_list(&nodes))
-    });
-    warnings.collect()
-}
-
-/// Returns the display text of a node's state. A failed reload has the state of a rejection, although the
-/// version is live, and a hung disk that of a full one.
-fn state_label(state: MemberState, detail: &str, channels: &[MemberChannel]) -> &'static str {
-    let mut faults = channels.iter().filter_map(|one| one.rejected.as_ref());
-    let is_reload = faults.all(|fault| is_transient(&fault.code) || is_reload_fault(&fault.code));
-    match state {
-        MemberState::Rejecting if is_reload => "FAILED TO RELOAD",
-        MemberState::DiskFull if detail.starts_with(DISK_HUNG) => "has a HUNG DISK",
-        _ => state.label(),
-    }
-}
-
-fn disk_detail(is_hung: bool) -> &'static str {
+pub(crate) fn disk_detail(is_hung: bool) -> &'static str {
     if is_hung { DISK_HUNG } else { DISK_FULL }
 }
 
@@ -259,7 +153,7 @@ fn node_health(
     }
 }
 
-fn channel_health(served: &MemberChannel, due: u64) -> Option<(MemberState, String)> {
+pub(crate) fn channel_health(served: &MemberChannel, due: u64) -> Option<(MemberState, String)> {
     let channel = &served.channel;
     match &served.rejected {
         Some(busy) if busy.is_pending() => {
@@ -277,20 +171,6 @@ fn channel_health(served: &MemberChannel, due: u64) -> Option<(MemberState, Stri
             Some((MemberState::Lagging, detail))
         }
         _ => None,
-    }
-}
-
-/// Returns a node's display name, with its address if the name is ambiguous.
-fn display_name(
-    name: Option<&str>,
-    node: &str,
-    addr: &str,
-    is_shared: impl Fn(&str) -> bool,
-) -> String {
-    match name {
-        Some(name) if is_shared(name) => format!("{name} ({addr})"),
-        Some(name) => name.to_owned(),
-        None => node.chars().take(12).collect(),
     }
 }
 
@@ -321,14 +201,6 @@ mod tests {
         assert!(
             !live_nodes.has_successor(&Report { is_leaving: true, ..report_of("other", "vm:3") })
         );
-    }
-
-    #[test]
-    fn duplicate_names_are_shown_with_address() {
-        let is_shared = |name: &str| name == "vm";
-        let label = |name: Option<&str>| display_name(name, "0123456789abcdef", "vm:3", is_shared);
-        assert_eq!(label(Some("vm")), "vm (vm:3)");
-        assert_eq!((label(Some("game-1")), label(None)), ("game-1".into(), "0123456789ab".into()));
     }
 
     #[test]
@@ -373,18 +245,12 @@ mod tests {
     }
 
     #[test]
-    fn pending_node_is_a_warning_and_hides_no_problem() {
+    fn pending_node_hides_no_problem() {
         let rejected = Some(Rejection { code: RELOAD_PENDING_CODE.into(), reason: "busy".into() });
         let served = ChannelReport { rejected, ..ChannelReport::idle("h/p") };
-        let (name, channels) = (Some("game-1".to_owned()), vec![(&served).into()]);
         let mut report = Report { channels: vec![served], ..Report::default() };
         let state_of = |report: &Report| node_health(report, "root", |_| 4).0;
-        let state = state_of(&report);
-        let member = MemberStatus { name, channels, state, alive: true, ..Default::default() };
-        let status = Status { members: vec![member], ..Status::default() };
-        assert_eq!(state, MemberState::Pending);
-        assert_eq!(pending(&status), ["game-1 is pending on h/p: busy"]);
-        assert!(problems(&status, &Facts::default(), &Lag::default(), Time::ZERO).is_empty());
+        assert_eq!(state_of(&report), MemberState::Pending);
         assert_eq!(state_of(&Report { disk_full: true, ..report.clone() }), MemberState::DiskFull);
         report.channels.push(ChannelReport::idle("h/q"));
         assert_eq!(state_of(&report), MemberState::Lagging);

@@ -158,8 +158,47 @@ pub(crate) struct GameHealth {
     pub(crate) history: History,
     /// A crash loop or a failing probe.
     pub(crate) problem: Option<String>,
-    /// A failure signal or a hung game.
+    /// A failure signal, or a game that is hung or gone.
     pub(crate) warning: Option<String>,
+}
+
+impl GameHealth {
+    /// Returns the problem and the warning, each with its kind.
+    pub(crate) fn troubles(&self) -> impl Iterator<Item = (Trouble, &str)> {
+        use Trouble::{CrashLoop, Gone, Hung, ProbeFailing, Signal};
+        let problem = (self.problem.as_deref(), &[ProbeFailing][..], CrashLoop);
+        let warning = (self.warning.as_deref(), &[Hung, Gone][..], Signal);
+        [problem, warning].into_iter().filter_map(|(text, kinds, other)| {
+            let text = text?;
+            Some((
+                kinds.iter().copied().find(|kind| text.starts_with(kind.text())).unwrap_or(other),
+                text,
+            ))
+        })
+    }
+}
+
+/// A fault of a node's games.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trouble {
+    ProbeFailing,
+    CrashLoop,
+    Signal,
+    Hung,
+    Gone,
+}
+
+impl Trouble {
+    /// Returns the start of its text in a report. This is part of the format, and release 0.6 displays it.
+    pub(crate) fn text(self) -> &'static str {
+        match self {
+            Trouble::ProbeFailing => "the health probe fails",
+            Trouble::CrashLoop => "a game is in a crash loop",
+            Trouble::Signal => "a game signals a failure",
+            Trouble::Hung => "a game has stopped making progress",
+            Trouble::Gone => "a game has ended and is not back",
+        }
+    }
 }
 
 /// A node's measurements since a rollout or its agent started.

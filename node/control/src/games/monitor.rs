@@ -7,12 +7,10 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Liveness, Server, ServerState};
 
-use super::slot::{SILENCE_TIMEOUT, Slot, Status};
+use super::slot::{SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
 use super::tally::START_MS;
-use super::{Adoption, GameHealth, History, Hold, SHORT_MAX, Servers, Tally};
+use super::{Adoption, GameHealth, History, Hold, SHORT_MAX, Servers, Tally, Trouble};
 
-/// A process of this age can be a server.
-const STEADY_MIN: Duration = Duration::from_secs(2);
 /// Time for which the jobs of a program are remembered.
 const JOBS_TTL: Duration = Duration::from_secs(3_600);
 /// Bounds the slots and the programs with jobs, because games are not trusted.
@@ -52,6 +50,7 @@ pub(crate) struct Monitor {
     /// For each program with short processes beside the servers: their longest run, and the latest ending.
     jobs: BTreeMap<String, (Duration, Time)>,
     signal: Option<String>,
+    busy_error: Option<String>,
     history: History,
     reported: History,
 }
@@ -90,6 +89,7 @@ impl Monitor {
             self.history.add(version, delta, Tally { exits, ..Tally::default() });
         }
         self.signal.clone_from(&liveness.signal);
+        self.busy_error.clone_from(&liveness.busy_error);
         Observation { delta, adoption: Adoption::of(liveness), ..self.summary(now) }
     }
 
@@ -259,21 +259,28 @@ impl Monitor {
 
     /// Returns the channel's entry in this node's report, unless there is nothing to report.
     pub(crate) fn report(&self, channel: &str) -> Option<GameHealth> {
-        let is_looping = self.slots.iter().any(|slot| slot.is_looping(self.observed_at));
-        let problem = match self.slots.iter().find_map(|slot| slot.server.error.as_ref()) {
-            Some(error) => Some(format!("the health probe fails: {error}")),
-            None => is_looping.then(|| "a game is in a crash loop".to_owned()),
-        };
+        let (slots, now) = (|| self.slots.iter(), self.observed_at);
+        let detailed = |trouble: Trouble, detail: &String| format!("{}: {detail}", trouble.text());
+        let plain =
+            |trouble: Trouble, is_present: bool| is_present.then(|| trouble.text().to_owned());
+        let error =
+            slots().find_map(|slot| slot.server.error.as_ref()).or(self.busy_error.as_ref());
+        let problem = (error.map(|error| detailed(Trouble::ProbeFailing, error)))
+            .or_else(|| plain(Trouble::CrashLoop, slots().any(|slot| slot.has_crashed_out(now))));
         let is_hung =
             |slot: &Slot| slot.status == Status::Hung && slot.server.quiet_for >= SILENCE_TIMEOUT;
-        let warning = match &self.signal {
-            Some(reason) => Some(format!("a game signals a failure: {reason}")),
-            None => self
-                .slots
-                .iter()
-                .any(is_hung)
-                .then(|| "a game has stopped making progress".to_owned()),
+        // A match needs no replacement while others run, or for a while. Two deploys make no server a match.
+        let is_between_matches = |gone: &Slot| {
+            let mut alike = slots().filter(|one| one.server.name == gone.server.name);
+            let routine = alike.clone().filter(|one| one.runs().is_routine(2));
+            routine.filter_map(Slot::match_length).max().is_some_and(|length| {
+                alike.any(|one| one.server.is_running() || one.vacancy(now) < length * 4)
+            })
         };
+        let gone = slots().find(|slot| slot.is_gone(now) && !is_between_matches(slot));
+        let warning = (self.signal.as_ref().map(|reason| detailed(Trouble::Signal, reason)))
+            .or_else(|| plain(Trouble::Hung, slots().any(is_hung)))
+            .or_else(|| gone.map(|slot| detailed(Trouble::Gone, &slot.server.name)));
         let history = self.reported.clone();
         (problem.is_some() || warning.is_some() || !history.0.is_empty()).then(|| GameHealth {
             channel: channel.to_owned(),

@@ -1,5 +1,6 @@
 //! A slot: one server of this node, and the successive runs that replace it.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use cairn_gossip::Time;
@@ -10,6 +11,12 @@ use super::{Hold, Tally, early_limit};
 
 /// A server without progress for this long is hung.
 pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A process of this age can be a server.
+pub(super) const STEADY_MIN: Duration = Duration::from_secs(2);
+/// The vacancy that is a finding: longer than a restart, and recent enough to be news.
+const REPORTED_VACANCY: Range<Duration> = Duration::from_secs(30)..Duration::from_secs(24 * 3_600);
+/// The lone failed probes that a streak ignores. More of them are restarts between two probes.
+const BLIPS_MAX: u64 = 2;
 /// A vacant slot is not waiting for a restart after this time: twice the longest backoff of Kubernetes.
 const VACANCY_MAX: Duration = Duration::from_secs(600);
 
@@ -52,6 +59,8 @@ pub(super) struct Slot {
     record: Tally,
     /// The replacements that have ended early in succession. `None` once one has stayed up.
     streak: Option<Tally>,
+    /// The streak's endings that were only one failed probe.
+    blips: u64,
     /// Whether the streak was a crash loop before the live version.
     is_inherited: bool,
     /// The exits of crash loops that are over. They are an outage, and say nothing about what is normal.
@@ -69,7 +78,7 @@ impl Slot {
 
     pub(super) fn change_version(&mut self, is_rollback: bool, now: Time) {
         if is_rollback && self.is_judged() && !self.is_abandoned(now) {
-            (self.harmed_at, self.streak) = (Some(now), None);
+            (self.harmed_at, self.streak, self.blips) = (Some(now), None, 0);
         }
         self.is_inherited = self.is_looping(now);
         if !self.is_inherited {
@@ -115,6 +124,7 @@ impl Slot {
         } else {
             self.is_baking_again &= !is_baked;
         }
+        self.blips += u64::from(server.follows_blip && server.id != self.server.id);
         self.since = if is_change { now } else { self.since };
         (self.status, self.server) = (status, server.clone());
         self.has_started |= run_of(server, 0).game_ms >= START_MS;
@@ -158,7 +168,7 @@ impl Slot {
 
     fn crash_loop(&self) -> Option<Tally> {
         // The record may be one long match, so it counts as that of two servers.
-        self.streak.filter(|streak| self.record.shows_loop(2, *streak, *streak, 1))
+        self.streak().filter(|streak| self.record.shows_loop(2, *streak, *streak, 1))
     }
 
     fn has_outlived_loop(&self) -> bool {
@@ -167,17 +177,37 @@ impl Slot {
     }
 
     fn end_streak(&mut self) {
-        let is_outage = self.crash_loop().is_some_and(|one| one.game_ms / one.exits < START_MS);
+        let is_outage = self.streak().is_some_and(|one| one.game_ms / one.exits < START_MS)
+            && (self.crash_loop().is_some() || !self.record.is_routine(1));
         match self.streak.take() {
             Some(streak) if is_outage => self.outage_exits += streak.exits + 1,
             Some(streak) => self.record = self.record + Tally { exits: streak.exits + 1, ..streak },
             None => {}
         }
-        self.is_inherited = false;
+        (self.is_inherited, self.blips) = (false, 0);
     }
 
     pub(super) fn is_looping(&self, now: Time) -> bool {
         self.crash_loop().is_some() && !self.is_abandoned(now)
+    }
+
+    /// Returns whether the server is in a crash loop, or its supervisor has given up on one.
+    pub(super) fn has_crashed_out(&self, now: Time) -> bool {
+        self.crash_loop().is_some()
+            && (self.server.is_running() || now.since(self.since) < REPORTED_VACANCY.end)
+    }
+
+    pub(super) fn vacancy(&self, now: Time) -> Duration {
+        now.since(self.since)
+    }
+
+    /// Returns whether a process has ended without an orderly exit, and none has replaced it.
+    pub(super) fn is_gone(&self, now: Time) -> bool {
+        self.status == Status::Missing
+            && !self.server.is_probed
+            && self.crash_loop().is_none()
+            && self.runs().game_ms >= STEADY_MIN.as_millis() as u64
+            && REPORTED_VACANCY.contains(&now.since(self.since))
     }
 
     pub(super) fn has_failed_to_start(&self) -> bool {
@@ -205,11 +235,18 @@ impl Slot {
 
     /// Returns the slot's runs, without crash loops that are over.
     pub(super) fn runs(&self) -> Tally {
-        self.record + self.streak.unwrap_or_default() + run_of(&self.server, 0)
+        let current = self.server.is_running().then(|| run_of(&self.server, 0));
+        self.record + self.streak.unwrap_or_default() + current.unwrap_or_default()
     }
 
     pub(super) fn streak(&self) -> Option<Tally> {
-        self.streak.filter(|streak| streak.exits > 0)
+        let streak = self.streak?;
+        let exits = streak.exits.saturating_sub(self.blips.min(BLIPS_MAX));
+        (exits > 0).then(|| Tally {
+            exits,
+            game_ms: streak.game_ms / streak.exits * exits,
+            ..streak
+        })
     }
 
     pub(super) fn hold(&self) -> Option<Hold> {

@@ -1,5 +1,6 @@
 //! The control plane of one node.
 
+mod findings;
 mod membership;
 mod messages;
 mod rollouts;
@@ -14,6 +15,7 @@ use bytes::Bytes;
 use cairn_core::Agent;
 use cairn_gossip::{ChannelRecord, Epoch, Input, Member, NodeId, Time};
 use cairn_merkle::Digest;
+use cairn_types::health::Finding;
 use cairn_types::status::ChannelStatus;
 use cairn_types::traffic::Usage;
 
@@ -22,6 +24,7 @@ pub use self::storage::Snapshot;
 use crate::defects::Defects;
 use crate::deviation::Deviation;
 use crate::election::{self, Candidacy, Election};
+use crate::findings::{Leaders, Onsets};
 use crate::fleet::{Fleet, Lag, Queries};
 use crate::games::Monitor;
 use crate::host::Host;
@@ -136,6 +139,12 @@ pub struct Control {
     anonymous_since: Option<Time>,
     /// For each channel, the time since which some node has been ahead of its record.
     ahead_since: BTreeMap<String, Time>,
+    overloaded_since: Option<Time>,
+    onsets: Onsets,
+    leaders: Leaders,
+    /// A controller's last findings, and their time.
+    findings: Vec<Finding>,
+    findings_at: Time,
     /// The last [`Input::Hosts`].
     event_hosts: Option<Vec<Member>>,
     next_poll: Time,
@@ -178,6 +187,11 @@ impl Control {
             games_due: Time::ZERO,
             anonymous_since: None,
             ahead_since: BTreeMap::new(),
+            overloaded_since: None,
+            onsets: Onsets::default(),
+            leaders: Leaders::default(),
+            findings: Vec::new(),
+            findings_at: Time::ZERO,
             event_hosts: Some(Vec::new()),
             next_poll: now,
             rest: None,
@@ -251,6 +265,7 @@ impl Control {
             self.observe_if_due(core, now);
         }
         self.track_generations(core, now);
+        self.observe_leaders(replica, now);
         if self.profile.role != NodeRole::Agent {
             effects.extend(self.startup.recovery.take_unsaved().map(Effect::SaveFloor));
         }
@@ -325,6 +340,7 @@ impl Control {
         }
         let rollouts = self.participate(core, host, facts.leaving, now);
         let usage = self.usage(core, host, now);
+        let is_overloaded = self.is_overloaded(replica, now);
         let census = self.save_census(replica, facts.leaving, now);
         let deviations = self.profile.channels.iter().filter_map(|name| {
             let is_canary = rollouts.iter().any(|part| part.included && part.channel == *name);
@@ -351,6 +367,8 @@ impl Control {
             follows_crash: self.profile.follows_crash,
             disk_full: facts.cannot_store(),
             disk_hung: facts.disk_hung,
+            is_overloaded,
+            diverged: findings::diverged(replica),
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
             knows_members: self.supplies_members(now),

@@ -13,9 +13,6 @@ use cairn_types::status::{ChannelStatus, Status};
 
 use super::{Control, NodeRole};
 use crate::admission::ChannelView;
-use crate::approval::enforcement;
-use crate::command::breaking::AWAITS_MEMBERS;
-use crate::deviation::Deviation;
 use crate::fleet::{Member, members};
 use crate::host::Host;
 use crate::report::Report;
@@ -23,14 +20,12 @@ use crate::{blockers, channel, supply};
 
 /// Time that a node may be ahead of a record before that is reported. A report can overtake its directive.
 const AHEAD_GRACE: Duration = Duration::from_secs(10);
-const NO_HOSTS: &str = "no host has found this controller since it was replaced; if its address is \
-                        new, run `cairn join` with its join string on each host; if the fleet has \
-                        no other hosts, start it with --allow-no-hosts";
 /// Maximum number of names in a list of the nodes that a kill has not reached.
 const BEHIND_SHOWN_MAX: usize = 16;
 
 impl Control {
-    /// Completes `base`, in which the shell has set what only it knows: keys, seeds and the event log.
+    /// Completes `base`, in which the shell has set what only it knows: keys, seeds, the event log, and the
+    /// findings about its own components.
     pub fn status(&mut self, core: &Agent, host: &dyn Host, base: Status, now: Time) -> Status {
         self.observe(core, now);
         self.observe_durability(core.replica(), host, now);
@@ -38,8 +33,8 @@ impl Control {
         let startup = self.phase(core.replica(), base.storing_records, now);
         let waited = self.startup.waited(now);
         let durability = self.durability();
-        let not_durable = self.durability.problems(&durability, now);
-        let (facts, selector) = (host.facts(), core.selector());
+        let not_durable = self.durability.findings(&durability, now);
+        let selector = core.selector();
         let kills = self.kill_progress(host, None, now).into_iter().filter(|kill| kill.off);
         let mut status = Status {
             node: self.profile.node.to_string(),
@@ -67,27 +62,8 @@ impl Control {
         };
         status.coordinator.checks_games = !self.fleet.before_0_6().any(Member::is_controller);
         status.members.extend(self.startup.discovery.missing_members(waited));
-        status.warnings.extend(status.awaits_members.then(|| AWAITS_MEMBERS.to_owned()));
-        status.problems = members::problems(&status, &facts, &self.lag, now);
-        status
-            .problems
-            .extend(self.startup.discovery.awaits_any_host().then(|| NO_HOSTS.to_owned()));
-        status.problems.extend(not_durable);
-        for report in self.reports() {
-            status.problems.extend(game_problems(report));
-            status.game_warnings.extend(game_warnings(report));
-        }
-        status.warnings.extend(members::pending(&status));
-        status.warnings.extend(members::unreleased(&status, core.replica()));
-        enforcement::add_findings(&mut status, &self.fleet);
-        // This node's last report may be older than `status.channels`.
-        for own in self.profile.channels.iter().filter_map(|name| Deviation::of(host, name, false))
-        {
-            own.add_to(&mut status, &self.profile.name);
-        }
-        for report in self.fleet.active().filter_map(|member| member.report.as_deref()) {
-            report.deviations.iter().for_each(|one| one.add_to(&mut status, &report.name));
-        }
+        status.findings.extend(not_durable);
+        self.add_findings(&mut status, core.replica(), host, now);
         status
     }
 
@@ -332,20 +308,4 @@ impl Control {
             .map(progress)
             .collect()
     }
-}
-
-/// Returns the findings of `status --check` about a node's games.
-fn game_problems(report: &Report) -> impl Iterator<Item = String> {
-    let all = report.games.iter().filter_map(|one| Some((&one.channel, one.problem.as_ref()?)));
-    all.map(|(channel, problem)| format!("{} on {channel}: {problem}", report.name))
-}
-
-/// Returns the warnings about a node's games, which are findings with `--strict`.
-fn game_warnings(report: &Report) -> impl Iterator<Item = String> {
-    let reported = report.games.iter().filter_map(|one| Some((&one.channel, one.warning.clone()?)));
-    let stuck = report.usage.iter().filter_map(|usage| {
-        let version = usage.games.iter().find_map(|games| games.stuck_on.as_ref())?;
-        Some((&usage.channel, format!("a game is stuck on version {version}")))
-    });
-    reported.chain(stuck).map(|(channel, text)| format!("{} on {channel}: {text}", report.name))
 }

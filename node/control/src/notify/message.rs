@@ -5,8 +5,10 @@ use std::fmt;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, SignedDirective};
 use cairn_merkle::Digest;
+use cairn_types::health::Severity;
 use serde::{Deserialize, Serialize};
 
+use super::watch::Cause;
 use crate::command::{BRIDGE, ROLLBACK};
 use crate::kill::{Record, Register};
 
@@ -36,7 +38,6 @@ impl fmt::Display for Id {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
 pub enum Event {
     /// A staged rollout has started.
     Rollout,
@@ -46,18 +47,47 @@ pub enum Event {
     Stall,
     Kill,
     Unkill,
+    /// A cause of findings has begun.
+    Finding(Severity),
+    Resolved(Severity),
+}
+
+impl Event {
+    /// Returns the name used in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Event::Rollout => "rollout",
+            Event::Release => "release",
+            Event::Rollback => "rollback",
+            Event::Stall => "stall",
+            Event::Kill => "kill",
+            Event::Unkill => "unkill",
+            Event::Finding(_) => "finding",
+            Event::Resolved(_) => "resolved",
+        }
+    }
+
+    /// Returns the severity, if the event is about findings.
+    pub fn severity(self) -> Option<Severity> {
+        match self {
+            Event::Finding(severity) | Event::Resolved(severity) => Some(severity),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
     pub id: Id,
     pub event: Event,
+    /// Empty for findings about the whole fleet.
     pub channel: String,
     /// `None` for a kill switch.
     pub generation: Option<u64>,
     /// The channel's target. For a kill switch, as of the time when a controller saw it.
     pub version: Option<String>,
     pub previous_version: Option<String>,
+    /// The rule of a kill switch, or the code of a finding.
     pub rule: Option<String>,
     pub actor: String,
     /// The key that signed the decision, or the plan that the leader followed.
@@ -120,6 +150,27 @@ impl Message {
             is_automatic: true,
             ..Message::of_directive(Event::Stall, signed, &directive, Some(baseline))?
         })
+    }
+
+    pub(super) fn of_finding(
+        event: Event,
+        (code, channel): &Cause,
+        text: &str,
+        time_ms: u64,
+    ) -> Message {
+        Message {
+            id: Id::new(event.name(), format!("{code} {channel} {time_ms}").as_bytes(), time_ms),
+            event,
+            channel: channel.clone(),
+            generation: None,
+            version: None,
+            previous_version: None,
+            rule: Some(code.clone()),
+            actor: String::new(),
+            key: [0; 32],
+            reason: truncate(text, REASON_BYTES_MAX),
+            is_automatic: true,
+        }
     }
 
     /// Returns the messages of a kill switch, without an unkill that lost to a concurrent kill.

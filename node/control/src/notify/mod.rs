@@ -13,6 +13,7 @@ mod outbox;
 mod retry;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 pub use message::{Event, Id, Message};
 pub use notifier::{Actions, Notifier, View};

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use cairn_gossip::{Peer, Time};
+use cairn_types::health::{Finding, Severity};
 
 use super::message::{Event, Id, Message, truncate};
 use super::outbox::Outbox;
 use super::retry::{Outcome, Response, Retry};
+use super::watch::Watch;
 
 /// Time that a new sender waits for competing claims, and that the others wait for it to appear as a member.
 const CLAIM_DELAY: Duration = Duration::from_secs(1);
@@ -53,6 +55,7 @@ pub struct Notifier {
     unwritten: Since,
     orphaned: Since,
     waiting: Since,
+    watch: Watch,
 }
 
 /// The start of a condition.
@@ -79,6 +82,7 @@ impl Notifier {
             unwritten: Since::default(),
             orphaned: Since::default(),
             waiting: Since::default(),
+            watch: Watch::default(),
         }
     }
 
@@ -99,6 +103,15 @@ impl Notifier {
             } else if age_ms <= CATCH_UP_MS {
                 self.outbox.push(message, time_ms);
             }
+        }
+    }
+
+    /// Queues the beginnings and ends of the findings that are at least as severe as `least`. Only the sender
+    /// does, because each controller has a list of its own.
+    pub fn observe_findings(&mut self, all: &[Finding], least: Severity, now: Time, time_ms: u64) {
+        match self.is_sender() {
+            true => self.watch.observe(&mut self.outbox, (all, least), now, time_ms),
+            false => self.watch = Watch::default(),
         }
     }
 

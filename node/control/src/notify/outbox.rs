@@ -1,22 +1,28 @@
 //! The replicated state of one webhook.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_gossip::{Fault, NoticeInfo, Peer};
+use cairn_types::health::{Code, Finding, Severity};
 use cairn_types::text::plural;
 use serde::{Deserialize, Serialize};
 
 use super::message::{Id, Message};
+use super::watch::Cause;
 
 const FORMAT: u8 = 1;
 const DOCUMENT: &str = "outbox";
 /// Number of remembered ids. The oldest are forgotten, and whatever is older than the rest counts as known.
 const KNOWN_MAX: usize = 512;
-/// Size of the encoded queue, so that an outbox fits a notice. The oldest messages are dropped.
+/// Size of the encoded queue and announced causes, so that an outbox fits a notice. The oldest messages are dropped, findings first.
 const QUEUE_BYTES_MAX: usize = 20 << 10;
 /// Time for which a dropped message is a warning.
 const DROP_WARNING_MS: u64 = 3_600_000;
+
+/// The part of an outbox that release 0.6 skips: the messages about findings with their places in the queue, and
+/// [`Outbox::announced`].
+type Tail = (Vec<(usize, Message)>, BTreeMap<Cause, Severity>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox {
@@ -37,21 +43,44 @@ pub struct Outbox {
     pub dropped_count: u64,
     /// The time and the cause.
     pub(super) last_drop: Option<(u64, String)>,
+    /// The causes of findings whose beginning is queued or delivered, and whose end is not.
+    #[serde(skip)]
+    pub(super) announced: BTreeMap<Cause, Severity>,
 }
 
 impl Outbox {
-    /// Encodes the outbox as a format byte followed by postcard.
+    /// Encodes the outbox as a format byte followed by postcard. An empty [`Tail`] is omitted.
     pub fn encode(&self) -> Bytes {
+        let (queue, is_finding) =
+            (self.queue.iter().cloned(), |one: &Message| one.event.severity().is_some());
+        let base = Outbox {
+            queue: queue.clone().filter(|one| !is_finding(one)).collect(),
+            ..self.clone()
+        };
+        let tail: Tail = (
+            queue.enumerate().filter(|(_, one)| is_finding(one)).collect(),
+            self.announced.clone(),
+        );
         // Serialising into memory cannot fail.
-        postcard::to_extend(self, vec![FORMAT]).unwrap_or_default().into()
+        let bytes = match tail == Tail::default() {
+            true => postcard::to_extend(&base, vec![FORMAT]),
+            false => postcard::to_extend(&(base, tail), vec![FORMAT]),
+        };
+        bytes.unwrap_or_default().into()
     }
 
     /// Decodes an outbox, and skips the fields of later releases.
     pub fn decode(bytes: &[u8]) -> Result<Outbox, Fault> {
         match bytes.split_first() {
-            Some((&FORMAT, body)) => postcard::take_from_bytes(body)
-                .map(|(outbox, _later)| outbox)
-                .map_err(|error| Fault::malformed(DOCUMENT, &error)),
+            Some((&FORMAT, body)) => {
+                let (mut outbox, mut rest): (Outbox, _) = postcard::take_from_bytes(body)
+                    .map_err(|error| Fault::malformed(DOCUMENT, &error))?;
+                let (messages, announced): Tail = crate::report::take_or_default(&mut rest);
+                for (index, message) in messages {
+                    outbox.queue.insert(index.min(outbox.queue.len()), message);
+                }
+                Ok(Outbox { announced, ..outbox })
+            }
             Some((&other, _)) => Err(Fault::UnknownFormat {
                 subject: DOCUMENT,
                 actual: other.into(),
@@ -61,8 +90,8 @@ impl Outbox {
         }
     }
 
-    /// Returns the warnings for `cairn status`.
-    pub fn warnings(&self, time_ms: u64) -> Vec<String> {
+    /// Returns the findings about the webhook.
+    pub fn findings(&self, time_ms: u64) -> Vec<Finding> {
         let (name, waiting) = (&self.webhook, plural(self.queue.len(), "message"));
         let failure = self.failure.iter().filter(|_| !self.queue.is_empty());
         let drop = self.last_drop.iter().filter(|one| one.0.abs_diff(time_ms) < DROP_WARNING_MS);
@@ -74,6 +103,10 @@ impl Outbox {
                     self.dropped_count
                 )
             }))
+            .map(|message| {
+                let fix = "check the receiver, and the webhook's URL, `ca_file` and `proxy`";
+                Finding::new(Code::WebhookFailing, message, fix)
+            })
             .collect()
     }
 
@@ -103,8 +136,11 @@ impl Outbox {
         }
         self.remember(message.id);
         self.queue.push(message.clone());
-        while postcard::to_stdvec(&self.queue).is_ok_and(|bytes| bytes.len() > QUEUE_BYTES_MAX) {
-            self.queue.remove(0);
+        let size =
+            |one: &Outbox| postcard::to_stdvec(&(&one.queue, &one.announced)).map(|all| all.len());
+        while !self.queue.is_empty() && size(self).is_ok_and(|bytes| bytes > QUEUE_BYTES_MAX) {
+            let finding = self.queue.iter().position(|one| one.event.severity().is_some());
+            self.queue.remove(finding.unwrap_or(0));
             self.record_drop("its queue is full".to_owned(), time_ms);
         }
     }

@@ -141,7 +141,13 @@ impl World {
     }
 
     fn warnings(&self) -> String {
-        self.shared.as_ref().unwrap().warnings(self.time_ms).join("\n")
+        self.shared
+            .as_ref()
+            .unwrap()
+            .findings(self.time_ms)
+            .into_iter()
+            .map(|one| one.message)
+            .collect()
     }
 }
 
@@ -266,7 +272,7 @@ fn full_outbox_fits_a_notice_and_repeats_nothing() {
     assert_eq!(outbox.dropped_count + outbox.queue.len() as u64, 600);
     assert_eq!(outbox.queue.last(), Some(&large(599)));
     assert!(outbox.encode().len() + 1_024 < NOTICE_BYTES_MAX);
-    assert!(outbox.warnings(0)[0].ends_with("its queue is full"));
+    assert!(outbox.findings(0)[0].message.ends_with("its queue is full"));
 }
 
 #[test]
@@ -284,4 +290,13 @@ fn outbox_matches_its_golden_file() {
     outbox.record_drop("full".into(), 10);
     let bytes = crate::golden::golden("outbox-1.bin", &outbox.encode());
     assert_eq!(Outbox::decode(&[&bytes[..], b"later"].concat()).unwrap(), outbox);
+
+    let cause = ("crash_loop".to_owned(), "hunt/prod".to_owned());
+    let severity = cairn_types::health::Severity::Problem;
+    let mut outbox = Outbox::decode(&bytes).unwrap();
+    outbox.queue.insert(0, Message::of_finding(Event::Finding(severity), &cause, "text", 9));
+    outbox.announced.insert(cause, severity);
+    let longer = crate::golden::golden("outbox-1-findings.bin", &outbox.encode());
+    assert!(longer.starts_with(&bytes), "release 0.6 reads the part that it knows");
+    assert_eq!(Outbox::decode(&longer), Ok(outbox));
 }

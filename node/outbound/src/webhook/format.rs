@@ -2,6 +2,7 @@
 
 use cairn_bundle::value::instant_text;
 use cairn_control::notify::{Event, Message};
+use cairn_types::health::Severity;
 use cairn_types::text::sanitize;
 use serde_json::{Value, json};
 
@@ -21,9 +22,18 @@ impl Format {
         let text = summary(message, signer);
         let chat = format!("{} (id {})", self.escape(&text), message.id);
         match self {
+            Format::Json if let Some(severity) = message.event.severity() => json!({
+                "id": message.id.to_string(),
+                "event": message.event.name(),
+                "channel": Some(&message.channel).filter(|name| !name.is_empty()),
+                "code": message.rule,
+                "severity": severity,
+                "time": instant_text(message.id.time_ms.cast_signed()),
+                "text": text,
+            }),
             Format::Json => json!({
                 "id": message.id.to_string(),
-                "event": message.event,
+                "event": message.event.name(),
                 "channel": message.channel,
                 "generation": message.generation,
                 "version": message.version,
@@ -79,7 +89,13 @@ fn summary(message: &Message, signer: Option<&str>) -> String {
         Some(previous) => format!("from {previous} to {version}"),
         None => format!("to {version}"),
     };
+    let place = if channel.is_empty() { String::new() } else { format!(" on {channel}") };
     let what = match message.event {
+        Event::Finding(severity) => {
+            let kind = if severity == Severity::Problem { "Problem" } else { "Warning" };
+            return sanitize(&format!("{kind} {rule}{place}: {reason}")).into_owned();
+        }
+        Event::Resolved(_) => return sanitize(&format!("Resolved: {rule}{place}")).into_owned(),
         Event::Rollout => format!("Rollout started on {channel} {versions}, by"),
         Event::Release => format!("Release on {channel} {versions}, by"),
         Event::Rollback if message.is_automatic => {

@@ -144,11 +144,21 @@ impl Session {
         }
     }
 
+    pub(super) fn add_warning(&self, id: u64, warning: &str) {
+        let mut submissions = self.submissions.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, submission)) = submissions.iter_mut().find(|(known, _)| *known == id) {
+            submission.warnings.push(warning.to_owned());
+        }
+    }
+
     fn track(&self, command: String) -> u64 {
         cairn_cli::output::note(&command);
         let mut submissions = self.submissions.lock().unwrap_or_else(PoisonError::into_inner);
         let id = submissions.front().map_or(0, |(newest, _)| newest + 1);
-        submissions.push_front((id, Submission { command, outcome: Outcome::Running }));
+        submissions.push_front((
+            id,
+            Submission { command, outcome: Outcome::Running, warnings: Vec::new() },
+        ));
         submissions.truncate(SUBMISSIONS_MAX);
         id
     }

@@ -1,77 +1,76 @@
-//! Checks of the agent and its peers. Pure: derives the checks from the agent's status.
+//! The fleet's findings as checks, and this host's clock. Pure: derives both from the agent's status.
 
-use cairn_control::archive::identity;
 use cairn_types::blocker::BlockerKind;
 use cairn_types::channels::Channel;
-use cairn_types::durability::{Durability, StateKind};
-use cairn_types::status::{
-    ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
-    NO_ANSWER_YET, Rejection, Status, TEMPLATE_CODE, is_reload_fault, is_transient,
-};
+use cairn_types::durability::Durability;
+use cairn_types::health::{Code, Finding, Severity, by_cause};
+use cairn_types::status::{ChannelStatus, CoordinatorStatus, LogStatus, MemberStatus, Status};
 
 use super::Check;
 
 /// Tolerated clock skew. The measurement includes message latency.
 const SKEW_MS_MAX: i64 = 2_000;
+/// Maximum number of findings of one cause that are listed.
+const SHOWN_MAX: usize = 5;
 
-pub(super) fn run(status: &Status, records: &[Channel], seeds_count: usize) -> Vec<Check> {
+/// Returns the checks, and the findings that are only warnings.
+pub(super) fn run(status: &Status, records: &[Channel]) -> (Vec<Check>, Vec<Finding>) {
+    let (problems, warnings): (Vec<_>, Vec<_>) =
+        status.all_findings().into_iter().partition(|one| one.severity == Severity::Problem);
+    let found: Vec<Check> = by_cause(&problems).iter().flat_map(|group| list(group)).collect();
     let mut checks = vec![Check::ok("agent", format!("{} is reachable", status.name))];
     checks.extend(status.channels.iter().map(|one| channel(one, records)));
-    checks.extend(status.channels.iter().filter_map(drift));
-    checks.extend(members(status, seeds_count));
-    checks.push(clock(&status.members));
-    checks.push(log(status));
-    if status.blockers.iter().all(|one| one.kind != BlockerKind::ForeignFleet) {
-        checks.extend(coordinator(&status.coordinator));
+    let alive = status.members.iter().filter(|member| member.down_ms.is_none()).count();
+    checks.push(Check::ok("members", format!("{alive} others")));
+    checks.extend([clock(&status.members), log(&status.log)]);
+    checks.extend(leader(&status.coordinator));
+    checks.extend(status.durability.as_ref().map(durability));
+    checks.retain(|check| found.iter().all(|finding| finding.check != check.check));
+    checks.extend(found);
+    (checks, warnings)
+}
+
+fn list(group: &[&Finding]) -> Vec<Check> {
+    let name = check_name(group[0]);
+    let check = |one: &&Finding| Check {
+        code: Some(one.code.clone()),
+        ..Check::finding(name, one.cause(), &one.next_step)
+    };
+    let more = Some(group.len().saturating_sub(SHOWN_MAX)).filter(|more| *more > 0);
+    let more = more.map(|more| {
+        Check::finding(
+            name,
+            format!("and {more} more like it"),
+            "`cairn status -o json` lists them",
+        )
+    });
+    group.iter().take(SHOWN_MAX).map(check).chain(more).collect()
+}
+
+/// Returns the check under which a problem is listed.
+fn check_name(finding: &Finding) -> &'static str {
+    match finding.known_code() {
+        Some(Code::VersionRejected | Code::MemberLagging) => "channels",
+        Some(Code::Drift) => "files",
+        Some(Code::CrashLoop | Code::ProbeFailing) => "games",
+        Some(Code::EventLog | Code::DeadLetters) => "log",
+        Some(Code::CoordinatorUnreachable | Code::TwoCoordinators) => "leader",
+        Some(Code::NotDurable | Code::RecordSkipped) => "durable",
+        Some(code) if BlockerKind::ALL.iter().any(|(_, name)| *name == code.name()) => "blocked",
+        Some(_) => "members",
+        None => "fleet",
     }
-    checks.extend(status.durability.iter().flat_map(durability));
-    let blockers = status.blockers.iter();
-    checks.extend(blockers.map(|one| Check::finding("blocked", &one.cause, &one.fix)));
-    checks
 }
 
 fn channel(channel: &ChannelStatus, records: &[Channel]) -> Check {
-    const CHECK: &str = "channels";
     let name = &channel.channel;
     let desired = channel.desired.as_deref().unwrap_or("nothing");
     let active = channel.active.as_deref().unwrap_or("nothing");
-    match &channel.rejected {
-        Some(Rejection { code, reason }) if code == FETCH_CODE => Check::finding(
-            CHECK,
-            format!("{name}: {desired} cannot be fetched: {reason}"),
-            "start a member that has it, or publish it again; the agent retries automatically",
-        ),
-        Some(one) if one.is_pending() => {
-            Check::ok(CHECK, format!("{name}: {desired} is pending: {}", one.reason))
-        }
-        Some(Rejection { code, reason }) if code == TEMPLATE_CODE => Check::finding(
-            CHECK,
-            format!("{name}: {desired} cannot be rendered here ({code}): {reason}"),
-            "correct this host's variables or secrets and restart the agent, or `cairn rollback`",
-        ),
-        Some(Rejection { code, reason }) if is_transient(code) => Check::finding(
-            CHECK,
-            format!("{name}: {desired} is not live here yet: {reason} ({code})"),
-            format!(
-                "{active} stays live; fix the cause on this machine, and the agent retries \
-                 automatically"
-            ),
-        ),
-        Some(Rejection { code, reason }) if is_reload_fault(code) => Check::finding(
-            CHECK,
-            format!("{name}: the files of {active} are current, but {reason} ({code})"),
-            "fix the cause, and the agent retries within 5 minutes; or `cairn rollback`",
-        ),
-        Some(Rejection { code, reason }) => Check::finding(
-            CHECK,
-            format!("{name}: {desired} was rejected here ({code}): {reason}"),
-            format!("{active} stays live; publish a corrected version, or `cairn rollback`"),
-        ),
-        None if channel.generation == 0 => {
-            Check::ok(CHECK, format!("{name}: nothing was ever released"))
-        }
+    let state = match &channel.rejected {
+        Some(one) => format!("{desired} is {}: {}", one.label(), one.reason),
+        None if channel.generation == 0 => "nothing was ever released".to_owned(),
         None if channel.active_generation < channel.generation => {
-            Check::ok(CHECK, format!("{name}: {active} is live, {desired} is pending"))
+            format!("{active} is live, {desired} is pending")
         }
         None => {
             let record = records.iter().find(|record| record.channel == *name);
@@ -82,64 +81,13 @@ fn channel(channel: &ChannelStatus, records: &[Channel]) -> Check {
                         record.quarantined.iter().all(|one| one.version != *version)
                     })
             });
-            let rollback = match rollback.len() {
-                0 => String::new(),
-                _ => format!("; ready to roll back to {}", rollback.join(", ")),
-            };
-            Check::ok(CHECK, format!("{name}: {active} is live{rollback}"))
+            match rollback.len() {
+                0 => format!("{active} is live"),
+                _ => format!("{active} is live; ready to roll back to {}", rollback.join(", ")),
+            }
         }
-    }
-}
-
-fn drift(channel: &ChannelStatus) -> Option<Check> {
-    Some(Check::finding(
-        "files",
-        format!("{} has drift: {}", channel.channel, channel.drift.as_ref()?),
-        "correct any missing value and restart the agent, which restores the files and keeps a copy; \
-         list files that the server writes in `rewritten` or --rewritten-files",
-    ))
-}
-
-fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
-    const CHECK: &str = "members";
-    let mut checks = Vec::new();
-    if let Some(refused) = &status.keys.refused {
-        checks.push(Check::finding(
-            CHECK,
-            format!("other nodes trust a different root key: {refused}"),
-            "compare `cairn keys show` on the trust directories of two hosts",
-        ));
-    }
-    checks.extend(
-        status.foreign_peer.iter().map(|cause| Check::finding(CHECK, cause, identity::FIX)),
-    );
-    let (offline, members): (Vec<_>, Vec<_>) =
-        status.members.iter().partition(|member| member.down_ms.is_some());
-    let down: Vec<_> =
-        offline.into_iter().filter(|member| member.state != MemberState::Stopped).collect();
-    if !down.is_empty() {
-        let names: Vec<_> = down.iter().map(|member| member.label()).collect();
-        checks.push(Check::finding(
-            CHECK,
-            format!("down: {}", names.join(", ")),
-            "check these hosts; a decommissioned one expires after an hour",
-        ));
-    }
-    let alive = members.len();
-    if alive == 0 && seeds_count > 0 {
-        let reasons = status.seeds.iter().map(|seed| format!("; {}: {}", seed.addr, seed.reason));
-        let reasons: String = reasons.collect();
-        checks.push(Check::finding(
-            CHECK,
-            format!("no peer is connected, although seeds are configured{reasons}"),
-            "the agent's log has the cause for each address: a different cluster.key or root.pub, \
-             an incompatible release, or nothing listening on that port",
-        ));
-    }
-    if checks.is_empty() {
-        checks.push(Check::ok(CHECK, format!("{alive} others")));
-    }
-    checks
+    };
+    Check::ok("channels", format!("{name}: {state}"))
 }
 
 fn clock(members: &[MemberStatus]) -> Check {
@@ -164,68 +112,35 @@ fn clock(members: &[MemberStatus]) -> Check {
     )
 }
 
-fn durability(status: &Durability) -> Vec<Check> {
+fn durability(status: &Durability) -> Check {
     const CHECK: &str = "durable";
     let kinds: Vec<&str> = status.pending.iter().map(|kind| kind.name()).collect();
-    let mut checks = vec![match (&status.error, status.content) {
-        (Some(error), _) => Check::finding(
-            CHECK,
-            error,
-            "check etcd's quota, and that its user has readwrite on the whole prefix",
-        ),
-        (None, Some(content)) if status.pending.contains(&StateKind::Content) => Check::finding(
-            CHECK,
-            format!("a live version is only on disks: {content}"),
-            "raise --etcd-budget, or publish it again",
-        ),
+    match status.content {
         _ if !kinds.is_empty() => Check::skipped(
             CHECK,
             format!("the coordinator has not confirmed the current {} yet", kinds.join(", ")),
         ),
-        (None, Some(content)) => Check::ok(CHECK, content.to_string()),
-        (None, None) => Check::ok(CHECK, "the coordinator has stored every change"),
-    }];
-    checks
-        .extend(status.skipped.iter().map(|one| Check::finding(CHECK, one.to_string(), one.fix())));
-    checks
+        Some(content) => Check::ok(CHECK, content.to_string()),
+        None => Check::ok(CHECK, "the coordinator has stored every change"),
+    }
 }
 
-fn log(status: &Status) -> Check {
-    const CHECK: &str = "log";
-    let log = &status.log;
-    if *log == LogStatus::default() {
-        return Check::skipped(CHECK, "this agent's release does not report it");
-    }
-    match &log.problem {
-        None => {
-            let (bytes, bytes_max) = (log.bytes >> 20, log.bytes_max >> 20);
-            Check::ok(CHECK, format!("{bytes} of {bytes_max} MiB of events"))
-        }
-        Some(problem) => Check::finding(
-            CHECK,
-            problem.clone(),
-            "see docs/events.md for event retention and its settings",
+fn log(log: &LogStatus) -> Check {
+    match *log == LogStatus::default() {
+        true => Check::skipped("log", "this agent's release does not report it"),
+        false => Check::ok(
+            "log",
+            format!("{} of {} MiB of events", log.bytes >> 20, log.bytes_max >> 20),
         ),
     }
 }
 
-fn coordinator(status: &CoordinatorStatus) -> Option<Check> {
-    const CHECK: &str = "leader";
-    let cause = status.detail.as_deref().unwrap_or(NO_ANSWER_YET);
-    Some(match (&status.leader, status.reachable) {
-        (_, false) if cause == NO_ANSWER_YET => Check::skipped(CHECK, "the agent has just started"),
-        (Some(leader), true) => Check::ok(
-            CHECK,
-            format!("{} is the leader", leader.chars().take(12).collect::<String>()),
-        ),
-        (None, true) => return None,
-        (_, false) => Check::finding(
-            CHECK,
-            format!("the agents cannot reach their coordinator: {cause}"),
-            "live versions keep serving; to roll back in the meantime, use `cairn rollback \
-             --break-glass`",
-        ),
-    })
+fn leader(status: &CoordinatorStatus) -> Option<Check> {
+    if !status.is_usable() {
+        return Some(Check::skipped("leader", "the agent does not use a coordinator yet"));
+    }
+    let leader: String = status.leader.as_ref()?.chars().take(12).collect();
+    Some(Check::ok("leader", format!("{leader} is the leader")))
 }
 
 #[cfg(test)]
@@ -257,17 +172,6 @@ mod tests {
         })
     }
 
-    /// Replaces one value of a healthy status and expects exactly one finding, which contains `expected`.
-    fn check(pointer: &str, value: Value, name: &str, expected: &str) {
-        let mut status = healthy();
-        *status.pointer_mut(pointer).unwrap() = value;
-        let status: Status = serde_json::from_value(status).unwrap();
-        let findings: Vec<_> = run(&status, &[], 1).into_iter().filter(Check::is_finding).collect();
-        let [finding] = findings.as_slice() else { panic!("{pointer}: {findings:#?}") };
-        assert_eq!(finding.check, name);
-        assert!(format!("{finding:?}").contains(expected), "{finding:?}");
-    }
-
     #[test]
     fn only_versions_known_not_to_be_quarantined_are_offered_for_rollback() {
         let mut status: Status = serde_json::from_value(healthy()).unwrap();
@@ -284,32 +188,29 @@ mod tests {
     }
 
     #[test]
-    fn a_healthy_agent_has_no_findings_and_each_fault_has_one() {
-        let status: Status = serde_json::from_value(healthy()).unwrap();
-        let checks = run(&status, &[], 1);
-        assert!(!checks.iter().any(Check::is_finding), "{checks:#?}");
+    fn only_the_agents_list_and_the_clock_are_findings() {
+        let mut status: Status = serde_json::from_value(healthy()).unwrap();
+        let findings = |status: &Status| -> Vec<Check> {
+            run(status, &[]).0.into_iter().filter(Check::is_finding).collect()
+        };
+        assert_eq!(findings(&status), []);
+        status.members[0].clock_ahead_ms = Some(-7_500);
+        assert!(format!("{:?}", findings(&status)).contains("8 s ahead of the peers'"));
+        // An agent of release 0.6.
+        status.problems = vec!["game-2 DOWN for 3.0 s".to_owned()];
+        assert_eq!(findings(&status)[1].check, "fleet");
+    }
 
-        let rejected = |code: &str| json!({"code": code, "reason": "too new"});
-        check("/channels/0/rejected", rejected("stage.dialect"), "channels", "1.1.0 stays live");
-        check(
-            "/channels/0/rejected",
-            rejected("host.disk"),
-            "channels",
-            "is not live here yet: too new",
-        );
-        check("/channels/0/rejected", rejected("fetch"), "channels", "cannot be fetched: too new");
-        check("/channels/0/rejected", rejected(TEMPLATE_CODE), "channels", "variables or secrets");
-        check("/channels/0/drift", json!("a.cfg is modified"), "files", "drift: a.cfg is modified");
-        let mut busy = status.channels[0].clone();
-        busy.rejected = serde_json::from_value(rejected("host.reload_pending")).unwrap();
-        assert!(!channel(&busy, &[]).is_finding());
-        check("/members/1/down_ms", json!(5), "members", "down: bbbbbbbbbbbb");
-        check("/members", json!([]), "members", "seeds are configured");
-        check("/keys/refused", json!("list of c1"), "members", "root key: list of c1");
-        check("/foreign_peer", json!("a node is refused"), "members", "its own --etcd-prefix");
-        check("/members/0/clock_ahead_ms", json!(-7_500), "clock", "8 s ahead of the peers'");
-        check("/log/problem", json!("kept for 7 min only"), "log", "kept for 7 min only");
-        let unreachable = json!({"reachable": false, "detail": "no route", "leader": null});
-        check("/coordinator", unreachable, "leader", "coordinator: no route");
+    #[test]
+    fn every_code_is_shown_with_its_next_step() {
+        let mut status: Status = serde_json::from_value(healthy()).unwrap();
+        for finding in cairn_types::health::examples() {
+            status.set_findings(vec![finding.clone()]);
+            let (checks, warnings) = run(&status, &[]);
+            let count = checks.iter().filter(|one| one.is_finding()).count();
+            assert_eq!(count == 1, finding.severity == Severity::Problem);
+            let text = super::super::text(count, &checks, &warnings);
+            assert!(text.contains(&finding.message) && text.contains(&finding.next_step), "{text}");
+        }
     }
 }

@@ -17,6 +17,8 @@ use cairn_types::channels::Channels;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::health::{Finding, by_cause};
+use cairn_types::text::{plural, sanitize_lines};
 use serde::Serialize;
 
 use super::agent;
@@ -50,6 +52,9 @@ pub struct Args {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Check {
     check: &'static str,
+    /// The code of a finding from the agent's list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    code: Option<String>,
     #[serde(flatten)]
     outcome: Outcome,
 }
@@ -73,11 +78,15 @@ enum Outcome {
 
 impl Check {
     fn ok(check: &'static str, found: impl Into<String>) -> Check {
-        Check { check, outcome: Outcome::Ok { found: found.into() } }
+        Check { check, code: None, outcome: Outcome::Ok { found: found.into() } }
     }
 
     fn finding(check: &'static str, cause: impl Into<String>, fix: impl Into<String>) -> Check {
-        Check { check, outcome: Outcome::Finding { cause: cause.into(), fix: fix.into() } }
+        Check {
+            check,
+            code: None,
+            outcome: Outcome::Finding { cause: cause.into(), fix: fix.into() },
+        }
     }
 
     fn from_failure(check: &'static str, failure: Failure) -> Check {
@@ -91,7 +100,7 @@ impl Check {
     }
 
     fn skipped(check: &'static str, why: impl Into<String>) -> Check {
-        Check { check, outcome: Outcome::Skipped { why: why.into() } }
+        Check { check, code: None, outcome: Outcome::Skipped { why: why.into() } }
     }
 
     fn is_finding(&self) -> bool {
@@ -103,23 +112,26 @@ impl Check {
 struct Document<'a> {
     findings: usize,
     checks: &'a [Check],
+    #[serde(skip_serializing_if = "<[Finding]>::is_empty")]
+    warnings: &'a [Finding],
 }
 
 /// Runs all checks and prints the results. Findings result in exit code 3.
 pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
     let mut checks = host::run(&args.agent, settings);
-    checks.extend(check_agent(args).await);
+    let (of_agent, warnings) = check_agent(args).await;
+    checks.extend(of_agent);
     checks.extend(host::check_etcd(&args.agent, settings, args.timeout).await);
     let checks = dedup_findings(checks);
     let findings = checks.iter().filter(|check| check.is_finding()).count();
     match format {
-        Format::Json => output::json(&Document { findings, checks: &checks })?,
-        Format::Table => output::line(&text(findings, &checks)),
+        Format::Json => output::json(&Document { findings, checks: &checks, warnings: &warnings })?,
+        Format::Table => output::line(&text(findings, &checks, &warnings)),
     }
     Ok(if findings == 0 { Exit::Ok } else { Exit::Findings })
 }
 
-async fn check_agent(args: &Args) -> Vec<Check> {
+async fn check_agent(args: &Args) -> (Vec<Check>, Vec<Finding>) {
     let addr = args.addr.as_ref().map_or_else(|| address(&args.agent), |all| all.current().clone());
     let mut node = NodeArgs::of(addr, args.timeout, args.token.clone(), args.agent.trust.clone());
     node.keys = args.keys.clone();
@@ -129,13 +141,13 @@ async fn check_agent(args: &Args) -> Vec<Check> {
             // Without the records, any version may be quarantined, so none is offered for rollback.
             let request = async { node.client()?.read::<Channels>("/v1/channels").await };
             let records = request.await.map(|list| list.channels).unwrap_or_default();
-            fleet::run(&status, &records, args.agent.seed.len())
+            fleet::run(&status, &records)
         }
         Err(failure) => {
             let reason = "the agent is unreachable";
             let rest = ["channels", "members", "clock", "log"];
             let rest = rest.into_iter().map(|check| Check::skipped(check, reason));
-            std::iter::once(Check::from_failure("agent", failure)).chain(rest).collect()
+            ([Check::from_failure("agent", failure)].into_iter().chain(rest).collect(), Vec::new())
         }
     }
 }
@@ -167,14 +179,15 @@ fn dedup_findings(checks: Vec<Check>) -> Vec<Check> {
     unique
 }
 
-fn text(findings: usize, checks: &[Check]) -> String {
+fn text(findings: usize, checks: &[Check], warnings: &[Finding]) -> String {
     let mut lines = vec![match findings {
-        0 => "No problems found.".to_owned(),
+        0 if warnings.is_empty() => "No problems found.".to_owned(),
+        0 => plural(warnings.len(), "warning"),
         1 => "1 finding".to_owned(),
         count => format!("{count} findings"),
     }];
     lines.push(String::new());
-    for Check { check, outcome } in checks {
+    for Check { check, outcome, .. } in checks {
         match outcome {
             Outcome::Ok { found } => lines.push(format!("ok  {check:<9} {found}")),
             Outcome::Skipped { why } => lines.push(format!("-   {check:<9} skipped: {why}")),
@@ -184,7 +197,17 @@ fn text(findings: usize, checks: &[Check]) -> String {
             }
         }
     }
-    lines.join("\n")
+    for group in by_cause(warnings) {
+        let more = (group.len() > 1).then(|| format!(", and {} more like it", group.len() - 1));
+        lines.push(format!(
+            "?   {:<9} {}{}",
+            "warning",
+            group[0].cause(),
+            more.unwrap_or_default()
+        ));
+        lines.push(format!("    {:<9} fix: {}", "", group[0].next_step));
+    }
+    sanitize_lines(&lines.join("\n")).into_owned()
 }
 
 #[cfg(test)]
@@ -197,11 +220,12 @@ mod tests {
         let checks = vec![Check::ok("agent", "answers"), same("etcd"), same("coordinator")];
         let checks = dedup_findings(checks);
         assert_eq!(
-            text(1, &checks),
+            text(1, &checks, &[]),
             "1 finding\n\nok  agent     answers\n!   etcd      no route\n              fix: call the network"
         );
         assert_eq!(
-            serde_json::to_string(&Document { findings: 1, checks: &checks }).unwrap(),
+            serde_json::to_string(&Document { findings: 1, checks: &checks, warnings: &[] })
+                .unwrap(),
             r#"{"findings":1,"checks":[{"check":"agent","result":"ok","found":"answers"},{"check":"etcd","result":"finding","cause":"no route","fix":"call the network"}]}"#
         );
     }

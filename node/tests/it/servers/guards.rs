@@ -160,6 +160,18 @@ fn a_stale_or_repeated_form_changes_nothing() {
 }
 
 #[test]
+fn the_console_shows_the_warnings_of_its_commands() {
+    let _slot = slot::take();
+    let fleet = Fleet::start("hunt/prod");
+    let cli = &fleet.controller.cli;
+    cli.ok("rollout 1.0.0 --reason first");
+    cli.ok(&format!("rollout 2.0.0 {CANARY}"));
+    let console = Console::start(cli);
+    console.submit(&console.form("release?version=3.0.0"), "&version=3.0.0&how=once", "✓ done");
+    console.page("/", "Warning: this ends the staged rollout of 2.0.0");
+}
+
+#[test]
 fn explicit_channel_and_from_guard_pipeline_commands() {
     let _slot = slot::take();
     let fleet = Fleet::start("hunt/prod,hunt/test");

@@ -4,8 +4,9 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
+use serde_json::json;
 
-use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
+use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit, items};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
@@ -69,4 +70,37 @@ async fn successive_pods_that_end_early_fail_the_canary() -> Result<()> {
     }
     let error = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
     assert_contains(&error, &["2.0.0 was rolled back to 1.0.0", "3 successive pods"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_whose_reload_is_pending_is_still_probed() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    let files = format!("CAIRN_FILES={}", cluster.host_path(1, "files").display());
+    let dead = cluster.host_path(1, "dead");
+    let probe = format!("CAIRN_HEALTH_COMMAND=test ! -e '{}'", dead.display());
+    let reload =
+        ["CAIRN_ON_ACTIVATE=test $CAIRN_VERSION = 1.0.0 || exit 75", "CAIRN_BUSY_EXIT_CODE=75"];
+    let settings = [&files, &probe, "CAIRN_HEALTH_INTERVAL=100ms", "CAIRN_HEALTH_GRACE=1s"];
+    cluster.add_agent(&[PROD], &[&settings[..], &reload].concat()).await?;
+    cluster.publish_motds(&["one", "two"]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    let cli = cluster.cli(0)?;
+    cli.ok("rollout 2.0.0 --no-wait --reason test").await?;
+    let await_codes = async |expected: serde_json::Value| {
+        eventually(async || {
+            let status = cli.json("status").await?;
+            let codes: serde_json::Value =
+                items(&status["findings"]).iter().map(|one| one["code"].clone()).collect();
+            ensure!(codes == expected, "{codes}");
+            Ok(())
+        })
+        .await
+    };
+    await_codes(json!(["reload_pending"])).await?;
+    fs::write(&dead, "")?;
+    await_codes(json!(["probe_failing", "reload_pending"])).await?;
+    cli.exits(exit::FINDINGS, "status --check").await?;
+    fs::remove_file(&dead)?;
+    await_codes(json!(["reload_pending"])).await
 }

@@ -27,6 +27,11 @@ const UNREACHABLE: &str = r#"cairn_blocked{kind="coordinator_unreachable"}"#;
 const STALLED: &str = r#"cairn_blocked{kind="rollout_stalled"}"#;
 const EXPIRING: &str = r#"cairn_blocked{kind="certificate_expiring"}"#;
 const NO_KEY: &str = r#"cairn_blocked{kind="no_controller_key"}"#;
+const CRASH_LOOP: &str = r#"cairn_findings{code="crash_loop",severity="problem"}"#;
+const DOWN: &str = r#"cairn_findings{code="member_down",severity="problem"}"#;
+const GONE: &str = r#"cairn_findings{code="game_gone",severity="game_warning"}"#;
+const DIVERGED: &str = r#"cairn_findings{code="diverged",severity="warning"}"#;
+const PENDING: &str = r#"cairn_findings{code="reload_pending",severity="warning"}"#;
 const REPLACEMENT: &str = r#"cairn_node_info{fleet="a",pod="replacement"}"#;
 const EXPIRY: &str = "cairn_certificate_expiry_timestamp_seconds";
 /// Wildcard for every series of a node.
@@ -98,6 +103,12 @@ fn cases() -> Vec<Case> {
         ("a slow download", release(&[(AGENTS, GENERATION, "8", 12..30)]), &[]),
         ("consumer gaps", vec![(AGENTS, "cairn_consumer_gaps_total", "1", LONG)], &["EventsLost"]),
         ("dead letters", vec![(AGENTS, "cairn_events_set_aside", "4", LONG)], &["EventsDeadLettered"]),
+        ("a crash loop", vec![(FLEET, CRASH_LOOP, "2", LONG)], &["Problems"]),
+        ("a finding with an alert of its own", [down(AGENTS), vec![(&FLEET[..1], DOWN, "2", LONG)]].concat(), &["AgentsDown"]),
+        ("a host that is not scraped is down", vec![(FLEET, DOWN, "1", LONG)], &["Warnings"]),
+        ("a game is gone", vec![(FLEET, GONE, "1", LONG)], &["GameWarnings"]),
+        ("a diverged node", vec![(FLEET, DIVERGED, "1", LONG)], &["Warnings"]),
+        ("a match postpones a reload", vec![(FLEET, PENDING, "1", LONG)], &["ServersNotUpdated"]),
     ]
 }
 
@@ -109,6 +120,11 @@ fn series(node: &str, faults: &[Fault]) -> Vec<Value> {
     };
     let ones = ["up", info, "cairn_ready", "cairn_coordinator_reachable", "cairn_has_leader"];
     let zeros = [REJECTED, UNREACHABLE, STALLED, EXPIRING, NO_KEY].into_iter().chain([
+        CRASH_LOOP,
+        DOWN,
+        GONE,
+        DIVERGED,
+        PENDING,
         "cairn_is_leader",
         "cairn_disk_full",
         "cairn_not_durable",
@@ -172,7 +188,7 @@ fn every_alert_has_a_case_a_severity_an_action_and_documentation() -> Result<()>
     let mut alerts = BTreeSet::new();
     for rule in rules.split("- alert: Cairn").skip(1) {
         let name = rule.lines().next().unwrap_or_default();
-        let severity = ["warning", "critical"]
+        let severity = ["info", "warning", "critical"]
             .into_iter()
             .find(|one| rule.contains(&format!("severity: {one}")));
         let row = format!("| `Cairn{name}` | {} |", severity.unwrap_or("no severity"));

@@ -91,6 +91,7 @@ impl Host for Components {
         if let Some(live) = self.live.load(channel) {
             let (files, now) = (&self.activator.files, self.clock.now());
             games.servers.extend(self.probes.servers(channel, live.digest(), files, now));
+            games.busy_error = self.probes.busy_error(channel, files);
         }
         games
     }

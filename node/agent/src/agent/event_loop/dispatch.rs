@@ -240,7 +240,11 @@ impl EventLoop {
             Completion::Prestaged { ruleset, digest, result } => {
                 io.activator.on_prestaged(ruleset, digest, result, core, fx)
             }
-            Completion::Files { server, done } => io.activator.files.on_done(server, done, fx),
+            Completion::Files { server, done } => {
+                if let Some((channel, fault)) = io.activator.files.on_done(server, done, fx) {
+                    io.activator.trace_refusal(&channel, &fault.code, &fault.detail);
+                }
+            }
             Completion::Previewed { requester, reply, took } => {
                 io.surveys.on_preview_done((requester, reply, took), replica, &mut io.peers, fx)
             }

@@ -174,6 +174,9 @@ impl EventLoop {
             io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
             let effects = self.control.poll(&self.core, &self.io, now);
             effects.into_iter().for_each(|effect| self.apply(effect));
+            if self.control.are_findings_due(now) {
+                self.status();
+            }
             self.poll_webhooks();
             self.update_agenda();
         }

@@ -18,6 +18,9 @@ use crate::agent::error::{AddBundleError, Ended, RenewKeysError};
 use crate::agent::{census_file, floor_file};
 use crate::telemetry::release_context;
 
+/// Maximum number of records that the span of a repair names.
+const NAMED_MAX: usize = 8;
+
 impl EventLoop {
     pub(super) fn apply(&mut self, effect: Effect) {
         let EventLoop { io, fx, .. } = self;
@@ -82,6 +85,7 @@ impl EventLoop {
                     channel, generation, %digest, code = fault.code, detail = fault.detail,
                     "version rejected; the live version keeps serving"
                 );
+                io.activator.trace_refusal(&channel, &fault.code, &fault.detail);
                 io.activator.on_rejected(channel, generation, core, fx);
             }
         }
@@ -197,6 +201,15 @@ impl EventLoop {
                 }
             }
             Output::NewKeyNeeded(copied) => self.replace_node_key(&copied),
+            Output::Repair(repair) => {
+                let name = |key: &Digest| {
+                    let unknown = || format!("the peer's record {}", &key.to_string()[..12]);
+                    replica.record_name(key).unwrap_or_else(unknown)
+                };
+                let records: Vec<String> = repair.keys.iter().take(NAMED_MAX).map(name).collect();
+                let peer = control.name_of(replica, repair.peer.node);
+                crate::telemetry::trace_repair(&shared.name, &peer, &repair, &records);
+            }
             Output::Alarm(alarm) => {
                 shared.metrics.alarm();
                 tracing::warn!(%alarm, "alarm");

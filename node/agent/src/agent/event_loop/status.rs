@@ -1,7 +1,8 @@
 //! Status, readiness and metrics.
 
 use cairn_gossip::Replica;
-use cairn_types::status::{Check, Readiness, Status};
+use cairn_types::health::Finding;
+use cairn_types::status::{ChannelStatus, Check, Readiness, Status};
 
 use super::EventLoop;
 use crate::telemetry::NodeState;
@@ -21,7 +22,10 @@ impl EventLoop {
     pub(super) fn status(&mut self) -> Status {
         let (replica, now) = (self.core.replica(), self.fx.now());
         let (stats, log) = (replica.stats(), self.io.retention.status(&self.core, now));
+        let events = crate::agent::retention::findings(&self.core, &log, now).into_iter();
+        let webhooks = self.io.webhooks.findings(replica, self.io.keys.controller().is_some());
         let base = Status {
+            findings: events.map(|one| one.on_node(&self.shared.name)).chain(webhooks).collect(),
             gossip: self.shared.gossip.to_string(),
             origin: self.shared.node.to_string(),
             incarnation: cairn_gossip::id::starts(replica.own().boot),
@@ -40,15 +44,12 @@ impl EventLoop {
             log_bytes: log.bytes,
             log_bytes_max: log.bytes_max,
             log,
-            warnings: crate::agent::retention::warnings(&self.core, now),
             ephemeral: replica.config().is_ephemeral,
             storing_records: self.io.coordination.is_ahead_of(replica),
             uptime_ms: now.as_millis(),
             ..Status::default()
         };
         let mut status = self.control.status(&self.core, &self.io, base, now);
-        let has_key = self.io.keys.controller().is_some();
-        status.warnings.extend(self.io.webhooks.warnings(replica, has_key));
         for channel in &mut status.channels {
             channel.staleness_ms = self.io.live.contact().staleness_ms();
         }
@@ -120,6 +121,7 @@ impl EventLoop {
 
     /// Sets the gauges. They are computed for each scrape, so they cost nothing in between.
     pub(super) fn update_metrics(&mut self) {
+        let Status { findings, blockers, log, channels, .. } = self.status();
         let (replica, metrics) = (self.core.replica(), &self.shared.metrics);
         let stats = replica.stats();
         metrics.duplicates_total(stats.duplicates + stats.suppressed);
@@ -128,18 +130,17 @@ impl EventLoop {
         metrics.set_live_peers(replica.others_count());
         metrics.set_divergence_age(replica.divergence_age(self.fx.now()));
         metrics.set_content_root(&replica.root());
-        let log = self.io.retention.status(&self.core, self.fx.now());
         metrics.set_event_log((log.bytes, log.bytes_max), log.age_ms);
         metrics.set_event_counts(log.streams, log.consumers, log.set_aside);
         metrics.set_coordinator_reachable(self.control.election().status().is_usable());
         metrics.set_durability(&self.control.durability());
         metrics.set_disabled_rules(self.control.kills().disabled_count());
-        metrics.set_blockers(&self.control.blockers(&self.core, &self.io, self.fx.now()));
+        metrics.set_blockers(&blockers);
         metrics.set_certificate_expiry(self.io.peers.certificate().map(|own| own.not_after));
-        metrics.set_state(self.node_state());
+        metrics.set_state(self.node_state(channels, findings));
     }
 
-    fn node_state(&self) -> NodeState {
+    fn node_state(&self, served: Vec<ChannelStatus>, findings: Vec<Finding>) -> NodeState {
         let (replica, election) = (self.core.replica(), self.control.election());
         let is_controller = self.shared.coordinator.is_some();
         let is_served = |name: &String| self.shared.channels.contains(name);
@@ -158,7 +159,8 @@ impl EventLoop {
             is_controller,
             is_leader: election.is_leader(),
             has_leader: election.status().leader.is_some(),
-            served: self.control.channels(&self.core, &self.io),
+            served,
+            findings,
             desired: desired.collect(),
             webhooks: webhooks.collect(),
         }

@@ -71,6 +71,11 @@ impl Node {
         self.last.servers.streak.as_ref().map_or(0, |(_, streak)| streak.exits)
     }
 
+    fn troubles(&self) -> Vec<Trouble> {
+        let health = self.monitor.report("h/p").unwrap_or_default();
+        health.troubles().map(|(trouble, _)| trouble).collect()
+    }
+
     fn has_problem(&self) -> bool {
         self.monitor.report("h/p").is_some_and(|health| health.problem.is_some())
     }
@@ -226,4 +231,50 @@ fn a_hang_that_outlasts_a_rollback_holds_the_fix_and_spares_the_baseline() {
     node.serve(FIXED);
     assert_eq!(node.holds(), [(Hold::Inherited, "game")]);
     assert!(node.monitor.history.of(OLD).silent_ms <= 1_000);
+}
+
+#[test]
+fn a_game_that_is_not_back_is_reported_until_it_is_or_for_a_day() {
+    let mut node = Node::with(&["lobby", "world"]);
+    node.end(0, ServerState::Closed);
+    node.end(1, ServerState::Ended);
+    node.run(30);
+    assert_eq!(node.troubles(), []);
+    node.run(1);
+    assert_eq!(node.troubles(), [Trouble::Gone]);
+    node.run_and_end("world", 1);
+    assert_eq!(node.troubles(), []);
+    (0..3).for_each(|_| node.run_and_end("world", 1));
+    node.run(3_600);
+    assert_eq!(node.troubles(), [Trouble::CrashLoop]);
+    node.run(23 * 3_600);
+    assert_eq!(node.troubles(), []);
+}
+
+#[test]
+fn a_pause_between_matches_and_a_script_are_no_findings() {
+    for (runs, seconds) in [(6, 20), (1, 1)] {
+        let mut node = Node::with(&[]);
+        (0..runs).for_each(|_| node.run_and_end("game", seconds));
+        node.run(70);
+        assert_eq!(node.troubles(), []);
+        node.run(30);
+        assert_eq!(node.troubles().is_empty(), runs == 1);
+    }
+}
+
+#[test]
+fn lone_failed_probes_are_a_streak_only_if_they_go_on() {
+    let mut node = Node::with(&["game"]);
+    node.serve(NEW);
+    let streaks = [0, 1, 2, 3, 4].map(|id| {
+        node.end(id, ServerState::Ended);
+        node.run(1);
+        let streak = node.streak();
+        node.start("game");
+        node.servers[id as usize + 1].follows_blip = true;
+        node.run(1);
+        streak
+    });
+    assert_eq!(streaks, [0, 0, 0, 1, 2]);
 }

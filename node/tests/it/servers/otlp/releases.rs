@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use cairn_harness::blocking::until;
+use cairn_harness::receiver::Receiver;
 use cairn_harness::signal::Signal;
-use cairn_harness::slot;
+use cairn_harness::{files, slot};
+use serde_json::json;
 use tokio::net::TcpListener;
 
 use super::agent::{event, home, isolated, start_agent};
@@ -139,4 +141,74 @@ async fn the_api_continues_the_trace_of_its_caller() {
     assert!(only(&spans, |span| span.name == "GET /v1/ruleset").is_error, "nothing is live");
     assert_eq!(only(&spans, |span| span.name == "GET /v1/status").parent, "");
     assert!(spans.iter().all(|span| span.name != "GET /livez"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_rejects_a_release_fails_its_trace() {
+    let _slot = slot::take();
+    let (home, (endpoint, seen)) = (home(), collector().await);
+    let home = home.path();
+    let rules = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\nfiles \"c\" { from = \"c\" }\n";
+    files::write(home.join("rules/all.rules.hcl"), rules);
+    files::write(home.join("rules/c/motd"), "hello");
+    let mut agent = start(home, "solo", "--embedded --files out --check-files false", &endpoint);
+    let cli = isolated(home).agent(&agent.api).keys("keys");
+    cli.ok("publish rules --version 1.0.0");
+    cli.run("rollout 1.0.0 --reason refused");
+    agent.process.stop(Signal::TERM).ok();
+
+    let spans = seen.lock().unwrap();
+    let failed: Vec<_> =
+        release_trace(&spans, "refused").into_iter().filter(|one| one.is_error).collect();
+    let [span] = failed[..] else { panic!("{spans:#?}") };
+    assert_eq!([span.attribute("node"), span.attribute("code")], ["solo", "stage.check"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a difference must last 30 s, and its end too"]
+async fn a_diverged_node_is_named_by_a_span_a_finding_and_a_webhook() {
+    let _slot = slot::take();
+    let (home, (endpoint, seen)) = (home(), collector().await);
+    let (home, receiver) = (home.path(), Receiver::start().unwrap());
+    let webhooks = json!({"ops": {"url_file": receiver.url_file(), "findings": "warning"}});
+    let flags = format!("--embedded --webhooks {webhooks}");
+    let mut one = start(home, "one", &flags, &endpoint);
+    let cli =
+        |agent: &Server| isolated(home).env("CAIRN_ACTOR", "test").agent(&agent.api).keys("keys");
+    cli(&one).ok(&["publish", "--version", "1.0.0", HUNT]);
+    cli(&one).ok("rollout 1.0.0 --reason first");
+    let gossip =
+        |agent: &mut Server| agent.process.ready_file()["gossip"].as_str().unwrap().to_owned();
+    let mut two = start(home, "two", &format!("--seed {}", gossip(&mut one)), &endpoint);
+    let rules = "ruleset \"spare\" {\n  dialect = 1\n  context = \"spare@1\"\n}\n";
+    files::write(home.join("spare/all.rules.hcl"), rules);
+    let published = cli(&one).json("publish spare --version 2.0.0");
+    until(|| cli(&one).json("status")["root"] == cli(&two).json("status")["root"]);
+
+    // The controller loses the only copy of a version, whose listing the agent keeps.
+    one.process.stop(Signal::TERM).ok();
+    let digest = published["digest"].as_str().unwrap();
+    std::fs::remove_file(home.join("one/bundles").join(digest)).unwrap();
+    let one = start(home, "one", &format!("{flags} --seed {}", gossip(&mut two)), &endpoint);
+    let has = |event: &str| {
+        receiver
+            .accepted()
+            .into_iter()
+            .find(|one| one["event"] == event && one["code"] == "diverged")
+    };
+    until(|| has("finding").is_some());
+    let message = "one has DIVERGED from two in the content of spare 2.0.0";
+    assert!(has("finding").unwrap()["text"].as_str().unwrap().contains(message));
+    assert!(cli(&two).ok("status --check --strict").contains(message));
+    let gauge = r#"cairn_findings{code="diverged",severity="warning"} 1"#;
+    assert!(one.request("GET /metrics").call().text().contains(gauge));
+    let spans = seen.lock().unwrap().clone();
+    let span = only(&spans, |span| {
+        span.is_error && span.attribute("node") == "one" && span.name == "repair"
+    });
+    assert_eq!(span.attribute("records"), "the content of spare 2.0.0");
+
+    cli(&one).ok("publish spare --version 2.0.0");
+    until(|| has("resolved").is_some());
+    assert_eq!(cli(&two).json("status")["findings"], json!([]));
 }

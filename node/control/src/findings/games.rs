@@ -1,0 +1,89 @@
+//! The findings about games and their files.
+
+use cairn_bundle::value::instant_text;
+use cairn_gossip::Directive;
+use cairn_types::health::{Code, Finding};
+
+use super::Inputs;
+use crate::games::Trouble;
+use crate::report::Report;
+
+pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
+    let of_node = |report: &Report| {
+        let troubles = troubles(report).map(|(channel, code, text, fix)| {
+            let change = inputs.records.get(channel).and_then(|chain| chain.first());
+            let change = change.map(describe).unwrap_or_default();
+            let message = format!("{} on {channel}: {text}", report.name);
+            Finding::new(code, message, format!("{fix}{change}")).on_channel(channel)
+        });
+        let all = troubles.chain(deviations(report)).chain(failed_gates(report));
+        all.map(|one| one.on_node(&report.name)).collect::<Vec<_>>()
+    };
+    inputs.reports.iter().flat_map(|(_, report)| of_node(report)).collect()
+}
+
+/// Returns the channel, code, description and fix of each trouble of a node's games.
+fn troubles(report: &Report) -> impl Iterator<Item = (&str, Code, String, &'static str)> {
+    let reported = report.games.iter().flat_map(|one| {
+        one.troubles().map(|(trouble, text)| {
+            let (code, fix) = match trouble {
+                Trouble::ProbeFailing => {
+                    (Code::ProbeFailing, "read the server's log, and start it")
+                }
+                Trouble::CrashLoop => (Code::CrashLoop, "read the game's log"),
+                Trouble::Signal => (Code::GameSignal, "read the game's log"),
+                Trouble::Hung => (Code::GameHung, "restart the game"),
+                Trouble::Gone => (
+                    Code::GameGone,
+                    "start the game, or restart the agent if the game was stopped on purpose",
+                ),
+            };
+            (one.channel.as_str(), code, text.to_owned(), fix)
+        })
+    });
+    let stuck = report.usage.iter().filter_map(|usage| {
+        let version = usage.games.iter().find_map(|games| games.stuck_on.as_ref())?;
+        let fix = "check that the game calls `tick`, and that its SDK can read the live version";
+        let text = format!("a game is stuck on version {version}");
+        Some((usage.channel.as_str(), Code::GameStuck, text, fix))
+    });
+    reported.chain(stuck)
+}
+
+/// Names a channel's latest change, because harm that begins after the bake time is what no canary sees.
+fn describe(Directive { target, actor, time_ms, .. }: &Directive) -> String {
+    let time = instant_text(time_ms.cast_signed());
+    format!("; the channel last changed at {time}, to {}, by {actor}", target.version)
+}
+
+fn deviations(report: &Report) -> impl Iterator<Item = Finding> {
+    let name = &report.name;
+    report.deviations.iter().flat_map(move |one| {
+        let channel = &one.channel;
+        let drift = one.drift.as_ref().map(|drift| {
+            Finding::new(
+                Code::Drift,
+                format!("{name} has DRIFT on {channel}: {drift}"),
+                "correct any missing value and restart the agent, which restores the files and keeps \
+                 a copy; list files that the server writes in `rewritten` or --rewritten-files",
+            )
+        });
+        let pinned = (!one.pinned.is_empty()).then(|| {
+            let message = format!("{name} on {channel}: games are pinned to {}", one.pinned.join(", "));
+            Finding::new(Code::GamesPinned, message, "wait for their matches to end, or restart them")
+        });
+        drift.into_iter().chain(pinned).map(|finding| finding.on_channel(channel))
+    })
+}
+
+fn failed_gates(report: &Report) -> impl Iterator<Item = Finding> {
+    report.rollouts.iter().filter_map(|part| {
+        let (failed, channel) = (part.failed.as_ref()?, &part.channel);
+        let message = format!(
+            "{} fails the rollout on {channel}: {} ({})",
+            report.name, failed.reason, failed.code
+        );
+        let fix = "it is rolled back once failures exceed its limit; publish a corrected version";
+        Some(Finding::new(Code::CanaryFailing, message, fix).on_channel(channel))
+    })
+}

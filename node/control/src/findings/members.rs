@@ -1,0 +1,215 @@
+//! The findings about agents: membership, disks, and the versions that they serve.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_gossip::Directive;
+use cairn_gossip::directive::EXTENDED_FORMAT;
+use cairn_types::health::{Code, Finding};
+use cairn_types::status::{
+    FETCH_CODE, MemberChannel, MemberState, MemberStatus, Status, TEMPLATE_CODE, is_reload_fault,
+    is_transient,
+};
+use cairn_types::suggest;
+
+use super::Inputs;
+use crate::archive::identity;
+use crate::fleet::members::{DISK_HUNG, channel_health, disk_detail};
+use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, name_list};
+
+const COMPARE_KEYS: &str = "compare `cairn keys show` on the trust directories of two hosts";
+
+pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
+    let mut all = own(inputs);
+    all.extend(others(inputs));
+    all.extend(too_old(inputs));
+    all.extend(unreleased(inputs));
+    for (_, report) in &inputs.reports {
+        let name = &report.name;
+        all.extend(report.is_overloaded.then(|| {
+            let fix = "check its CPU limit, the host's load and swapping, and its disk's latency";
+            Finding::new(Code::Overloaded, format!("{name} is overloaded"), fix).on_node(name)
+        }));
+        all.extend(report.channels.iter().filter_map(|one| {
+            let reason = &one.rejected.as_ref().filter(|fault| fault.is_pending())?.reason;
+            let message = format!("{name} is pending on {}: {reason}", one.channel);
+            let fix = "wait, or empty the server; the agent retries";
+            Some(
+                Finding::new(Code::ReloadPending, message, fix)
+                    .on_node(name)
+                    .on_channel(&one.channel),
+            )
+        }));
+    }
+    all
+}
+
+fn own(Inputs { status, reports, due, .. }: &Inputs<'_>) -> Vec<Finding> {
+    let refused = status.keys.refused.iter().map(|reason| {
+        let message = format!("other nodes trust a different root key: {reason}");
+        Finding::new(Code::OtherRoot, message, COMPARE_KEYS)
+    });
+    let foreign = status.foreign_peer.iter();
+    let foreign = foreign.map(|reason| Finding::with_fix(Code::ForeignPeer, reason, identity::FIX));
+    // An unreachable seed is harmless while other members are alive.
+    let is_alone = !status.members.iter().any(|member| member.alive);
+    let seeds = status.seeds.iter().filter(|_| is_alone).map(|seed| {
+        Finding::new(
+            Code::SeedUnreachable,
+            format!("cannot join the cluster through seed {}: {}", seed.addr, seed.reason),
+            "check the address, the firewall, and that cluster.key and root.pub are the fleet's",
+        )
+    });
+    let disk = reports.first().filter(|(_, own)| own.disk_full).and_then(|(_, own)| {
+        of_state("this node", MemberState::DiskFull, disk_detail(own.disk_hung), &[])
+    });
+    let channels = status.channels.iter().filter_map(|own| {
+        let (own, channel) = (MemberChannel::from(own), &own.channel);
+        let (state, detail) = channel_health(&own, *due.get(channel.as_str()).unwrap_or(&0))?;
+        of_state("this node", state, &detail, &[own])
+    });
+    let local = disk.into_iter().chain(channels).map(|one| one.on_node(&status.name));
+    refused.chain(foreign).chain(seeds).chain(local).collect()
+}
+
+fn others(Inputs { status, time_ms, .. }: &Inputs<'_>) -> Vec<Finding> {
+    let mut counts = BTreeMap::from([(status.name.as_str(), 1)]);
+    for name in status.members.iter().filter_map(|member| member.name.as_deref()) {
+        *counts.entry(name).or_insert(0) += 1;
+    }
+    let finding = |member: &MemberStatus| {
+        let name = match member.name.as_deref() {
+            Some(name) if counts[name] > 1 => format!("{name} ({})", member.addr),
+            _ => member.label(),
+        };
+        let detail = member.detail.as_deref().unwrap_or_default();
+        let finding = of_state(&name, member.state, detail, &member.channels)?.on_node(&name);
+        let since_ms = member.down_ms.map_or(0, |down_ms| time_ms.saturating_sub(down_ms));
+        Some(Finding { since_ms, ..finding })
+    };
+    status.members.iter().filter_map(finding).collect()
+}
+
+/// Returns the finding for a node's state, if that is a fault.
+fn of_state(
+    name: &str,
+    state: MemberState,
+    detail: &str,
+    channels: &[MemberChannel],
+) -> Option<Finding> {
+    let faults = || channels.iter().filter_map(|one| one.rejected.as_ref());
+    let has = |code: &str| faults().any(|fault| fault.code == code);
+    let is_reload = faults().all(|one| is_transient(&one.code) || is_reload_fault(&one.code));
+    let label = state.label();
+    let (code, label, fix) = match state {
+        MemberState::Up | MemberState::Pending | MemberState::Stopped | MemberState::Unknown => {
+            return None;
+        }
+        MemberState::Down => (
+            Code::MemberDown,
+            label,
+            "restart the agent, or run `cairn doctor` on its host; a retired host expires after an hour",
+        ),
+        MemberState::OtherRoot => (Code::OtherRoot, label, COMPARE_KEYS),
+        MemberState::DiskFull if detail.starts_with(DISK_HUNG) => {
+            (Code::DiskFull, "has a HUNG DISK", "repair the disk; the agent resumes by itself")
+        }
+        MemberState::DiskFull => {
+            (Code::DiskFull, label, "free disk space; the agent resumes by itself")
+        }
+        MemberState::Lagging if has(FETCH_CODE) => (
+            Code::MemberLagging,
+            label,
+            "start a member that has the version, or publish it again; the agent retries",
+        ),
+        MemberState::Lagging => (
+            Code::MemberLagging,
+            label,
+            "fix the cause on that host, or read its agent's log; the agent retries",
+        ),
+        MemberState::Rejecting if is_reload => (
+            Code::VersionRejected,
+            "FAILED TO RELOAD",
+            "fix the cause, and the agent retries within 5 minutes; or `cairn rollback`",
+        ),
+        MemberState::Rejecting if has(TEMPLATE_CODE) => (
+            Code::VersionRejected,
+            label,
+            "correct that host's variables or secrets and restart its agent, or `cairn rollback`",
+        ),
+        MemberState::Rejecting => (
+            Code::VersionRejected,
+            label,
+            "the previous version stays live there; publish a corrected one, or `cairn rollback`",
+        ),
+    };
+    let separator = if state == MemberState::Down { " " } else { ": " };
+    let subject = detail.split([':', ' ']).next();
+    let channel =
+        channels.iter().map(|one| &one.channel).find(|name| Some(name.as_str()) == subject);
+    let finding = Finding::new(code, format!("{name} {label}{separator}{detail}"), fix);
+    Some(Finding { channel: channel.cloned(), ..finding })
+}
+
+/// Returns the feature level and the release that can read a directive.
+fn required_level(directive: &Directive) -> (u8, &'static str) {
+    match directive.rollout.as_ref().map(|rollout| &rollout.limits) {
+        Some(limits) if limits.rolls_back_on_stall => (LEVEL_SERVERS, "0.7"),
+        Some(limits) if limits.ignores_games || !limits.metric_gates.is_empty() => {
+            (LEVEL_GAMES, "0.6")
+        }
+        Some(limits) if limits.evaluations_min.is_some() => (LEVEL_CONTENT, "0.5"),
+        _ if directive.format >= EXTENDED_FORMAT => (LEVEL_EXTENDED, "0.2"),
+        _ => (0, "0.1"),
+    }
+}
+
+/// Returns the members that joined after their channel had used a feature that they lack.
+fn too_old(Inputs { reports, records, .. }: &Inputs<'_>) -> Vec<Finding> {
+    let mut all = Vec::new();
+    for (channel, chain) in records {
+        let (level, release) = chain.iter().map(required_level).max().unwrap_or_default();
+        let older = reports.iter().filter(|(_, one)| one.level < level && one.may_serve(channel));
+        all.extend(older.map(|(_, report)| {
+            let name = &report.name;
+            let message =
+                format!("{name} is TOO OLD to read {channel}, and follows none of its changes");
+            let fix = format!("upgrade the agent to {release} or later");
+            Finding::new(Code::MemberTooOld, message, fix).on_node(name).on_channel(channel)
+        }));
+    }
+    all
+}
+
+/// Returns the channels that a live node serves, and that have never had a release.
+fn unreleased(Inputs { status, records, .. }: &Inputs<'_>) -> Vec<Finding> {
+    let Status { joining, storing_records, controller, .. } = status;
+    let alive = || status.members.iter().filter(|member| member.alive);
+    // This node may not have received the fleet's releases yet.
+    if *joining || *storing_records || !(*controller || alive().count() > 0) {
+        return Vec::new();
+    }
+    let own = status.channels.iter().map(|one| (&one.channel, one.generation, status.name.clone()));
+    let others = alive().flat_map(|member| {
+        member.channels.iter().map(move |one| (&one.channel, one.generation, member.label()))
+    });
+    let mut released: BTreeSet<&str> = records.keys().copied().collect();
+    let mut waiting = BTreeMap::<&str, Vec<String>>::new();
+    for (channel, generation, node) in own.chain(others) {
+        if generation == 0 {
+            waiting.entry(channel).or_default().push(node);
+        } else {
+            released.insert(channel);
+        }
+    }
+    waiting.retain(|channel, _| !released.contains(channel));
+    let findings = waiting.into_iter().map(|(channel, nodes)| {
+        let fix = match suggest::nearest_by_edits(channel, released.iter().copied()) {
+            Some(near) => format!("did you mean `{near}`?"),
+            None => "roll out a version, or correct the `channels` setting".to_owned(),
+        };
+        let cause =
+            format!("{channel} has never had a release, but is served by {}", name_list(&nodes));
+        Finding::with_fix(Code::NeverReleased, &cause, &fix).on_channel(channel)
+    });
+    findings.collect()
+}

@@ -1,0 +1,122 @@
+//! Gathers the inputs of the fleet's findings, and this node's part in them.
+
+use std::time::Duration;
+
+use cairn_gossip::{Directive, NodeId, Replica, Time};
+use cairn_types::health::Finding;
+use cairn_types::status::Status;
+
+use super::{Control, NodeRole};
+use crate::deviation::Deviation;
+use crate::findings::{self, Inputs};
+use crate::fleet::Member;
+use crate::host::Host;
+use crate::report::{ChannelReport, LEVEL_TARGETING, Report};
+
+/// The period at which a controller computes the findings, for their start times and for webhooks.
+const PERIOD: Duration = Duration::from_secs(5);
+/// The overload score at which an overload begins, and that below which it ends.
+const OVERLOAD_SCORES: (u32, u32) = (4, 2);
+/// The score falls below both of them within this time after a single pause.
+const OVERLOAD_GRACE: Duration = Duration::from_secs(30);
+/// Maximum number of peers, and of records for each, in a report of divergence.
+const DIVERGED_MAX: usize = 4;
+
+impl Control {
+    /// Returns the findings of the last [`Control::status`], unless this node is still learning of its fleet.
+    pub fn findings(&self, now: Time) -> Option<&[Finding]> {
+        (!self.is_discovering(now)).then_some(&self.findings)
+    }
+
+    /// Returns whether the shell should call [`Control::status`], although nobody has asked for it.
+    pub fn are_findings_due(&self, now: Time) -> bool {
+        self.profile.role != NodeRole::Agent && now.since(self.findings_at) >= PERIOD
+    }
+
+    /// Returns a member's name, or a prefix of its id.
+    pub fn name_of(&mut self, replica: &Replica, node: NodeId) -> String {
+        self.fleet.apply_changes(replica);
+        let member = self.fleet.all().find(|member| member.node == node);
+        member.map_or_else(|| node.to_string().chars().take(8).collect(), Member::name)
+    }
+
+    pub(super) fn add_findings(
+        &mut self,
+        status: &mut Status,
+        replica: &Replica,
+        host: &dyn Host,
+        now: Time,
+    ) {
+        let facts = host.facts();
+        let served = self.profile.channels.iter();
+        // The last report may be older than the status.
+        let own = Report {
+            name: status.name.clone(),
+            level: crate::report::LEVEL,
+            channels: status.channels.iter().cloned().map(ChannelReport::from).collect(),
+            deviations: served.filter_map(|name| Deviation::of(host, name, false)).collect(),
+            disk_full: facts.cannot_store(),
+            disk_hung: facts.disk_hung,
+            ..self.own.clone()
+        };
+        let others = self.fleet.active().filter_map(|one| Some((one.node, one.report.as_deref()?)));
+        let reports: Vec<_> = [(self.profile.node, &own)].into_iter().chain(others).collect();
+        for (_, report) in &reports {
+            status.pins.extend(report.deviations.iter().filter_map(|one| one.pins(&report.name)));
+        }
+        let stopped = self.fleet.all().filter(|one| {
+            let may_return = (one.live.is_none() || one.is_leaving()) && !one.is_ephemeral;
+            may_return && one.report.as_ref().is_some_and(|report| report.level < LEVEL_TARGETING)
+        });
+        let chain = |name| {
+            let chain = replica.channel(name).into_iter().flat_map(|record| &record.chain);
+            (name, chain.filter_map(|signed| Directive::decode(&signed.body).ok()).collect())
+        };
+        let due = |name| (name, self.lag.expected_generation(name, now));
+        let mut all = findings::compute(&Inputs {
+            status,
+            leaders: self.leaders.settled(now),
+            reports,
+            stopped_before_0_6: stopped.map(Member::name).collect(),
+            records: replica.channels().map(chain).collect(),
+            due: replica.channels().map(due).collect(),
+            awaits_hosts: self.startup.discovery.awaits_any_host(),
+            time_ms: facts.time_ms,
+        });
+        self.onsets.apply(&mut all, facts.time_ms);
+        if self.profile.role != NodeRole::Agent {
+            (self.findings, self.findings_at) = (all.clone(), now);
+        }
+        status.set_findings(all);
+    }
+
+    /// Counts the leaders. Every node does, because a second one is a finding only once it has lasted.
+    pub(super) fn observe_leaders(&mut self, replica: &Replica, now: Time) {
+        let others = self.fleet.priority_reports().filter(|(member, _)| {
+            member.live.as_ref().is_some_and(|(peer, _)| !replica.is_unresponsive(peer))
+        });
+        let all = others.map(|(_, report)| report).chain([&self.own]);
+        let leads = |one: &&Report| one.reachability.is_some_and(|it| it.is_leader && it.reaches);
+        let names = all.filter(leads).map(|report| report.name.clone()).collect();
+        self.leaders.observe(self.election.status().is_usable().then_some(names), now);
+    }
+
+    /// Returns whether this node has been overloaded for longer than one pause explains.
+    pub(super) fn is_overloaded(&mut self, replica: &Replica, now: Time) -> bool {
+        let (begin, end) = OVERLOAD_SCORES;
+        self.overloaded_since = match replica.overload(now) {
+            score if score < end => None,
+            score => self.overloaded_since.or((score >= begin).then_some(now)),
+        };
+        self.overloaded_since.is_some_and(|since| now.since(since) >= OVERLOAD_GRACE)
+    }
+}
+
+/// Returns the peers from which this node has diverged, with the differing records that it has.
+pub(super) fn diverged(replica: &Replica) -> Vec<(NodeId, Vec<String>)> {
+    let all = replica.diverged().take(DIVERGED_MAX).map(|(peer, keys)| {
+        let names = keys.iter().filter_map(|key| replica.record_name(key));
+        (peer.node, names.take(DIVERGED_MAX).collect())
+    });
+    all.collect()
+}

@@ -1,0 +1,228 @@
+//! The fleet's findings: the one list that `status`, `doctor`, the console, metrics and webhooks show.
+
+use serde::{Deserialize, Serialize};
+
+/// The effect of a finding on `cairn status --check`, most severe first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// Fails the check.
+    Problem,
+    /// Fails the check only with `--strict`.
+    GameWarning,
+    /// Never fails the check. Also stands for a value from a newer agent.
+    #[serde(other)]
+    Warning,
+}
+
+impl Severity {
+    pub const ALL: [Severity; 3] = [Severity::Problem, Severity::GameWarning, Severity::Warning];
+
+    /// Returns the name used in JSON, metrics and settings.
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::Problem => "problem",
+            Severity::GameWarning => "game_warning",
+            Severity::Warning => "warning",
+        }
+    }
+}
+
+macro_rules! codes {
+    ($($severity:ident { $($variant:ident = $name:literal,)* })*) => {
+        /// The kind of a finding. `docs/troubleshooting.md` has an entry for each.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Code { $($($variant,)*)* }
+
+        impl Code {
+            pub const ALL: &[Code] = &[$($(Code::$variant,)*)*];
+
+            /// Returns the stable name used in JSON, metrics and notifications.
+            pub fn name(self) -> &'static str {
+                match self { $($(Code::$variant => $name,)*)* }
+            }
+
+            pub fn severity(self) -> Severity {
+                match self { $($(Code::$variant)|* => Severity::$severity,)* }
+            }
+        }
+    };
+}
+
+codes! {
+    Problem {
+        CoordinatorUnreachable = "coordinator_unreachable",
+        CoordinatorReadOnly = "coordinator_read_only",
+        RolloutStalled = "rollout_stalled",
+        NoControllerKey = "no_controller_key",
+        RevokedRecord = "revoked_record",
+        GenerationAhead = "generation_ahead",
+        CertificateExpiring = "certificate_expiring",
+        ContentMissing = "content_missing",
+        ForeignFleet = "foreign_fleet",
+        TwoCoordinators = "two_coordinators",
+        NotDurable = "not_durable",
+        RecordSkipped = "record_skipped",
+        ForeignPeer = "foreign_peer",
+        OtherRoot = "other_root",
+        SeedUnreachable = "seed_unreachable",
+        NoHosts = "no_hosts",
+        MemberDown = "member_down",
+        MemberLagging = "member_lagging",
+        MemberTooOld = "member_too_old",
+        VersionRejected = "version_rejected",
+        DiskFull = "disk_full",
+        EventLog = "event_log",
+        DeadLetters = "dead_letters",
+        CrashLoop = "crash_loop",
+        ProbeFailing = "probe_failing",
+        Drift = "drift",
+    }
+    GameWarning {
+        GameGone = "game_gone",
+        GameHung = "game_hung",
+        GameSignal = "game_signal",
+        GameStuck = "game_stuck",
+    }
+    Warning {
+        CanaryFailing = "canary_failing",
+        Diverged = "diverged",
+        Overloaded = "overloaded",
+        NoLeader = "no_leader",
+        AwaitsMembers = "awaits_members",
+        ReloadPending = "reload_pending",
+        GamesPinned = "games_pinned",
+        NeverReleased = "never_released",
+        ApprovalRule = "approval_rule",
+        KeyRetention = "key_retention",
+        ConsumerWaiting = "consumer_waiting",
+        WebhookFailing = "webhook_failing",
+    }
+}
+
+/// The code of what an agent before 0.7 reports, which is only a sentence.
+const UNCODED: &str = "other";
+
+/// Something that needs attention.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// The name of a [`Code`], or one that only a newer agent knows.
+    pub code: String,
+    pub severity: Severity,
+    /// The affected node's name; absent if the finding concerns the whole fleet.
+    pub node: Option<String>,
+    pub channel: Option<String>,
+    /// The time at which the reporting agent first saw it, in Unix milliseconds; 0 if it is unknown.
+    pub since_ms: u64,
+    /// One sentence, which may end with `next_step`.
+    pub message: String,
+    pub next_step: String,
+}
+
+impl Finding {
+    pub fn new(code: Code, message: impl Into<String>, next_step: impl Into<String>) -> Finding {
+        Finding {
+            code: code.name().to_owned(),
+            severity: code.severity(),
+            node: None,
+            channel: None,
+            since_ms: 0,
+            message: message.into(),
+            next_step: next_step.into(),
+        }
+    }
+
+    /// Returns a finding whose message ends with its next step.
+    pub fn with_fix(code: Code, cause: &str, fix: &str) -> Finding {
+        Finding::new(code, format!("{cause}; {fix}"), fix)
+    }
+
+    /// Returns the finding for a sentence of an agent before 0.7.
+    pub(crate) fn uncoded(severity: Severity, message: &str) -> Finding {
+        let finding = Finding::new(Code::NoLeader, message, "see docs/troubleshooting.md");
+        Finding { code: UNCODED.to_owned(), severity, ..finding }
+    }
+
+    #[must_use]
+    pub fn on_node(self, name: &str) -> Finding {
+        Finding { node: Some(name.to_owned()), ..self }
+    }
+
+    #[must_use]
+    pub fn on_channel(self, channel: &str) -> Finding {
+        Finding { channel: Some(channel.to_owned()), ..self }
+    }
+
+    /// Returns the code, unless it is unknown to this release.
+    pub fn known_code(&self) -> Option<Code> {
+        Code::ALL.iter().copied().find(|code| code.name() == self.code)
+    }
+
+    /// Returns the message without the next step.
+    pub fn cause(&self) -> &str {
+        let cause = self.message.strip_suffix(&self.next_step);
+        cause.and_then(|cause| cause.strip_suffix("; ")).unwrap_or(&self.message)
+    }
+}
+
+/// Groups findings that have the same code and channel, and so probably the same cause. The order is kept.
+pub fn by_cause(findings: &[Finding]) -> Vec<Vec<&Finding>> {
+    let mut groups: Vec<Vec<&Finding>> = Vec::new();
+    for finding in findings {
+        let is_alike = |other: &Finding| {
+            finding.code != UNCODED
+                && (&other.code, &other.channel) == (&finding.code, &finding.channel)
+        };
+        match groups.iter_mut().find(|group| is_alike(group[0])) {
+            Some(group) => group.push(finding),
+            None => groups.push(vec![finding]),
+        }
+    }
+    groups
+}
+
+/// Returns a finding of each code, for the tests of views.
+#[doc(hidden)]
+pub fn examples() -> Vec<Finding> {
+    let example = |code: &Code| {
+        let (cause, fix) = (format!("cause of {}", code.name()), format!("fix {}", code.name()));
+        Finding::new(*code, cause, fix).on_node("game-1")
+    };
+    Code::ALL.iter().map(example).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::blocker::BlockerKind;
+
+    #[test]
+    fn troubleshooting_has_one_entry_for_each_code() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/troubleshooting.md");
+        let page = std::fs::read_to_string(path).unwrap();
+        for severity in Severity::ALL {
+            let (_, section) = page.split_once(&format!("Severity `{}`", severity.name())).unwrap();
+            let rows = section.lines().skip_while(|line| !line.starts_with("|---")).skip(1);
+            let rows = rows.take_while(|line| line.starts_with('|'));
+            let listed: Vec<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
+            let codes = Code::ALL.iter().filter(|code| code.severity() == severity);
+            assert_eq!(listed, codes.map(|code| code.name()).collect::<Vec<_>>());
+        }
+    }
+
+    #[test]
+    fn a_blocker_has_the_code_of_its_kind() {
+        for (kind, name) in BlockerKind::ALL {
+            assert_eq!(kind.code().map(Code::name), Some(name));
+        }
+    }
+
+    #[test]
+    fn a_finding_of_a_newer_agent_is_kept() {
+        let json =
+            r#"{"code":"new","severity":"note","since_ms":1,"message":"a; b","next_step":"b"}"#;
+        let finding: Finding = serde_json::from_str(json).unwrap();
+        assert_eq!((finding.known_code(), finding.severity), (None, Severity::Warning));
+        assert_eq!(finding.cause(), "a");
+    }
+}
