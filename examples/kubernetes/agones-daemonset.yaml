@@ -1,5 +1,5 @@
 # An Agones Fleet whose game servers use their node's DaemonSet agent.
-# This manifest was not run against Agones itself. The tests run its pod template as a plain pod.
+# The tests run its pod template as a plain pod.
 apiVersion: agones.dev/v1
 kind: Fleet
 metadata:

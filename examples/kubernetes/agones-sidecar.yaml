@@ -1,5 +1,5 @@
 # An Agones Fleet with a sidecar agent in each pod. It needs Kubernetes 1.29, and the secret cairn-trust.
-# This manifest was not run against Agones itself. The tests run its pod template as a plain pod.
+# The tests run its pod template as a plain pod.
 apiVersion: agones.dev/v1
 kind: Fleet
 metadata:
@@ -27,6 +27,8 @@ spec:
                 - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
                 - {name: CAIRN_CHANNELS, value: treasure_hunt/prod}
                 - {name: CAIRN_SEEDS, value: "cairn-controllers.cairn.svc:7601"}
+                # Without it, the agent of each match would use up an event stream.
+                - {name: CAIRN_EPHEMERAL, value: "true"}
                 - {name: CAIRN_GOSSIP, value: "0.0.0.0:7601"}
                 - {name: CAIRN_ADVERTISE, value: "$(POD_IP):7601"}
                 - {name: CAIRN_METRICS, value: "0.0.0.0:7602"}

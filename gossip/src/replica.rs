@@ -199,6 +199,11 @@ impl Replica {
         self.core.records.channels.record(name)
     }
 
+    /// Returns a channel's highest valid record, which may not be durable yet.
+    pub fn accepted(&self, name: &str) -> Option<&ChannelRecord> {
+        self.core.records.channels.highest(name)
+    }
+
     /// Returns the durable directive's (generation, break-glass, digest), or the minimum if none.
     pub fn order(&self, channel: &str) -> (u64, bool, Digest) {
         self.core.records.channels.order(channel)

@@ -99,7 +99,7 @@ agents:
   startWithoutRules: false
   # A health probe for a server without an SDK. A canary passes only while it succeeds. Set `url` or `command`.
   health:
-    # Such as http://127.0.0.1:8080/health or tcp://127.0.0.1:25565.
+    # Such as http://127.0.0.1:8081/health or tcp://127.0.0.1:25565.
     url: ""
     # Runs in the agent's container, so it needs an image that has the program.
     command: ""

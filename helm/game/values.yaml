@@ -17,7 +17,7 @@ cairn:
     mode: sidecar
     # The controllers' headless Service, such as cairn-controllers.cairn.svc:7601.
     seeds: []
-    # For a game without an SDK: a URL that shows its health, such as http://127.0.0.1:8080/health.
+    # For a game without an SDK: a URL that shows its health, such as http://127.0.0.1:8081/health.
     health: {url: ""}
   # The controllers and the bridge run in one separate release of the `cairn` chart.
   bridge: {enabled: false}

@@ -8,7 +8,7 @@
 #   cluster.sh load-image FILE...       import OCI archives on every node
 #   cluster.sh load-cairn BINARY IMAGE  import an image like that of packaging/Containerfile
 #   cluster.sh load-program BINARY IMAGE  import an image that runs a program as user 1000
-#   cluster.sh etcd NAMESPACE           run etcd in a pod, at http://etcd.NAMESPACE:2379; its data goes with the pod
+#   cluster.sh load-etcd NAME           load an image with etcd and etcdctl
 #   cluster.sh down                     kill every process, and remove the cgroups and CLUSTER_DIR
 #
 # It needs root, cgroup v1, and the variables that `cargo xtask tools` prints. CLUSTER_DIR has the state and logs.
@@ -144,42 +144,12 @@ load_program() {
   load_root "$root" "$2" '{"User":"1000:1000","Entrypoint":["/usr/bin/program"]}'
 }
 
-# The charts bring no etcd. This one is fit for Pod Security `restricted`, and its data goes with its pod.
-start_etcd() {
+load_etcd() {
   local root
   root=$(mktemp -d "$DIR/image.XXXX")
   put_program "$root" "$TOOLS/etcd" etcd
   put_program "$root" "$TOOLS/etcdctl" etcdctl
-  load_root "$root" localhost/etcd:1 '{"User":"65535:65535","Env":["PATH=/usr/bin"],"Entrypoint":["etcd"]}'
-  beside kubectl apply --namespace "$1" --filename - >/dev/null <<YAML
-apiVersion: v1
-kind: Service
-metadata: {name: etcd}
-spec: {selector: {app: etcd}, ports: [{port: 2379}]}
----
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: etcd}
-spec:
-  strategy: {type: Recreate}
-  selector: {matchLabels: {app: etcd}}
-  template:
-    metadata: {labels: {app: etcd}}
-    spec:
-      enableServiceLinks: false
-      securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
-      volumes: [{name: data, emptyDir: {}}]
-      containers:
-        - name: etcd
-          image: localhost/etcd:1
-          args: [--data-dir=/data/etcd, "--listen-client-urls=http://0.0.0.0:2379",
-            "--advertise-client-urls=http://etcd.$1:2379", "--listen-peer-urls=http://127.0.0.1:2380"]
-          readinessProbe: {httpGet: {path: /health, port: 2379}, periodSeconds: 2, timeoutSeconds: 5}
-          resources: {requests: {cpu: 100m}}
-          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-          volumeMounts: [{name: data, mountPath: /data}]
-YAML
-  beside kubectl rollout status --namespace "$1" deployment/etcd --timeout 120s >/dev/null
+  load_root "$root" "$1" '{"Env":["PATH=/usr/bin"]}'
 }
 
 # ---- Cgroups ----------------------------------------------------------------------------------------------------
@@ -473,7 +443,7 @@ down() {
 
 verb=${1:-}
 shift || true
-case $verb in exec | node | load-image | load-cairn | load-program | etcd) running || die "no cluster runs in $DIR" ;; esac
+case $verb in exec | node | load-image | load-cairn | load-program | load-etcd) running || die "no cluster runs in $DIR" ;; esac
 case $verb in
   up) up "$@" ;;
   down) down ;;
@@ -482,7 +452,7 @@ case $verb in
   load-image) load_image "$@" ;;
   load-cairn) load_cairn "$@" ;;
   load-program) load_program "$@" ;;
-  etcd) start_etcd "$@" ;;
+  load-etcd) load_etcd "$@" ;;
   # The script calls these itself, in new namespaces.
   hub-main | node-main) (($$ == 1)) || die "$verb is internal"; "${verb/-/_}" "$@" ;;
   *) sed -n '2,/^set /s/^# \?//p' "$SELF" >&2; exit 2 ;;

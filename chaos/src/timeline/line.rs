@@ -31,6 +31,10 @@ impl Line {
         self.0.contains(version)
     }
 
+    pub fn all(&self) -> impl Iterator<Item = &Digest> {
+        self.0.iter()
+    }
+
     /// Returns the versions that a rollback to `target` abandons.
     pub fn after(&self, target: Digest) -> impl Iterator<Item = &Digest> {
         self.0.iter().skip_while(move |version| **version != target).skip(1)

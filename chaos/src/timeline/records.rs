@@ -73,6 +73,9 @@ pub struct Revision {
     pub channel: &'static str,
     /// The requested version; `None` after `helm uninstall`.
     pub version: Option<Digest>,
+    pub is_override: bool,
+    /// Whether a bridge saw it before the next one.
+    pub is_seen: bool,
 }
 
 /// A kill, an unkill or an expiry.

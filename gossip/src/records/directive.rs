@@ -3,6 +3,7 @@
 
 mod break_glass;
 mod extension;
+mod kind;
 mod lineage;
 pub mod policy;
 pub mod rollout;
@@ -14,6 +15,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use self::extension::{Extensions, Fields};
+pub use self::kind::{BRIDGE, Kind, ROLLBACK, Target, WITHDRAWN};
 pub use self::lineage::{LINE_MAX, Lineage, Unreported};
 use self::policy::{DelegationProof, POLICY_FORMAT};
 use self::rollout::{Limits, Rollout};
@@ -418,9 +420,6 @@ pub(crate) fn versions(chain: impl IntoIterator<Item = impl Borrow<Directive>>) 
     }
     versions
 }
-
-/// The [`Directive::writer`] of `cairn rollback`.
-pub const ROLLBACK: &str = "cli rollback";
 
 /// Computes [`Directive::prior`] from the current and previously live `versions`, latest first.
 pub fn prior_versions(mut versions: Vec<BundleRef>, target: &Digest) -> Vec<BundleRef> {

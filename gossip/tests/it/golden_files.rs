@@ -275,6 +275,11 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let sample = from_hex(include_str!("golden/directive-4-on-stall.hex"));
     assert_eq!(hex(&unattended.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(unattended));
+    let mut traced = staged.clone();
+    traced.lineage.revision = Some("9f2c".to_owned());
+    let sample = from_hex(include_str!("golden/directive-4-revision.hex"));
+    assert_eq!(hex(&traced.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(traced));
     let mut measured = staged.clone();
     measured.rollout.as_mut().unwrap().limits.metric_gates =
         ["gold".into(), "crashes".into()].into();

@@ -142,6 +142,10 @@ spec:
                 desired:
                   description: The version that this object requests.
                   type: string
+                recentVersions:
+                  description: The last three versions that this object has named, latest first. They identify a Helm rollback.
+                  type: array
+                  items: {type: string}
                 active:
                   description: The number of nodes that serve it.
                   type: integer

@@ -254,11 +254,12 @@ groups:
           description: >-
             `cairn status` names the nodes and the next step. docs/troubleshooting.md has an entry for each code.
 
+      # A restarted agent needs 30 s to find a divergence again, which must not resolve the alert.
       - alert: CairnWarnings
         expr: |
           max by (job, fleet, code) (
             (
-              cairn_findings{severity="warning", code!~"no_leader|reload_pending|games_pinned"} > 0
+              max_over_time(cairn_findings{severity="warning", code!~"no_leader|reload_pending|games_pinned"}[90s]) > 0
               or (cairn_findings{code="member_down"} > 0 unless on (job) up == 0)
             )
             * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)

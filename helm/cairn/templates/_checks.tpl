@@ -43,7 +43,7 @@ The hint lists files, never a directory: the key directory also holds root.key.
 {{- fail "etcd.endpoints is missing, but this release's controllers use etcd: pass the values file that has it" }}
 {{- end }}
 {{- end }}
-{{- if and .Values.agents.sharedDirectory (ne .Values.agents.mode "daemonset") }}
+{{- if and .Values.agents.sharedDirectory (eq .Values.agents.mode "sidecar") }}
 {{- fail (printf "agents.sharedDirectory requires agents.mode daemonset, found %s" .Values.agents.mode) }}
 {{- end }}
 {{- with .Values.agents.health }}{{ if and .url .command }}

@@ -46,15 +46,11 @@ pub async fn history(
         Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "cannot read the channel history")
             .detail(error.to_string())
     })?;
-    let mut generations = chain.iter().map(Step::of).collect::<Result<Vec<_>, _>>()?;
     // The record covers the latest generations, even those that an older release kept no history of.
-    let oldest = generations.last().map_or(u64::MAX, |step| step.generation);
-    for signed in &stored {
-        let step = Step::of(signed)?;
-        if step.generation < oldest {
-            generations.push(step);
-        }
-    }
+    let generation = |signed: &SignedDirective| Directive::peek(&signed.body).map(|(_, one)| one);
+    let oldest = chain.last().and_then(generation).unwrap_or(u64::MAX);
+    let older = stored.iter().filter(|signed| generation(signed) < Some(oldest));
+    let mut generations = Step::list(chain.iter().chain(older))?;
     // Omit the leader's confirmations of immediate releases, which are not separate changes.
     let immediate =
         |step: &&Step| step.policy.is_some() && step.plan.is_none() && step.step.is_none();
@@ -65,9 +61,12 @@ pub async fn history(
     name_signers(&names, &mut generations);
     let read = tokio::task::spawn_blocking(move || {
         let mut known = BTreeMap::new();
-        for step in &mut generations {
+        // Oldest first, because a release records its version's revision for the steps after it.
+        for step in generations.iter_mut().rev() {
             let read = || stored::authorship(&store, &names, &ruleset, &step.version, step.digest);
-            step.authorship = known.entry(step.digest).or_insert_with(read).clone();
+            let authorship = known.entry(step.digest).or_insert_with(read);
+            authorship.revision = authorship.revision.take().or(step.authorship.revision.take());
+            step.authorship = authorship.clone();
         }
         History { channel, generations }
     });

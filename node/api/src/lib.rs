@@ -41,6 +41,7 @@ pub mod openapi;
 pub mod params;
 pub mod publish;
 pub mod receipts;
+pub mod refusals;
 mod remote;
 pub mod roll;
 pub mod routes;

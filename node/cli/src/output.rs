@@ -1,6 +1,6 @@
 //! Output of the subcommands: data on stdout, as a table or as JSON.
 
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -149,6 +149,19 @@ pub fn note(text: &str) {
     let mut out = io::stderr().lock();
     let text = text::sanitize_lines(text);
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.write_all(b"\n"));
+}
+
+/// Asks a question whose default is no. Returns `None` without a terminal.
+pub async fn confirm(question: &str) -> Option<bool> {
+    if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+        return None;
+    }
+    let _ = write!(io::stderr(), "{} [y/N] ", text::sanitize(question));
+    // Not a blocking task, for which the runtime would wait after Ctrl-C.
+    let (sender, answer) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || sender.send(io::stdin().lines().next()));
+    let line = answer.await.ok().flatten().and_then(Result::ok).unwrap_or_default();
+    Some(matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Prints one JSON document on one line.

@@ -155,6 +155,15 @@ pub async fn find_published(
     channel: &str,
     requested: &str,
 ) -> Result<BundleRef, Failure> {
+    Ok(find_with_revision(client, channel, requested).await?.0)
+}
+
+/// Like [`find_published`], and also returns the version's source revision if the agent knows it.
+pub async fn find_with_revision(
+    client: &Client,
+    channel: &str,
+    requested: &str,
+) -> Result<(BundleRef, Option<String>), Failure> {
     let Versions { ruleset, versions, .. } =
         client.read(&format!("/v1/versions?channel={channel}")).await?;
     let Some(found) = versions.iter().find(|known| known.version == requested) else {
@@ -164,11 +173,9 @@ pub async fn find_published(
         ))
         .hint(format!("publish it first; {}", suggest::hint(requested, known))));
     };
-    Ok(BundleRef {
-        digest: found.digest,
-        version: found.version.clone(),
-        envelope_bytes: found.envelope_bytes,
-    })
+    let (digest, version) = (found.digest, found.version.clone());
+    let version = BundleRef { digest, version, envelope_bytes: found.envelope_bytes };
+    Ok((version, found.authorship.revision.clone()))
 }
 
 /// Returns warnings about earlier rollbacks of `target`'s content. They are advisory, so failed requests are

@@ -79,20 +79,4 @@ pub fn form_args(
     Ok(args)
 }
 
-/// Formats the arguments as a shell-quoted `cairn` command.
-#[must_use]
-pub fn shell_command(args: &[String]) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=./:,%@+".contains(c);
-    let quoted = |arg: &String| {
-        if !arg.is_empty() && arg.chars().all(is_plain) {
-            return arg.clone();
-        }
-        let (flag, value) = match arg.split_once('=').filter(|_| arg.starts_with("--")) {
-            Some((flag, value)) => (format!("{flag}="), value),
-            None => (String::new(), arg.as_str()),
-        };
-        format!("{flag}'{}'", value.replace('\'', r"'\''"))
-    };
-    let args = args.iter().map(quoted).collect::<Vec<_>>().join(" ");
-    format!("cairn {args}")
-}
+pub use cairn_types::text::shell_command;

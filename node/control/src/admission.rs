@@ -111,7 +111,7 @@ pub enum Refusal {
     #[error("this controller defines no gate `{name}`; {suggestion}")]
     UnknownGate { name: String, suggestion: String },
     /// See [`crate::approval`].
-    #[error("{channel} requires a second person: {reason}")]
+    #[error("{channel} {}: {reason}", crate::approval::REQUIRED)]
     Unapproved { channel: String, reason: String },
     /// The signature, the chain or the content is invalid.
     #[error("{0}")]

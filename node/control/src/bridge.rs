@@ -1,9 +1,11 @@
 //! The decisions of the Kubernetes controller: which change a `RulesetRelease` needs, and its condition.
 
+mod approval;
 mod attempt;
 #[cfg(test)]
 mod incidents;
 mod origin;
+mod retreat;
 mod site;
 mod writer;
 
@@ -19,8 +21,10 @@ use crate::command::plan::NO_CONTROLLER_KEY;
 use crate::command::{Change, Goal, Planner, State, breaking, line, lockout};
 use crate::report::name_list;
 
+pub use self::approval::refusal;
 pub use self::attempt::Attempt;
 pub use self::origin::Origin;
+pub use self::retreat::recent_versions;
 pub use self::site::Site;
 pub use self::writer::{Stored, Update, Writer};
 
@@ -101,6 +105,16 @@ impl Report {
     /// Creates a not-ready condition that requires manual intervention.
     pub fn stalled(reason: &'static str, message: impl Into<String>) -> Report {
         Report { is_stalled: true, ..Report::waiting(reason, message) }
+    }
+
+    /// Returns whether the object's version stays refused until someone acts. A rejection and a blocker are
+    /// findings already.
+    pub fn is_lasting_refusal(&self) -> bool {
+        match self.reason {
+            "Rejected" | "Blocked" => false,
+            "NotPublished" | "Refused" => true,
+            _ => self.is_stalled,
+        }
     }
 
     /// Returns whether nothing is expected to change.

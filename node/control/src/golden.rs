@@ -5,6 +5,7 @@ use cairn_gossip::{NodeId, Notice, Signature};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, SkippedRecord};
 use cairn_types::error_rate::ErrorSample;
+use cairn_types::health::Refusal;
 use cairn_types::kills::Seen;
 use cairn_types::status::Rejection;
 use cairn_types::traffic::{Games, Usage};
@@ -62,6 +63,7 @@ fn report(flags: u16) -> Report {
         disk_hung: false,
         is_overloaded: false,
         diverged: Vec::new(),
+        refusals: Vec::new(),
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -191,6 +193,10 @@ fn status_report_with_game_health() {
     report.is_overloaded = true;
     report.diverged = vec![(NodeId([7; 16]), vec!["channel hunt/prod".into()])];
     let bytes = golden("report-findings.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    let (channel, object) = ("hunt/prod".into(), "cairn/rules".into());
+    report.refusals = vec![Refusal { channel, object, reason: Some("Frozen".into()) }];
+    let bytes = golden("report-refusals.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

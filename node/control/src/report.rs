@@ -8,6 +8,7 @@ use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, SkippedRecord};
+use cairn_types::health::Refusal;
 use cairn_types::status::{
     CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, NodeRollout, Rejection, TEMPLATE_CODE,
     is_reload_fault, is_transient,
@@ -110,6 +111,8 @@ pub(crate) struct Report {
     pub(crate) is_overloaded: bool,
     /// Some peers with a difference that has outlasted its repairs, and the records among it that the node has.
     pub(crate) diverged: Vec<(NodeId, Vec<String>)>,
+    /// The objects that this node's bridge refuses.
+    pub(crate) refusals: Vec<Refusal>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -302,6 +305,7 @@ impl Report {
             let bytes = self.to_bytes();
             if bytes.len() > bytes_max
                 && (self.diverged.pop().is_some()
+                    || self.refusals.pop().is_some()
                     || self.usage.pop().is_some()
                     || self.games.pop().is_some()
                     || self.gate_holds.pop().is_some()
@@ -377,6 +381,7 @@ impl Report {
             &servers,
             self.is_overloaded,
             &self.diverged,
+            &self.refusals,
         );
         let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -389,6 +394,7 @@ impl Report {
             servers.is_empty(),
             !self.is_overloaded,
             self.diverged.is_empty(),
+            self.refusals.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -453,6 +459,7 @@ impl Report {
         };
         let servers: Vec<Servers> = take_or_default(rest);
         (report.is_overloaded, report.diverged) = (take_or_default(rest), take_or_default(rest));
+        report.refusals = take_or_default(rest);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -549,6 +556,7 @@ mod tests {
             disk_hung: true,
             is_overloaded: true,
             diverged: Vec::new(),
+            refusals: Vec::new(),
             zone: "eu-west".to_owned(),
             level: LEVEL,
             truncated: false,

@@ -67,7 +67,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Format::Table => {
             output::line(&show(&history));
             if history.generations.iter().any(|step| step.authorship.revision.is_none()) {
-                output::note("?: this node does not store that version, or is older than 0.6");
+                output::note(
+                    "?: this node does not store that version, and its release recorded no revision",
+                );
             }
             if more > 0 {
                 output::note(&format!("… and {more} more (--limit shows them)"));

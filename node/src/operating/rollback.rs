@@ -7,9 +7,11 @@ use cairn_cli::output::{self, Format};
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
 use cairn_control::command::guard::{self, Snapshot};
-use cairn_control::command::{self, Author, Caller, Change, Planner, ROLLBACK, line};
+use cairn_control::command::{self, Author, Caller, Change, Planner, ROLLBACK};
+use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, RolloutStrategy};
-use cairn_types::channels::Channel;
+use cairn_types::channels::{Channel, Step};
+use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
@@ -91,9 +93,15 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
              `--from {version}` rolls back further"
         ));
     }
-    if current.digest.is_some_and(|live| live != target.digest)
-        && !line::is_earlier(current, &target.digest)
+    let kind = Change::to(target.clone(), ROLLBACK).kind(current);
+    let is_plain =
+        args.from.is_none() && args.to.is_none() && !args.plan && args.snapshot.is_none();
+    if let Some(other) =
+        caller.follows_rollback(current, wall_ms()).filter(|_| is_plain && kind.is_rollback())
     {
+        confirm_further(other, current.version.as_deref().unwrap_or_default(), version).await?;
+    }
+    if current.digest.is_some() && kind == Kind::Release {
         output::note(&format!(
             "warning: {version} is not an earlier version of {}, so this is a move forward",
             current.channel
@@ -112,6 +120,19 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         (Version::download(client, live).await?, Version::download(client, &target).await?);
     plan::between(&old, &new, plan::instant(None)?, false, format)?;
     Ok(Exit::Ok)
+}
+
+/// Tells the operator of someone else's recent rollback. On a terminal, it asks before going back further.
+async fn confirm_further(other: &Step, version: &str, target: &str) -> Result<(), Failure> {
+    let Step { actor, reason, .. } = other;
+    let ago = cairn_console::view::ago(wall_ms().saturating_sub(other.time_ms));
+    output::note(&sanitize(&format!("warning: {actor} rolled back to {version} {ago}: {reason}")));
+    let question = format!("Roll back further, to {target}?");
+    if output::confirm(&question).await == Some(false) {
+        return Err(Failure::new(Exit::Conflict, format!("{version} stays live"))
+            .hint(format!("nothing was changed; `--from {version}` rolls back without asking")));
+    }
+    Ok(())
 }
 
 /// Rolls a staged rollout back to its baseline.

@@ -186,14 +186,16 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let operation = Operation::for_channel(name, &args.node, author, format).await?;
     let mut operation = operation.bound_to(args.snapshot.as_ref())?;
     let client = operation.client.clone();
-    let target = channel::find_published(&client, &operation.current.channel, requested).await?;
+    let (target, revision) =
+        channel::find_with_revision(&client, &operation.current.channel, requested).await?;
     let status = preflight::await_membership(&mut operation, &target, args.node.timeout).await?;
     preflight::check_key_list(&operation, &status, &target)?;
     let strategy =
         steps.map(|steps| Planner { strategy: steps, status: &status, seed: channel::seed() });
     let decide = |current: &Channel| {
         guard::check_release(current, args.from.as_deref(), &target, strategy.is_some())?;
-        command::release(current, target.clone(), strategy.clone(), args.overrides)
+        let change = command::release(current, target.clone(), strategy.clone(), args.overrides)?;
+        Ok(change.map(|change| Change { revision: revision.clone(), ..change }))
     };
     // Validate first: these checks need no download.
     decide(&operation.current)?;

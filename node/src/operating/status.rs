@@ -90,7 +90,11 @@ fn findings(prefix: &str, all: &[Finding]) -> Option<String> {
         }
         let first = group[0];
         if first.since_ms > 0 && first.cause() == first.message {
-            lines.push(format!("  {}: {}", sanitize(&first.code), sanitize(&first.next_step)));
+            let strict =
+                if first.severity == Severity::GameWarning { " (fails --strict)" } else { "" };
+            lines.push(
+                sanitize(&format!("  {}: {}{strict}", first.code, first.next_step)).into_owned(),
+            );
         }
     }
     (!lines.is_empty()).then(|| lines.join("\n"))

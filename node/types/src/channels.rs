@@ -3,6 +3,7 @@
 //! Each change is a *directive*: a signed desired-state record, whose revision number is its *generation*.
 
 use axum::http::StatusCode;
+use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -121,6 +122,11 @@ impl Channel {
         }
     }
 
+    /// Returns the directive that set the current version, while the chain has it.
+    pub fn latest_change(&self) -> Option<&Step> {
+        self.chain.iter().find(|step| step.kind != Some(Kind::Continuation))
+    }
+
     /// Returns the default rollback target: the latest earlier version that is not quarantined.
     pub fn previous(&self) -> Option<&BundleRef> {
         unquarantined(self.line(), &self.quarantined).next()
@@ -132,7 +138,7 @@ impl Channel {
     /// 500 if the record does not decode.
     pub fn of(name: &str, record: Option<&ChannelRecord>) -> Result<Channel, Problem> {
         let chain = record.into_iter().flat_map(|record| &record.chain);
-        let mut chain = chain.map(Step::of).collect::<Result<Vec<_>, _>>()?;
+        let mut chain = Step::list(chain)?;
         let signed = record.into_iter().flat_map(|record| &record.chain);
         // Only the newest rollout can be running. The initial 0.1.0 CLI picks its rollback target from this
         // list, which therefore must not name a version whose rollout never completed.
@@ -312,6 +318,9 @@ impl Rollout {
 pub struct Step {
     /// Position in the history.
     pub generation: u64,
+    /// Absent if the node lacks the preceding generation, or is older than 0.7.
+    #[serde(default)]
+    pub kind: Option<Kind>,
     /// Digest of the directive, by which its successor refers to it.
     pub directive: Digest,
     /// The version that the directive made live.
@@ -343,7 +352,7 @@ pub struct Step {
     pub signer: Option<Signer>,
     /// The key that signed `plan`.
     pub plan_signer: Option<Signer>,
-    /// The origin of `version`. Only a [`History`] has it.
+    /// The origin of `version`. Only a [`History`] has all of it.
     #[serde(flatten)]
     pub authorship: Authorship,
 }
@@ -358,22 +367,39 @@ impl Step {
         })
     }
 
-    /// Reads a directive that this node has verified.
+    /// Reads verified directives, newest first.
     ///
     /// # Errors
-    /// 500 if the directive does not decode.
-    pub fn of(signed: &SignedDirective) -> Result<Step, Problem> {
-        let directive = Directive::decode(&signed.body).map_err(|fault| {
-            Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "a record is corrupt")
-                .detail(fault.to_string())
-        })?;
+    /// 500 if one does not decode.
+    pub fn list<'a>(
+        all: impl IntoIterator<Item = &'a SignedDirective>,
+    ) -> Result<Vec<Step>, Problem> {
+        let decode = |signed: &'a SignedDirective| {
+            let directive = Directive::decode(&signed.body).map_err(|fault| {
+                Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "a record is corrupt")
+                    .detail(fault.to_string())
+            });
+            directive.map(|directive| (signed, directive))
+        };
+        let all = all.into_iter().map(decode).collect::<Result<Vec<_>, _>>()?;
+        let steps = all.iter().enumerate().map(|(index, (signed, directive))| {
+            let before =
+                all.get(index + 1).filter(|one| Some(one.0.digest()) == directive.previous);
+            let kind = Kind::of(directive, before.map(|(_, before)| before));
+            Step::of(signed, directive.clone(), kind)
+        });
+        Ok(steps.collect())
+    }
+
+    fn of(signed: &SignedDirective, directive: Directive, kind: Option<Kind>) -> Step {
         let plan = directive.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
         let delegation = plan.and_then(|plan| plan.delegation).or(directive.delegation);
-        Ok(Step {
+        Step {
             policy: delegation.map(|delegation| Digest::of(&delegation.policy.body)),
             signer: Signer::of(&signed.key),
             plan_signer: directive.plan.as_deref().and_then(|plan| Signer::of(&plan.key)),
-            authorship: Authorship::default(),
+            authorship: Authorship { revision: directive.lineage.revision, publisher: None },
+            kind,
             generation: directive.generation,
             directive: signed.digest(),
             version: directive.target.version,
@@ -387,7 +413,7 @@ impl Step {
             frozen: directive.freeze,
             plan: directive.plan.map(|plan| plan.digest()),
             step: directive.rollout.map(|rollout| Rollout::from(&rollout).step_label()),
-        })
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::blocker::Blocker;
 use crate::durability::Durability;
-use crate::health::{Finding, Severity};
+use crate::health::Finding;
 use crate::kills::KillStatus;
 use crate::traffic::Usage;
 
@@ -134,29 +134,6 @@ const CONTROLLERS_SHOWN_MAX: usize = 5;
 pub const NO_CHANNEL: &str = "(none)";
 
 impl Status {
-    /// Sets the findings, and the lists of their messages.
-    pub fn set_findings(&mut self, findings: Vec<Finding>) {
-        [self.problems, self.game_warnings, self.warnings] = Severity::ALL.map(|severity| {
-            let all = findings.iter().filter(|one| one.severity == severity);
-            all.map(|one| one.message.clone()).collect()
-        });
-        self.findings = findings;
-    }
-
-    /// Returns the findings, also those of an agent before 0.7, which reports only their messages.
-    pub fn all_findings(&self) -> Vec<Finding> {
-        if !self.findings.is_empty() {
-            return self.findings.clone();
-        }
-        let lists =
-            Severity::ALL.into_iter().zip([&self.problems, &self.game_warnings, &self.warnings]);
-        lists
-            .flat_map(|(severity, all)| {
-                all.iter().map(move |text| Finding::uncoded(severity, text))
-            })
-            .collect()
-    }
-
     /// Returns whether the node is in its initial join phase. Rollbacks wait for this, but not for absent
     /// members.
     pub fn is_starting(&self) -> bool {

@@ -51,6 +51,7 @@ pub enum Bug {
     ReleasePassesFreeze,
     RolloutNotWithdrawn,
     WithdrawalQuarantines,
+    BadFixStaysLive,
     BelieveVerdicts,
     LeadWithoutDisk,
 }
@@ -87,7 +88,7 @@ const fn defect(
 }
 
 /// All seeded control-plane defects.
-pub const BUGS: [SeededDefect; 44] = [
+pub const BUGS: [SeededDefect; 45] = [
     defect(
         Bug::TruncateReports,
         "truncate-reports",
@@ -332,6 +333,13 @@ pub const BUGS: [SeededDefect; 44] = [
         "C10",
         0,
         "a rollout outlives the request that started it",
+    ),
+    defect(
+        Bug::BadFixStaysLive,
+        "bad-fix-stays-live",
+        "C10",
+        0,
+        "a Helm rollback to a quarantined version moves nothing",
     ),
     defect(
         Bug::WithdrawalQuarantines,

@@ -25,6 +25,7 @@ const METRIC_GATES: u16 = 13;
 const EXPECTS_RECEIPT: u16 = 14;
 const ROLLS_BACK_ON_STALL: u16 = 15;
 const UNREPORTED: u16 = 16;
+const REVISION: u16 = 18;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -54,6 +55,7 @@ impl Extensions {
             field(EXPECTS_RECEIPT, self.lineage.expects_receipt.then_some(())),
             field(ROLLS_BACK_ON_STALL, self.limits.rolls_back_on_stall.then_some(())),
             field(UNREPORTED, Some(&self.lineage.unreported).filter(|all| !all.is_empty())),
+            field(REVISION, self.lineage.revision.as_ref()),
         ]
         .into_iter()
         .flatten()
@@ -85,6 +87,7 @@ impl Extensions {
                 EXPECTS_RECEIPT => found.lineage.expects_receipt = true,
                 ROLLS_BACK_ON_STALL => found.limits.rolls_back_on_stall = true,
                 UNREPORTED => found.lineage.unreported = value(subject, bytes)?,
+                REVISION => found.lineage.revision = Some(value(subject, bytes)?),
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");

@@ -23,6 +23,8 @@ pub struct Lineage {
     /// Earlier rollbacks that are still in effect and have no receipt, latest first. They are carried forward until
     /// the next release, so that a retry is recognized after its first attempt has left the chain.
     pub unreported: Vec<Unreported>,
+    /// The source revision of a released version, from which its content can be published again if it is lost.
+    pub revision: Option<String>,
 }
 
 /// A rollback whose command has not reported success.

@@ -19,6 +19,7 @@ use cairn_gossip::{
 };
 use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
+use cairn_types::health::Refusal;
 use cairn_types::keys::KeysResponse;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
@@ -194,6 +195,10 @@ pub(crate) enum Request {
     Activated {
         channel: String,
         generation: u64,
+        reply: oneshot::Sender<()>,
+    },
+    Refusal {
+        refusal: Refusal,
         reply: oneshot::Sender<()>,
     },
     Status {

@@ -133,8 +133,10 @@ impl Files {
         if live == Some(digest) {
             return None;
         }
-        let arrival = Arrival::of(digest, core.replica().channel(channel), &known.kept);
-        let is_rollback = files::is_rollback(arrival, live, core.replica().directive(channel));
+        // Staging may begin before the directive is durable.
+        let record = core.replica().accepted(channel).or(core.replica().channel(channel));
+        let arrival = Arrival::of(digest, record, &known.kept);
+        let is_rollback = live.is_some_and(|live| files::is_rollback(live, digest, record));
         let candidate = Candidate { digest, arrival, is_rollback };
         self.candidates.insert(channel.to_owned(), candidate);
         Some(FileStaging { deployers, candidate, superseded })
@@ -149,13 +151,12 @@ impl Files {
     ) {
         let candidate = self.candidates.get(channel).filter(|one| one.digest == record.digest);
         let is_rollback = candidate.is_some_and(|one| one.is_rollback);
-        let was_live = candidate.is_some_and(|one| one.arrival != Arrival::Release);
         let live = Deployment { digest: record.digest, staged: staged.clone(), is_rollback };
         for server in
             self.servers.values_mut().filter(|one| one.deployer.server().channel == channel)
         {
             (server.live, server.was_staged) = (Some(live.clone()), candidate.is_some());
-            let action = server.reloader.on_activated(record, was_live);
+            let action = server.reloader.on_activated(record, is_rollback);
             server.perform(action, fx);
         }
     }

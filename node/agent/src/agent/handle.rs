@@ -19,6 +19,7 @@ use cairn_store::Store;
 use cairn_trust::identity::Verifier;
 use cairn_types::channels::Progress;
 use cairn_types::events::Consumers;
+use cairn_types::health::Refusal;
 
 use cairn_types::keys::KeysResponse;
 use cairn_types::kills::KillStatus;
@@ -285,6 +286,11 @@ impl AgentHandle {
     /// Returns this node's view of every channel that has a record.
     pub async fn channel_views(&self) -> Result<Vec<ChannelView>, Stopped> {
         self.request(|reply| Request::ChannelViews { channel: None, reply }).await
+    }
+
+    /// Records or ends a bridge's refusal of an object.
+    pub async fn report_refusal(&self, refusal: Refusal) -> Result<(), Stopped> {
+        self.request(|reply| Request::Refusal { refusal, reply }).await
     }
 
     /// Returns the state of a channel's rollout.

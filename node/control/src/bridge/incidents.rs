@@ -194,3 +194,96 @@ fn a_request_for_the_live_version_is_recorded_only_after_a_restore() {
         assert_eq!(change.map(|change| change.rollout), restored.then_some(None));
     }
 }
+
+/// Runs a script, and returns the live version's major number. A digit is a spec that names that version, and
+/// `o` makes the next one an override. `r` makes it `cairn rollout` instead, and `q` is `cairn rollback`.
+fn live_after(script: &str) -> u8 {
+    let (mut incident, mut recent, mut prefix) = (Incident::default(), Vec::new(), ' ');
+    for (generation, step) in (1..).zip(script.chars()) {
+        let (current, major) = (incident.current(), step.to_digit(10).unwrap_or(0) as u8);
+        match (std::mem::replace(&mut prefix, step), step) {
+            (_, 'o' | 'r') => {}
+            (_, 'q') => incident
+                .run_command(|one| Ok(Change::to(command::previous(one)?, command::ROLLBACK))),
+            ('r', _) => incident.run_command(|_| Ok(Change::to(version(major), ROLLOUT))),
+            (prefix, _) => {
+                let request = Request {
+                    is_override: prefix == 'o',
+                    ..request(&version(major).version, generation)
+                };
+                let mut site = site();
+                site.observe(&request.origin);
+                recent = recent_versions(&recent, &request);
+                let retreat = request.retreat(&site, &current, &incident.history).ok().flatten();
+                let change =
+                    retreat.filter(|_| request.may_retreat(&recent, &current)).or_else(|| {
+                        request
+                            .change(&current, &status(""), version(major), None, 0)
+                            .ok()
+                            .flatten()
+                    });
+                if let Some(change) = change {
+                    incident.write(&change, &site.author(&change, "helm", &request, 0));
+                }
+            }
+        }
+    }
+    incident.current().digest.unwrap().0[0]
+}
+
+#[test]
+fn a_return_to_a_quarantined_version_undoes_only_the_objects_latest_release() {
+    let cases = [
+        ("12q32", 1),
+        ("12q332", 1),
+        ("123q43", 2),
+        ("12q3q242", 1),
+        // An old pipeline, and self-heal after a hotfix.
+        ("12q342", 4),
+        ("12qr32", 3),
+        ("12qo32", 3),
+        // A second rollback, and a return from a version that an operator has chosen since.
+        ("12q322", 1),
+        ("12q32r32", 3),
+        ("12q3r4q2", 3),
+        ("123q23", 2),
+    ];
+    for (script, expected) in cases {
+        assert_eq!(live_after(script), expected, "{script}");
+    }
+}
+
+#[test]
+fn each_change_has_one_kind() {
+    use cairn_gossip::directive::Kind::{AutomaticRollback, Continuation, Release, Rollback};
+    let mut incident = Incident::after([1, 2, 3, 2]);
+    incident.run_command(|_| Ok(Change::to(version(1), ROLLOUT)));
+    incident.run_command(|_| Ok(Change::to(version(2), command::ROLLBACK)));
+    incident.run_command(|_| Ok(Change::to(version(9), command::ROLLBACK)));
+    incident.apply(&staged(4), 4);
+    incident.leader_step(RolloutAction::Advance);
+    incident.leader_step(RolloutAction::RollBack);
+    incident.apply(&staged(5), 5);
+    let (change, author) = incident.withdrawal(&site(), None).unwrap();
+    incident.write(&change, &author);
+    let kinds: Vec<_> = incident.history.iter().rev().filter_map(|step| step.kind).collect();
+    let immediate = [Release, Release, Release, Rollback, Release, Rollback, Release];
+    let staged = [Release, Continuation, AutomaticRollback, Release, AutomaticRollback];
+    assert_eq!(kinds, [&immediate[..], &staged].concat());
+}
+
+#[test]
+fn the_command_that_approves_a_release_has_its_steps_and_gates() {
+    let current = Channel { needs_approval: true, ..Incident::after([1]).current() };
+    let mut change = staged(2).change(&current, &status(""), version(2), None, 0).unwrap().unwrap();
+    let rollout = change.rollout.as_mut().unwrap();
+    rollout.steps[0] = "label=a;b".parse().unwrap();
+    (rollout.paused, rollout.limits.failing_share) = (true, Some(550));
+    let report = refusal(Failure::usage("h/p requires a second person"), &current, &change, false);
+    let command = "`cairn rollout 2.0.0 --channel=h/p --steps='label=a;b,";
+    assert!(report.is_stalled && report.message.contains(command), "{report:?}");
+    assert!(
+        report.message.ends_with("--max-failing=5.5% --max-refused=1% --manual --reason TEXT`")
+    );
+    assert!(!refusal(Failure::usage("unknown key"), &current, &change, false).is_stalled);
+}

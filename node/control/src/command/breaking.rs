@@ -46,7 +46,7 @@ pub fn is_unconfirmed(current: &Channel, status: &Status) -> bool {
 }
 
 /// Returns whether `target` is an earlier version that was not rolled back itself.
-fn is_rollback(current: &Channel, target: &BundleRef) -> bool {
+fn has_worked(current: &Channel, target: &BundleRef) -> bool {
     is_earlier(current, &target.digest)
         && current.quarantined.iter().all(|one| one.digest != target.digest)
 }
@@ -54,7 +54,7 @@ fn is_rollback(current: &Channel, target: &BundleRef) -> bool {
 /// Returns whether a break can be a reason to refuse `target`: games use the channel, and it is not a
 /// rollback.
 pub fn is_guarded(current: &Channel, target: &BundleRef, status: &Status) -> bool {
-    !is_rollback(current, target)
+    !has_worked(current, target)
         && usage_by_node(status, &current.channel)
             .any(|(_, usage)| !usage.triggers.is_empty() || !usage.games.is_empty())
 }

@@ -1,6 +1,8 @@
 //! The next directive of a channel, built from what an agent reports about the current one.
 
-use cairn_gossip::directive::{EXTENDED_FORMAT, Lineage, PRIOR_MAX, prior_versions, unquarantine};
+use cairn_gossip::directive::{
+    EXTENDED_FORMAT, Kind, Lineage, PRIOR_MAX, prior_versions, unquarantine,
+};
 use cairn_gossip::policy::BRIDGED_MAX;
 use cairn_gossip::rollout::PLAN_SPAN;
 use cairn_gossip::{BundleRef, DelegationProof, Directive, Quarantined, Rollout};
@@ -13,13 +15,10 @@ use crate::receipt;
 
 /// The writer of `cairn rollback`. The version that it replaces is quarantined.
 pub use cairn_gossip::directive::ROLLBACK;
+pub use cairn_gossip::directive::{BRIDGE, WITHDRAWN};
 
 /// The writer of `cairn rollout`.
 pub const ROLLOUT: &str = "cli rollout";
-/// The writer of a bridge.
-pub const BRIDGE: &str = "kubernetes";
-/// The text after the version in a bridge's reason for withdrawing a rollout.
-pub const WITHDRAWN: &str = "is no longer requested";
 /// The writer of `cairn channels delete`.
 pub const DELETE: &str = "cli delete";
 
@@ -37,6 +36,8 @@ pub struct Change {
     pub break_glass: bool,
     /// A version to quarantine that is no longer live.
     pub quarantines: Option<BundleRef>,
+    /// The source revision of `target`, which a release records.
+    pub revision: Option<String>,
 }
 
 /// The audit metadata of a change. `actor` and `reason` are free text.
@@ -58,7 +59,13 @@ impl Change {
             freeze: None,
             break_glass: false,
             quarantines: None,
+            revision: None,
         }
+    }
+
+    /// Returns the kind that the change has on `current`.
+    pub fn kind(&self, current: &Channel) -> Kind {
+        Kind::decide(line::place(current, &self.target.digest), self.writer, "")
     }
 
     /// Builds the channel's next directive, in the lowest format that can express it. A bridge passes its
@@ -72,8 +79,8 @@ impl Change {
         author: &Author,
         delegation: Option<DelegationProof>,
     ) -> Result<Directive, Failure> {
-        let is_rollback = [ROLLBACK, BRIDGE].contains(&self.writer)
-            && line::is_earlier(current, &self.target.digest);
+        let kind = self.kind(current);
+        let is_rollback = kind.is_rollback();
         if !is_rollback {
             self.check_freeze(current)?;
         }
@@ -114,11 +121,12 @@ impl Change {
             directive.prior.sort_by_key(|version| !line.contains(version));
             if current.line.is_some() {
                 let line = (line != directive.line()).then_some(line);
-                let is_release = !is_rollback && current.digest != Some(self.target.digest);
+                let is_release = kind == Kind::Release;
                 directive.lineage = Lineage {
                     line,
                     expects_receipt: self.writer == ROLLBACK,
                     unreported: if is_release { Vec::new() } else { receipt::unreported(current) },
+                    revision: self.revision.clone().filter(|text| is_release && !text.is_empty()),
                 };
             }
         }
@@ -174,10 +182,10 @@ impl Change {
     }
 }
 
-/// Drops the oldest unreported rollback, or else the oldest entry of a long line or of the quarantine. Returns
-/// whether there was one.
+/// Drops the revision, the oldest unreported rollback, or else the oldest entry of a long line or of the
+/// quarantine. Returns whether there was one.
 fn drop_oldest(directive: &mut Directive) -> bool {
-    if directive.lineage.unreported.pop().is_some() {
+    if directive.lineage.revision.take().is_some() || directive.lineage.unreported.pop().is_some() {
         return true;
     }
     // A bridge may not shorten the quarantine.

@@ -1,17 +1,25 @@
-//! Classifies a version change as a rollback or a release, for the command line, the console and the bridge.
+//! The place of a version in a channel's line, from which the [kind](cairn_gossip::directive::Kind) of a change follows.
 //!
 //! A channel's *line* is its rollback history: the versions that it can roll back through. A rollback moves
 //! to an earlier version and drops the later ones. Any other version change is a release, and extends the
 //! line. A canary's version joins the line when its rollout completes.
 
 use cairn_gossip::BundleRef;
-use cairn_gossip::directive::LINE_MAX;
+use cairn_gossip::directive::{LINE_MAX, Target};
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 
 /// Returns whether `target` is an earlier version of the line, or the baseline of the running rollout.
 pub fn is_earlier(current: &Channel, target: &Digest) -> bool {
     current.digest != Some(*target) && full_line(current).any(|version| version.digest == *target)
+}
+
+pub fn place(current: &Channel, target: &Digest) -> Target {
+    match current.digest == Some(*target) {
+        true => Target::Current,
+        false if is_earlier(current, target) => Target::Earlier,
+        false => Target::Other,
+    }
 }
 
 /// Returns the line, starting with the last fully rolled-out version.

@@ -1,6 +1,7 @@
 //! Chooses the target of a rollback, so that a retried command does not roll back further.
 
 use cairn_gossip::BundleRef;
+use cairn_gossip::directive::{Kind, Target};
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Rollback, Step};
 use cairn_types::exit::Exit;
@@ -8,10 +9,12 @@ use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 
-use super::change::{BRIDGE, WITHDRAWN};
 use super::line;
 use super::release::{is_rolling_back, live_version, running_rollout, started_by};
 use crate::receipt::Receipt;
+
+/// The time in which two operators' rollbacks probably answer the same incident.
+const RECENT_MS: u64 = 15 * 60_000;
 
 /// The properties that a retry shares with the first attempt.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +34,14 @@ impl Caller<'_> {
                 .rollbacks
                 .iter()
                 .any(|one| self.is_author_of(one) && one.in_effect && !one.reported)
+    }
+
+    /// Returns the channel's latest change if it is someone else's rollback, and so recent at `time_ms` that
+    /// both probably mean the same version.
+    pub fn follows_rollback<'c>(&self, current: &'c Channel, time_ms: u64) -> Option<&'c Step> {
+        let latest = current.latest_change().filter(|step| step.kind == Some(Kind::Rollback))?;
+        let is_recent = time_ms.saturating_sub(latest.time_ms) < RECENT_MS;
+        (is_recent && latest.actor != self.actor).then_some(latest)
     }
 
     fn is_author_of(&self, rollback: &Rollback) -> bool {
@@ -57,8 +68,9 @@ pub fn reverted_without_quarantine(current: &Channel, from: &str) -> Option<Bund
 
 /// Returns the directive with which the leader or a bridge has just returned a rollout to its baseline.
 fn automatic_rollback(current: &Channel) -> Option<&Step> {
+    // Agents before 0.7 report no kinds.
     let is_withdrawal = |step: &&Step| {
-        step.writer == CONTROLLER || (step.writer == BRIDGE && step.reason.contains(WITHDRAWN))
+        Kind::decide(Target::Earlier, &step.writer, &step.reason) == Kind::AutomaticRollback
     };
     if current.withdrawn.is_some() {
         return current.chain.iter().take_while(|step| step.step.is_none()).find(is_withdrawal);
@@ -237,6 +249,7 @@ mod tests {
     use super::super::fixture::{CALLER, History, version};
     use super::super::{Author, Change, ROLLBACK, ROLLOUT, freeze, rollback};
     use super::*;
+    use crate::command::{BRIDGE, WITHDRAWN};
 
     fn default_target(history: &History, caller: Caller<'_>) -> u8 {
         rollback_target(&history.current(), &caller, None, None).unwrap().digest.0[0]

@@ -7,8 +7,8 @@ use cairn_types::health::{Code, Finding};
 
 use crate::report::{Report, name_list};
 
-const NEXT_STEP: &str = "its agent's log says why it refuses or lacks these records; compare \
-                         `cairn keys show` with another host's, and publish missing content again";
+const NEXT_STEP: &str = "publish missing content again; for other records, compare `cairn keys \
+                         show` with another host's, and read the agent's log";
 
 /// Returns a finding for the node that differs from the most others, and so on until every pair is explained.
 pub(super) fn findings(reports: &[(NodeId, &Report)]) -> Vec<Finding> {

@@ -45,6 +45,7 @@ pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(inputs.status.findings.iter().cloned());
     all.extend(games::findings(inputs));
     all.extend(divergence::findings(&inputs.reports));
+    all.extend(refused_objects(&inputs.reports));
     all.extend(crate::approval::enforcement::check(inputs));
     all.sort_by_key(|finding| finding.severity);
     all
@@ -86,6 +87,18 @@ fn control_plane(Inputs { status, leaders, awaits_hosts, .. }: &Inputs<'_>) -> V
         Finding::new(Code::AwaitsMembers, AWAITS_MEMBERS, "wait; this ends within a minute")
     }));
     all
+}
+
+/// Returns one finding for each object, although several bridges may report it.
+fn refused_objects(reports: &[(NodeId, &Report)]) -> Vec<Finding> {
+    let all = reports.iter().flat_map(|(_, report)| &report.refusals);
+    let all: BTreeMap<_, _> = all.map(|one| ((&one.channel, &one.object), &one.reason)).collect();
+    let findings = all.into_iter().filter_map(|((channel, object), reason)| {
+        let message = format!("the RulesetRelease {object} is refused: {}", reason.as_ref()?);
+        let fix = "`kubectl get rulesetreleases --all-namespaces --output wide` gives the fix";
+        Some(Finding::new(Code::ObjectRefused, message, fix).on_channel(channel))
+    });
+    findings.collect()
 }
 
 /// The start times of the current findings.

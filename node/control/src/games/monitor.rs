@@ -127,7 +127,8 @@ impl Monitor {
                 continue;
             }
             incidents = incidents + new;
-            // A rolling update may start the replacement first.
+            // A rolling update may start the replacement first. A crash loop's runs overlap by chance.
+            let is_replaced = new.exits > 0 && self.slots[index].streak().is_none();
             let is_successor = |slot: &&mut Slot| {
                 let Server { name, age, .. } = &slot.server;
                 slot.is_added
@@ -136,7 +137,7 @@ impl Monitor {
                     && *age * 2 < server.age
             };
             if let Some(successor) =
-                self.slots.iter_mut().filter(|_| new.exits > 0).find(is_successor)
+                self.slots.iter_mut().filter(|_| is_replaced).find(is_successor)
             {
                 successor.is_added = false;
                 self.slots.remove(index);
@@ -261,14 +262,13 @@ impl Monitor {
     pub(crate) fn report(&self, channel: &str) -> Option<GameHealth> {
         let (slots, now) = (|| self.slots.iter(), self.observed_at);
         let detailed = |trouble: Trouble, detail: &String| format!("{}: {detail}", trouble.text());
-        let plain =
-            |trouble: Trouble, is_present: bool| is_present.then(|| trouble.text().to_owned());
         let error =
             slots().find_map(|slot| slot.server.error.as_ref()).or(self.busy_error.as_ref());
+        let looping = slots().find(|slot| slot.has_crashed_out(now));
         let problem = (error.map(|error| detailed(Trouble::ProbeFailing, error)))
-            .or_else(|| plain(Trouble::CrashLoop, slots().any(|slot| slot.has_crashed_out(now))));
+            .or_else(|| looping.map(|slot| detailed(Trouble::CrashLoop, &slot.server.name)));
         let is_hung =
-            |slot: &Slot| slot.status == Status::Hung && slot.server.quiet_for >= SILENCE_TIMEOUT;
+            |slot: &&Slot| slot.status == Status::Hung && slot.server.quiet_for >= SILENCE_TIMEOUT;
         // A match needs no replacement while others run, or for a while. Two deploys make no server a match.
         let is_between_matches = |gone: &Slot| {
             let mut alike = slots().filter(|one| one.server.name == gone.server.name);
@@ -279,7 +279,9 @@ impl Monitor {
         };
         let gone = slots().find(|slot| slot.is_gone(now) && !is_between_matches(slot));
         let warning = (self.signal.as_ref().map(|reason| detailed(Trouble::Signal, reason)))
-            .or_else(|| plain(Trouble::Hung, slots().any(is_hung)))
+            .or_else(|| {
+                slots().find(is_hung).map(|slot| detailed(Trouble::Hung, &slot.server.name))
+            })
             .or_else(|| gone.map(|slot| detailed(Trouble::Gone, &slot.server.name)));
         let history = self.reported.clone();
         (problem.is_some() || warning.is_some() || !history.0.is_empty()).then(|| GameHealth {

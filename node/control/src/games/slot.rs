@@ -76,8 +76,9 @@ impl Slot {
         Slot { is_added, baking_since: now, ..Slot::default() }
     }
 
-    pub(super) fn change_version(&mut self, is_rollback: bool, now: Time) {
-        if is_rollback && self.is_judged() && !self.is_abandoned(now) {
+    /// `was_harmful`: the previous version is quarantined.
+    pub(super) fn change_version(&mut self, was_harmful: bool, now: Time) {
+        if was_harmful && self.is_judged() && !self.is_abandoned(now) {
             (self.harmed_at, self.streak, self.blips) = (Some(now), None, 0);
         }
         self.is_inherited = self.is_looping(now);

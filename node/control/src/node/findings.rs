@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_gossip::{Directive, NodeId, Replica, Time};
-use cairn_types::health::Finding;
+use cairn_types::health::{Finding, Refusal};
 use cairn_types::status::Status;
 
 use super::{Control, NodeRole};
@@ -21,8 +21,29 @@ const OVERLOAD_SCORES: (u32, u32) = (4, 2);
 const OVERLOAD_GRACE: Duration = Duration::from_secs(30);
 /// Maximum number of peers, and of records for each, in a report of divergence.
 const DIVERGED_MAX: usize = 4;
+/// A bridge repeats a refusal every few seconds, so one that has stopped leaves none behind.
+const REFUSAL_TTL: Duration = Duration::from_secs(30);
+/// Maximum number of refusals, and of characters in each of their texts.
+const REFUSALS_MAX: (usize, usize) = (16, 400);
 
 impl Control {
+    /// Records or ends a bridge's refusal of an object.
+    pub fn record_refusal(&mut self, refusal: &Refusal, now: Time) {
+        let (count_max, chars_max) = REFUSALS_MAX;
+        let cut = |text: &String| text.chars().take(chars_max).collect::<String>();
+        let (channel, object) = (cut(&refusal.channel), cut(&refusal.object));
+        self.refusals.retain(|(known, until)| known.object != object && now < *until);
+        if refusal.reason.is_some() && self.refusals.len() < count_max {
+            let refusal = Refusal { channel, object, reason: refusal.reason.as_ref().map(cut) };
+            let index = self.refusals.partition_point(|(known, _)| known.object < refusal.object);
+            self.refusals.insert(index, (refusal, now.plus(REFUSAL_TTL)));
+        }
+    }
+
+    pub(super) fn refusals(&self, now: Time) -> Vec<Refusal> {
+        self.refusals.iter().filter(|(_, until)| now < *until).map(|(one, _)| one.clone()).collect()
+    }
+
     /// Returns the findings of the last [`Control::status`], unless this node is still learning of its fleet.
     pub fn findings(&self, now: Time) -> Option<&[Finding]> {
         (!self.is_discovering(now)).then_some(&self.findings)
@@ -57,6 +78,7 @@ impl Control {
             deviations: served.filter_map(|name| Deviation::of(host, name, false)).collect(),
             disk_full: facts.cannot_store(),
             disk_hung: facts.disk_hung,
+            refusals: self.refusals(now),
             ..self.own.clone()
         };
         let others = self.fleet.active().filter_map(|one| Some((one.node, one.report.as_deref()?)));

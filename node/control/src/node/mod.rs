@@ -15,7 +15,7 @@ use bytes::Bytes;
 use cairn_core::Agent;
 use cairn_gossip::{ChannelRecord, Epoch, Input, Member, NodeId, Time};
 use cairn_merkle::Digest;
-use cairn_types::health::Finding;
+use cairn_types::health::{Finding, Refusal};
 use cairn_types::status::ChannelStatus;
 use cairn_types::traffic::Usage;
 
@@ -140,6 +140,8 @@ pub struct Control {
     /// For each channel, the time since which some node has been ahead of its record.
     ahead_since: BTreeMap<String, Time>,
     overloaded_since: Option<Time>,
+    /// The refusals that bridges have reported here, each with its expiry.
+    refusals: Vec<(Refusal, Time)>,
     onsets: Onsets,
     leaders: Leaders,
     /// A controller's last findings, and their time.
@@ -188,6 +190,7 @@ impl Control {
             anonymous_since: None,
             ahead_since: BTreeMap::new(),
             overloaded_since: None,
+            refusals: Vec::new(),
             onsets: Onsets::default(),
             leaders: Leaders::default(),
             findings: Vec::new(),
@@ -369,6 +372,7 @@ impl Control {
             disk_hung: facts.disk_hung,
             is_overloaded,
             diverged: findings::diverged(replica),
+            refusals: self.refusals(now),
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
             knows_members: self.supplies_members(now),

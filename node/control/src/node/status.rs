@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_core::Agent;
+use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleProgress, Input, Time};
 use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
-use cairn_types::channels::Progress;
+use cairn_types::channels::{Channel, Progress};
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{ChannelStatus, Status};
 
@@ -257,6 +258,12 @@ impl Control {
     pub fn progress(&mut self, core: &Agent, channel: &str, now: Time) -> Progress {
         self.observe(core, now);
         let directive = channel::directive(core.replica(), channel);
+        let rolled_back = || {
+            let current = Channel::of(channel, core.replica().channel(channel)).ok()?;
+            let change = current.latest_change()?;
+            (change.kind == Some(Kind::AutomaticRollback))
+                .then(|| format!("; the last one was rolled back automatically: {}", change.reason))
+        };
         directive.and_then(|directive| self.rollouts.progress(directive)).unwrap_or_else(|| {
             Progress {
                 channel: channel.to_owned(),
@@ -264,7 +271,10 @@ impl Control {
                 version: directive.map(|directive| directive.target.version.clone()),
                 rollout: None,
                 state: "none".to_owned(),
-                detail: "no staged rollout is running".to_owned(),
+                detail: format!(
+                    "no staged rollout is running{}",
+                    rolled_back().unwrap_or_default()
+                ),
                 stalled: false,
                 nodes: Vec::new(),
             }

@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use cairn_gossip::rollout::CONTROLLER;
+use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, SignedDirective};
 use cairn_merkle::Digest;
 use cairn_types::health::Severity;
 use serde::{Deserialize, Serialize};
 
 use super::watch::Cause;
-use crate::command::{BRIDGE, ROLLBACK};
+use crate::command::ROLLBACK;
 use crate::kill::{Record, Register};
 
 /// Longer texts are truncated.
@@ -119,9 +119,10 @@ impl Message {
     ) -> Option<Message> {
         let signed_plan = directive.plan.as_deref().unwrap_or(signed);
         let plan = Directive::decode(&signed_plan.body).ok()?;
+        let has_left_line = previous.is_some_and(|version| !directive.line().contains(version));
         let reason = match event {
             // A staged rollback was announced when it started.
-            Event::Release if plan.writer == ROLLBACK => return None,
+            Event::Release if plan.writer == ROLLBACK && has_left_line => return None,
             Event::Release => &plan.reason,
             _ => &directive.reason,
         };
@@ -207,11 +208,8 @@ fn classify<'a>(
         return (baseline.is_some() && next.rollout.is_none())
             .then_some((Event::Release, baseline));
     }
-    let is_earlier = baseline == Some(&next.target)
-        || before.is_some_and(|before| before.line().contains(&next.target));
-    let event = match next.writer.as_str() {
-        ROLLBACK | CONTROLLER => Event::Rollback,
-        BRIDGE if is_earlier => Event::Rollback,
+    let event = match Kind::of(next, before)? {
+        kind if kind.is_rollback() => Event::Rollback,
         _ if next.rollout.is_some() => Event::Rollout,
         _ => Event::Release,
     };
@@ -230,6 +228,7 @@ mod tests {
     use cairn_gossip::rollout::RolloutAction::{Advance, RollBack};
 
     use super::*;
+    use crate::command::BRIDGE;
     use crate::command::ROLLOUT;
     use crate::command::fixture::History;
 

@@ -55,7 +55,10 @@ impl Watch {
                 }
                 None if waited >= END_DELAY => {
                     let severity = outbox.announced.remove(cause).unwrap_or(least);
-                    (Event::Resolved(severity), String::new())
+                    // One cause may have replaced another, such as a crash loop a game that was gone.
+                    let open = current.keys().filter(|(_, channel)| *channel == cause.1);
+                    let open: Vec<&str> = open.map(|(code, _)| code.as_str()).collect();
+                    (Event::Resolved(severity), open.join(", "))
                 }
                 _ => return true,
             };

@@ -1,6 +1,5 @@
 //! Classification of incoming versions.
 
-use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::{ChannelRecord, Directive};
 use cairn_merkle::Digest;
 
@@ -11,7 +10,7 @@ use crate::status::ActivationRecord;
 pub enum Arrival {
     /// A new version. The check must accept it.
     Release,
-    /// A rollback to a version that this node has not served. It is still checked, because every node may
+    /// A version that the channel had before, and this node has not served. It is still checked, because every node may
     /// have rejected that version, but a check that cannot run does not block it.
     Rollback,
     /// This node has served the version, so it is not checked.
@@ -31,21 +30,21 @@ impl Arrival {
         }
         let chain = record.iter().flat_map(|record| &record.chain);
         let mut directives = chain.filter_map(|signed| Directive::decode(&signed.body).ok());
-        let is_rollback = directives.any(|one| {
-            (one.writer == ROLLBACK && one.target.digest == digest)
-                || one.prior.iter().any(|earlier| earlier.digest == digest)
-        });
-        if is_rollback { Arrival::Rollback } else { Arrival::Release }
+        let was_live =
+            directives.any(|one| one.prior.iter().any(|earlier| earlier.digest == digest));
+        let is_rollback = record.is_some_and(|record| record.kind_of(digest).is_rollback());
+        if was_live || is_rollback { Arrival::Rollback } else { Arrival::Release }
     }
 }
 
-/// Returns whether replacing the version `live` is a rollback. Releasing an earlier version again is not one:
-/// that keeps `live` in the rollback history.
+/// Returns whether a node that serves `live` gets `digest` by a rollback. That includes a canary that returns
+/// to the baseline because another rollout has replaced its own.
 #[must_use]
-pub fn is_rollback(arrival: Arrival, live: Option<Digest>, directive: Option<&Directive>) -> bool {
-    let is_abandoned = |(live, directive): (Digest, &Directive)| {
-        directive.writer == ROLLBACK
-            || directive.line().iter().all(|earlier| earlier.digest != live)
-    };
-    arrival != Arrival::Release && live.zip(directive).is_some_and(is_abandoned)
+pub fn is_rollback(live: Digest, digest: Digest, record: Option<&ChannelRecord>) -> bool {
+    let newest = record.and_then(|record| Directive::decode(&record.newest()?.body).ok());
+    let leaves_canary = newest.is_some_and(|newest| {
+        newest.rollout.as_ref().is_some_and(|rollout| rollout.baseline.digest == digest)
+            && newest.line().iter().all(|earlier| earlier.digest != live)
+    });
+    leaves_canary || record.is_some_and(|record| record.kind_of(digest).is_rollback())
 }

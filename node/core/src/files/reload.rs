@@ -83,7 +83,7 @@ pub struct Reloader {
 }
 
 impl Reloader {
-    /// Handles a newly live generation. `is_rollback` is true if its version was live before.
+    /// Handles a newly live generation. A rollback interrupts a running reload.
     pub fn on_activated(&mut self, record: &ActivationRecord, is_rollback: bool) -> Option<Action> {
         if self.live.replace(record.clone()).as_ref() == Some(record) {
             return None;

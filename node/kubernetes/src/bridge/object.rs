@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_control::bridge::{Origin, Request};
+use cairn_control::bridge::{Origin, Request, recent_versions};
 use cairn_gossip::RolloutStrategy;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -99,6 +99,8 @@ pub(super) struct Status {
     /// The object's uid once that generation is handled. Bridges before 0.4 read it the same way.
     pub(super) observed_uid: Option<String>,
     pub(super) desired: Option<String>,
+    /// See [`recent_versions`]. An outdated CRD prunes it.
+    pub(super) recent_versions: Vec<String>,
     pub(super) active: Option<usize>,
     pub(super) rejected: Option<usize>,
     pub(super) nodes: Option<usize>,
@@ -145,6 +147,20 @@ impl RulesetRelease {
         Request {
             strategy: spec.rollout.as_ref().map(|strategy| strategy.resolve(policy, rendered)),
             ..Request::new(self.origin(), &spec.version, overriding)
+        }
+    }
+
+    /// Returns the versions that the object has named, up to its current generation.
+    pub(super) fn recent_versions(&self) -> Vec<String> {
+        let stored = &self.status.recent_versions;
+        match &self.spec {
+            Ok(spec) if self.status.observed_generation != Some(self.metadata.generation) => {
+                // A bridge before 0.7 has recorded only the latest one.
+                let stored =
+                    if stored.is_empty() { self.status.desired.as_slice() } else { stored };
+                recent_versions(stored, &self.request(spec, None))
+            }
+            _ => stored.clone(),
         }
     }
 

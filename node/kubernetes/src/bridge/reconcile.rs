@@ -5,13 +5,16 @@ use std::time::{Duration, Instant};
 
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
-use cairn_control::bridge::{Attempt, Report, report};
+use cairn_control::bridge::{Attempt, Origin, Report, refusal, report};
+use cairn_control::command::Change;
 use cairn_gossip::BundleRef;
-use cairn_types::channels::Channel;
+use cairn_types::channels::{Channel, History};
 use cairn_types::clock::wall_ms;
 use cairn_types::failure::Failure;
+use cairn_types::health::Refusal;
 use cairn_types::status::Status;
 use cairn_types::versions::Versions;
+use hyper::Method;
 use tokio::sync::watch::Receiver;
 use tokio::time::sleep;
 
@@ -34,6 +37,8 @@ struct Reconciliation {
     changed_at: Instant,
     /// Whether the agent was the leader at the last poll.
     is_leader: bool,
+    /// Whether the agent may list the object as refused.
+    may_be_listed: bool,
 }
 
 /// Runs until it is cancelled. `updates` carries the changes of the object's status and metadata.
@@ -45,6 +50,7 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
         breaks: BreakingCheck::default(),
         changed_at: Instant::now(),
         is_leader: false,
+        may_be_listed: true,
     };
     let (mut writer, mut warnings) = (StatusWriter::new(), Throttle::with_grace(WARNING_GRACE));
     loop {
@@ -62,6 +68,7 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
         writer
             .update(&this.shared.bridge.server, &newest, &report, queued_ms, this.is_leader)
             .await;
+        this.list_refusal(&object, &report).await;
         let is_idle = report.is_settled() && !writer.is_waiting();
         let limit = if is_idle { SETTLED_MAX } else { POLL_MAX };
         sleep((this.changed_at.elapsed() / 4).clamp(POLL_MIN, limit)).await;
@@ -78,6 +85,25 @@ impl Reconciliation {
             && stored.change_id() == object.change_id()
         {
             object.spec = stored.spec;
+        }
+    }
+
+    /// Keeps a lasting refusal among the agent's findings.
+    async fn list_refusal(&mut self, object: &RulesetRelease, report: &Report) {
+        let Report { reason, message, is_tentative, .. } = report;
+        let reason = report.is_lasting_refusal().then(|| format!("{reason}: {message}"));
+        let is_due = !is_tentative && (self.may_be_listed || reason.is_some());
+        let Some((channel, _)) = object.requested().filter(|_| is_due) else { return };
+        self.may_be_listed = reason.is_some();
+        let Origin { namespace, name, .. } = object.origin();
+        let refusal =
+            Refusal { channel: channel.to_owned(), object: format!("{namespace}/{name}"), reason };
+        let body = serde_json::to_vec(&refusal).unwrap_or_default();
+        let headers = [("content-type", "application/json".to_owned())];
+        let sent =
+            self.shared.bridge.agent.send(Method::POST, "/v1/refusals", &headers, body.into());
+        if let Err(failure) = sent.await.and_then(|response| response.success()) {
+            tracing::debug!(object = name, error = failure.message, "cannot report a refusal");
         }
     }
 
@@ -129,11 +155,22 @@ impl Reconciliation {
         status: &Status,
     ) -> Result<Option<u64>, Report> {
         let Bridge { server, agent, keys } = &self.shared.bridge;
-        let target = self.target(current, spec.desired_version()).await?;
         let policy = Signer::open(keys)?.strategy();
         let request = object.request(spec, policy.as_ref());
-        let Some(change) = request.change(current, status, target, policy, channel::seed())? else {
-            return Ok(None);
+        let mut retreat = None;
+        if request.may_retreat(&object.recent_versions(), current) {
+            let path = format!("/v1/channels/{}/history", current.channel);
+            let history: History = agent.read(&path).await?;
+            retreat = request.retreat(&self.shared.site(), current, &history.generations)?;
+        }
+        let change = match retreat {
+            Some(change) => change,
+            None => {
+                let (target, revision) = self.target(current, spec.desired_version()).await?;
+                let change = request.change(current, status, target, policy, channel::seed())?;
+                let Some(change) = change else { return Ok(None) };
+                Change { revision, ..change }
+            }
         };
         let release = (&change.target, change.rollout.is_some());
         self.breaks.check(agent, (current, status), release, spec.allow_breaking).await?;
@@ -145,27 +182,34 @@ impl Reconciliation {
         }
         let author = self.shared.site().author(&change, object.actor(), &request, wall_ms());
         let prepared = directive::prepare(agent, Some(keys), current, &change, &author).await?;
-        let generation = prepared.submit(agent).await?.generation;
+        let refused = |failure| refusal(failure, current, &change, spec.allow_breaking);
+        let generation = prepared.submit(agent).await.map_err(refused)?.generation;
         let (channel, version) = (&current.channel, change.target.version);
         tracing::info!(channel, generation, version, object = object.metadata.name, "released");
         Ok(Some(generation))
     }
 
-    /// Looks up a published version. Versions in the channel's record resolve without the coordinator.
-    async fn target(&self, current: &Channel, desired: &str) -> Result<BundleRef, Report> {
+    /// Looks up a published version and its revision. Versions in the channel's record resolve without the coordinator.
+    async fn target(
+        &self,
+        current: &Channel,
+        desired: &str,
+    ) -> Result<(BundleRef, Option<String>), Report> {
         if let Some(known) =
             current.versions.iter().chain(current.line()).find(|known| known.version == desired)
         {
-            return Ok(known.clone());
+            return Ok((known.clone(), None));
         }
         let path = format!("/v1/versions?channel={}", current.channel);
         let published: Versions = self.shared.bridge.agent.read(&path).await?;
         let found = published.versions.into_iter().find(|known| known.version == desired);
         found
-            .map(|found| BundleRef {
-                digest: found.digest,
-                version: found.version,
-                envelope_bytes: found.envelope_bytes,
+            .map(|found| {
+                let (digest, envelope_bytes) = (found.digest, found.envelope_bytes);
+                (
+                    BundleRef { digest, version: found.version, envelope_bytes },
+                    found.authorship.revision,
+                )
             })
             .ok_or_else(|| {
                 let message =

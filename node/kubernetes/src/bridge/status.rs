@@ -67,6 +67,13 @@ impl StatusWriter {
                 if self.warnings.on_success() {
                     tracing::info!(object = name, "status updates succeed again");
                 }
+                if written.status.recent_versions.len() < status.recent_versions.len() {
+                    tracing::warn!(
+                        object = name,
+                        "the CRD is outdated, so a Helm rollback to a quarantined version moves \
+                         nothing; apply the CRD of the cairn chart"
+                    );
+                }
                 self.backoff = Backoff::default();
                 self.writer.record_write(written.status.clone(), report.clone());
                 self.written = Some((version.clone(), written));
@@ -143,6 +150,7 @@ fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> S
         rejected: count(report.nodes.map(|nodes| nodes.rejected), known.rejected),
         nodes: count(report.nodes.map(|nodes| nodes.all), known.nodes),
         desired,
+        recent_versions: object.recent_versions(),
         conditions: conditions.into_iter().flatten().collect(),
     }
 }

@@ -95,7 +95,11 @@ fn summary(message: &Message, signer: Option<&str>) -> String {
             let kind = if severity == Severity::Problem { "Problem" } else { "Warning" };
             return sanitize(&format!("{kind} {rule}{place}: {reason}")).into_owned();
         }
-        Event::Resolved(_) => return sanitize(&format!("Resolved: {rule}{place}")).into_owned(),
+        Event::Resolved(_) => {
+            let open =
+                if reason.is_empty() { String::new() } else { format!("; still open: {reason}") };
+            return sanitize(&format!("Resolved: {rule}{place}{open}")).into_owned();
+        }
         Event::Rollout => format!("Rollout started on {channel} {versions}, by"),
         Event::Release => format!("Release on {channel} {versions}, by"),
         Event::Rollback if message.is_automatic => {

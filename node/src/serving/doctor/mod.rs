@@ -17,7 +17,7 @@ use cairn_types::channels::Channels;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::health::{Finding, by_cause};
+use cairn_types::health::{Finding, Severity, by_cause};
 use cairn_types::text::{plural, sanitize_lines};
 use serde::Serialize;
 
@@ -181,7 +181,9 @@ fn dedup_findings(checks: Vec<Check>) -> Vec<Check> {
 
 fn text(findings: usize, checks: &[Check], warnings: &[Finding]) -> String {
     let mut lines = vec![match findings {
-        0 if warnings.is_empty() => "No problems found.".to_owned(),
+        0 if warnings.iter().all(|one| one.severity == Severity::Warning) => {
+            "No problems found.".to_owned()
+        }
         0 => plural(warnings.len(), "warning"),
         1 => "1 finding".to_owned(),
         count => format!("{count} findings"),

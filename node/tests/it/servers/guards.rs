@@ -1,12 +1,14 @@
 //! Tests that commands and console forms reject stale state, on a controller that serves no channel.
 
+use std::process::Command;
+
 use cairn_harness::blocking::{Cli, Process, until};
 use cairn_harness::http::Request;
 use cairn_harness::slot;
 use tempfile::TempDir;
 
 use super::launch::{Server, agent};
-use crate::cairn;
+use crate::{CAIRN, cairn};
 
 const RULES: &str = r#"
 ruleset "hunt" {
@@ -210,4 +212,43 @@ fn explicit_channel_and_from_guard_pipeline_commands() {
         assert_eq!(fleet.generation(), after, "{action}");
     }
     prod.run("rollout 3.0.0 --reason again").ok().prints(&["3.0.0 has the same content as 2.0.0"]);
+}
+
+#[test]
+fn the_history_keeps_the_revision_of_lost_content() {
+    let _slot = slot::take();
+    let fleet = Fleet::start("hunt/prod");
+    let cli = &fleet.controller.cli;
+    cli.ok("rollout 1.0.0 --reason first");
+    cli.ok("rollout freeze --reason second");
+    let latest = || cli.json("history")["generations"][0].clone();
+    let digest = latest()["digest"].as_str().unwrap().to_owned();
+    std::fs::remove_file(fleet.home.path().join("controller/bundles").join(digest)).unwrap();
+    assert_eq!(latest()["revision"], "r1.0.0");
+}
+
+#[test]
+fn a_rollback_just_after_another_operators_asks_on_a_terminal() {
+    let _slot = slot::take();
+    let fleet = Fleet::start("hunt/prod");
+    let cli = &fleet.controller.cli;
+    for major in 1..=3 {
+        cli.ok(&format!("rollout {major}.0.0 --reason next"));
+    }
+    cli.env("CAIRN_ACTOR", "ann").ok("rollback --reason crashes");
+    let on_terminal = |answer: &str| {
+        let rollback = format!("{CAIRN} rollback --reason crashes --actor bob --keys keys");
+        let line = format!("echo {answer} | script -qec '{rollback}' /dev/null");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &line]).current_dir(fleet.home.path());
+        let output = shell.env("CAIRN_ADDR", &fleet.controller.api).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(
+            text.contains("ann rolled back to 2.0.0") && text.contains("to 1.0.0? [y/N]"),
+            "{text}"
+        );
+        (output.status.code(), cli.json("history")["generations"][0]["version"].clone())
+    };
+    assert_eq!(on_terminal(""), (Some(7), "2.0.0".into()));
+    assert_eq!(on_terminal("y"), (Some(0), "1.0.0".into()));
 }

@@ -26,6 +26,7 @@ async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
     let error = cli.stderr(exit::ROLLED_BACK, &format!("rollout 3.0.0 {staged}")).await?;
     let reason = "--health-command failed (exit status: 1): broken";
     assert_contains(&error, &["3.0.0 was rolled back to 2.0.0", "gate.probe", reason])?;
+    assert_contains(&cli.ok("rollout status").await?, &["rolled back automatically", reason])?;
     cluster.release(PROD, "2.0.0").await?;
     ensure!(cluster.motd(1)? == "two");
 
@@ -86,7 +87,7 @@ async fn a_server_whose_reload_is_pending_is_still_probed() -> Result<()> {
     cluster.publish_motds(&["one", "two"]).await?;
     cluster.release(PROD, "1.0.0").await?;
     let cli = cluster.cli(0)?;
-    cli.ok("rollout 2.0.0 --no-wait --reason test").await?;
+    let _rollout = cli.spawn("rollout 2.0.0 --reason test")?;
     let await_codes = async |expected: serde_json::Value| {
         eventually(async || {
             let status = cli.json("status").await?;

@@ -98,3 +98,14 @@ async fn background_server_can_log_after_an_agent_restart() -> Result<()> {
     eventually(async || cluster.assert_file("lobby/survived", "")).await?;
     cluster.assert_calls(1, "start")
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_release_of_an_earlier_version_is_no_rollback() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster("reload = 'echo -n $CAIRN_ROLLBACK >> kinds'").await?;
+    let cli = cluster.cli(0)?;
+    for command in ["rollout 2.0.0", "rollout 1.0.0", "rollback", "rollout 1.0.0 --override"] {
+        cli.ok(&format!("{command} --reason test")).await?;
+    }
+    cluster.assert_file("lobby/kinds", "00010")
+}

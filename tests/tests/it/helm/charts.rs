@@ -161,7 +161,7 @@ fn invalid_or_missing_values_are_rejected_by_name() {
         ("image.digest=latest", "/image/digest"),
         ("metrics.port=7601", "/metrics/port"),
         ("agents.sharedDirectory=/run", "/agents/sharedDirectory"),
-        ("agents.mode=none,agents.sharedDirectory=/run/cairn", "requires agents.mode daemonset"),
+        ("agents.mode=sidecar,agents.sharedDirectory=/run/cairn", "requires agents.mode daemonset"),
     ];
     let ruleset =
         [("channel=", "/channel"), ("version=1.0.0", "version"), ("steps={all}", "/steps/0")];

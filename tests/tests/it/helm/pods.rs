@@ -111,13 +111,17 @@ impl Drop for PortForward {
 fn install(guide: &mut Guide<'_>) -> Result<&'static str> {
     let nodes = guide.nodes;
     (1..=3).try_for_each(|node| nodes.add_volume(node))?;
+    let commands = guide.blocks.clone().take(3).flat_map(str::lines);
+    let count = commands.filter(|line| !line.starts_with("for ") && *line != "done").count();
+    ensure!(count <= 10, "the quick start has {count} commands");
     guide.run_next("helm install cairn")?;
+    nodes.run("kubectl rollout status statefulset/cairn-controllers --namespace cairn")?;
     let forward = guide.next("kubectl port-forward")?;
     let _forward = PortForward::start(nodes, forward)?;
     nodes.until("cairn status -o json | grep treasure_hunt/prod >&2 && echo joined", "joined")?;
-    guide.run_next("--version 1.0.0")?;
+    guide.run_next("helm rollback")?;
+    guide.await_reason("Live")?;
     guide.run_next("helm install lobby")?;
-    guide.run_next("game-on-daemonset.yaml")?;
     guide.await_both("1.0.0", "")?;
     Ok(forward)
 }
@@ -159,7 +163,7 @@ fn release_and_roll_back(guide: &mut Guide<'_>) -> Result<()> {
         "open",
     )?;
     guide.run_next("$CONTROLLERS")?;
-    guide.await_both("1.0.1", "")?;
+    guide.await_both("1.0.2", "")?;
     guide.run_next("helm rollback")?;
     guide.await_both("1.0.0", "")?;
     guide.run_next(r#""override":{"version":"1.0.1""#)?;
@@ -182,11 +186,12 @@ fn failing_canary(guide: &mut Guide<'_>) -> Result<()> {
 fn incident(guide: &mut Guide<'_>) -> Result<()> {
     let nodes = guide.nodes;
     guide.run_next("--version 1.1.1")?;
-    guide.await_games(&[SIDECAR], "1.1.1", "")?;
+    guide.await_both("1.1.1", "")?;
     guide.run_next("helm rollback")?;
+    guide.await_both("1.0.0", "")?;
     let message = guide.await_reason("WentBack")?;
     ensure!(message.contains("1.0.0 is live") && message.contains("--version 1.0.0"), "{message}");
-    guide.await_both("1.0.0", "")?;
+    nodes.until("cairn status | grep -c 'RulesetRelease cairn/rules is refused: WentBack'", "1")?;
 
     guide.run_next("rollout freeze")?;
     // 1.0.1 was live on every node until a rollback abandoned it. A quarantined version would be `WentBack`.
@@ -198,11 +203,14 @@ fn incident(guide: &mut Guide<'_>) -> Result<()> {
     guide.run_next("rollout unfreeze")?;
     guide.await_both(FIXED_VERSION, "")?;
 
-    for (game, last) in [(SIDECAR, "1.1.0 1.0.0 1.1.1 1.0.0 1.1.2"), (ON_NODE, "1.1.2")] {
+    for (game, last) in [(SIDECAR, "1.1.0 1.0.0 1.1.1 1.0.0 1.1.2"), (ON_NODE, "1.1.1 1.0.0 1.1.2")]
+    {
         let read = nodes.run(&format!(
             "kubectl logs {game} --container game | grep kills= | cut -d ' ' -f 1 | uniq | xargs"
         ))?;
-        ensure!(read == format!("1.0.0 1.0.1 1.0.0 1.0.1 1.0.0 {last}"), "{game} read {read}");
+        // The game on the node starts at some point of the quick start.
+        let expected = format!("1.0.0 1.0.2 1.0.0 1.0.1 1.0.0 {last}");
+        ensure!(read.ends_with(&expected), "{game} read {read}");
     }
     Ok(())
 }
@@ -210,7 +218,7 @@ fn incident(guide: &mut Guide<'_>) -> Result<()> {
 /// Replaces every pod of the chart under the running games.
 fn move_to_etcd_and_upgrade(guide: &mut Guide<'_>) -> Result<()> {
     let nodes = guide.nodes;
-    nodes.cluster(&["etcd", "cairn"])?;
+    nodes.cluster(&["load-etcd", "registry.k8s.io/etcd:3.5.21-0"])?;
     guide.run_next("etcd: {endpoints")?;
     let check = "kubectl exec daemonset/cairn-agents --namespace cairn -- cairn status --check";
     nodes.until(&format!("{check} >&2 && echo healthy"), "healthy")?;

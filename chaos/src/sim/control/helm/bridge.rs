@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use cairn_control::bridge::{Attempt, Report, Site};
-use cairn_control::command::{ROLLBACK, breaking};
-use cairn_types::channels::Step;
+use cairn_control::bridge::{Attempt, Report, Site, recent_versions};
+use cairn_control::command::{Change, ROLLBACK, breaking};
+use cairn_types::channels::{Channel, Step};
 
 use super::{CHANNEL, NAMESPACE};
 use crate::sim::control::Bug;
@@ -13,6 +13,8 @@ use crate::sim::control::cluster::{Cluster, ProcessEvent};
 use crate::timeline::{ProcessId, Purpose, wall_ms};
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
+/// More directives than one rollout has.
+const HISTORY_MAX: usize = 24;
 
 /// In-memory state of a bridge, which starts and stops with its controller.
 #[derive(Debug)]
@@ -64,6 +66,7 @@ impl Cluster {
         let (status, view) = (node.status(), node.channel(CHANNEL).ok()?);
         let is_published = node.core.replica().head(&digest).is_some()
             || view.versions.iter().chain(view.line()).any(|one| one.digest == digest);
+        let retreat = self.retreat(slot, &view).transpose().ok()?;
         let (release, time_ms) = (self.helm.as_mut()?, wall_ms(self.world.now));
         let Bridge { site, task } = self.processes[slot].as_mut()?.bridge.as_mut()?;
         let (object, task) = (release.object.as_mut()?, task.as_mut()?);
@@ -74,6 +77,10 @@ impl Cluster {
         }
         let (policy, seed) = (policy_strategy(release.holder), self.rng.next() as u32);
         let change = match is_published {
+            _ if retreat.is_some() => {
+                self.observer.coverage.count("helm rollback past a quarantined version".to_owned());
+                Ok(retreat)
+            }
             true => request.change(&view, &status, object.target.clone(), policy, seed),
             false => Err(Report::waiting("NotPublished", "it is not published")),
         };
@@ -87,13 +94,31 @@ impl Cluster {
         None
     }
 
+    /// Returns the rollback of the object's latest release, if it has returned to a quarantined version.
+    fn retreat(&self, slot: usize, view: &Channel) -> Option<Result<Change, Report>> {
+        let release = self.helm.as_ref().filter(|_| !self.has(Bug::BadFixStaysLive))?;
+        let request = &release.object.as_ref()?.request;
+        request.may_retreat(&release.recent_versions, view).then_some(())?;
+        let site = &self.processes[slot].as_ref()?.bridge.as_ref()?.site;
+        request.retreat(site, view, &self.recent_history(slot)?).transpose()
+    }
+
+    /// Decoding the whole history at every poll would dominate the run.
+    fn recent_history(&self, slot: usize) -> Option<Vec<Step>> {
+        Step::list(self.machines[slot].as_ref()?.history(CHANNEL).take(HISTORY_MAX)).ok()
+    }
+
     /// Syncs the task's queue state with the object's status, and returns whether to poll the agent.
     fn has_work(&mut self, slot: usize) -> Option<bool> {
-        let (object, process) =
-            (self.helm.as_mut()?.object.as_mut()?, self.processes[slot].as_mut()?);
+        let (release, process) = (self.helm.as_mut()?, self.processes[slot].as_mut()?);
+        let object = release.object.as_mut()?;
         let generation = process.truth.directive(CHANNEL).map_or(0, |one| one.generation);
         let (agent, Bridge { site, task }) = (process.id(), process.bridge.as_mut()?);
         site.observe(&object.request.origin);
+        if object.queued_ms.is_none() {
+            release.recent_versions = recent_versions(&release.recent_versions, &object.request);
+            self.observer.timeline.revisions.last_mut()?.is_seen = true;
+        }
         task.take_if(|task| task.reason != object.request.reason);
         let task = task.get_or_insert_with(|| Task {
             reason: object.request.reason.clone(),
@@ -130,10 +155,7 @@ impl Cluster {
             return None;
         }
         let view = self.node(slot)?.channel(CHANNEL).ok()?;
-        // Decoding the whole history at every poll would dominate the run.
-        let history = self.machines[slot].as_ref()?.history(CHANNEL).flat_map(Step::of);
-        let is_recent = |step: &Step| step.generation > view.generation || step.step.is_some();
-        let history: Vec<Step> = history.take_while(is_recent).collect();
+        let history = self.recent_history(slot)?;
         let site = &self.processes[slot].as_ref()?.bridge.as_ref()?.site;
         let initiator = site.initiator(&view, &history)?;
         let requested =

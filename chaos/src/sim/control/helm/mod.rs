@@ -50,6 +50,8 @@ pub(super) struct Release {
     /// The spec in version control, which CI or self-heal applies again.
     committed: Option<Spec>,
     object: Option<Object>,
+    /// From the object's status.
+    recent_versions: Vec<String>,
     installs_count: u32,
 }
 
@@ -61,6 +63,7 @@ impl Release {
             revisions: Vec::new(),
             committed: None,
             object: None,
+            recent_versions: Vec::new(),
             installs_count: 0,
         }
     }
@@ -68,7 +71,7 @@ impl Release {
     /// Adds a revision, or uninstalls. An unchanged spec keeps the object's generation.
     fn apply(&mut self, spec: Option<Spec>) {
         let Some(spec) = spec else {
-            (self.object, self.revisions) = (None, Vec::new());
+            (self.object, self.revisions, self.recent_versions) = Default::default();
             return;
         };
         if self.revisions.first() != Some(&spec) {
@@ -107,7 +110,10 @@ impl Cluster {
             self.log(format!("helm {name}: {:?}", object.map(|one| &one.request.reason)));
             self.observer.coverage.count(format!("helm {name}"));
             let version = object.map(|one| one.target.digest);
-            self.observer.timeline.revisions.push(Revision { at, channel: CHANNEL, version });
+            let is_override = object.is_some_and(|one| one.request.is_override);
+            let is_seen = object.is_some_and(|one| one.queued_ms.is_some());
+            let revision = Revision { at, channel: CHANNEL, version, is_override, is_seen };
+            self.observer.timeline.revisions.push(revision);
         }
         self.helm = Some(release);
     }

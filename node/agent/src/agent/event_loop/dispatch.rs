@@ -102,6 +102,10 @@ impl EventLoop {
             Request::ChannelViews { channel: None, reply } => {
                 drop(reply.send(control.channel_views(core, replica.channels(), now)))
             }
+            Request::Refusal { refusal, reply } => {
+                control.record_refusal(&refusal, now);
+                _ = reply.send(());
+            }
             Request::Progress { channel, reply } => {
                 drop(reply.send(control.progress(core, &channel, now)))
             }

@@ -278,3 +278,16 @@ fn lone_failed_probes_are_a_streak_only_if_they_go_on() {
     });
     assert_eq!(streaks, [0, 0, 0, 1, 2]);
 }
+
+#[test]
+fn overlapping_crash_loops_keep_their_slots_and_leave_the_baseline() {
+    let mut node = Node::with(&["game", "game"]);
+    let mut running = [0, 1];
+    for turn in [0, 1].repeat(5) {
+        node.end(running[turn], ServerState::Ended);
+        running[turn] = node.start("game");
+        node.run([3, 1][turn]);
+    }
+    node.run(60);
+    assert_eq!((node.monitor.history.of(OLD).exits, node.last.servers.count), (0, 2));
+}

@@ -1,0 +1,23 @@
+//! `POST /v1/refusals`: a bridge reports an object whose version does not go live.
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use cairn_types::body::{BODY_BYTES_MAX, from_json};
+use cairn_types::problem::Problem;
+
+use crate::{Api, body};
+
+/// Lists the refusal among the findings for 30 s, or ends it.
+///
+/// # Errors
+/// 400 for a malformed body.
+pub async fn report(
+    State(api): State<Api>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, Problem> {
+    let refusal = from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
+    api.agent.report_refusal(refusal).await.map_err(Problem::stopped)?;
+    Ok(StatusCode::NO_CONTENT)
+}
