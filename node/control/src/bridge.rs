@@ -260,6 +260,18 @@ impl Request {
         let (channel, Origin { namespace, name, .. }) = (&current.channel, &self.origin);
         let live = current.rollout.as_ref().map_or(newest, |rollout| &rollout.from.version);
         let mut parts = vec![format!("{live} is live")];
+        let has_retreated = current.latest_change().is_some_and(|step| step.reason == self.reason);
+        let left = current
+            .versions
+            .iter()
+            .filter(|_| has_retreated)
+            .find_map(|one| crate::command::reverted_without_quarantine(current, &one.version));
+        parts.extend(left.map(|BundleRef { version, .. }| {
+            format!(
+                "the bridge has rolled back {version}, which `cairn rollback --from {version} \
+                 --channel {channel} --reason TEXT` also quarantines"
+            )
+        }));
         if !self.is_override {
             parts.push(format!(
                 "to stay on it, run `helm upgrade {name} CHART --version {live} --namespace {namespace} \

@@ -10,7 +10,7 @@ use cairn_control::command::guard::{self, Snapshot};
 use cairn_control::command::{self, Author, Caller, Change, Planner, ROLLBACK};
 use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, RolloutStrategy};
-use cairn_types::channels::{Channel, Step};
+use cairn_types::channels::Channel;
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -94,12 +94,17 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         ));
     }
     let kind = Change::to(target.clone(), ROLLBACK).kind(current);
-    let is_plain =
-        args.from.is_none() && args.to.is_none() && !args.plan && args.snapshot.is_none();
+    let is_plain = args.from.is_none() && args.to.is_none();
     if let Some(other) =
         caller.follows_rollback(current, wall_ms()).filter(|_| is_plain && kind.is_rollback())
     {
-        confirm_further(other, current.version.as_deref().unwrap_or_default(), version).await?;
+        let live = current.version.as_deref().unwrap_or_default();
+        let (actor, reason) = (&other.actor, &other.reason);
+        let ago = cairn_console::view::ago(wall_ms().saturating_sub(other.time_ms));
+        output::note(&sanitize(&format!("warning: {actor} rolled back to {live} {ago}: {reason}")));
+        if !args.plan && args.snapshot.is_none() {
+            confirm_further(live, version).await?;
+        }
     }
     if current.digest.is_some() && kind == Kind::Release {
         output::note(&format!(
@@ -122,11 +127,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// Tells the operator of someone else's recent rollback. On a terminal, it asks before going back further.
-async fn confirm_further(other: &Step, version: &str, target: &str) -> Result<(), Failure> {
-    let Step { actor, reason, .. } = other;
-    let ago = cairn_console::view::ago(wall_ms().saturating_sub(other.time_ms));
-    output::note(&sanitize(&format!("warning: {actor} rolled back to {version} {ago}: {reason}")));
+/// Asks on a terminal before going back from `version`, to which someone else has just rolled back.
+async fn confirm_further(version: &str, target: &str) -> Result<(), Failure> {
     let question = format!("Roll back further, to {target}?");
     if output::confirm(&question).await == Some(false) {
         return Err(Failure::new(Exit::Conflict, format!("{version} stays live"))

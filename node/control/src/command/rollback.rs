@@ -6,6 +6,7 @@ use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Rollback, Step};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::signers::Signer;
 use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 
@@ -41,7 +42,10 @@ impl Caller<'_> {
     pub fn follows_rollback<'c>(&self, current: &'c Channel, time_ms: u64) -> Option<&'c Step> {
         let latest = current.latest_change().filter(|step| step.kind == Some(Kind::Rollback))?;
         let is_recent = time_ms.saturating_sub(latest.time_ms) < RECENT_MS;
-        (is_recent && latest.actor != self.actor).then_some(latest)
+        let id = |signer: Signer| signer.id;
+        let is_own = latest.actor == self.actor
+            && latest.signer.clone().map(id) == Signer::of(&self.key).map(id);
+        (is_recent && !is_own).then_some(latest)
     }
 
     fn is_author_of(&self, rollback: &Rollback) -> bool {

@@ -91,7 +91,10 @@ impl Reconciliation {
     /// Keeps a lasting refusal among the agent's findings.
     async fn list_refusal(&mut self, object: &RulesetRelease, report: &Report) {
         let Report { reason, message, is_tentative, .. } = report;
-        let reason = report.is_lasting_refusal().then(|| format!("{reason}: {message}"));
+        let reason = report.is_lasting_refusal().then(|| {
+            // The fixes that follow would be cut off, and the object has them.
+            format!("{reason}: {}", message.split("; ").next().unwrap_or_default())
+        });
         let is_due = !is_tentative && (self.may_be_listed || reason.is_some());
         let Some((channel, _)) = object.requested().filter(|_| is_due) else { return };
         self.may_be_listed = reason.is_some();
