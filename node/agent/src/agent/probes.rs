@@ -98,11 +98,11 @@ impl Probes {
             }
             let is_busy = one.is_busy(files);
             let files = files.reloaders_of(one.index, &one.server.channel);
-            let is_reloading = files.as_ref().is_some_and(|files| files.is_reloading());
-            match (is_reloading, is_busy) {
-                (true, _) => one.probe.pause(),
-                (false, true) => one.probe.resume(),
-                (false, false) => {}
+            let is_reloading = !is_busy && files.as_ref().is_some_and(|all| all.is_reloading());
+            if is_reloading {
+                one.probe.pause();
+            } else if is_busy {
+                one.probe.resume();
             }
             // Until the reload has finished, a probe would test the previous version. A busy server keeps that.
             let reloaded = files.map(|files| files.report(0).0);

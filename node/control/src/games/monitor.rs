@@ -148,7 +148,8 @@ impl Monitor {
         // A busy instance is not listed, and a free slot may still be baking.
         for slot in self.slots.iter_mut().filter(|slot| slot.status != Status::Missing) {
             if !servers.iter().any(|one| is_same(one, &slot.server)) {
-                let server = Server { state: ServerState::Closed, ..slot.server.clone() };
+                let server =
+                    Server { state: ServerState::Closed, error: None, ..slot.server.clone() };
                 slot.update(&server, bake.unwrap_or_default(), now);
             }
         }

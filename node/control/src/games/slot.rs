@@ -55,6 +55,8 @@ pub(super) struct Slot {
     pub(super) is_added: bool,
     /// The time of a rollback since which the server has made no progress.
     harmed_at: Option<Time>,
+    /// Whether that rollback interrupted a crash loop.
+    was_looping: bool,
     /// The runs before the streak, without crash loops.
     record: Tally,
     /// The replacements that have ended early in succession. `None` once one has stayed up.
@@ -79,6 +81,7 @@ impl Slot {
     /// `was_harmful`: the previous version is quarantined.
     pub(super) fn change_version(&mut self, was_harmful: bool, now: Time) {
         if was_harmful && self.is_judged() && !self.is_abandoned(now) {
+            self.was_looping = self.has_crashed_out(now);
             (self.harmed_at, self.streak, self.blips) = (Some(now), None, 0);
         }
         self.is_inherited = self.is_looping(now);
@@ -192,9 +195,10 @@ impl Slot {
         self.crash_loop().is_some() && !self.is_abandoned(now)
     }
 
-    /// Returns whether the server is in a crash loop, or its supervisor has given up on one.
+    /// Returns whether the server is in a crash loop, or its supervisor has given up on one. A rollback ends
+    /// that only once the server is back.
     pub(super) fn has_crashed_out(&self, now: Time) -> bool {
-        self.crash_loop().is_some()
+        (self.crash_loop().is_some() || (self.was_looping && self.harmed_at.is_some()))
             && (self.server.is_running() || now.since(self.since) < REPORTED_VACANCY.end)
     }
 

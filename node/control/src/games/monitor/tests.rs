@@ -291,3 +291,16 @@ fn overlapping_crash_loops_keep_their_slots_and_leave_the_baseline() {
     node.run(60);
     assert_eq!((node.monitor.history.of(OLD).exits, node.last.servers.count), (0, 2));
 }
+
+#[test]
+fn a_crash_loop_outlasts_its_rollback_until_the_game_is_back() {
+    let mut node = Node::with(&[]);
+    node.serve(NEW);
+    (0..4).for_each(|_| node.run_and_end("game", 1));
+    node.serve(OLD);
+    node.run(100);
+    assert_eq!(node.troubles(), [Trouble::CrashLoop]);
+    node.start("game");
+    node.run(1);
+    assert_eq!(node.troubles(), []);
+}
