@@ -15,7 +15,7 @@ use super::client::{Client, Publish, Request};
 use super::embedded::{self, Embedded};
 use super::etcd::Etcd;
 use super::faults::{self, Fault};
-use super::helm::Release;
+use super::helm::{INCIDENT_SEED_MIN, Release};
 use super::keys::KeyList;
 use super::observer::Observer;
 use super::process::{Machine, Process};
@@ -160,6 +160,9 @@ impl Cluster {
             cluster.helm = Some(Release::draw(&mut cluster.rng));
         }
         focus.into_iter().for_each(|bug| cluster.focus_on(bug));
+        if focus.is_none() && seed >= INCIDENT_SEED_MIN && seed % 4 == 2 {
+            cluster.helm = Some(Release::with_incidents(&mut cluster.rng));
+        }
         cluster.scale_out(embedded::CONTROLLER);
         // Most seeded defects need etcd to show.
         if focus.is_none() && embedded::is_embedded(seed) {

@@ -108,6 +108,10 @@ impl Cluster {
                 workload.period *= 10;
                 self.helm = Some(Release::draw(&mut self.rng));
             }
+            Bug::BadFixStaysLive => {
+                workload.period *= 10;
+                self.helm = Some(Release::with_incidents(&mut self.rng));
+            }
             _ => (workload.interference_percent, workload.bridges_percent) = (50, 10),
         }
     }

@@ -121,6 +121,7 @@ fn install(guide: &mut Guide<'_>) -> Result<&'static str> {
     nodes.until("cairn status -o json | grep treasure_hunt/prod >&2 && echo joined", "joined")?;
     guide.run_next("helm rollback")?;
     guide.await_reason("Live")?;
+    guide.run_next("export CAIRN_KEYS")?;
     guide.run_next("helm install lobby")?;
     guide.await_both("1.0.0", "")?;
     Ok(forward)

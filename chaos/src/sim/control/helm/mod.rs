@@ -5,10 +5,11 @@ mod bridge;
 use std::time::Duration;
 
 use cairn_control::bridge::{Origin, Request};
-use cairn_gossip::{BundleRef, RolloutStrategy, Time};
+use cairn_gossip::{BundleRef, Directive, RolloutStrategy, Time};
 
 pub(super) use self::bridge::Bridge;
 use super::CHANNELS;
+use super::client::{Intent, Request as Command};
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
 use super::workload::BRIDGES;
@@ -16,6 +17,8 @@ use crate::sim::rng::Rng;
 use crate::timeline::Revision;
 
 const CHANNEL: &str = CHANNELS[2];
+/// From this seed on, every fourth one has Helm incidents. Tests rely on the runs of the lower ones.
+pub(super) const INCIDENT_SEED_MIN: u64 = 10_000;
 const NAMESPACE: &str = "games";
 /// Helm's default for `--history-max`.
 const REVISIONS_MAX: usize = 10;
@@ -53,6 +56,8 @@ pub(super) struct Release {
     /// From the object's status.
     recent_versions: Vec<String>,
     installs_count: u32,
+    /// Whether the commands keep repeating an incident: a quarantine, a fix, and `helm rollback`.
+    has_incidents: bool,
 }
 
 impl Release {
@@ -65,7 +70,12 @@ impl Release {
             object: None,
             recent_versions: Vec::new(),
             installs_count: 0,
+            has_incidents: false,
         }
+    }
+
+    pub(super) fn with_incidents(rng: &mut Rng) -> Release {
+        Release { has_incidents: true, ..Release::draw(rng) }
     }
 
     /// Adds a revision, or uninstalls. An unchanged spec keeps the object's generation.
@@ -103,7 +113,7 @@ impl Cluster {
         let Some(mut release) = self.helm.take_if(|_| !is_over) else { return };
         let delay = self.rng.duration((Duration::ZERO, release.period * 2));
         self.after(delay, Event::Helm);
-        if !self.workload.is_paused(at) {
+        if !self.workload.is_paused(at) && !self.quarantine_revision(&release) {
             let (name, spec) = self.draw_helm_command(&mut release);
             release.apply(spec);
             let object = release.object.as_ref();
@@ -118,8 +128,45 @@ impl Cluster {
         self.helm = Some(release);
     }
 
+    /// Returns a controller, and its directive on the release's channel.
+    fn controller_view(&self) -> Option<(usize, &Directive)> {
+        let slot = *self.operable_controllers().first()?;
+        Some((slot, self.processes[slot].as_ref()?.truth.directive(CHANNEL)?))
+    }
+
+    /// Begins an incident, in which an operator rolls back the newest revision. Returns whether one has.
+    fn quarantine_revision(&mut self, release: &Release) -> bool {
+        let Some(newest) = release.revisions.first().filter(|_| release.has_incidents) else {
+            return false;
+        };
+        let view = self.controller_view().filter(|(_, directive)| {
+            directive.target == newest.version && !directive.line().is_empty()
+        });
+        let Some((slot, _)) = view.filter(|_| self.last_quarantined(release) != Some(1)) else {
+            return false;
+        };
+        let intent =
+            Intent::Rollback { from: Some(newest.version.clone()), to: None, break_glass: false };
+        self.submit(slot, Command { holder: Holder::Admin, channel: CHANNEL, intent });
+        true
+    }
+
+    /// Returns the index of the newest revision whose version is quarantined.
+    fn last_quarantined(&self, release: &Release) -> Option<usize> {
+        let quarantined = &self.controller_view()?.1.quarantined;
+        release
+            .revisions
+            .iter()
+            .position(|spec| quarantined.iter().any(|one| one.version == spec.version))
+    }
+
     fn draw_helm_command(&mut self, release: &mut Release) -> (&'static str, Option<Spec>) {
-        match (self.rng.below(16), &release.revisions[..]) {
+        let choice = match self.rng.below(16) {
+            choice if !release.has_incidents || self.rng.percent(20) => choice,
+            _ if self.last_quarantined(release) == Some(1) => 0,
+            _ => 15,
+        };
+        match (choice, &release.revisions[..]) {
             (0..=2, [_, previous, ..]) => ("rollback", Some(previous.clone())),
             (3 | 4, [_, _, older @ ..]) if !older.is_empty() => {
                 ("rollback REVISION", self.pick(older))
