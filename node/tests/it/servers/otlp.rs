@@ -36,7 +36,7 @@ async fn one_trace_runs_from_publish_to_activation_on_every_node() {
     for name in ["release", "publish", "hop", "stage", "activate"] {
         assert!(names.contains(name), "no {name} among {names:?}");
     }
-    let ours = ["release", "publish", "hop", "stage", "activate", "delivered"];
+    let ours = ["release", "publish", "hop", "stage", "activate", "delivered", "repair"];
     assert!(names.iter().all(|name| ours.contains(name)), "foreign spans: {names:?}");
     assert!(seen.iter().all(|span| span.attribute("service.name") == "cairn"));
     let mut traces: BTreeMap<&str, Vec<&Span>> = BTreeMap::new();
