@@ -156,7 +156,9 @@ pub async fn confirm(question: &str) -> Option<bool> {
     if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
         return None;
     }
-    let _ = write!(io::stderr(), "{} [y/N] ", text::sanitize(question));
+    if write!(io::stderr(), "{} [y/N] ", text::sanitize(question)).is_err() {
+        return Some(false);
+    }
     // Not a blocking task, for which the runtime would wait after Ctrl-C.
     let (sender, answer) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || sender.send(io::stdin().lines().next()));
