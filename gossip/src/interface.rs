@@ -4,6 +4,7 @@ pub(crate) mod effects;
 pub mod input;
 pub mod output;
 pub mod recovered;
+pub(crate) mod repair;
 pub(crate) mod send_queue;
 pub mod stats;
 pub(crate) mod tick;

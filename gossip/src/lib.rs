@@ -68,7 +68,6 @@ pub use config::Config;
 #[doc(hidden)]
 pub use config::Defects;
 pub use content::bundles::BundleProgress;
-pub use content::repairs::{Repair, RepairOutcome};
 pub use content::serve::chunk_response;
 pub use events::log::Located;
 pub use events::position_index::PositionIndex;
@@ -77,6 +76,7 @@ pub use interface::output::{
     Alarm, Class, DuplicateIdentity, Output, ProposeError, PublishError, Published, Write,
 };
 pub use interface::recovered::{Recovered, StoredBundle};
+pub use interface::repair::{Repair, RepairOutcome};
 pub use interface::send_queue::SendQueue;
 pub use interface::stats::Stats;
 pub use interface::{input, output, recovered, stats};

@@ -7,6 +7,7 @@ use cairn_merkle::{Difference, Digest};
 
 use crate::interface::effects::Effects;
 use crate::interface::output::Output;
+use crate::interface::repair::{Repair, RepairOutcome};
 use crate::types::id::Peer;
 use crate::types::time::Time;
 
@@ -19,31 +20,6 @@ const COMPARISON_TTL: Duration = Duration::from_secs(60);
 /// Maximum time that one comparison adds to the age of a difference. Heartbeats go to random peers, and a peer
 /// that was unreachable in between could not be repaired.
 pub(crate) const AGE_STEP_MAX: Duration = Duration::from_secs(10);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RepairOutcome {
-    /// A later comparison no longer found the difference.
-    Repaired,
-    /// The peer was not compared again.
-    Interrupted,
-    /// The difference has lasted for `AntiEntropyConfig::diverged_after`. Repairs continue.
-    Diverged,
-}
-
-/// A difference from a peer, and its outcome.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Repair {
-    pub peer: Peer,
-    pub own_root: Digest,
-    pub peer_root: Digest,
-    /// The trie keys, for [`crate::Replica::record_name`].
-    pub keys: Vec<Digest>,
-    /// The time from the first comparison that found the difference to the last.
-    pub open_for: Duration,
-    pub outcome: RepairOutcome,
-    /// The repairs since the previous report that the rate limit has omitted.
-    pub omitted_count: u64,
-}
 
 #[derive(Debug)]
 struct Open {

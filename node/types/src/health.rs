@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::status::Status;
-
 /// The effect of a finding on `cairn status --check`, most severe first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -141,7 +139,7 @@ impl Finding {
     }
 
     /// Returns the finding for a sentence of an agent before 0.7.
-    fn uncoded(severity: Severity, message: &str) -> Finding {
+    pub(crate) fn uncoded(severity: Severity, message: &str) -> Finding {
         let finding = Finding::new(Code::NoLeader, message, "see docs/troubleshooting.md");
         Finding { code: UNCODED.to_owned(), severity, ..finding }
     }
@@ -165,31 +163,6 @@ impl Finding {
     pub fn cause(&self) -> &str {
         let cause = self.message.strip_suffix(&self.next_step);
         cause.and_then(|cause| cause.strip_suffix("; ")).unwrap_or(&self.message)
-    }
-}
-
-impl Status {
-    /// Sets the findings, and the lists of their messages.
-    pub fn set_findings(&mut self, findings: Vec<Finding>) {
-        [self.problems, self.game_warnings, self.warnings] = Severity::ALL.map(|severity| {
-            let all = findings.iter().filter(|one| one.severity == severity);
-            all.map(|one| one.message.clone()).collect()
-        });
-        self.findings = findings;
-    }
-
-    /// Returns the findings, also those of an agent before 0.7, which reports only their messages.
-    pub fn all_findings(&self) -> Vec<Finding> {
-        if !self.findings.is_empty() {
-            return self.findings.clone();
-        }
-        let lists =
-            Severity::ALL.into_iter().zip([&self.problems, &self.game_warnings, &self.warnings]);
-        lists
-            .flat_map(|(severity, all)| {
-                all.iter().map(move |text| Finding::uncoded(severity, text))
-            })
-            .collect()
     }
 }
 

@@ -1,5 +1,6 @@
 //! The fleet's findings. [`compute`] is the only definition of health: every view renders its result.
 
+mod approval;
 mod divergence;
 mod games;
 mod members;
@@ -46,7 +47,7 @@ pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(games::findings(inputs));
     all.extend(divergence::findings(&inputs.reports));
     all.extend(refused_objects(&inputs.reports));
-    all.extend(crate::approval::enforcement::check(inputs));
+    all.extend(approval::findings(inputs));
     all.sort_by_key(|finding| finding.severity);
     all
 }

@@ -1,5 +1,7 @@
 //! `GET /v1/status` and `/readyz`: the state of one agent and of the peers that it sees.
 
+mod findings;
+
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 

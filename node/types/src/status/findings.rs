@@ -1,0 +1,29 @@
+//! Keeps a status's findings and its released lists of messages consistent.
+
+use super::Status;
+use crate::health::{Finding, Severity};
+
+impl Status {
+    /// Sets the findings, and the lists of their messages.
+    pub fn set_findings(&mut self, findings: Vec<Finding>) {
+        [self.problems, self.game_warnings, self.warnings] = Severity::ALL.map(|severity| {
+            let all = findings.iter().filter(|one| one.severity == severity);
+            all.map(|one| one.message.clone()).collect()
+        });
+        self.findings = findings;
+    }
+
+    /// Returns the findings, also those of an agent before 0.7, which reports only their messages.
+    pub fn all_findings(&self) -> Vec<Finding> {
+        if !self.findings.is_empty() {
+            return self.findings.clone();
+        }
+        let lists =
+            Severity::ALL.into_iter().zip([&self.problems, &self.game_warnings, &self.warnings]);
+        lists
+            .flat_map(|(severity, all)| {
+                all.iter().map(move |text| Finding::uncoded(severity, text))
+            })
+            .collect()
+    }
+}
