@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
-use cairn_control::timers::events::{self, Presence};
-use cairn_control::timers::ledger::{FiredEvent, Ledger, Progress};
-use cairn_control::timers::{Instant, Limits, LiveVersion, Timer, Timers, View};
 use cairn_gossip::{Dot, Event, EventKey, Input, Level, Publish, Replica, Routing, tombstone};
 use cairn_merkle::Digest;
+use cairn_timers::events::{self, Presence};
+use cairn_timers::ledger::{FiredEvent, Ledger, Progress};
+use cairn_timers::{Instant, Limits, LiveVersion, Timer, Timers, View};
 
 use super::bugs::Bug;
 use super::coordinator::CHANNEL;

@@ -118,7 +118,7 @@ fn content_of(version: &str) -> String {
 }
 
 /// Returns whether `blocker` prevents `version` from going live on `channel`.
-pub(crate) fn blocks_version(blocker: &Blocker, channel: &str, version: &str) -> bool {
+pub fn blocks_version(blocker: &Blocker, channel: &str, version: &str) -> bool {
     blocker.channel.as_deref() == Some(channel)
         && (blocker.kind != BlockerKind::ContentMissing
             || blocker.cause.contains(&content_of(version)))

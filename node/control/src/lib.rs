@@ -10,8 +10,7 @@
 //! | node | [`notify`] | the controller's webhooks |
 //! | node | [`probe`] | the agent's health probes |
 //! | node | [`survey`] | the agent's queries to other nodes about their games |
-//! | node | [`timers`] | the leader's timer loop |
-//! | client | [`command`], [`bridge`] | the command line and the Kubernetes controller |
+//! | client | [`command`] | the command line and `cairn-bridge` |
 //!
 //! Time and randomness are arguments, and effects are returned as data. The simulation in `cairn-chaos`
 //! runs both sides unchanged and checks the invariants C1 to C10 of `ARCHITECTURE.md`.
@@ -23,7 +22,6 @@ pub mod approval;
 pub mod archive;
 pub mod authority;
 mod blockers;
-pub mod bridge;
 mod channel;
 pub mod command;
 mod defects;
@@ -49,10 +47,11 @@ pub mod rollout;
 pub mod startup;
 mod supply;
 pub mod survey;
-pub mod timers;
 
+pub use blockers::blocks_version;
 #[doc(hidden)]
 pub use defects::Defects;
 pub use epoch::{EPOCHS_KEPT, epoch_max};
 pub use host::{Certificate, Facts, Host};
 pub use node::{Control, Effect, NodeRole, Profile, Snapshot};
+pub use report::name_list;

@@ -483,7 +483,7 @@ pub(crate) fn take_or_default<T: Default + DeserializeOwned>(rest: &mut &[u8]) -
 }
 
 /// Formats the first few node names, followed by the number of the rest.
-pub(crate) fn name_list(nodes: &[impl AsRef<str>]) -> String {
+pub fn name_list(nodes: &[impl AsRef<str>]) -> String {
     let listed: Vec<&str> = nodes.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
     match nodes.len().saturating_sub(NAMED_MAX) {
         0 => listed.join(", "),

@@ -65,7 +65,7 @@ fn signed_timer_checkpoint() {
 
 #[test]
 fn signed_timer_progress() {
-    use cairn_control::timers::ledger::{FiredEvent, Progress};
+    use cairn_timers::ledger::{FiredEvent, Progress};
 
     let dot = "abababababababababababababababab-3.9-42".parse().unwrap();
     let last = Some(FiredEvent { instant_ms: 1_800_000_000_000, dot });

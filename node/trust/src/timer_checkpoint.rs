@@ -13,9 +13,9 @@
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
-use cairn_control::timers::ledger::Progress;
 use cairn_gossip::directive::CHANNEL_BYTES_MAX;
 use cairn_gossip::{Fault, Notice, NoticeInfo};
+use cairn_timers::ledger::Progress;
 use serde::{Deserialize, Serialize};
 
 use crate::controller_record::Kind;

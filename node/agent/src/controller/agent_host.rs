@@ -6,14 +6,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use cairn_bundle::ir::Audience;
-use cairn_control::timers::events::{key, seed};
-use cairn_control::timers::ledger::Progress;
-use cairn_control::timers::{Instant, LiveVersion, Skipped, View};
 use cairn_coordinator::Leadership;
 use cairn_gossip::{BundleRef, Directive, Dot, EventKey, Level, Replication};
 use cairn_merkle::Digest;
 use cairn_runtime::live::{EvalRequest, Live, Location};
 use cairn_sdk::Kills;
+use cairn_timers::events::{key, seed};
+use cairn_timers::ledger::Progress;
+use cairn_timers::{Instant, LiveVersion, Skipped, View};
 use cairn_types::evaluate::PityMap;
 use cairn_types::value::JsonValue;
 use futures::future::BoxFuture;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_control::timers::ledger::{FiredEvent, Ledger, Progress};
-use cairn_control::timers::{Instant, Timers, View};
 use cairn_gossip::{Dot, Replication, tombstone};
+use cairn_timers::ledger::{FiredEvent, Ledger, Progress};
+use cairn_timers::{Instant, Timers, View};
 use tokio::time::Instant as Monotonic;
 
 use super::host::{Broadcast, Host};

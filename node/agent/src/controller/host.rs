@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cairn_control::timers::ledger::Progress;
-use cairn_control::timers::{Instant, Skipped, View};
 use cairn_coordinator::Leadership;
 use cairn_gossip::{Dot, EventKey, Replication};
+use cairn_timers::ledger::Progress;
+use cairn_timers::{Instant, Skipped, View};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 

@@ -8,7 +8,7 @@
 //! | `measurement` | the queries and commands of metric gates |
 //! | `rollout_driver` | signing and proposing what `cairn_control` decides for the leader |
 //! | [`host`] | the interface that the controller needs from its node |
-//! | `run` | the loop around [`cairn_control::timers`] |
+//! | `run` | the loop around [`cairn_timers`] |
 //! | `agent_host` | the host implementation for an agent |
 //! | `versions` | the versions whose timers are evaluated |
 //!

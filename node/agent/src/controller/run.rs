@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::timers::events::{Presence, handled_up_to};
-use cairn_control::timers::{Instant, Limits, Timers};
 use cairn_coordinator::Leadership;
 use cairn_gossip::EventKey;
+use cairn_timers::events::{Presence, handled_up_to};
+use cairn_timers::{Instant, Limits, Timers};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tokio::time::{Instant as Monotonic, sleep_until};

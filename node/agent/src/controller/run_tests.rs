@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use bytes::Bytes;
 use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
-use cairn_control::timers::events::key;
-use cairn_control::timers::ledger::{FiredEvent, Progress};
-use cairn_control::timers::{LiveVersion, Skipped, Timer, View};
 use cairn_gossip::{Dot, Incarnation, NodeId, Replication, Stream};
 use cairn_merkle::Digest;
+use cairn_timers::events::key;
+use cairn_timers::ledger::{FiredEvent, Progress};
+use cairn_timers::{LiveVersion, Skipped, Timer, View};
 use futures::future::BoxFuture;
 use futures::{FutureExt, stream};
 use tokio::sync::mpsc;

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_bundle::image;
-use cairn_control::timers::Timer;
 use cairn_merkle::Digest;
 use cairn_runtime::live::Live;
+use cairn_timers::Timer;
 use cairn_types::text::with_sources;
 
 use crate::agent::AgentHandle;

@@ -15,7 +15,7 @@ use cairn_types::channels::Channel;
 use crate::command::line;
 
 /// Identifies this rule in a refusal, whose code the API shares with others.
-pub(crate) const REQUIRED: &str = "requires a second person";
+pub const REQUIRED: &str = "requires a second person";
 
 /// The keys behind a proposal.
 #[derive(Clone, Debug)]

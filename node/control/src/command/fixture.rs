@@ -12,51 +12,51 @@ use super::{Author, Caller, Change, ROLLOUT};
 use crate::receipt::{self, Receipt};
 
 /// The author of every change.
-pub(crate) const CALLER: Caller<'static> = Caller { key: [1; 32], actor: "ci", reason: "job 41" };
+pub const CALLER: Caller<'static> = Caller { key: [1; 32], actor: "ci", reason: "job 41" };
 
-pub(crate) fn version(number: u8) -> BundleRef {
+pub fn version(number: u8) -> BundleRef {
     BundleRef { digest: Digest([number; 32]), version: number.to_string(), envelope_bytes: 1 }
 }
 
 #[derive(Default)]
-pub(crate) struct History {
-    pub(crate) record: Option<ChannelRecord>,
-    pub(crate) receipt: Option<Receipt>,
+pub struct History {
+    pub record: Option<ChannelRecord>,
+    pub receipt: Option<Receipt>,
 }
 
 impl History {
-    pub(crate) fn released(count: u8) -> History {
+    pub fn released(count: u8) -> History {
         let mut history = History::default();
         (1..=count).for_each(|number| history.set(number, ROLLOUT));
         history
     }
 
-    pub(crate) fn current(&self) -> Channel {
+    pub fn current(&self) -> Channel {
         let rollbacks = receipt::rollbacks_with(self.record.as_ref(), |_| self.receipt.clone());
         Channel { rollbacks, ..Channel::of("hunt/prod", self.record.as_ref()).unwrap() }
     }
 
-    pub(crate) fn line(&self) -> Vec<u8> {
+    pub fn line(&self) -> Vec<u8> {
         self.current().line().iter().map(|version| version.digest.0[0]).collect()
     }
 
-    pub(crate) fn apply(&mut self, change: &Change) -> Result<(), Failure> {
+    pub fn apply(&mut self, change: &Change) -> Result<(), Failure> {
         let author =
             Author { actor: CALLER.actor.into(), reason: CALLER.reason.into(), time_ms: 0 };
         change.directive(&self.current(), &author, None).map(|next| self.push(&next))
     }
 
-    pub(crate) fn set(&mut self, number: u8, writer: &'static str) {
+    pub fn set(&mut self, number: u8, writer: &'static str) {
         self.apply(&Change::to(version(number), writer)).unwrap();
     }
 
     /// Starts a rollout with two steps.
-    pub(crate) fn stage(&mut self, number: u8, writer: &'static str) {
+    pub fn stage(&mut self, number: u8, writer: &'static str) {
         let rollout = Some(self.steps());
         self.apply(&Change { rollout, ..Change::to(version(number), writer) }).unwrap();
     }
 
-    pub(crate) fn steps(&self) -> Rollout {
+    pub fn steps(&self) -> Rollout {
         Rollout {
             baseline: self.current().stable_versions().remove(0),
             steps: vec![Step::BasisPoints(1), Step::BasisPoints(10_000)],
@@ -70,14 +70,14 @@ impl History {
         }
     }
 
-    pub(crate) fn leader_step(&mut self, action: RolloutAction) {
+    pub fn leader_step(&mut self, action: RolloutAction) {
         let signed = self.record.as_ref().unwrap().newest().unwrap();
         let next =
             Directive::decode(&signed.body).unwrap().successor(signed, action, String::new(), 0);
         self.push(&next.unwrap());
     }
 
-    pub(crate) fn push(&mut self, directive: &Directive) {
+    pub fn push(&mut self, directive: &Directive) {
         let body = directive.encode().unwrap();
         let signed = SignedDirective { body, key: CALLER.key, signature: Signature::default() };
         self.record = Some(ChannelRecord::following(self.record.as_ref(), signed));

@@ -8,8 +8,8 @@
 pub mod breaking;
 mod change;
 mod channels;
-#[cfg(test)]
-pub(crate) mod fixture;
+#[doc(hidden)]
+pub mod fixture;
 pub mod gates;
 pub mod guard;
 pub mod kill;

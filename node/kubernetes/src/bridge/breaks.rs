@@ -1,7 +1,7 @@
 //! Rejects a version that would break running games, as `cairn rollout` does.
 
+use cairn_bridge::Report;
 use cairn_client::{Client, compare};
-use cairn_control::bridge::Report;
 use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::line;
 use cairn_gossip::BundleRef;

@@ -7,7 +7,7 @@
 //! object no longer requests returns to its baseline.
 //!
 //! Several bridges may run at once. The coordinator's compare-and-swap admits one of their directives, and its
-//! reason identifies the change that it applied. [`cairn_control::bridge`] makes all decisions, including which
+//! reason identifies the change that it applied. [`cairn_bridge`] makes all decisions, including which
 //! bridge writes the status.
 
 mod breaks;
@@ -25,8 +25,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use cairn_bridge::Site;
 use cairn_client::Client;
-use cairn_control::bridge::Site;
 use tokio::sync::Notify;
 use tokio::sync::watch::{Sender, channel};
 use tokio::task::JoinHandle;

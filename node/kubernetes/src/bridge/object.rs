@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_control::bridge::{Origin, Request, recent_versions};
+use cairn_bridge::{Origin, Request, recent_versions};
 use cairn_gossip::RolloutStrategy;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairn_bridge::{Attempt, Origin, Report, refusal, report};
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
-use cairn_control::bridge::{Attempt, Origin, Report, refusal, report};
 use cairn_control::command::Change;
 use cairn_gossip::BundleRef;
 use cairn_types::channels::{Channel, History};

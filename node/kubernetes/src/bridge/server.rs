@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_control::bridge::Site;
+use cairn_bridge::Site;
 use cairn_merkle::Digest;
 use cairn_trust::tls::HttpsClient;
 use http_body_util::{BodyExt as _, Full, Limited};

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use cairn_bridge::{Report, Stored, Update, Writer};
 use cairn_bundle::value::{instant_text, parse_instant};
-use cairn_control::bridge::{Report, Stored, Update, Writer};
 use cairn_types::clock::wall_ms;
 
 use super::Server;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_control::bridge::Report;
+use cairn_bridge::Report;
 use cairn_control::command::gates::{GateOptions, deadline_ms, evaluations};
 use cairn_control::command::plan;
 use cairn_gossip::RolloutStrategy;

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use cairn_bridge::Origin;
 use cairn_client::directive;
-use cairn_control::bridge::Origin;
 use cairn_control::command::breaking;
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Channels, History};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_bridge as bridge;
 use cairn_bundle::trust::Role;
-use cairn_control::bridge;
 use cairn_control::command::{self, Author, Change, Goal, Planner, breaking, plan};
 use cairn_gossip::directive::DELEGATED_FORMAT;
 use cairn_gossip::policy::POLICY_FORMAT;

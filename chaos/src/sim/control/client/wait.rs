@@ -1,6 +1,6 @@
 //! One poll of a waiting command.
 
-use cairn_control::bridge;
+use cairn_bridge as bridge;
 use cairn_control::command::{Goal, Tally};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;

@@ -1,8 +1,8 @@
-//! A bridge's loops around `cairn_control::bridge`. Each change that it submits is a command in the timeline.
+//! A bridge's loops around `cairn_bridge`. Each change that it submits is a command in the timeline.
 
 use std::time::Duration;
 
-use cairn_control::bridge::{Attempt, Report, Site, recent_versions};
+use cairn_bridge::{Attempt, Report, Site, recent_versions};
 use cairn_control::command::{Change, ROLLBACK, breaking};
 use cairn_types::channels::{Channel, Step};
 

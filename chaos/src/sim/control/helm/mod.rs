@@ -4,7 +4,7 @@ mod bridge;
 
 use std::time::Duration;
 
-use cairn_control::bridge::{Origin, Request};
+use cairn_bridge::{Origin, Request};
 use cairn_gossip::{BundleRef, Directive, RolloutStrategy, Time};
 
 pub(super) use self::bridge::Bridge;

@@ -1,6 +1,6 @@
 //! The timer checkpoints in the archive.
 
-use cairn_control::timers::ledger::{self, Progress};
+use cairn_timers::ledger::{self, Progress};
 use cairn_trust::timer_checkpoint::sign_progress;
 
 use super::{ArchiveError, Archiver};

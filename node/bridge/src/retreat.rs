@@ -6,7 +6,7 @@ use cairn_gossip::directive::Kind;
 use cairn_types::channels::{Channel, Step};
 
 use super::{Report, Request, Site, WRITER};
-use crate::command::Change;
+use cairn_control::command::Change;
 
 /// Stands for a spec with an override, from which no rollback returns.
 const OVERRIDDEN: &str = "(override)";

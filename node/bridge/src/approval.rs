@@ -10,12 +10,12 @@ use cairn_types::failure::Failure;
 use cairn_types::text::shell_command;
 
 use super::Report;
-use crate::command::Change;
+use cairn_control::command::Change;
 
 /// Returns the report for a change that the agent did not accept. If it lacks approval, the report
 /// gives the whole command, so that the approval keeps the chart's steps and gates.
 pub fn refusal(failure: Failure, current: &Channel, change: &Change, may_break: bool) -> Report {
-    if !failure.message.contains(crate::approval::REQUIRED) {
+    if !failure.message.contains(cairn_control::approval::REQUIRED) {
         return failure.into();
     }
     let mut args = vec![

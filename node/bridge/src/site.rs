@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use cairn_types::channels::{Channel, Step};
 
 use super::{KEEP_VERSION, Origin, Request, WRITER};
-use crate::command::{Author, Change, WITHDRAWN};
+use cairn_control::command::{Author, Change, WITHDRAWN};
 
 /// Maximum number of uids that a bridge tracks. The least recently seen is evicted first.
 const UIDS_MAX: usize = 1_024;

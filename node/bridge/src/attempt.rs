@@ -123,7 +123,7 @@ mod tests {
 
     use super::super::tests::{channel, request, site, status};
     use super::*;
-    use crate::command::{self, ROLLBACK, ROLLOUT};
+    use cairn_control::command::{self, ROLLBACK, ROLLOUT};
 
     const QUEUED_MS: u64 = 1_000;
 

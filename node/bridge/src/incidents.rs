@@ -8,7 +8,7 @@ use cairn_types::channels::Step;
 
 use super::tests::{request, site, status};
 use super::*;
-use crate::command::{self, Author, ROLLOUT, fixture, plan};
+use cairn_control::command::{self, Author, ROLLOUT, fixture, plan};
 
 fn version(major: u8) -> BundleRef {
     BundleRef { digest: Digest([major; 32]), version: format!("{major}.0.0"), envelope_bytes: 1 }

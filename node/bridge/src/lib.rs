@@ -1,4 +1,6 @@
 //! The decisions of the Kubernetes controller: which change a `RulesetRelease` needs, and its condition.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
 
 mod approval;
 mod attempt;
@@ -16,10 +18,10 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 
-use crate::blockers;
-use crate::command::plan::NO_CONTROLLER_KEY;
-use crate::command::{Change, Goal, Planner, State, breaking, line, lockout};
-use crate::report::name_list;
+use cairn_control::blocks_version;
+use cairn_control::command::plan::NO_CONTROLLER_KEY;
+use cairn_control::command::{Change, Goal, Planner, State, breaking, line, lockout};
+use cairn_control::name_list;
 
 pub use self::approval::refusal;
 pub use self::attempt::Attempt;
@@ -29,7 +31,7 @@ pub use self::site::Site;
 pub use self::writer::{Stored, Update, Writer};
 
 /// The writer of a bridge's directives.
-pub const WRITER: &str = crate::command::BRIDGE;
+pub const WRITER: &str = cairn_control::command::BRIDGE;
 /// The writers of the commands that keep the channel's version.
 const KEEP_VERSION: [&str; 5] =
     ["cli freeze", "cli unfreeze", "cli pause", "cli resume", "cli promote"];
@@ -261,11 +263,9 @@ impl Request {
         let live = current.rollout.as_ref().map_or(newest, |rollout| &rollout.from.version);
         let mut parts = vec![format!("{live} is live")];
         let has_retreated = current.latest_change().is_some_and(|step| step.reason == self.reason);
-        let left = current
-            .versions
-            .iter()
-            .filter(|_| has_retreated)
-            .find_map(|one| crate::command::reverted_without_quarantine(current, &one.version));
+        let left = current.versions.iter().filter(|_| has_retreated).find_map(|one| {
+            cairn_control::command::reverted_without_quarantine(current, &one.version)
+        });
         parts.extend(left.map(|BundleRef { version, .. }| {
             format!(
                 "the bridge has rolled back {version}, which `cairn rollback --from {version} \
@@ -340,10 +340,8 @@ pub fn report(current: &Channel, status: &Status, requested: &str) -> Report {
             .unwrap_or_else(|| Report::stalled(reason, message));
         return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
     }
-    let blocker = status
-        .blockers
-        .iter()
-        .find(|one| blockers::blocks_version(one, &current.channel, requested));
+    let blocker =
+        status.blockers.iter().find(|one| blocks_version(one, &current.channel, requested));
     let report =
         match (tally.first_rejection(), tally.pending().into_iter().next(), &current.rollout) {
             (Some((name, fault)), ..) => Report::stalled(
@@ -471,7 +469,8 @@ mod tests {
     fn only_previously_live_version_skips_policy_steps() {
         let mut current = channel(WRITER, "x");
         let [newest, before] = [0, 1].map(|at| current.versions[at].clone());
-        let policy = crate::command::plan::strategy(Vec::new(), std::time::Duration::ZERO).unwrap();
+        let policy =
+            cairn_control::command::plan::strategy(Vec::new(), std::time::Duration::ZERO).unwrap();
         let strategy = Planner { strategy: policy.clone(), status: &status(""), seed: 0 };
         let unknown = BundleRef { digest: Digest([9; 32]), ..before.clone() };
         let running = cairn_gossip::Rollout {
@@ -495,7 +494,8 @@ mod tests {
     #[test]
     fn a_gate_that_differs_from_the_policy_is_refused() {
         let current = channel(WRITER, "x");
-        let policy = crate::command::plan::strategy(Vec::new(), std::time::Duration::ZERO).unwrap();
+        let policy =
+            cairn_control::command::plan::strategy(Vec::new(), std::time::Duration::ZERO).unwrap();
         let target = BundleRef { digest: Digest([9; 32]), ..current.versions[0].clone() };
         let change = |spec: RolloutStrategy| {
             let request = Request { strategy: Some(Ok(spec)), ..request("2.0.0", 1) };

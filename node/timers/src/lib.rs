@@ -21,6 +21,8 @@
 //! Two limits keep a fleet that was down for a long time from being flooded: [`Limits::late_per_timer_max`]
 //! and [`Limits::late_per_channel_max`]. The newest instants are kept, and older ones are reported as
 //! skipped.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
 
 pub mod events;
 pub mod ledger;
