@@ -5,6 +5,9 @@
 //! pure function of the merged state, so every node retains the same heads. A node with
 //! `ContentConfig::fetch_only` fetches the content of only some of them. The others count as held in its content
 //! root, so that its root equals that of a node which holds everything.
+//!
+//! The bundle of a revoked publisher is retained only while a channel references it, or while it is among the
+//! newest and a channel can roll back to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +22,7 @@ use crate::records::head::{
     BUNDLE_BLOBS_MAX, BUNDLE_BYTES_MAX, BlobRef, BundleHead, BundleRef, ENVELOPE_BYTES_MAX,
     NAME_BYTES_MAX,
 };
+use crate::records::verify::Verify;
 use crate::types::fault::Fault;
 use crate::types::id::Peer;
 use crate::types::time::Time;
@@ -138,10 +142,33 @@ impl Bundle {
     }
 }
 
+/// The state of the key that signed a head.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Publisher {
+    Valid,
+    Revoked,
+}
+
+impl Publisher {
+    pub(crate) fn of(head: &BundleHead, verify: &dyn Verify) -> Result<Publisher, Fault> {
+        match verify.head(head) {
+            Ok(()) => Ok(Publisher::Valid),
+            Err(Fault::KeyNotAllowed { .. }) if verify.is_revoked_head(head) => {
+                Ok(Publisher::Revoked)
+            }
+            Err(fault) => Err(fault),
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Bundles {
     heads: BTreeMap<Digest, BundleHead>,
-    /// Bundles whose head arrived since the content root was last updated.
+    /// The bundles whose head a revoked key has signed.
+    revoked: BTreeSet<Digest>,
+    /// The versions to which some channel can roll back.
+    pub(crate) rollback_targets: BTreeSet<Digest>,
+    /// Bundles whose head has changed since the content root was last updated.
     new_heads: BTreeSet<Digest>,
     pub(crate) retained: BTreeMap<Digest, Bundle>,
     /// Durable blobs and their lengths.
@@ -155,32 +182,66 @@ impl Bundles {
         heads: Vec<BundleHead>,
         bundles: Vec<StoredBundle>,
         blobs: BTreeMap<Digest, u32>,
+        verify: &dyn Verify,
     ) -> Bundles {
-        Bundles {
+        let mut recovered = Bundles {
+            revoked: BTreeSet::new(),
+            rollback_targets: BTreeSet::new(),
             heads: heads.into_iter().map(|head| (head.bundle.digest, head)).collect(),
             new_heads: BTreeSet::new(),
             retained: BTreeMap::new(),
             held: blobs,
             unclaimed: bundles.into_iter().map(|bundle| (bundle.digest, bundle)).collect(),
-        }
+        };
+        recovered.recheck(verify);
+        recovered
+    }
+
+    /// Verifies every head against a new key list. [`Bundles::retain`] must follow.
+    pub(crate) fn recheck(&mut self, verify: &dyn Verify) {
+        self.revoked.clear();
+        self.heads.retain(|digest, head| match Publisher::of(head, verify) {
+            Ok(publisher) => {
+                self.revoked.extend((publisher == Publisher::Revoked).then_some(*digest));
+                true
+            }
+            Err(_) => {
+                self.new_heads.insert(*digest);
+                false
+            }
+        });
     }
 
     /// Persists a verified head; `done` completes once it is durable. Returns whether the head is new and
     /// should be relayed.
     pub(crate) fn insert_head(
         &mut self,
-        head: BundleHead,
+        (head, publisher): (BundleHead, Publisher),
         done: Done,
         fx: &mut Effects<'_>,
     ) -> bool {
-        let known = self.heads.get(&head.bundle.digest);
-        if known.is_some_and(|known| !head.wins_over(known)) || !self.is_newest(&head, fx) {
+        let (digest, is_revoked) = (head.bundle.digest, publisher == Publisher::Revoked);
+        // A valid head replaces a revoked one, so publishing a version again makes it valid.
+        let wins_over = |known| match self.revoked.contains(&digest) {
+            was_revoked if was_revoked == is_revoked => head.wins_over(known),
+            was_revoked => was_revoked,
+        };
+        if !self.heads.get(&digest).is_none_or(wins_over) || !self.is_newest(&head, fx) {
             return false;
         }
         fx.persist(vec![Write::Head(head.clone())], done);
-        self.new_heads.insert(head.bundle.digest);
-        self.heads.insert(head.bundle.digest, head);
+        self.new_heads.insert(digest);
+        self.heads.insert(digest, head);
+        self.revoked.remove(&digest);
+        self.revoked.extend(is_revoked.then_some(digest));
         true
+    }
+
+    fn eligible_heads(&self) -> impl Iterator<Item = &BundleHead> {
+        let is_eligible = |digest: &Digest| {
+            !self.revoked.contains(digest) || self.rollback_targets.contains(digest)
+        };
+        self.heads.values().filter(move |head| is_eligible(&head.bundle.digest))
     }
 
     /// Returns whether a head is among the newest, or its bundle is already retained.
@@ -188,7 +249,8 @@ impl Bundles {
         if self.retained.contains_key(&head.bundle.digest) {
             return true;
         }
-        let others = self.heads.values().filter(|other| other.bundle.digest != head.bundle.digest);
+        let others =
+            self.eligible_heads().filter(|other| other.bundle.digest != head.bundle.digest);
         newest(others.chain([head]), fx.config).contains(&head)
     }
 
@@ -201,7 +263,7 @@ impl Bundles {
         fx: &mut Effects<'_>,
     ) {
         let mut retained: BTreeMap<Digest, BundleRef> = referenced.clone();
-        for head in newest(self.heads.values(), fx.config) {
+        for head in newest(self.eligible_heads(), fx.config) {
             retained.entry(head.bundle.digest).or_insert_with(|| head.bundle.clone());
         }
         let new_heads = std::mem::take(&mut self.new_heads);
@@ -257,8 +319,9 @@ impl Bundles {
     }
 
     fn advertise(&self, digest: &Digest, content: &mut Content) {
-        if let Some(head) = self.heads.get(digest) {
-            content.set(ContentKey::Head(*digest), head.digest());
+        match self.heads.get(digest) {
+            Some(head) => content.set(ContentKey::Head(*digest), head.digest()),
+            None => content.remove(&ContentKey::Head(*digest)),
         }
         if self.retained.get(digest).is_some_and(|bundle| bundle.complete || !bundle.wanted) {
             let value = Digest::derive("cairn 2026 bundle held v1", &[&digest.0]);
@@ -270,6 +333,7 @@ impl Bundles {
 
     fn drop_bundle(&mut self, digest: Digest, content: &mut Content, fx: &mut Effects<'_>) {
         self.heads.remove(&digest);
+        self.revoked.remove(&digest);
         content.remove(&ContentKey::Bundle(digest));
         content.remove(&ContentKey::Head(digest));
         let retained = self.retained.remove(&digest).and_then(|bundle| bundle.blobs);

@@ -6,7 +6,7 @@ use cairn_merkle::Digest;
 use super::Core;
 use super::broadcast::{Route, TREE_GRACE};
 use super::state::RecordState;
-use crate::content::bundles::check_lengths;
+use crate::content::bundles::{Publisher, check_lengths};
 use crate::content::channel::OfferOutcome;
 use crate::content::root::ContentKey;
 use crate::interface::effects::{Done, Due, Effects};
@@ -203,6 +203,8 @@ impl Core {
         for name in self.records.channels.names() {
             self.records.channels.advertise(name, &mut self.records.content);
         }
+        self.records.bundles.recheck(self.verify.as_ref());
+        self.retain_bundles(fx);
         self.drop_revoked_notices(fx);
         self.apply_pending_kills(fx);
         self.on_change(fx);
@@ -224,6 +226,7 @@ impl Core {
     /// Recomputes the retained bundles and starts fetching missing content.
     pub(crate) fn retain_bundles(&mut self, fx: &mut Effects<'_>) {
         let before = self.records.content.root();
+        self.records.bundles.rollback_targets = self.records.channels.rollback_targets();
         let wanted = fx
             .config
             .content
@@ -247,6 +250,16 @@ impl Core {
         self.records.transfer.pump(&mut self.records.bundles, fx);
     }
 
+    /// Verifies a head. Returns `None` for that of a revoked publisher, unless a channel names its version.
+    fn check_head(&self, head: BundleHead) -> Result<Option<(BundleHead, Publisher)>, Fault> {
+        check_lengths(&head.bundle, &head.ruleset)?;
+        let publisher = Publisher::of(&head, self.verify.as_ref())?;
+        let is_kept = publisher == Publisher::Valid
+            || self.records.channels.referenced(None).contains_key(&head.bundle.digest)
+            || self.records.bundles.rollback_targets.contains(&head.bundle.digest);
+        Ok(is_kept.then_some((head, publisher)))
+    }
+
     /// Handles a peer's announcement of a bundle.
     pub(crate) fn on_head(
         &mut self,
@@ -259,12 +272,12 @@ impl Core {
         if self.records.bundles.knows(&head) {
             tree.iter().for_each(|origin| self.on_duplicate(*origin, &head.digest(), peer));
         } else {
-            let checked = check_lengths(&head.bundle, &head.ruleset);
-            if let Err(fault) = checked.and_then(|()| self.verify.head(&head)) {
-                self.reject(peer, fault, fx);
-                return;
-            }
-            if self.records.bundles.insert_head(head.clone(), Done::Nothing, fx) {
+            let checked = match self.check_head(head.clone()) {
+                Ok(checked) => checked,
+                Err(fault) => return self.reject(peer, fault, fx),
+            };
+            if checked.is_some_and(|head| self.records.bundles.insert_head(head, Done::Nothing, fx))
+            {
                 if let Some(origin) = tree {
                     let update = (head.digest(), &Record::Head(head.clone()));
                     self.broadcast(origin, update, Some(peer), trace, fx);
@@ -280,9 +293,9 @@ impl Core {
 
     /// Accepts a head from the coordinator. Peers learn of it through anti-entropy.
     pub(crate) fn on_coordinator_head(&mut self, head: BundleHead, fx: &mut Effects<'_>) {
-        let checked =
-            check_lengths(&head.bundle, &head.ruleset).and_then(|()| self.verify.head(&head));
-        if checked.is_ok() && self.records.bundles.insert_head(head, Done::Nothing, fx) {
+        if let Ok(Some(head)) = self.check_head(head)
+            && self.records.bundles.insert_head(head, Done::Nothing, fx)
+        {
             self.retain_bundles(fx);
         }
     }
@@ -312,13 +325,14 @@ impl Core {
         fx: &mut Effects<'_>,
     ) {
         let digest = head.bundle.digest;
-        let checked = check_lengths(&head.bundle, &head.ruleset);
-        if let Err(fault) = checked.and_then(|()| self.verify.head(&head)) {
-            fx.out.push(Output::BundleRejected { digest, reason: fault.to_string() });
-            return;
-        }
+        let checked = self.check_head(head).map_err(|fault| fault.to_string());
+        let head = match checked.and_then(|head| head.ok_or("its publisher is revoked".to_owned()))
+        {
+            Ok(head) => head,
+            Err(reason) => return fx.out.push(Output::BundleRejected { digest, reason }),
+        };
         self.records.transfer.cache.on_published(digest, &blobs);
-        self.records.bundles.add_local(&head, blobs);
+        self.records.bundles.add_local(&head.0, blobs);
         let is_new = self.records.bundles.insert_head(head, Done::Head(digest, trace.clone()), fx);
         self.retain_bundles(fx);
         if self.records.bundles.is_missing(&digest) {

@@ -167,6 +167,8 @@ impl Core {
         let mut journal = Journal::default();
         journal.staged.join(&log.vector);
         journal.lamport = log.lamport;
+        let bundles =
+            Bundles::recover(recovered.heads, recovered.bundles, recovered.blobs, verify.as_ref());
         Core {
             own,
             retention: RetentionState {
@@ -210,7 +212,7 @@ impl Core {
                 channels,
                 notices,
                 proposed: BTreeMap::new(),
-                bundles: Bundles::recover(recovered.heads, recovered.bundles, recovered.blobs),
+                bundles,
                 prefetched: Vec::new(),
                 transfer: Transfer::default(),
             },

@@ -24,6 +24,10 @@ pub trait Verify {
     fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault>;
     /// Checks the signature over [`BundleHead::signed_bytes`] by a publisher's key.
     fn head(&self, head: &BundleHead) -> Result<(), Fault>;
+    /// Returns whether a head that [`Verify::head`] rejects was signed by a publisher that is now revoked.
+    fn is_revoked_head(&self, _head: &BundleHead) -> bool {
+        false
+    }
     /// Checks that `signature` over `body` is by `key`, in the domain of the batch's format, decodes
     /// ([`SignedBatch::batch`]) and checks that the key hashes to the batch's origin.
     fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault>;

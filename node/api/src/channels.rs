@@ -101,6 +101,11 @@ fn render_channel(api: &Api, known: &ChannelView) -> Result<Channel, Problem> {
     let needs_approval = keyring.approvals().rule(&known.channel).is_some();
     let mut channel = Channel { has_bridge, needs_approval, ..known.view()? };
     name_signers(&KeyNames::of(&keyring), &mut channel.chain);
+    let revoked = known.publishers.iter().filter_map(|(version, key)| {
+        let revoked = keyring.revoked().iter().find(|one| one.entry.key.to_bytes() == *key)?;
+        Some((version.clone(), revoked.entry.name.clone()))
+    });
+    channel.revoked_publishers = revoked.collect();
     Ok(channel)
 }
 
@@ -214,6 +219,7 @@ fn to_problem(error: ProposeError) -> Problem {
         ProposeError::InUse(_) => (StatusCode::CONFLICT, "conflict"),
         ProposeError::Refused { .. }
         | ProposeError::Outdated(_)
+        | ProposeError::RevokedPublisher(_)
         | ProposeError::UnknownGate(_)
         | ProposeError::Unapproved(_)
         | ProposeError::ReadOnly { .. } => (StatusCode::FORBIDDEN, "directive-refused"),

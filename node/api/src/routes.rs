@@ -115,6 +115,7 @@ pub static ROUTES: &[Route] = &[
     route(Post, "/v1/kills", READER, allow(OPERATORS, Fleet), |method| on(method, kills::submit)),
     route(Post, "/v1/receipts", READER, allow(RELEASERS, Fleet), |method| on(method, receipts::store)),
     route(Post, "/v1/refusals", PUBLISHER, allow(RELEASERS, Fleet), |method| on(method, refusals::report)),
+    route(Get, "/v1/keys", READER, allow(SIGNERS, Fleet), |method| on(method, keys::read)),
     route(Post, "/v1/keys", READER, allow(SIGNERS, Fleet), |method| on(method, keys::install)),
     route(Get, "/v1/status", READER, allow(SIGNERS, Fleet), |method| on(method, status::read)),
     route(Post, "/ofrep/v1/evaluate/flags", READER, NO_KEY, |method| on(method, ofrep::bulk)),

@@ -50,13 +50,22 @@ pub async fn list(
             envelope_bytes: record.envelope_bytes,
             published_ms: record.published_ms,
             content: None,
+            also_in: Vec::new(),
             authorship: Authorship::default(),
         })
         .collect();
     versions.sort_by(|a, b| (a.published_ms, &a.version).cmp(&(b.published_ms, &b.version)));
     let (store, names) = (api.agent.store().clone(), KeyNames::of(&api.agent.verifier().keyring()));
     let read = tokio::task::spawn_blocking(move || {
+        let heads = store
+            .heads()
+            .inspect_err(|error| tracing::warn!(%error, "cannot read the retained versions"));
         for one in &mut versions {
+            let others = heads
+                .iter()
+                .flatten()
+                .filter(|head| head.ruleset != ruleset && head.bundle.version == one.version);
+            one.also_in = others.map(|head| head.ruleset.clone()).collect();
             one.authorship = stored::authorship(&store, &names, &ruleset, &one.version, one.digest);
             if query.content {
                 one.content = stored::content_digest(&store, one.digest);

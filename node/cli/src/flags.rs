@@ -167,6 +167,34 @@ pub struct ChannelArgs {
     pub channel: Option<String>,
 }
 
+/// Whether `--channel` or its variable was given. A context supplies only a default.
+#[derive(Clone, Copy, Debug)]
+pub struct ChannelSource {
+    pub is_named: bool,
+}
+
+impl clap::FromArgMatches for ChannelSource {
+    fn from_arg_matches(matches: &clap::ArgMatches) -> Result<Self, clap::Error> {
+        let is_named =
+            matches.value_source("channel") > Some(clap::parser::ValueSource::DefaultValue);
+        Ok(ChannelSource { is_named })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &clap::ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|source| *self = source)
+    }
+}
+
+impl clap::Args for ChannelSource {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
+    }
+}
+
 /// The actor and the reason of a change, both recorded in the history.
 #[derive(Clone, Debug, Args)]
 pub struct RecordArgs {

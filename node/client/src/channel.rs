@@ -10,7 +10,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 use cairn_types::suggest;
-use cairn_types::versions::Versions;
+use cairn_types::versions::{Version, Versions};
 
 use crate::Client;
 
@@ -155,15 +155,15 @@ pub async fn find_published(
     channel: &str,
     requested: &str,
 ) -> Result<BundleRef, Failure> {
-    Ok(find_with_revision(client, channel, requested).await?.0)
+    Ok(find_described(client, channel, requested).await?.0)
 }
 
-/// Like [`find_published`], and also returns the version's source revision if the agent knows it.
-pub async fn find_with_revision(
+/// Like [`find_published`], and also returns what the agent knows of the version.
+pub async fn find_described(
     client: &Client,
     channel: &str,
     requested: &str,
-) -> Result<(BundleRef, Option<String>), Failure> {
+) -> Result<(BundleRef, Version), Failure> {
     let Versions { ruleset, versions, .. } =
         client.read(&format!("/v1/versions?channel={channel}")).await?;
     let Some(found) = versions.iter().find(|known| known.version == requested) else {
@@ -175,7 +175,7 @@ pub async fn find_with_revision(
     };
     let (digest, version) = (found.digest, found.version.clone());
     let version = BundleRef { digest, version, envelope_bytes: found.envelope_bytes };
-    Ok((version, found.authorship.revision.clone()))
+    Ok((version, found.clone()))
 }
 
 /// Returns warnings about earlier rollbacks of `target`'s content. They are advisory, so failed requests are

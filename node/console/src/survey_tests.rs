@@ -65,6 +65,7 @@ fn responses(count: usize) -> Responses {
         has_old_agents: false,
         generation_floor: 0,
         needs_approval: false,
+        revoked_publishers: Default::default(),
         restored: false,
         channel: HUNT.to_owned(),
         generation: 7,

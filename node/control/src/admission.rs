@@ -3,9 +3,9 @@
 //! The agent that receives a proposal decides this before it writes to the coordinator, so nothing reaches
 //! the coordinator that nodes would reject.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::directive::{EXTENDED_FORMAT, Lineage, ROLLBACK};
+use cairn_gossip::directive::{EXTENDED_FORMAT, Kind, Lineage, ROLLBACK};
 use cairn_gossip::rollout::PLAN_SPAN;
 use cairn_gossip::{ChannelRecord, Directive, SignedDirective, Verify};
 use cairn_merkle::Digest;
@@ -52,6 +52,10 @@ pub struct ChannelView {
     pub fetching: BTreeSet<Digest>,
     /// The record's rollbacks, with their receipts.
     pub rollbacks: Vec<Rollback>,
+    /// The versions that this node knows to belong to other rule sets.
+    pub foreign: BTreeSet<Digest>,
+    /// The publisher's key of each version in the record.
+    pub publishers: BTreeMap<String, [u8; 32]>,
     /// The metric gates that this node's settings define.
     pub metric_gates: Vec<String>,
 }
@@ -68,6 +72,8 @@ pub struct Proposal {
     pub needs: Option<Needs>,
     /// Present if the channel requires a second person.
     pub signers: Option<Signers>,
+    /// The version's publisher, if it is revoked and the key list does not keep the version valid.
+    pub revoked_publisher: Option<String>,
 }
 
 const SCOPED_PUBLISHER: &str = "a publisher that is limited to rule sets";
@@ -107,6 +113,8 @@ pub enum Refusal {
     /// No node is known to have the version.
     #[error("the content of {version} is missing: it is no longer retained, or was lost")]
     NoContent { version: String, is_fetching: bool },
+    #[error("{version} was published by the key {publisher}")]
+    RevokedPublisher { version: String, publisher: String },
     /// The rollout names a metric gate that this controller's settings lack.
     #[error("this controller defines no gate `{name}`; {suggestion}")]
     UnknownGate { name: String, suggestion: String },
@@ -180,6 +188,25 @@ impl ChannelView {
         self.check_generation(&directive, proposal.expected, order(base).0)?;
         self.check_metric_gates(&directive, base)?;
         self.check_fleet(&directive, proposal.is_scoped)?;
+        if self.foreign.contains(&directive.target.digest) && is_release(&directive, base) {
+            let Directive { target, channel, .. } = directive;
+            return Err(Refusal::Invalid(format!(
+                "{} does not belong to the rule set of {channel}",
+                target.version
+            )));
+        }
+        if let Some(publisher) =
+            proposal.revoked_publisher.clone().filter(|_| is_release(&directive, base))
+        {
+            return Err(Refusal::RevokedPublisher { version: directive.target.version, publisher });
+        }
+        if !self.before_0_7.is_empty()
+            && directive.delegation.as_ref().is_some_and(|proof| verify.head(&proof.head).is_err())
+        {
+            let (feature, nodes) =
+                ("a bridge's rollback to a revoked publisher's version", self.before_0_7.clone());
+            return Err(Refusal::Outdated { feature, release: "0.7", nodes });
+        }
         self.check_content(&directive, base)?;
         if let Some(needs) = proposal.needs {
             self.check_readers(&directive, base, needs)?;
@@ -406,6 +433,14 @@ impl ChannelView {
     }
 }
 
+/// Returns whether a directive releases its version. A rollback may also name one that has left the line.
+fn is_release(directive: &Directive, base: Option<&ChannelRecord>) -> bool {
+    let current = base.and_then(|base| Directive::decode(&base.newest()?.body).ok());
+    let was_live = || base.is_some_and(|base| base.versions().contains(&directive.target));
+    current.is_none_or(|current| Kind::of(directive, Some(&current)) == Some(Kind::Release))
+        && !(directive.writer == ROLLBACK && was_live())
+}
+
 /// Returns the chain that a directive extends: `base`, or `None` if it validly starts a new chain.
 fn predecessor<'a>(
     directive: &Directive,
@@ -439,169 +474,4 @@ fn predecessor<'a>(
 pub use self::ChannelView as Known;
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use cairn_gossip::{BundleRef, Gates, Limits, Rollout, Signature};
-
-    use super::*;
-    use crate::command::{Author, Change, ROLLOUT};
-
-    /// Returns the directive that makes a version live after `record`, and the record that results.
-    fn change(
-        record: Option<&ChannelRecord>,
-        version: u8,
-        writer: &'static str,
-    ) -> (Directive, ChannelRecord) {
-        let digest = Digest([version; 32]);
-        let target = BundleRef { digest, version: format!("{version}.0.0"), envelope_bytes: 1 };
-        let author = Author { actor: "test".to_owned(), reason: "test".to_owned(), time_ms: 1 };
-        let state = Channel::of("hunt/prod", record).unwrap();
-        let directive = Change::to(target, writer).directive(&state, &author, None).unwrap();
-        let body = directive.encode().unwrap();
-        let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };
-        (directive, ChannelRecord::following(record, signed))
-    }
-
-    pub(crate) fn staged(limits: Limits) -> Directive {
-        let (first, record) = change(None, 1, ROLLOUT);
-        Directive {
-            format: EXTENDED_FORMAT,
-            rollout: Some(Rollout {
-                baseline: first.target.clone(),
-                steps: vec!["100%".parse().unwrap()],
-                step: 0,
-                salt: 0,
-                bake_ms: 1,
-                gates: Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None },
-                paused: false,
-                limits,
-                widened: 0,
-            }),
-            ..change(Some(&record), 2, ROLLOUT).0
-        }
-    }
-
-    #[test]
-    fn metric_gates_are_checked_at_the_start_and_cannot_be_dropped() {
-        let gated =
-            |name: &str| staged(Limits { metric_gates: [name.into()].into(), ..Limits::default() });
-        let view = ChannelView { metric_gates: vec!["crashes".into()], ..ChannelView::default() };
-        let mixed = ChannelView { before_0_6: vec!["old-1".into()], ..view.clone() };
-        let refusal = |view: &ChannelView, name| {
-            view.check_metric_gates(&gated(name), None).unwrap_err().to_string()
-        };
-        assert_eq!(view.check_metric_gates(&gated("crashes"), None), Ok(()));
-        assert!(refusal(&view, "crashs").ends_with("did you mean `crashes`?"));
-        assert!(refusal(&mixed, "crashes").ends_with("not upgraded yet: old-1"));
-
-        let body = gated("removed").encode().unwrap();
-        let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };
-        let running = ChannelRecord::following(None, signed);
-        assert_eq!(mixed.check_metric_gates(&gated("removed"), Some(&running)), Ok(()));
-        assert!(view.check_metric_gates(&staged(Limits::default()), Some(&running)).is_err());
-    }
-
-    #[test]
-    fn older_nodes_block_start_of_rollout_without_game_gates() {
-        let (_, record) = change(None, 1, ROLLOUT);
-        let staged = |ignores_games| staged(Limits { ignores_games, ..Limits::default() });
-        let known = ChannelView { before_0_6: vec!["old-1".to_owned()], ..ChannelView::default() };
-        let refusal = known.check_fleet(&staged(true), false).unwrap_err().to_string();
-        assert!(refusal.ends_with("0.6 on every agent; not upgraded yet: old-1"), "{refusal}");
-        assert_eq!(known.check_fleet(&staged(false), false), Ok(()));
-        assert_eq!(ChannelView::default().check_fleet(&staged(true), false), Ok(()));
-        let step = Directive { plan: record.newest().cloned().map(Box::new), ..staged(true) };
-        assert_eq!(known.check_fleet(&step, false), Ok(()));
-    }
-
-    #[test]
-    fn an_older_client_cannot_move_a_frozen_channel_to_an_abandoned_version() {
-        let mut history = crate::command::fixture::History::released(3);
-        history.set(2, BRIDGE);
-        let [back, forward] = [1, 3].map(|to| change(history.record.as_ref(), to, BRIDGE).0);
-        history.apply(&crate::command::freeze(&history.current(), true).unwrap()).unwrap();
-        let check =
-            |directive| ChannelView::default().check_direction(directive, history.record.as_ref());
-        assert_eq!(check(&back), Ok(()));
-        assert!(check(&forward).unwrap_err().to_string().contains("frozen"));
-    }
-
-    #[test]
-    fn older_nodes_block_content_release_but_not_rollback() {
-        let (_, first) = change(None, 1, ROLLOUT);
-        let (_, record) = change(Some(&first), 2, ROLLOUT);
-        let known = ChannelView {
-            without_content_support: vec!["old-1".to_owned()],
-            ..ChannelView::default()
-        };
-        let check = |known: &ChannelView, version, writer| {
-            known.check_readers(
-                &change(Some(&record), version, writer).0,
-                Some(&record),
-                Needs::Content("content"),
-            )
-        };
-        for (version, writer) in [(3, ROLLOUT), (3, BRIDGE), (1, ROLLOUT)] {
-            let refusal = check(&known, version, writer).unwrap_err().to_string();
-            assert!(refusal.ends_with("0.5 on every agent; not upgraded yet: old-1"), "{refusal}");
-            assert_eq!(check(&ChannelView::default(), version, writer), Ok(()));
-        }
-        for (version, writer) in [(1, ROLLBACK), (3, ROLLBACK), (1, BRIDGE), (2, "cli freeze")] {
-            assert_eq!(check(&known, version, writer), Ok(()), "{version} by {writer}");
-        }
-    }
-
-    #[test]
-    fn nodes_before_0_6_block_template_release_but_not_rollback() {
-        let (_, record) = change(None, 1, ROLLOUT);
-        let known = ChannelView { before_0_6: vec!["old-1".to_owned()], ..ChannelView::default() };
-        let check = |writer, needs| {
-            known.check_readers(&change(Some(&record), 2, writer).0, Some(&record), needs)
-        };
-        let refusal = check(ROLLOUT, Needs::Templates).unwrap_err().to_string();
-        assert!(refusal.ends_with("0.6 on every agent; not upgraded yet: old-1"), "{refusal}");
-        assert_eq!(check(ROLLBACK, Needs::Templates), Ok(()));
-        let refusal = known.admit_scoped_publisher().unwrap_err();
-        assert_eq!(check(ROLLOUT, Needs::ScopedPublisher), Err(refusal));
-        assert_eq!(check(ROLLBACK, Needs::ScopedPublisher), Ok(()));
-        assert_eq!(check(ROLLOUT, Needs::Content("content")), Ok(()));
-    }
-
-    #[test]
-    fn older_agents_block_a_targeted_release_but_not_a_rollback() {
-        let (_, record) = change(None, 1, ROLLOUT);
-        let check = |view: &ChannelView, writer, needs| {
-            view.check_readers(&change(Some(&record), 2, writer).0, Some(&record), needs)
-        };
-        let view =
-            ChannelView { without_targeting: vec!["old-1".into()], ..ChannelView::default() };
-        let refusal = check(&view, BRIDGE, Needs::Targeting).unwrap_err();
-        assert!(refusal.to_string().ends_with("yet: old-1"));
-        assert_eq!(check(&view, ROLLBACK, Needs::Targeting), Ok(()));
-        assert_eq!(check(&view, ROLLOUT, Needs::Templates), Ok(()));
-        assert_eq!(check(&ChannelView::default(), ROLLOUT, Needs::Targeting), Ok(()));
-    }
-
-    #[test]
-    fn generation_above_recovery_floor_is_admitted_even_after_withdrawal() {
-        let (first, record) = change(None, 1, ROLLOUT);
-        let withdrawn = ChannelView {
-            record: Some(record),
-            floor: 1,
-            presumed_floor: 900,
-            ..ChannelView::default()
-        };
-        let restored = ChannelView { floor: 900, restored: true, ..withdrawn.clone() };
-        let admitted = |known: &ChannelView| {
-            [2, 500, 901, 950].map(|generation| {
-                known.check_generation(&Directive { generation, ..first.clone() }, 1, 1).is_ok()
-            })
-        };
-        assert_eq!(admitted(&restored), [false, false, true, false]);
-        assert_eq!(admitted(&withdrawn), [true, false, true, false]);
-
-        // A bridge leaves a restored record alone, but an operator can confirm it.
-        let state = restored.view().unwrap();
-        assert!(!state.needs_signing());
-        assert!(crate::command::release(&state, first.target, None, false).unwrap().is_some());
-    }
-}
+pub(crate) mod tests;

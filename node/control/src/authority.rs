@@ -64,7 +64,8 @@ pub trait Keys {
         digest: &Digest,
     ) -> Result<(), Fault>;
 
-    /// Verifies that a publisher signed a bundle's head. Fails like [`Keys::verify`].
+    /// Verifies that a publisher signed a bundle's head. Fails like [`Keys::verify`], but accepts a revoked one,
+    /// so that a bridge can roll back. [Admission](crate::admission) refuses the releases of its versions.
     fn publisher(&self, head: &BundleHead) -> Result<(), Fault>;
 
     /// Returns the channel patterns to which a key is limited; `None` if it is not limited.

@@ -64,6 +64,7 @@ fn report(flags: u16) -> Report {
         is_overloaded: false,
         diverged: Vec::new(),
         refusals: Vec::new(),
+        reinstated_keys: Vec::new(),
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -197,6 +198,9 @@ fn status_report_with_game_health() {
     let (channel, object) = ("hunt/prod".into(), "cairn/rules".into());
     report.refusals = vec![Refusal { channel, object, reason: Some("Frozen".into()) }];
     let bytes = golden("report-refusals.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    report.reinstated_keys = vec!["alice".into()];
+    let bytes = golden("report-reinstated-keys.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -72,6 +72,8 @@ pub struct Facts {
     pub root: String,
     /// Whether the node has a `controller.key` that the current key list authorizes.
     pub has_controller_key: bool,
+    /// See [`crate::key_list::LostRevocations::reinstated`].
+    pub reinstated_keys: Vec<String>,
     /// Whether free disk space is low, so that events and versions are rejected.
     pub disk_low: bool,
     /// Whether the disk is [hung](crate::disk::Pace::Hung).

@@ -4,7 +4,7 @@
 //! | side | entry point | caller |
 //! |---|---|---|
 //! | node | [`Control`] | the agent's event loop |
-//! | node | [`authority`], [`admission`], [`approval`], [`receipt`] | the agent's verifier and API |
+//! | node | [`authority`], [`admission`], [`approval`], [`key_list`], [`receipt`] | the agent's verifier and API |
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
 //! | node | [`startup`], [`recovery`] | the agent's start-up |
 //! | node | [`notify`] | the controller's webhooks |
@@ -36,6 +36,7 @@ mod games;
 #[cfg(test)]
 mod golden;
 mod host;
+pub mod key_list;
 pub mod kill;
 mod node;
 pub mod notify;

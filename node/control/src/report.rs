@@ -113,6 +113,8 @@ pub(crate) struct Report {
     pub(crate) diverged: Vec<(NodeId, Vec<String>)>,
     /// The objects that this node's bridge refuses.
     pub(crate) refusals: Vec<Refusal>,
+    /// The names of the keys that were revoked, and that the key list authorizes again.
+    pub(crate) reinstated_keys: Vec<String>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -310,6 +312,7 @@ impl Report {
                     || self.games.pop().is_some()
                     || self.gate_holds.pop().is_some()
                     || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
+                    || self.reinstated_keys.pop().is_some()
                     || self.relayed.pop().is_some())
             {
                 continue;
@@ -382,6 +385,7 @@ impl Report {
             self.is_overloaded,
             &self.diverged,
             &self.refusals,
+            &self.reinstated_keys,
         );
         let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -395,6 +399,7 @@ impl Report {
             !self.is_overloaded,
             self.diverged.is_empty(),
             self.refusals.is_empty(),
+            self.reinstated_keys.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -459,7 +464,7 @@ impl Report {
         };
         let servers: Vec<Servers> = take_or_default(rest);
         (report.is_overloaded, report.diverged) = (take_or_default(rest), take_or_default(rest));
-        report.refusals = take_or_default(rest);
+        (report.refusals, report.reinstated_keys) = (take_or_default(rest), take_or_default(rest));
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -557,6 +562,7 @@ mod tests {
             is_overloaded: true,
             diverged: Vec::new(),
             refusals: Vec::new(),
+            reinstated_keys: Vec::new(),
             zone: "eu-west".to_owned(),
             level: LEVEL,
             truncated: false,

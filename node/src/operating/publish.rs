@@ -1,6 +1,6 @@
 //! `cairn publish`: compiles, signs and uploads a version. Published versions are immutable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -23,6 +23,7 @@ use cairn_types::durability::Storage;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 use cairn_types::versions::{Stored, UPLOAD_BYTES_MAX};
 
@@ -63,7 +64,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if let Some(warning) = compatibility_warning(&manifest, &blobs) {
         output::note(&format!("warning: {warning}"));
     }
-    let stored = upload(&args.node.client()?, &manifest, blobs, &key).await?;
+    let client = args.node.client()?;
+    let stored = upload(&client, &manifest, blobs, &key).await?;
     match format {
         Format::Json => output::json(&stored)?,
         Format::Table => output::line(&format!(
@@ -80,7 +82,28 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if let Some(storage) = stored.storage.as_ref().filter(|_| format == Format::Table) {
         output::note(&sanitize(&describe_storage(storage)));
     }
+    if format == Format::Table {
+        // The version is published, so a failed query only leaves the channel's name open.
+        let status = client.read::<Status>("/v1/status").await.unwrap_or_default();
+        output::note(&sanitize(&next_step(
+            &stored.ruleset,
+            &stored.version,
+            status.fleet_channels(),
+        )));
+    }
     Ok(Exit::Ok)
+}
+
+/// Returns the command that releases a version, given the channels that the fleet serves.
+fn next_step(ruleset: &str, version: &str, mut channels: BTreeSet<&str>) -> String {
+    channels.retain(|name| name.split_once('/').is_some_and(|(own, _)| own == ruleset));
+    let command =
+        |channel: &str| format!("next: cairn rollout {version} --channel {channel} --reason TEXT");
+    match Vec::from_iter(channels)[..] {
+        [] => format!("{}, once a host serves that channel", command(&format!("{ruleset}/NAME"))),
+        [only] => command(only),
+        ref all => format!("{}, on one of {}", command("CHANNEL"), all.join(", ")),
+    }
 }
 
 /// Signs a bundle and stores it in the fleet.

@@ -115,6 +115,11 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if let Some(one) = current.quarantined.iter().find(|one| one.digest == target.digest) {
         output::note(&format!("warning: {version} is quarantined: {}", sanitize(&one.reason)));
     }
+    if let Some(name) = current.revoked_publishers.get(version) {
+        output::note(&sanitize(&format!(
+            "warning: {version} was published by `{name}`, whose key is revoked"
+        )));
+    }
     if !args.plan {
         return apply(operation, args.from.as_deref(), target, staging, args.break_glass).await;
     }

@@ -1,6 +1,6 @@
 //! `cairn rollout`: deploys a version to a channel, at once or as a staged rollout.
 
-use cairn_cli::flags::{ChannelArgs, NodeArgs, RecordArgs, actor, non_empty};
+use cairn_cli::flags::{ChannelArgs, ChannelSource, NodeArgs, RecordArgs, actor, non_empty};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_control::command::guard::{self, Snapshot};
@@ -8,6 +8,8 @@ use cairn_control::command::{self, Change, Goal, Planner, breaking};
 use cairn_types::channels::{Channel, Proposed};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::text::sanitize;
+use cairn_types::versions::Version;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
@@ -61,6 +63,9 @@ pub struct Args {
     watch: bool,
     #[command(flatten)]
     steps: StepArgs,
+    // Precedes `channel`, which consumes the argument.
+    #[command(flatten)]
+    channel_source: ChannelSource,
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
@@ -186,8 +191,17 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let operation = Operation::for_channel(name, &args.node, author, format).await?;
     let mut operation = operation.bound_to(args.snapshot.as_ref())?;
     let client = operation.client.clone();
-    let (target, revision) =
-        channel::find_with_revision(&client, &operation.current.channel, requested).await?;
+    let (target, published) =
+        channel::find_described(&client, &operation.current.channel, requested).await?;
+    if !args.channel_source.is_named && !published.also_in.is_empty() {
+        confirm_channel(&operation.current.channel, &published).await?;
+    }
+    if let Some(publisher) = published.authorship.publisher.as_ref().filter(|one| one.revoked) {
+        output::note(&sanitize(&format!(
+            "warning: {requested} was first published by {publisher}"
+        )));
+    }
+    let revision = published.authorship.revision;
     let status = preflight::await_membership(&mut operation, &target, args.node.timeout).await?;
     preflight::check_key_list(&operation, &status, &target)?;
     let strategy =
@@ -238,6 +252,22 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     };
     kill::warn_unmatched(&client, &goal.channel).await;
     Ok(exit)
+}
+
+/// Warns that the default channel may not be the intended one, and asks on a terminal.
+async fn confirm_channel(
+    channel: &str,
+    Version { version, also_in, .. }: &Version,
+) -> Result<(), Failure> {
+    output::note(&sanitize(&format!(
+        "warning: {version} is also a version of {}; without --channel, this changes {channel}",
+        also_in.join(" and ")
+    )));
+    if output::confirm(&format!("Roll out {version} on {channel}?")).await == Some(false) {
+        return Err(Failure::new(Exit::Conflict, "nothing was changed")
+            .hint("name the channel with --channel"));
+    }
+    Ok(())
 }
 
 impl ActionArgs {

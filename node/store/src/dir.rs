@@ -28,6 +28,7 @@ const RUNNING: &str = "running";
 /// STATE/running                     empty; exists from a start until a graceful stop
 /// STATE/origin.key                  ed25519 key of the events accepted here
 /// STATE/keys.list                   the last key list accepted at run time
+/// STATE/lost-revocations            the keys that a superseded key list had revoked
 /// STATE/rollout-<hash>              canary health data of a channel's latest rollout, with an embedded coordinator
 /// STATE/fleet                       the id of the fleet that this directory belongs to
 /// STATE/floor                       lower bound on generations after a restore, and the directory's fingerprint
@@ -60,7 +61,7 @@ pub struct StateDir {
 impl StateDir {
     /// Creates missing directories, checks modes, takes the lock and removes incomplete temporary files.
     pub fn open(root: &Path) -> Result<StateDir, StoreError> {
-        create_dir(root)?;
+        cairn_platform::create_secret_dir(root, "*").map_err(StoreError::io("create", root))?;
         undo_fs_group(root)?;
         check_mode(root, DIR_MODE, 0)?;
         let lock = take_lock(root)?;

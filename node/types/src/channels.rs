@@ -2,6 +2,8 @@
 //!
 //! Each change is a *directive*: a signed desired-state record, whose revision number is its *generation*.
 
+use std::collections::BTreeMap;
+
 use axum::http::StatusCode;
 use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
@@ -53,6 +55,9 @@ pub struct Channel {
     /// Whether the key list no longer authorises this record. The next change starts a new chain.
     #[serde(default)]
     pub revoked: bool,
+    /// The name of the publisher's key, for those of `versions` whose publisher is revoked.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub revoked_publishers: BTreeMap<String, String>,
     /// Whether the channel was deleted. The next change creates it again.
     #[serde(default)]
     pub deleted: bool,
@@ -107,6 +112,11 @@ impl Channel {
             versions.retain(|version| Some(version.digest) != self.digest);
         }
         versions
+    }
+
+    /// Returns the digests of the directives in `chain`, and of the plans and policies that they depend on.
+    pub fn signed_records(&self) -> impl Iterator<Item = Digest> {
+        self.chain.iter().flat_map(|step| [Some(step.directive), step.plan, step.policy]).flatten()
     }
 
     /// Returns whether the record must be replaced before all nodes can follow it.
@@ -186,6 +196,7 @@ impl Channel {
             frozen: directive.as_ref().is_some_and(|directive| directive.freeze),
             has_bridge: false,
             needs_approval: false,
+            revoked_publishers: BTreeMap::new(),
             revoked: false,
             line: Some(rollback_history),
             withdrawn,

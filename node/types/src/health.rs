@@ -56,6 +56,7 @@ codes! {
         RolloutStalled = "rollout_stalled",
         NoControllerKey = "no_controller_key",
         RevokedRecord = "revoked_record",
+        RevocationLost = "revocation_lost",
         GenerationAhead = "generation_ahead",
         CertificateExpiring = "certificate_expiring",
         ContentMissing = "content_missing",

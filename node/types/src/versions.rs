@@ -29,6 +29,9 @@ pub struct Version {
     /// only in number and provenance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<Digest>,
+    /// The other rule sets that retain a version with this number.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub also_in: Vec<String>,
     #[serde(flatten)]
     pub authorship: Authorship,
 }

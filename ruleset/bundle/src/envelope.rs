@@ -121,6 +121,27 @@ impl Envelope {
             let (signed, digest) = (&self.manifest, self.digest());
             keyring.verify(Role::Publisher, MANIFEST_DOMAIN, signed, &self.signatures, &digest)
         })?;
+        self.check_scopes(keyring, manifest)
+    }
+
+    /// Like [`Envelope::open_in`], but accepts every revoked publisher. Use it only for a bundle whose digest a
+    /// valid signature names, such as the target of a rollback.
+    ///
+    /// # Errors
+    /// As [`Envelope::open`].
+    pub fn open_referenced(&self, keyring: &Keyring) -> Result<Manifest, BundleError> {
+        let manifest = self.open_if(|| {
+            keyring.verify_with_revoked(
+                Role::Publisher,
+                MANIFEST_DOMAIN,
+                &self.manifest,
+                &self.signatures,
+            )
+        })?;
+        self.check_scopes(keyring, manifest)
+    }
+
+    fn check_scopes(&self, keyring: &Keyring, manifest: Manifest) -> Result<Manifest, BundleError> {
         let mut keys = self.signatures.iter().map(|signature| signature.key);
         match keys.find(|key| !keyring.may_publish(key, &manifest.ruleset)) {
             Some(key) => Err(TrustError::WrongRole { key, role: Role::Publisher }.into()),

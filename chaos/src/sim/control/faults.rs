@@ -295,10 +295,7 @@ impl Cluster {
             node.process.control.kill_statuses(node.core, &node.process.host, None, node.now);
         let mut digests: Vec<Digest> = kills.into_iter().flat_map(|kill| kill.signed).collect();
         for channel in CHANNELS {
-            let chain = node.channel(channel).ok()?.chain.into_iter();
-            digests.extend(
-                chain.flat_map(|step| [Some(step.directive), step.plan, step.policy]).flatten(),
-            );
+            digests.extend(node.channel(channel).ok()?.signed_records());
         }
         Some(digests)
     }

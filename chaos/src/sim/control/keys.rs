@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use bytes::Bytes;
 use cairn_bundle::trust::Role;
 use cairn_control::authority::{self, Document, Keys};
+use cairn_control::key_list::Grants;
 use cairn_control::kill::Register;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::policy::covers;
@@ -110,6 +111,28 @@ impl KeyList {
         self.kept.extend(keep.iter().map(|digest| (key, *digest)));
         self.rotations[holder as usize] = key[1].wrapping_add(1);
         self.serial += 1;
+    }
+
+    /// Returns the position in the total order of lists: by serial, then by digest.
+    pub(super) fn place(&self) -> u64 {
+        let Digest([a, b, c, d, ..]) = Digest::of(&self.notice().body);
+        self.serial << 32 | u64::from(u32::from_be_bytes([a, b, c, d]))
+    }
+
+    /// Returns the keys, each with its name as its id.
+    pub(super) fn grants(&self) -> Grants {
+        let mut grants = Grants::default();
+        for holder in Holder::ALL {
+            let Key(current) = self.key(holder);
+            let name = |rotation| format!("{holder:?}-{rotation}");
+            grants.listed.insert(name(current[1]), name(current[1]));
+            for rotation in 0..current[1] {
+                let kept = self.kept.iter().filter(|(key, _)| key[..2] == [current[0], rotation]);
+                let kept = kept.map(|(_, digest)| *digest).collect();
+                grants.revoked.insert(name(rotation), (name(rotation), kept));
+            }
+        }
+        grants
     }
 
     pub(super) fn authorises(&self, key: &[u8; 32], digest: &Digest) -> bool {
@@ -226,7 +249,7 @@ impl Verify for Verifier {
 
     fn notice(&self, notice: &Notice) -> Result<NoticeInfo, Fault> {
         match KeyList::of(notice) {
-            Some(list) => Ok(NoticeInfo { order: list.serial, ..NoticeInfo::default() }),
+            Some(list) => Ok(NoticeInfo { order: list.place(), ..NoticeInfo::default() }),
             None if notice.kind == Notice::KILL => {
                 authority::kill(&*self.list(), notice).map(|register| NoticeInfo::from(&register))
             }

@@ -59,6 +59,7 @@ impl Cluster {
             controller_key: (is_controller && rng.percent(75))
                 .then(|| self.keys.key(Holder::Controller)),
             keys: if rng.percent(50) { self.keys.clone() } else { KeyList::default() },
+            lost_revocations: Default::default(),
             history: BTreeMap::new(),
             host_list: None,
             floor: None,

@@ -10,6 +10,8 @@
 //!
 //! With [`Config::has_games`], each seed is instead one rollout among games that crash, hang and exit.
 
+#[cfg(test)]
+mod administrators;
 mod archive;
 mod bugs;
 mod client;

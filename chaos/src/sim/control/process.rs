@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_control::admission::ChannelView;
+use cairn_control::key_list::LostRevocations;
 use cairn_control::kill::Barrier;
 use cairn_control::probe::Probe;
 use cairn_control::{Control, Facts, Host};
@@ -35,6 +36,7 @@ pub(super) struct Machine {
     pub(super) is_controller: bool,
     pub(super) controller_key: Option<Key>,
     pub(super) keys: KeyList,
+    pub(super) lost_revocations: LostRevocations,
     /// Stored directives (desired-state records), by channel and generation.
     pub(super) history: BTreeMap<String, BTreeMap<u64, SignedDirective>>,
     /// The saved list of the fleet's hosts, which `cairn-control` calls the census.
@@ -94,6 +96,7 @@ pub(super) struct SimHost {
     /// The servers that reload plain files.
     pub(super) instances: Vec<Reloader>,
     pub(super) has_controller_key: bool,
+    pub(super) reinstated_keys: Vec<String>,
     pub(super) has_fleet_id: bool,
     pub(super) is_leaving: bool,
     pub(super) is_disk_hung: bool,
@@ -154,6 +157,7 @@ impl Host for SimHost {
     fn facts(&self) -> Facts {
         Facts {
             has_controller_key: self.has_controller_key,
+            reinstated_keys: self.reinstated_keys.clone(),
             has_fleet_id: self.has_fleet_id,
             leaving: self.is_leaving,
             disk_hung: self.is_disk_hung,

@@ -74,7 +74,14 @@ impl Cluster {
             return;
         };
         let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
-        let proposal = Proposal { signed, expected, is_scoped, needs: None, signers: None };
+        let proposal = Proposal {
+            signed,
+            expected,
+            is_scoped,
+            needs: None,
+            signers: None,
+            revoked_publisher: None,
+        };
         let (agent, step) = (process.id(), Step::Prepare(proposal));
         self.schedule(InFlight { agent, writer, purpose, action, decided, directive, step });
     }
@@ -259,6 +266,7 @@ fn refusal_failure(refusal: Refusal) -> Failure {
         Refusal::Conflict { .. } | Refusal::InUse { .. } => Exit::Conflict,
         Refusal::Outdated { .. }
         | Refusal::NoContent { .. }
+        | Refusal::RevokedPublisher { .. }
         | Refusal::UnknownGate { .. }
         | Refusal::Unapproved { .. }
         | Refusal::Invalid(_) => Exit::Usage,

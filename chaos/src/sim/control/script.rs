@@ -23,7 +23,7 @@ const CHANNEL: &str = CHANNELS[1];
 const SEEDS_COUNT: u64 = 3;
 
 /// A fleet without random faults or commands. The controllers have the first slots.
-struct Script(Cluster);
+pub(super) struct Script(pub(super) Cluster);
 
 /// Plays a script on a new fleet for each seed, lets the fleet settle, and checks the invariants.
 #[track_caller]
@@ -39,7 +39,7 @@ fn check(controllers_count: usize, agents_count: usize, play: impl Fn(&mut Scrip
 }
 
 impl Script {
-    fn start(
+    pub(super) fn start(
         seed: u64,
         (controllers_count, agents_count): (usize, usize),
         bug: Option<Bug>,
@@ -60,7 +60,7 @@ impl Script {
         script
     }
 
-    fn wait(&mut self, duration: Duration) {
+    pub(super) fn wait(&mut self, duration: Duration) {
         self.0.run_to(self.0.world.now.plus(duration));
     }
 

@@ -107,7 +107,15 @@ impl Cluster {
         else {
             return false;
         };
-        if list.serial <= machine.keys.serial {
+        let is_newer = list.place() > machine.keys.place();
+        let (winner, loser) =
+            if is_newer { (&list, &machine.keys) } else { (&machine.keys, &list) };
+        let has_changed = machine.lost_revocations.observe(&winner.grants(), &loser.grants());
+        if !is_newer {
+            if has_changed {
+                self.refresh_keys(slot);
+                self.report(slot);
+            }
             return false;
         }
         process.verifier.replace(list.clone());
@@ -124,8 +132,12 @@ impl Cluster {
     pub(super) fn refresh_keys(&mut self, slot: usize) {
         let (key, is_unchecked) =
             (self.controller_key(slot), self.has(Bug::RevokedKeyCountsAsUsable));
-        let Some(process) = self.processes[slot].as_mut() else { return };
+        let (Some(process), Some(machine)) = (self.processes[slot].as_mut(), &self.machines[slot])
+        else {
+            return;
+        };
         let list = process.verifier.list();
+        process.host.reinstated_keys = machine.lost_revocations.reinstated(&list.grants());
         let is_valid = key == Some(list.key(Holder::Controller));
         process.host.has_controller_key = is_valid || (is_unchecked && key.is_some());
         process.host.keys = list.clone();

@@ -90,7 +90,9 @@ impl Activator {
         // Clean up generations that were superseded during staging, and so never activated or rejected.
         self.staging_since.retain(|(name, at), _| *name != channel || *at > generation);
         let files = self.files.staging(&channel, digest, core);
-        if files.is_none() && self.staged.get(&digest).is_some_and(Staged::is_compiled) {
+        let is_ready =
+            |staged: &Staged| staged.is_compiled() && staged.check_channel(&channel).is_ok();
+        if files.is_none() && self.staged.get(&digest).is_some_and(is_ready) {
             return fx.input(Input::Staged { channel, generation, digest, result: Ok(()) });
         }
         self.staging_since.insert((channel.clone(), generation), Instant::now());
@@ -110,6 +112,7 @@ impl Activator {
                 Some(staged) => Ok(staged),
                 None => stager.stage(&digest).await,
             };
+            let staged = staged.and_then(|staged| staged.check_channel(&channel).map(|()| staged));
             let result = match (staged, files) {
                 (Ok(staged), Some(files)) => files.run(staged).await?,
                 (result, _) => result,

@@ -322,7 +322,7 @@ impl Coordination {
         if received.is_empty() {
             return;
         }
-        let (store, verifier) = (self.store.clone(), self.verifier.clone());
+        let (store, verifier) = (self.store.clone(), self.verifier.accepting_revoked());
         // This task writes, so it belongs in the set that shutdown waits for.
         fx.tasks().spawn_blocking(move || {
             let is_new = |head: &BundleHead| {

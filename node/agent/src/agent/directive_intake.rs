@@ -13,6 +13,7 @@ use cairn_control::authority;
 use cairn_coordinator::{Coordinator, CoordinatorError};
 use cairn_gossip::{BundleRef, Directive, SignedDirective, Verify as _};
 use cairn_merkle::Digest;
+use cairn_store::StoreError;
 use cairn_types::text::with_sources;
 use tokio::time::Instant;
 
@@ -53,7 +54,9 @@ impl AgentHandle {
         let Directive { channel, generation, reason, target, .. } = directive;
 
         let is_scoped = authority::is_scoped(verifier, &signed);
-        let mut proposal = Proposal { is_scoped, signed, expected, needs: None, signers: None };
+        let revoked_publisher = self.revoked_publisher(&channel, &target).await;
+        let mut proposal =
+            Proposal { is_scoped, signed, expected, needs: None, signers: None, revoked_publisher };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
         if !view.without_targeting.is_empty() {
             proposal.needs = self.needs(target.digest).await;
@@ -74,6 +77,7 @@ impl AgentHandle {
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
                 Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
                 Refusal::NoContent { .. } => ProposeError::NoContent(refusal),
+                Refusal::RevokedPublisher { .. } => ProposeError::RevokedPublisher(refusal),
                 Refusal::UnknownGate { .. } => ProposeError::UnknownGate(refusal),
                 Refusal::Unapproved { .. } => ProposeError::Unapproved(refusal),
                 Refusal::Invalid(reason) => refused(reason),
@@ -124,6 +128,29 @@ impl AgentHandle {
                 return Ok(view);
             }
             tokio::time::sleep(POLL_PERIOD).await;
+        }
+    }
+
+    /// See [`Proposal::revoked_publisher`]. A read error counts as a revocation, which blocks only releases.
+    async fn revoked_publisher(&self, channel: &str, version: &BundleRef) -> Option<String> {
+        let verifier = self.shared.verifier.clone();
+        if !verifier.has_revoked_publisher() {
+            return None;
+        }
+        let (store, version) = (self.store().clone(), version.clone());
+        let ruleset = channel.split_once('/')?.0.to_owned();
+        let read = tokio::task::spawn_blocking(move || {
+            // The retained head is the later one, if the version was published again.
+            let first = store.version(&ruleset, &version.version)?;
+            let mut heads = store.heads()?.into_iter().chain(first);
+            let head = heads.find(|head| head.bundle.digest == version.digest);
+            let head = head.filter(|head| verifier.head(head).is_err());
+            Ok::<_, StoreError>(head.and_then(|head| verifier.signer(&head.key)))
+        });
+        let read = read.await.map_err(|error| error.to_string());
+        match read.and_then(|read| read.map_err(|error| with_sources(&error))) {
+            Ok(signer) => signer.map(|signer| signer.to_string()),
+            Err(reason) => Some(format!("that cannot be read ({reason}), and may be revoked")),
         }
     }
 

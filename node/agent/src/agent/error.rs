@@ -353,6 +353,8 @@ pub enum ProposeError {
     /// The content of the target version is unavailable.
     #[error(transparent)]
     NoContent(admission::Refusal),
+    #[error(transparent)]
+    RevokedPublisher(admission::Refusal),
     /// The rollout names a metric gate that this node does not define.
     #[error(transparent)]
     UnknownGate(admission::Refusal),
@@ -397,6 +399,9 @@ impl ProposeError {
             ProposeError::Unapproved(_) => Some(
                 "ask another operator to release it; both keys need a recorded holder (`cairn keys holder`)",
             ),
+            ProposeError::RevokedPublisher(_) => {
+                Some("review its source, and publish it again with a valid key")
+            }
             ProposeError::UnknownGate(_) => {
                 Some("define [gates.NAME] in the settings of every controller, and restart them")
             }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use cairn_bundle::key::SecretKey;
-use cairn_bundle::trust::Role;
+use cairn_bundle::trust::{Refusal, Role, SignedKeyList};
 use cairn_control::authority;
+use cairn_control::key_list::{Grants, LostRevocations};
 use cairn_control::kill::Kill;
 use cairn_gossip::{ChannelRecord, Epoch, Input, Notice, Time, Verify as _};
 use cairn_store::{KEYS_LIST, Store};
@@ -24,6 +25,8 @@ use super::error::RenewKeysError;
 
 /// Reload interval for `controller.key`.
 const RELOAD_PERIOD: Duration = Duration::from_secs(2);
+/// The file of [`LostRevocations`] in the state directory.
+const LOST_REVOCATIONS: &str = "lost-revocations";
 
 pub(super) struct Keys {
     verifier: Arc<Verifier>,
@@ -34,6 +37,9 @@ pub(super) struct Keys {
     reloaded_at: Time,
     /// The current key list is not in the state directory yet.
     is_unsaved: bool,
+    lost: LostRevocations,
+    /// See [`LostRevocations::reinstated`].
+    reinstated: Vec<String>,
     /// The notice of the current epoch.
     epoch: Option<Notice>,
     /// See [`cairn_control::Facts::epoch_revoked_by`].
@@ -50,20 +56,62 @@ impl Keys {
         stored: &[Notice],
     ) -> Keys {
         let of_kind = |kind| stored.iter().filter(move |notice| notice.kind == kind);
-        let is_unsaved = of_kind(Notice::KEYS)
-            .any(|list| matches!(verifier.install_list(&list.body), Ok(KeyListOutcome::Taken)));
+        let lost = match std::fs::read_to_string(store.dir().path(LOST_REVOCATIONS)) {
+            Ok(text) => LostRevocations::parse(&text),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                LostRevocations::default()
+            }
+            Err(error) => {
+                tracing::error!(%error, "cannot read {LOST_REVOCATIONS}");
+                LostRevocations::default()
+            }
+        };
+        let reinstated = lost.reinstated(&Grants::from(&*verifier.keyring()));
         let mut keys = Keys {
             verifier,
             store,
             controller: controller.into_iter().collect(),
             controller_file,
             reloaded_at: Time::ZERO,
-            is_unsaved,
+            is_unsaved: false,
+            lost,
+            reinstated,
             epoch: of_kind(Notice::EPOCH).next().cloned(),
             epoch_revoked_by: None,
         };
+        for list in of_kind(Notice::KEYS) {
+            if let Err(error) = keys.install(&list.body) {
+                tracing::warn!(%error, "ignoring the stored key list");
+            }
+        }
         keys.check_epoch();
         keys
+    }
+
+    /// Applies a key list if it succeeds the current one, and remembers the revocations of the one that loses.
+    fn install(&mut self, list: &[u8]) -> Result<KeyListOutcome, Refusal> {
+        let before = self.verifier.keyring();
+        let result = self.verifier.install_list(list)?;
+        self.is_unsaved |= result == KeyListOutcome::Taken;
+        let other = match result {
+            KeyListOutcome::Older => {
+                Grants::from(&before.open_related(&SignedKeyList::decode(list)?)?)
+            }
+            KeyListOutcome::Taken | KeyListOutcome::Known => Grants::from(&*before),
+        };
+        let in_effect = Grants::from(&*self.verifier.keyring());
+        if self.lost.observe(&in_effect, &other) {
+            let text = self.lost.to_string().into_bytes();
+            if let Err(error) = self.store.dir().replace_bounded(LOST_REVOCATIONS, text) {
+                tracing::error!(error = with_sources(&error), "cannot save {LOST_REVOCATIONS}");
+            }
+        }
+        self.reinstated = self.lost.reinstated(&in_effect);
+        Ok(result)
+    }
+
+    pub(super) fn reinstated(&self) -> &[String] {
+        &self.reinstated
     }
 
     pub(super) fn poll(&mut self, fx: &mut Effects) {
@@ -92,17 +140,16 @@ impl Keys {
         list: &[u8],
         fx: &mut Effects,
     ) -> Result<KeysResponse, RenewKeysError> {
-        let result = self.verifier.install_list(list)?;
+        let result = self.install(list)?;
         let serial = self.verifier.keyring().list().serial;
         if result == KeyListOutcome::Taken {
             tracing::info!(serial, "key list in effect");
-            self.is_unsaved = true;
             self.reload(fx);
             self.check_epoch();
             self.gossip(fx);
             fx.input(Input::KeysChanged);
-            fx.schedule_report();
         }
+        fx.schedule_report();
         if self.is_unsaved {
             // Waits for the disk, which is acceptable a few times a year.
             (self.store.dir().replace_bounded(KEYS_LIST, self.verifier.list_bytes().to_vec()))
@@ -130,6 +177,7 @@ impl Keys {
             refused: self.verifier.rejection(),
             approval: keyring.approvals().rules.keys().cloned().collect(),
             controller: self.controller().map(|key| key.public().id().to_string()),
+            reinstated: self.reinstated.clone(),
         }
     }
 

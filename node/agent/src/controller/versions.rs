@@ -40,6 +40,15 @@ impl Versions {
     }
 
     pub(super) async fn get(&self, channel: &str, digest: &Digest) -> Version {
+        match (self.load(channel, digest).await, channel.split_once('/')) {
+            (Version::Ready { live, .. }, Some((ruleset, _))) if live.ruleset() != ruleset => {
+                Version::Rejected
+            }
+            (version, _) => version,
+        }
+    }
+
+    async fn load(&self, channel: &str, digest: &Digest) -> Version {
         let live = self.agent.live(channel).filter(|live| live.digest() == *digest);
         let cached = self.cache().get(digest).cloned();
         let version = match (cached, live) {

@@ -106,9 +106,8 @@ pub struct Inventory {
     pub bundles: BTreeMap<Digest, Bundle>,
     /// The keys under [`CHUNKS`].
     pub chunks: BTreeSet<String>,
-    /// The versions whose entries are signed by a revoked key. They cannot be restored, and are replaced when
-    /// the version is published again.
-    pub revoked: BTreeSet<Digest>,
+    /// The versions that a valid key has published again, and whose entries a revoked key has signed.
+    pub republished: BTreeSet<Digest>,
     /// The entries that are not this cluster's.
     pub skipped: Vec<SkippedRecord>,
 }
@@ -143,7 +142,7 @@ impl Inventory {
     }
 
     fn restorable(&self, digest: &Digest) -> Option<&Bundle> {
-        let bundle = self.bundles.get(digest).filter(|_| !self.revoked.contains(digest))?;
+        let bundle = self.bundles.get(digest)?;
         bundle.blobs.iter().all(|blob| self.has(blob)).then_some(bundle)
     }
 }
@@ -316,7 +315,7 @@ pub fn plan<'a>(
                 blobs.iter().filter(|blob| !inventory.has(blob) && uploaded.insert(**blob));
             let upload = Upload {
                 retained: one,
-                is_new: stored.is_none() || inventory.revoked.contains(&one.version.digest),
+                is_new: stored.is_none() || inventory.republished.contains(&one.version.digest),
                 blobs: missing.copied().collect(),
             };
             plan.uploads.extend((upload.is_new || !upload.blobs.is_empty()).then_some(upload));
@@ -351,10 +350,6 @@ pub fn plan<'a>(
         .filter(|(_, blobs)| is_complete(blobs))
         .map(|(digest, _)| *digest)
         .collect();
-    let is_replaced = |digest: &Digest| {
-        plan.uploads.iter().any(|upload| upload.retained.version.digest == *digest)
-    };
-    plan.stored.retain(|digest| !inventory.revoked.contains(digest) || is_replaced(digest));
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     let unstored =
         retained.iter().filter(|one| one.is_desired && !plan.stored.contains(&one.version.digest));
@@ -474,14 +469,12 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_a_revoked_publisher_counts_only_once_it_is_replaced() {
+    fn an_entry_of_a_revoked_publisher_is_replaced_by_a_valid_one() {
         let held = [Retained { is_desired: true, ..version(1, &[1]) }];
         let inventory = Inventory {
-            revoked: BTreeSet::from([held[0].version.digest]),
+            republished: BTreeSet::from([held[0].version.digest]),
             ..inventory_of(&[&held[0]])
         };
-        let unsigned = [Retained { blobs: None, ..held[0].clone() }];
-        assert_eq!(plan(&unsigned, &inventory, 250, Eviction::Nothing).usage.desired_unstored, 1);
         let plan = plan(&held, &inventory, 250, Eviction::Nothing);
         assert!(plan.uploads[0].is_new && plan.stored.len() == 1);
     }

@@ -36,10 +36,7 @@ pub fn plan(
 ) -> Plan<SignedDirective> {
     let keys: BTreeSet<&String> = keys.iter().collect();
     let generation = |signed: &SignedDirective| Directive::peek(&signed.body).unwrap_or_default().1;
-    // Controllers before 0.6 expire entries by generation, so rewriting older ones would loop.
-    let horizon = own.first().map_or(0, generation).saturating_sub(HISTORY_MAX);
-    let recent = own.iter().filter(|signed| generation(signed) > horizon);
-    let absent = recent.map(|signed| (key(signed), signed));
+    let absent = own.iter().take(HISTORY_MAX as usize).map(|signed| (key(signed), signed));
     let absent =
         absent.filter(|(key, signed)| !keys.contains(key) && historic.directive(signed).is_ok());
     let mut writes: Vec<_> = absent.map(|(key, signed)| (key, Some(encode(signed)))).collect();
@@ -65,5 +62,47 @@ pub fn plan(
         restore: restore.into_iter().map(|(_, signed)| signed).collect(),
         writes,
         skipped: rejected,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::{
+        Batch, BundleHead, Fault, Limits, Notice, NoticeInfo, Signature, SignedBatch,
+    };
+
+    use super::*;
+
+    struct Decoder;
+
+    impl Verify for Decoder {
+        fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
+            Directive::decode(&signed.body)
+        }
+
+        fn head(&self, _: &BundleHead) -> Result<(), Fault> {
+            unreachable!()
+        }
+
+        fn batch(&self, _: &SignedBatch) -> Result<Batch, Fault> {
+            unreachable!()
+        }
+
+        fn notice(&self, _: &Notice) -> Result<NoticeInfo, Fault> {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn the_history_is_cut_by_count_whatever_its_generations() {
+        let directive = crate::admission::tests::staged(Limits::default());
+        let signed = |generation| {
+            let body = Directive { generation, ..directive.clone() }.encode().unwrap();
+            SignedDirective { body, key: [0; 32], signature: Signature::default() }
+        };
+        for count in [3, HISTORY_MAX + 5] {
+            let own: Vec<_> = (2..count + 2).rev().map(|index| signed(index << 20)).collect();
+            assert_eq!(plan(&own, &[], &[], &Decoder).writes.len() as u64, count.min(HISTORY_MAX));
+        }
     }
 }

@@ -46,6 +46,7 @@ mod tests {
         let contents =
             [("1", Some("bad")), ("2", Some("bad")), ("3", Some("good")), ("4", None), ("5", None)];
         let published = contents.map(|(name, content)| Version {
+            also_in: Vec::new(),
             version: name.to_owned(),
             digest: digest(name),
             envelope_bytes: 1,

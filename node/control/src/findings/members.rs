@@ -23,6 +23,16 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(others(inputs));
     all.extend(too_old(inputs));
     all.extend(unreleased(inputs));
+    let reinstated = inputs.reports.iter().flat_map(|(_, report)| &report.reinstated_keys);
+    all.extend(BTreeSet::from_iter(reinstated).into_iter().map(|name| {
+        Finding::with_fix(
+            Code::RevocationLost,
+            &format!(
+                "the key `{name}` was revoked, but a key list from an outdated copy lacks that"
+            ),
+            "run `cairn keys pull`, revoke it again if it is listed, and check `cairn history` and `cairn kill`",
+        )
+    }));
     for (_, report) in &inputs.reports {
         let name = &report.name;
         all.extend(report.is_overloaded.then(|| {

@@ -79,6 +79,7 @@ impl Control {
             disk_full: facts.cannot_store(),
             disk_hung: facts.disk_hung,
             refusals: self.refusals(now),
+            reinstated_keys: facts.reinstated_keys.clone(),
             ..self.own.clone()
         };
         let others = self.fleet.active().filter_map(|one| Some((one.node, one.report.as_deref()?)));

@@ -373,6 +373,7 @@ impl Control {
             is_overloaded,
             diverged: findings::diverged(replica),
             refusals: self.refusals(now),
+            reinstated_keys: facts.reinstated_keys.clone(),
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
             knows_members: self.supplies_members(now),

@@ -223,11 +223,19 @@ impl Control {
             let served = served.filter(|digest| {
                 replica.bundle(digest).is_none_or(|one| !(one.wanted && one.lacks_source))
             });
+            let heads = replica.bundles().filter_map(|digest| replica.head(digest));
+            let foreign = heads
+                .filter(|head| channel.split_once('/').is_some_and(|(own, _)| own != head.ruleset));
+            let publishers = referenced
+                .iter()
+                .filter_map(|one| Some((one.version.clone(), replica.head(&one.digest)?.key)));
+            // Older members accept only a new chain after such a record.
+            let is_revoked = replica.revoked(channel).is_some()
+                || (replica.has_revoked_head(channel) && self.fleet.before_0_7().next().is_some());
             ChannelView {
                 channel: channel.to_owned(),
                 record: replica.channel(channel).cloned(),
-                revoked: replica.revoked(channel).is_some()
-                    && !self.profile.defects.extend_revoked_chain.is_on(),
+                revoked: is_revoked && !self.profile.defects.extend_revoked_chain.is_on(),
                 floor: used.max(recovery_floor),
                 restored: used == recorded && recovery_floor > used,
                 presumed_floor: self.startup.recovery.presumed(),
@@ -247,6 +255,8 @@ impl Control {
                     .collect(),
                 available: stored.iter().copied().chain(served).collect(),
                 fetching: fetching.clone(),
+                foreign: foreign.map(|head| head.bundle.digest).collect(),
+                publishers: publishers.collect(),
                 metric_gates: self.profile.metric_gates.keys().cloned().collect(),
                 rollbacks: crate::receipt::rollbacks(replica, channel),
             }

@@ -125,6 +125,7 @@ mod tests {
     fn chart_contains_version_channel_and_steps() {
         let version = Version {
             content: None,
+            also_in: Vec::new(),
             version: "1.4.2-rc.1+7".to_owned(),
             digest: Digest([7; 32]),
             envelope_bytes: 1,

@@ -32,6 +32,9 @@ pub enum StageError {
         /// The newest supported dialect.
         known: u32,
     },
+    /// An operator whose key is limited to some channels must not release the rules of others.
+    #[error("the version belongs to the rule set {ruleset}, not to that of {channel}")]
+    Ruleset { ruleset: String, channel: String },
     #[error("image cannot be built: {reason}")]
     Image { reason: String },
     #[error("image {} cannot be read: {reason}", path.display())]
@@ -85,6 +88,7 @@ impl StageError {
             StageError::Envelope { .. } => "stage.envelope",
             StageError::Whitelist { .. } => "stage.whitelist",
             StageError::Dialect { .. } => "stage.dialect",
+            StageError::Ruleset { .. } => "stage.ruleset",
             StageError::Image { .. } => "stage.image",
             StageError::Compile { .. } => "stage.compile",
             StageError::Smoke { .. } => "stage.smoke",

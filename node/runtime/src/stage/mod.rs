@@ -54,6 +54,17 @@ impl Staged {
         self.loaded.is_compiled()
     }
 
+    /// Checks that the version belongs to the rule set of `channel`.
+    pub fn check_channel(&self, channel: &str) -> Result<(), StageError> {
+        let ruleset = &self.loaded.version().ruleset;
+        match channel.split_once('/').is_none_or(|(own, _)| own == ruleset) {
+            true => Ok(()),
+            false => {
+                Err(StageError::Ruleset { ruleset: ruleset.clone(), channel: channel.to_owned() })
+            }
+        }
+    }
+
     /// The semantic version.
     pub fn version(&self) -> &str {
         &self.loaded.version().version

@@ -212,10 +212,7 @@ async fn live_digests(
     let mut digests = Vec::new();
     for channel in all_channels(&client).await? {
         if roles.iter().any(|role| *role != Role::Publisher) {
-            // The leader's directives need an operator-signed plan; a bridge's need a signed policy.
-            let signed = channel.chain.iter();
-            let signed = signed.flat_map(|step| [Some(step.directive), step.plan, step.policy]);
-            digests.extend(signed.flatten());
+            digests.extend(channel.signed_records());
         }
         if roles.contains(&Role::Publisher) {
             digests.extend(channel.versions.iter().map(|version| version.digest));

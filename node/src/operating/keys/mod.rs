@@ -12,6 +12,7 @@ mod allow;
 mod approval;
 mod list;
 mod new;
+mod pull;
 mod root;
 mod secret;
 mod secret_hosts;
@@ -25,6 +26,8 @@ const EXAMPLES: &str = "Examples:
   cairn keys new keys/
   # inspect a key directory
   cairn keys show keys/
+  # get the changes that others have made
+  cairn keys pull keys/
   # generate a personal key pair
   cairn keys make me/publisher.key
   # authorize a public key
@@ -56,6 +59,7 @@ enum Action {
     Revoke(list::RevokeArgs),
     Root(root::RootArgs),
     Secret(secret::SecretArgs),
+    Pull(pull::PullArgs),
     Send(send::SendArgs),
 }
 
@@ -72,6 +76,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Action::Revoke(args) => list::revoke(args, format),
         Action::Root(args) => root::run(args, format),
         Action::Secret(args) => secret::run(args, format),
+        Action::Pull(args) => pull::run(args, format),
         Action::Send(args) => send::run(args, format),
     }
 }

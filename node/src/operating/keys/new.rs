@@ -103,11 +103,22 @@ pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
 /// Generates a secret key in a new file, creating a private parent folder if necessary.
 pub(super) fn create(path: &Path) -> Result<SecretKey, Failure> {
     if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-        let created = cairn_platform::create_private_dir(folder);
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let created = cairn_platform::create_secret_dir(
+            folder,
+            &format!("{}\n/{name}", directory::SECRET_FILES),
+        );
         created.map_err(|error| {
             Failure::usage(format!("cannot create {}: {error}", folder.display()))
                 .hint("choose another file")
         })?;
     }
-    directory::create_key(path).map_err(|error| to_failure(&error))
+    let key = directory::create_key(path).map_err(|error| to_failure(&error))?;
+    if cairn_platform::is_exposed_to_git(path) {
+        output::note(&format!(
+            "warning: {} is a secret in a git repository; add it to .gitignore",
+            path.display()
+        ));
+    }
+    Ok(key)
 }

@@ -16,6 +16,7 @@ use cairn_types::channels::{Channel, Channels};
 use cairn_types::durability::StateKind;
 use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::kills::Kills;
+use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 use hyper::Method;
 use serde::Serialize;
@@ -34,6 +35,9 @@ const COUNTERSIGN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct SendArgs {
     /// Directory that contains the new keys.list
     dir: PathBuf,
+    /// After `keys root --replace`: drop the keys and revocations that a stolen root key has signed
+    #[arg(long)]
+    discard: bool,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -57,8 +61,17 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
             check_agent(&client).await?;
         }
         let kills = client.read::<Kills>("/v1/kills").await.ok();
+        let before = client.read::<Status>("/v1/status").await.map(|status| status.keys.approval);
+        let path = if args.discard { "/v1/keys?discard=true" } else { "/v1/keys" };
         let headers = [("content-type", "application/octet-stream".to_owned())];
-        let response = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
+        let response: KeysResponse =
+            client.send(Method::POST, path, &headers, list).await?.decode()?;
+        if response.result == KeyListOutcome::Taken {
+            let is_removed = |channel: &&String| !keyring.approvals().rules.contains_key(*channel);
+            for channel in before.iter().flatten().filter(is_removed) {
+                output::note(&format!("warning: this list removes the approval rule of {channel}"));
+            }
+        }
         let durable = durable::confirm(&client, StateKind::Keys).await;
         warn_revoked(&client, kills).await;
         if has_rules && let Ok(status) = client.read("/v1/status").await {
@@ -79,8 +92,7 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
                 format!("the agents have key list {newer}, which supersedes this one, {serial}"),
             )
             .hint(format!(
-                "the keys were changed elsewhere: copy keys.list from an agent's state directory \
-                 into {}, then repeat your change",
+                "the keys were changed elsewhere: run `cairn keys pull {}`, then repeat your change",
                 args.dir.display()
             )));
         }
@@ -122,6 +134,15 @@ async fn warn_revoked(client: &Client, before: Option<Kills>) {
             "warning: {} is signed by a revoked key; new nodes get no version until `cairn rollout` or `cairn rollback` signs it again",
             channel.channel
         ));
+    }
+    for channel in channels.iter().flatten().filter(|channel| channel.rollout.is_some()) {
+        let version = channel.version.as_deref().unwrap_or_default();
+        if let Some(publisher) = channel.revoked_publishers.get(version) {
+            output::note(&sanitize(&format!(
+                "warning: {} is rolling out {version}, which the revoked key `{publisher}` published; `cairn rollout abort` ends that",
+                channel.channel
+            )));
+        }
     }
     let (Some(before), Ok(after)) = (before, client.read::<Kills>("/v1/kills").await) else {
         return;

@@ -21,6 +21,7 @@ pub(super) struct Access {
 
 pub(super) const PRIVATE: Access = Access { mode: 0o600, owner: None };
 pub(super) const PUBLIC: Access = Access { mode: 0o644, owner: None };
+const TRAVERSABLE: Access = Access { mode: 0o755, owner: None };
 
 impl Access {
     pub(super) fn of(path: &Path) -> Option<Access> {
@@ -82,11 +83,11 @@ pub(super) fn resolve(path: &Path) -> Result<PathBuf, Failure> {
 pub(super) fn create_parent(path: &Path) -> Result<&Path, Failure> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let parent = parent.unwrap_or(Path::new("."));
-    create_dir(parent, Access { mode: 0o755, owner: None }).map(|()| parent)
+    create_dir(parent, TRAVERSABLE).map(|()| parent)
 }
 
 /// Creates a directory, which never exists with another owner or mode. An existing one is unchanged.
-pub(super) fn create_dir(path: &Path, access: Access) -> Result<(), Failure> {
+fn create_dir(path: &Path, access: Access) -> Result<(), Failure> {
     if path.is_dir() || path == Path::new(".") {
         return Ok(());
     }
@@ -97,6 +98,26 @@ pub(super) fn create_dir(path: &Path, access: Access) -> Result<(), Failure> {
         cairn_platform::sync_dir(parent)
     });
     created.map_err(|error| failure("create", path, &error))
+}
+
+/// Like [`create_dir`], and gives a new directory a `.gitignore` of one pattern.
+pub(super) fn create_secret_dir(path: &Path, access: Access, ignored: &str) -> Result<(), Failure> {
+    if path.is_dir() {
+        return Ok(());
+    }
+    create_dir(path, access)?;
+    let (text, mode) = (format!("{ignored}\n"), access.mode & 0o644);
+    create(&path.join(".gitignore"), text.as_bytes(), Access { mode, ..access }).map(drop)
+}
+
+/// Creates the directory of a secret file unless it exists, with a `.gitignore` that names the file.
+pub(super) fn ignore_in_new_parent(path: &Path) -> Result<(), Failure> {
+    match path.parent().filter(|parent| !parent.as_os_str().is_empty()).zip(path.file_name()) {
+        Some((parent, name)) => {
+            create_secret_dir(parent, TRAVERSABLE, &format!("/{}", name.display()))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Creates a file unless it exists. Returns whether it now contains `bytes`.

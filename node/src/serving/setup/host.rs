@@ -156,7 +156,7 @@ impl Host {
     /// Tells the controller that it creates the fleet. With only the `fleet` setting, it would assume that
     /// it replaces a lost controller.
     pub(super) fn mark_new(&self, fleet: FleetId) -> Result<(), Failure> {
-        files::create_dir(&self.state, self.access(0o700))?;
+        files::create_secret_dir(&self.state, self.access(0o700), "*")?;
         let text = format!("{fleet}\n");
         files::create(&self.state.join(NEW_FLEET_FILE), text.as_bytes(), self.access(0o600))?;
         Ok(())
@@ -169,8 +169,8 @@ impl Host {
         controller_key: Option<&[u8]>,
     ) -> Result<Vec<String>, Failure> {
         let (directories, access) = (self.access(0o700), self.access(0o600));
-        files::create_dir(&self.state, directories)?;
-        files::create_dir(&self.trust, directories)?;
+        files::create_secret_dir(&self.state, directories, "*")?;
+        files::create_secret_dir(&self.trust, directories, directory::SECRET_FILES)?;
         // Older copies of these two stay valid, because gossip delivers the current list.
         let root = join.keyring.root().to_file();
         files::create(&self.trust.join("root.pub"), root.as_bytes(), access)?;

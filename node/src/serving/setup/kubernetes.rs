@@ -50,6 +50,7 @@ pub(super) fn write(args: &Args, out: &Path) -> Result<Report, Failure> {
     let new = || FleetRecord { fleet, seeds: Vec::new(), channels: args.channel.clone() };
     let record = keys.record.clone().unwrap_or_else(new);
     let bridge = bridge_key(&mut keys)?;
+    files::ignore_in_new_parent(&secrets_file)?;
     let policy_file = keys.path.join(BRIDGE).join("bridge.policy");
     for (path, bytes, access) in [
         (&policy_file, policy(&keys, &bridge, &args.channel)?, files::PRIVATE),

@@ -78,11 +78,17 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if !args.channel.is_empty() {
         super::agent::check_channels(&args.channel)?;
     }
-    let report = match &args.kubernetes {
+    let mut report = match &args.kubernetes {
         Some(out) => kubernetes::write(args, out)?,
         None if args.reissue => reissue(args)?,
         None => controller::set_up(args)?,
     };
+    let secrets = report.join_file.iter().chain(&report.secrets);
+    let exposed = secrets.filter(|path| cairn_platform::is_exposed_to_git(path));
+    let warning = |path: &PathBuf| {
+        format!("{} is a secret in a git repository; add it to .gitignore", path.display())
+    };
+    report.warnings.extend(exposed.map(warning));
     report.print(format)
 }
 
@@ -150,6 +156,7 @@ fn write_join_file(path: &Path, join: &JoinString) -> Result<(), Failure> {
     let text = join
         .encode()
         .map_err(|error| Failure::internal(format!("cannot encode the join string: {error}")))?;
+    files::ignore_in_new_parent(path)?;
     files::replace(path, text.as_bytes(), files::PRIVATE)
 }
 

@@ -15,23 +15,23 @@ use super::launch::Server;
 use crate::{CAIRN, HUNT, cairn};
 
 /// A temporary directory created by `cairn keys new`.
-struct Keys {
+pub(super) struct Keys {
     home: tempfile::TempDir,
 }
 
 impl Keys {
-    fn new() -> Keys {
+    pub(super) fn new() -> Keys {
         let keys = Keys { home: tempfile::tempdir().unwrap() };
         keys.ok("new keys");
         keys
     }
 
-    fn path(&self, relative: &str) -> PathBuf {
+    pub(super) fn path(&self, relative: &str) -> PathBuf {
         self.home.path().join(relative)
     }
 
     /// The CLI in the parent of the directory `keys`.
-    fn cli(&self) -> Cli {
+    pub(super) fn cli(&self) -> Cli {
         cairn().dir(&self.home).agent(format!("unix:{}", self.path("no-agent").display()))
     }
 
@@ -51,14 +51,14 @@ impl Keys {
     }
 
     /// Copies the files that an agent needs into `dir`.
-    fn copy_for_agent(&self, dir: &str) {
+    pub(super) fn copy_for_agent(&self, dir: &str) {
         fs::create_dir(self.path(dir)).unwrap();
         for file in ["root.pub", "keys.list", "cluster.key"] {
             fs::copy(self.path("keys").join(file), self.path(dir).join(file)).unwrap();
         }
     }
 
-    fn keyring(&self) -> Keyring {
+    pub(super) fn keyring(&self) -> Keyring {
         trust::open_with(&self.path("keys"), None).unwrap()
     }
 }
@@ -139,7 +139,7 @@ fn root_rotation_keeps_the_old_pinned_root_usable() {
     // Announcing a different next root requires both the current and the announced key.
     let announce = ["root", "keys", "--announce", "--root", "safe/root.key"];
     keys.fails(2, &announce, &["announced next root"]);
-    assert_eq!(fs::read_dir(&dir).unwrap().count(), 6, "a failure must not create a key");
+    assert_eq!(fs::read_dir(&dir).unwrap().count(), 7, "a failure must not create a key");
 
     let replaced = keys.json("root keys --replace --root safe/root-2.key");
     assert_eq!(replaced["next_root_file"], "keys/root-2.key");
@@ -221,7 +221,7 @@ fn a_secret_is_rotated_in_three_steps_and_never_printed() {
 }
 
 /// Starts an agent for `hunt/prod`. Every start uses the same state directory.
-fn start(keys: &Keys, trust: &str) -> Server {
+pub(super) fn start(keys: &Keys, trust: &str) -> Server {
     let agent = keys.cli().args("agent --embedded --api 127.0.0.1:0 --gossip 127.0.0.1:0 -o json");
     let mut process =
         agent.with_hangup().spawn(&format!("--channel hunt/prod --state state --trust {trust}"));
@@ -284,7 +284,11 @@ fn running_agent_persists_a_new_key_list_and_keeps_its_live_version() {
     let sent = keys.ok(&["send", "keys", "--addr", addr]);
     assert!(sent.contains("key list 3 is in effect"), "{sent}");
     assert!(keys.ok(&["send", "keys", "--addr", addr]).contains("was already in effect"));
-    keys.fails(7, &["send", "agent", "--addr", addr], &["have key list 3", "copy keys.list"]);
+    keys.fails(
+        7,
+        &["send", "agent", "--addr", addr],
+        &["have key list 3", "cairn keys pull agent"],
+    );
     assert_eq!(publish("keys", "1.2.0").code(), Some(3), "the key was revoked");
     publish("ci", "1.1.0").ok();
 
@@ -410,13 +414,15 @@ fn every_command_of_the_manual_works() {
         let text = cli.program("sh").env("PATH", &path).run(&["-c", &command]).ok().text();
         added = text.trim().rsplit(' ').next().unwrap().to_owned();
     }
-    assert_eq!(keys.keyring().list().serial, 7);
+    assert_eq!(keys.keyring().list().serial, 5);
 }
 
 #[test]
 fn every_subcommand_shows_an_example_first() {
     let keys = Keys { home: tempfile::tempdir().unwrap() };
-    for command in ["new", "show", "make", "add", "allow", "revoke", "root", "secret", "send"] {
+    for command in
+        ["new", "show", "make", "add", "allow", "revoke", "root", "secret", "pull", "send"]
+    {
         let text = keys.ok(&[command, "--help"]);
         assert!(text.find("Example").unwrap() < text.find("Usage:").unwrap(), "{text}");
     }

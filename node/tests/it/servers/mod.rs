@@ -14,6 +14,7 @@ mod guards;
 mod host;
 mod init;
 mod key_access;
+mod key_copies;
 mod keys;
 mod kill;
 mod launch;

@@ -97,6 +97,7 @@ fn every_route_and_response_is_documented() {
         ("GET", "/v1/versions", "/v1/versions", "", 200),
         ("GET", "/v1/versions", "/v1/versions?content=true", "", 200),
         ("GET", "/v1/heads/{digest}", &format!("/v1/heads/{digest}"), "", 200),
+        ("GET", "/v1/keys", "/v1/keys", "", 200),
         ("GET", "/v1/kills", "/v1/kills?channel=treasure_hunt/dev", "", 200),
         ("POST", "/v1/kills", "/v1/kills", "", 400),
         ("POST", "/v1/receipts", "/v1/receipts", "", 400),

@@ -1,4 +1,8 @@
-//! Runs the shell blocks of `docs/tutorial.md` unchanged, each in the namespaces of the machines that it names.
+//! Runs the shell blocks of the tutorial and the runbooks unchanged, each in the namespaces of the machines that it names.
+
+use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use cairn_harness::blocking::Cli;
 use cairn_harness::{TIMEOUT, slot};
@@ -6,6 +10,8 @@ use cairn_harness::{TIMEOUT, slot};
 use crate::CAIRN;
 
 const TUTORIAL: &str = include_str!("../../../../docs/tutorial.md");
+const RUNBOOKS: &str = include_str!("../../../../docs/runbooks.md");
+const FRAME: Duration = Duration::from_millis(50);
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
 
 /// Afterwards no host has a person's key, the laptop operates the fleet, and `setup` is still safe to repeat.
@@ -13,19 +19,42 @@ const EPILOGUE: &str = r#"
 echo 'cairn setup --channel hunt/prod' | on host-1
 test -z "$(find host-* -name 'root*.key' -o -name operator.key -o -name publisher.key)"
 test "$(stat -c '%u:%g %a' host-*/etc/cairn/trust/* | sort -u)" = '990:991 600'
-test "$(stat -c '%u %a' laptop/home/cairn-keys)" = '0 700'
+test "$(stat -c '%u %a' laptop/home/safe/cairn-keys)" = '0 700'
 echo 'cairn rollout freeze --reason done' | on laptop
 "#;
 
+/// Afterwards the revoked keys are refused, and the new controllers have the first release in their history.
+const AFTER_RUNBOOKS: &str = r#"
+echo "cairn history --in prod --addr $(cat laptop/home/safe/cairn-keys/address) 2>&1 | grep 'was revoked'" | on alice
+echo 'cairn history --keys stolen-key 2>&1 | grep "was revoked"' | on laptop
+echo 'cairn history --limit 99 | grep "first release"' | on laptop
+"#;
+
 /// Returns each block once for every machine in its first line.
-fn steps() -> Vec<(&'static str, &'static str)> {
-    let blocks = TUTORIAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+fn steps(page: &str) -> Vec<(&str, &str)> {
+    let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let blocks = blocks.map(|block| block.strip_prefix("# on ").unwrap().split_once('\n').unwrap());
     blocks.flat_map(|(names, text)| names.split(" and ").map(move |name| (name, text))).collect()
 }
 
 fn lines() -> impl Iterator<Item = &'static str> {
-    steps().into_iter().flat_map(|(_, text)| text.lines())
+    steps(TUTORIAL).into_iter().flat_map(|(_, text)| text.lines())
+}
+
+fn script(page: &str) -> String {
+    let blocks = steps(page)
+        .into_iter()
+        .map(|(machine, text)| format!("on {machine} <<'BLOCK'\n{text}BLOCK\n"));
+    blocks.collect()
+}
+
+/// Creates the machines, runs a script, and returns its output.
+fn run(home: &Path, script: &str) -> String {
+    let script = format!(". '{PACKAGE}/tests/it/servers/tutorial/hosts.sh'\n{script}");
+    let shell = Cli::new("unshare").args("--net --pid --mount-proc --fork --kill-child sh -c");
+    let shell = shell.env("BINARY", CAIRN).env("PACKAGING", format!("{PACKAGE}/../packaging"));
+    let shell = shell.env("ETCD", std::env::var("CAIRN_ETCD").unwrap_or("etcd".to_owned()));
+    shell.dir(home).timeout(5 * TIMEOUT).ok(&[script.as_str()])
 }
 
 fn leading_number(text: &str) -> u32 {
@@ -47,15 +76,8 @@ fn first_release_takes_five_commands_and_copies_only_the_join_string() {
 #[ignore = "needs root, unshare and ip"]
 fn tutorial_runs_verbatim() {
     let _slot = slot::take();
-    let mut script = format!(". '{PACKAGE}/tests/it/servers/tutorial/hosts.sh'\n");
-    for (machine, text) in steps() {
-        script.push_str(&format!("on {machine} <<'BLOCK'\n{text}BLOCK\n"));
-    }
-    script.push_str(EPILOGUE);
     let home = tempfile::tempdir().unwrap();
-    let shell = Cli::new("unshare").args("--net --pid --mount-proc --fork --kill-child sh -c");
-    let shell = shell.env("BINARY", CAIRN).env("PACKAGING", format!("{PACKAGE}/../packaging"));
-    let stdout = shell.dir(&home).timeout(5 * TIMEOUT).ok(&[script.as_str()]);
+    let stdout = run(home.path(), &(script(TUTORIAL) + EPILOGUE));
 
     // Each evaluation has its expected result in a comment.
     let calls = lines().filter(|line| line.starts_with("cairn eval "));
@@ -64,4 +86,37 @@ fn tutorial_runs_verbatim() {
     let actual: Vec<u32> = stdout.split(r#"{"monsters":"#).skip(1).map(leading_number).collect();
     assert!(!expected.is_empty(), "the tutorial evaluates no rule");
     assert_eq!(actual, expected, "{stdout}");
+}
+
+/// Runs a game on `host-3` until `stop` is dropped. It is never restarted.
+fn play(home: &Path, stop: &mpsc::Receiver<()>) {
+    let mut game = None;
+    while stop.recv_timeout(FRAME) == Err(RecvTimeoutError::Timeout) {
+        game = game.or_else(|| {
+            cairn_sdk::Reader::open(&home.join("host-3/run/cairn/games"), "hunt/prod").ok()
+        });
+        if let Some(game) = &mut game {
+            game.tick().unwrap();
+            std::fs::write(home.join("game.version"), &game.pin().version).unwrap();
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root, unshare, ip and etcd"]
+fn runbooks_run_verbatim_on_the_fleet_of_the_tutorial() {
+    let _slot = slot::take();
+    let mut text =
+        format!("{}. '{PACKAGE}/tests/it/servers/tutorial/runbooks.sh'\n", script(TUTORIAL));
+    for section in RUNBOOKS.split("\n## ") {
+        let before = if section.starts_with("A laptop is lost") { "lose_laptop\n" } else { "" };
+        text.push_str(&format!("{before}{}check\n", script(section)));
+    }
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    std::thread::scope(|threads| {
+        let (_running, stop) = mpsc::channel();
+        threads.spawn(move || play(home, &stop));
+        run(home, &(text + AFTER_RUNBOOKS));
+    });
 }

@@ -99,6 +99,24 @@ impl Change {
         }
         Ok(keyring)
     }
+
+    /// Replaces the list with a verified one of the same cluster. If `keeps_copy`, returns the file that now has
+    /// the former list.
+    pub fn adopt(
+        self,
+        keyring: &Keyring,
+        keeps_copy: bool,
+    ) -> Result<Option<PathBuf>, TrustDirError> {
+        let copy = keeps_copy.then(|| self.dir.join("keys.list.unsent"));
+        if let Some(copy) = &copy {
+            files::replace(copy, &self.keyring.signed().encode())?;
+        }
+        // A root that was replaced only here does not open the new list, while its predecessor opens both.
+        if self.keyring.is_former_root(&keyring.root()) {
+            files::replace(&self.dir.join(ROOT_PUB), keyring.root().to_file().as_bytes())?;
+        }
+        files::replace(&self.dir.join(KEYS_LIST), &keyring.signed().encode()).map(|()| copy)
+    }
 }
 
 /// Returns the secret signing key files in `dir`, sorted by name.

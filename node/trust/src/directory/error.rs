@@ -59,7 +59,7 @@ impl TrustDirError {
                 "choose a new directory: keys are never overwritten".to_owned()
             }
             TrustDirError::Exists { .. } => {
-                "choose another name: keys are never overwritten".to_owned()
+                "choose another name: keys are never overwritten. `keys add --public FILE` lists an existing key".to_owned()
             }
             TrustDirError::ReadOnly { .. } => {
                 "make the change in the directory that it was copied from".into()

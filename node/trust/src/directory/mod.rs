@@ -34,6 +34,9 @@ pub use list::open_with;
 pub(crate) use secrets::parse_secrets;
 pub use secrets::{ClusterSecrets, new_cluster_key};
 
+/// The secret files of a key directory, as a pattern of `.gitignore`.
+pub const SECRET_FILES: &str = "*.key";
+
 const ROOT_PUB: &str = "root.pub";
 const ROOT_KEY: &str = "root.key";
 const KEYS_LIST: &str = "keys.list";
@@ -56,6 +59,7 @@ pub fn create(dir: &Path) -> Result<Keyring, TrustDirError> {
     if fs::read_dir(dir).map_err(failed)?.next().is_some() {
         return Err(TrustDirError::NotEmpty { path: dir.to_owned() });
     }
+    cairn_platform::ignore_in_git(dir, SECRET_FILES).map_err(failed)?;
     let mut entries = Vec::new();
     for role in [Role::Publisher, Role::Operator, Role::Controller] {
         let key = create_key(&dir.join(key_file(role)))?;

@@ -73,6 +73,10 @@ impl Verifier {
             .count()
     }
 
+    pub fn has_revoked_publisher(&self) -> bool {
+        self.keyring.load().revoked().iter().any(|one| one.entry.roles.contains(&Role::Publisher))
+    }
+
     /// Returns the reason why a key list from another root was last rejected.
     pub fn rejection(&self) -> Option<String> {
         self.rejection.load().as_deref().cloned()
@@ -201,17 +205,18 @@ impl Verifier {
         operators.find(|entry| entry.key.id().to_string() == id).map(|entry| entry.key)
     }
 
-    /// Verifies the digest and signatures of an encoded envelope, and returns its manifest.
+    /// Verifies the digest and signatures of an encoded envelope, and returns its manifest. Revoked publishers
+    /// are accepted: a node retains only the digests that a valid head or a channel's record names.
     pub fn open_envelope(&self, digest: &Digest, bytes: &[u8]) -> Result<Manifest, String> {
         let envelope = Envelope::decode(bytes).map_err(|error| error.to_string())?;
         let actual = envelope.digest();
         if actual != *digest {
             return Err(format!("the envelope of {digest} belongs to {actual}"));
         }
-        self.open(&envelope).map_err(|error| error.to_string())
+        envelope.open_referenced(&self.keyring.load()).map_err(|error| error.to_string())
     }
 
-    /// Verifies an envelope's signatures and returns its manifest.
+    /// Verifies the signatures of an envelope that is being published, and returns its manifest.
     ///
     /// # Errors
     /// `Untrusted`, or a manifest error such as a newer format or an exceeded limit.
@@ -252,7 +257,7 @@ impl Keys for Verifier {
     }
 
     fn publisher(&self, head: &BundleHead) -> Result<(), Fault> {
-        self.head(head)
+        self.head(head).or_else(|fault| self.is_revoked_head(head).then_some(()).ok_or(fault))
     }
 
     fn scope(&self, key: &[u8; 32]) -> Option<Vec<String>> {
@@ -292,6 +297,10 @@ impl Verify for Verifier {
             keyring.rulesets(key).unwrap_or_default().join(", "),
             head.ruleset
         )))
+    }
+
+    fn is_revoked_head(&self, head: &BundleHead) -> bool {
+        self.accepting_revoked().head(head).is_ok()
     }
 
     fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {

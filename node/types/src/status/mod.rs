@@ -520,6 +520,9 @@ pub struct KeysStatus {
     /// The channels that require a second person, as `<ruleset>/<name>` or `<ruleset>/*`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub approval: Vec<String>,
+    /// The keys whose revocation this node has seen, and the list in effect lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reinstated: Vec<String>,
 }
 
 /// The coordinator as this node sees it.

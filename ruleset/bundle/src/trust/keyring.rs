@@ -32,6 +32,14 @@ impl Keyring {
         Keyring::verify_list(content, list)
     }
 
+    /// Verifies another list of this cluster, whether it is earlier or later than this one.
+    ///
+    /// # Errors
+    /// As [`Keyring::open`].
+    pub fn open_related(&self, list: &SignedKeyList) -> Result<Keyring, TrustError> {
+        Keyring::open(&self.content.lineage.origin, list)
+    }
+
     /// Verifies all signatures of the list, without checking which cluster it belongs to.
     pub(super) fn verify_list(content: Draft, list: &SignedKeyList) -> Result<Keyring, TrustError> {
         list.check_signature(&content.lineage.root())?;
@@ -137,6 +145,17 @@ impl Keyring {
     ) -> Result<(), TrustError> {
         let entry_of = |key| self.signer(key, digest);
         verify(self.list(), role, domain, bytes, signatures, entry_of)
+    }
+
+    /// Like [`Keyring::verify`], but accepts every revoked key.
+    pub(crate) fn verify_with_revoked(
+        &self,
+        role: Role,
+        domain: &'static str,
+        bytes: &[u8],
+        signatures: &[Signature],
+    ) -> Result<(), TrustError> {
+        verify(self.list(), role, domain, bytes, signatures, |key| self.entry(key))
     }
 
     fn signer(&self, key: KeyId, digest: &Digest) -> Option<&KeyEntry> {

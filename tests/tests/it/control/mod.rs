@@ -14,6 +14,7 @@ mod progress;
 mod reporting;
 mod revocation;
 mod rollback;
+mod rule_sets;
 mod scoped_keys;
 mod steps;
 mod success;

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
+use cairn_tests::fleet::Role;
 
 use super::fixture::{Cluster, PROD, eventually};
 
@@ -129,4 +130,81 @@ async fn keep_live_covers_channels_that_the_queried_agent_does_not_serve() -> Re
     let record = cluster.record(PROD).await?;
     ensure!(record["revoked"] != true, "{record}");
     Ok(())
+}
+
+/// Publishes four versions with a key of their own, releases the first three, and revokes the key.
+async fn revoke_publisher(cluster: &mut Cluster) -> Result<()> {
+    cluster.add_key("leaver", "publisher", "").await?;
+    cluster.add_bridge_key("bridge", "").await?;
+    cluster.add(Role::Controller, &[PROD], &[]).await?;
+    cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
+    for version in ["1.0.0", "2.0.0", "3.0.0", "4.0.0"] {
+        let folder = cluster.write_rules("hunt", version, &[("rewards", "pay")])?;
+        cluster.cli(0)?.keys("leaver").ok(&format!("publish {folder} --version {version}")).await?;
+        if version != "4.0.0" {
+            cluster.release(PROD, version).await?;
+        }
+    }
+    cluster.revoke(0, "leaver", "").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_publisher_blocks_releases_but_not_rollbacks() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::embedded().await?;
+    revoke_publisher(&mut cluster).await?;
+    for version in ["4.0.0", "1.0.0"] {
+        let refusal =
+            cluster.cli(0)?.stderr(2, &format!("rollout {version} --reason test")).await?;
+        ensure!(refusal.contains("published by the key leaver (revoked)"), "{refusal}");
+    }
+    cluster.stop_all().await?;
+    cluster.start_all().await?;
+    cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
+    cluster.await_live(PROD, "3.0.0").await?;
+    cluster.await_convergence().await?;
+    for (keys, version) in [("keys", "2.0.0"), ("bridge", "1.0.0")] {
+        let printed = cluster.cli(0)?.keys(keys).stderr(0, "rollback --reason test").await?;
+        ensure!(printed.contains(&format!("{version} was published by `leaver`")), "{printed}");
+        cluster.assert_live(PROD, version).await?;
+    }
+    for version in ["4.0.0", "2.0.0"] {
+        cluster.cli(0)?.ok(&format!("publish hunt-{version} --version {version}")).await?;
+        cluster.cli(0)?.ok(&format!("rollout {version} --reason test --override")).await?;
+        cluster.await_convergence().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revocation_keeps_the_rollback_targets_that_the_record_does_not_reference() -> Result<()>
+{
+    let _slot = slot::take();
+    let mut cluster = Cluster::embedded().await?;
+    cluster.add_key("leaver", "publisher", "").await?;
+    cluster.add(Role::Controller, &[PROD], &[]).await?;
+    for version in (1..=12).map(|major| format!("{major}.0.0")) {
+        let folder = cluster.write_rules("hunt", &version, &[("rewards", "pay")])?;
+        cluster.cli(0)?.keys("leaver").ok(&format!("publish {folder} --version {version}")).await?;
+        cluster.release(PROD, &version).await?;
+    }
+    cluster.revoke(0, "leaver", "").await?;
+    cluster.add_agent(&[PROD], &[]).await?;
+    cluster.await_convergence().await?;
+    cluster.cli(0)?.ok("rollback --to 1.0.0 --reason test").await?;
+    cluster.assert_live(PROD, "1.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn the_live_versions_of_a_revoked_publisher_survive_the_loss_of_every_disk() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_etcd(&[]).await?;
+    revoke_publisher(&mut cluster).await?;
+    cluster.await_durable().await?;
+    cluster.lose_all_disks().await?;
+    cluster.await_live(PROD, "3.0.0").await?;
+    cluster.cli(0)?.stderr(2, "rollout 4.0.0 --reason test").await?;
+    cluster.cli(0)?.ok("rollback --reason test").await?;
+    cluster.await_live(PROD, "2.0.0").await
 }

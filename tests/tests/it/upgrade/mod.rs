@@ -9,6 +9,7 @@ mod events;
 mod load;
 mod loot;
 mod release;
+mod revocation;
 mod scopes;
 mod targeting;
 mod transfer;

@@ -134,11 +134,6 @@ impl Archiver {
         )?;
         let mut inventory =
             Inventory::read(&entries, chunks, &self.archive_verifier, &read_envelope);
-        let revoked = inventory
-            .bundles
-            .iter()
-            .filter(|(_, bundle)| self.verifier.head(&bundle.head).is_err());
-        inventory.revoked = revoked.map(|(digest, _)| *digest).collect();
         let snapshot = self.apply_records(Vec::new(), inventory.heads()).await?;
         state
             .damaged
@@ -147,6 +142,13 @@ impl Archiver {
             inventory.chunks.remove(&key);
         }
         let retained = self.with_heads(snapshot.retained, published.cloned()).await?;
+        let is_valid = |head: &BundleHead| self.verifier.head(head).is_ok();
+        let republished = retained.iter().filter(|one| {
+            let stored = inventory.bundles.get(&one.version.digest);
+            stored.is_some_and(|stored| !is_valid(&stored.head))
+                && one.head.as_ref().is_some_and(is_valid)
+        });
+        inventory.republished = republished.map(|one| one.version.digest).collect();
         let expired = state.expired(&inventory, &retained);
         let eviction =
             if snapshot.may_evict { Eviction::Expired(&expired) } else { Eviction::Nothing };
@@ -164,7 +166,7 @@ impl Archiver {
         Ok(Some(inventory.skipped.into_iter().chain(state.damaged.values().cloned()).collect()))
     }
 
-    /// Finds a head that the key list authorizes for each version. A version without one cannot be uploaded.
+    /// Finds a head for each version, by preference one whose publisher is not revoked. A version without one cannot be uploaded.
     async fn with_heads(
         &self,
         mut retained: Vec<Retained>,
@@ -173,15 +175,14 @@ impl Archiver {
         let verifier = self.verifier.clone();
         self.with_store(move |store| {
             for entry in &mut retained {
-                let is_valid =
-                    |head: &BundleHead| head.bundle == entry.version && verifier.head(head).is_ok();
-                entry.head =
-                    match entry.head.take().into_iter().chain(published.clone()).find(is_valid) {
-                        None => {
-                            store.version(&entry.ruleset, &entry.version.version)?.filter(is_valid)
-                        }
-                        head => head,
-                    };
+                let is_own = |head: &BundleHead| head.bundle == entry.version;
+                let heads = entry.head.take().into_iter().chain(published.clone()).filter(is_own);
+                entry.head = match heads.min_by_key(|head| verifier.head(head).is_err()) {
+                    None => store.version(&entry.ruleset, &entry.version.version)?.filter(|head| {
+                        is_own(head) && verifier.accepting_revoked().head(head).is_ok()
+                    }),
+                    head => head,
+                };
                 entry.blobs.take_if(|_| entry.head.is_none());
             }
             Ok(retained)
@@ -263,7 +264,7 @@ impl Archiver {
         let Some(value) = self.archive.get(&key).await? else { return Ok(()) };
         // The content pass reports invalid entries.
         let Ok(Bundle { head, envelope, blobs: refs }) =
-            Bundle::read(&(key, value), &*self.verifier, &read_envelope)
+            Bundle::read(&(key, value), &self.archive_verifier, &read_envelope)
         else {
             return Ok(());
         };

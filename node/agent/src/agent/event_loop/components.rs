@@ -122,6 +122,7 @@ impl Host for Components {
             has_fleet_id: self.peers.fleet().is_some(),
             root: self.keys.status().root,
             has_controller_key: self.keys.controller().is_some(),
+            reinstated_keys: self.keys.reinstated().to_vec(),
             disk_low: self.disk.is_low(),
             disk_hung: self.disk.is_hung(),
             records_unwritten: self.disk.has_unwritten(),

@@ -56,6 +56,11 @@ async function crowd(agent) {
           channels: [lags || waits ? late : one.channels[0]],
         };
       });
+      for (const { state, name, detail } of body.members) {
+        if (state !== "lagging") continue;
+        const message = `${name} is LAGGING: ${detail}`;
+        body.findings.push({ code: "member_lagging", severity: "problem", node: name, channel: null, since_ms: 0, message, next_step: "read its log" });
+      }
     }
     response.writeHead(answer.status, { "content-type": "application/json" });
     response.end(JSON.stringify(body));

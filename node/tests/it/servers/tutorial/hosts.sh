@@ -15,11 +15,19 @@ mount --bind "$BINARY" bin/cairn
 # Starts the agent with the user and variables of the packaged unit. The package tests run the unit itself.
 cat > bin/systemctl <<'END'
 #!/bin/sh -eu
-test "$*" = "enable --now cairn"
+case $* in
+    "restart cairn" | "disable --now cairn")
+        kill "$(cat /run/cairn.pid)"
+        flock /var/lib/cairn/lock true
+        test "$1" = restart || exit 0
+        mv "$HOME/../log" "$HOME/../earlier-log" ;;
+    *) test "$*" = "enable --now cairn" ;;
+esac
 install -d -o cairn -g cairn /run/cairn
 cd /
 env -i $(sed -n 's/^Environment=\(CAIRN_\)/\1/p' /etc/cairn.service) \
     setpriv --reuid cairn --regid cairn --clear-groups /run/bin/cairn agent > "$HOME/../log" 2>&1 &
+echo $! > /run/cairn.pid
 until grep -qs '^ready' "$HOME/../log"; do kill -0 $!; sleep 0.05; done
 END
 cat > bin/scp <<'END'
@@ -32,12 +40,16 @@ cp "$@"
 END
 chmod +x bin/systemctl bin/scp
 
-for machine in laptop host-1 host-2 host-3; do
+OTHERS="host-1 host-2 host-3 host-4 host-5 host-6 alice"
+mkdir -p laptop/home/safe
+for machine in laptop $OTHERS; do
     mkdir -p $machine/home $machine/etc/cairn/trust $machine/lib $machine/run/bin
     cp "$PACKAGING/cairn.toml" $machine/etc/cairn
     cp "$PACKAGING/cairn.service" $machine/etc
     printf 'root:x:0:0::/:\ncairn:x:990:991::/:\n' > $machine/etc/passwd
     printf 'root:x:0:\ncairn:x:991:\n' > $machine/etc/group
+    echo 'hosts: files' > $machine/etc/nsswitch.conf
+    (echo 10.77.0.9 etcd; for number in 1 2 3 4 5 6; do echo 10.77.0.$number host-$number; done) > $machine/etc/hosts
     chmod -R a+rX $machine
     touch $machine/variables
     mkfifo $machine/ready
@@ -53,8 +65,10 @@ for machine in laptop host-1 host-2 host-3; do
     read -r _ < $machine/ready
 done
 chmod a+rx bin
-for number in 1 2 3; do
-    pid=$(cat host-$number/pid)
+number=0
+for machine in $OTHERS; do
+    number=$((number + 1))
+    pid=$(cat $machine/pid)
     ip link add port$number type veth peer name eth0 netns "$pid"
     ip link set port$number master switch up
     printf 'link set lo up\nlink set eth0 up\naddress add 10.77.0.%s/24 dev eth0\n' $number |
@@ -64,6 +78,6 @@ done
 on() {
     nsenter --net --mount --uts --target "$(cat "$1/pid")" \
         env -i HOME="$MACHINES/$1/home" PATH="/run/bin:$PATH" USER=root MACHINES="$MACHINES" \
-        sh -ec "cd; . ../variables; set -x; $(cat)
+        sh -ec "cd; set -a; . ../variables; set -x; $(cat)
             export -p > ../variables"
 }
