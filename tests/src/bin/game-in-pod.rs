@@ -1,6 +1,5 @@
 //! A game server for the tests on real pods. It prints the version that it reads through the SDK, and
 //! reports that version's health on the agent's socket.
-#![expect(clippy::disallowed_methods, reason = "a game sleeps between frames")]
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::UnixStream;
@@ -9,12 +8,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use cairn_sdk::Reader;
 use serde_json::json;
+use tokio::signal::unix::{self, SignalKind};
 
 const CHANNEL: &str = "treasure_hunt/prod";
 const BAD_VERSION: &str = "1.1.0";
 const FRAME: Duration = Duration::from_millis(50);
 
-fn main() -> Result<()> {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
+    let mut terminate = unix::signal(SignalKind::terminate())?;
     let games = std::env::var("CAIRN_GAMES")?;
     // A pod that starts without rules exits here, which the tests see as a restart.
     let mut rules = Reader::open(games.as_ref(), CHANNEL)?;
@@ -32,7 +34,11 @@ fn main() -> Result<()> {
                 Err(error) => eprintln!("cannot signal {}: {error}", live.version),
             }
         }
-        std::thread::sleep(FRAME);
+        if tokio::time::timeout(FRAME, terminate.recv()).await.is_ok() {
+            // Without an orderly exit, the game of a deleted pod counts as crashed.
+            rules.close();
+            return Ok(());
+        }
         if let Err(error) = rules.tick() {
             eprintln!("cannot follow the agent: {error}");
         }
