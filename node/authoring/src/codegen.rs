@@ -80,6 +80,38 @@ fn source(args: &Args, contents: &Contents) -> Result<String, Failure> {
     Ok(generate(contents, language))
 }
 
+/// Returns whether `found` is what Cairn 0.5 generated for the same declarations as `source`.
+fn is_equivalent_from_0_5(found: &str, source: &str, schema: &str) -> bool {
+    // Generated files do not name their release. These passages changed in 0.6.
+    let is_from_0_5 = found.contains("with the hash of the version that is loaded")
+        || found.contains("00010000L);")
+        || (source.contains("boolean isTyped") && !found.contains("isTyped"));
+    is_from_0_5 && declarations(found, schema) == declarations(source, schema)
+}
+
+/// Returns the passages that depend on the rules and the options, but not on the release. The schema hash covers
+/// all but the content, whose comments have every name and type except the keys of tables.
+fn declarations<'a>(source: &'a str, schema: &str) -> Vec<&'a str> {
+    let (mut all, mut is_content) = (Vec::new(), false);
+    for line in source.lines() {
+        is_content |=
+            ["ContentParams", "data table `", "row of `"].iter().any(|one| line.contains(one));
+        let is_name = ["package ", "namespace ", "public final class "]
+            .iter()
+            .any(|one| line.starts_with(one));
+        let is_comment = line.trim_start().starts_with('/');
+        if line.contains(schema) || is_name || (is_content && is_comment && line.contains('`')) {
+            all.push(line);
+        }
+        let key = line.split_once("data table `").and_then(|(_, rest)| {
+            let (_, rest) = source.split_once(&format!("\"{}\", \"", rest.split('`').next()?))?;
+            rest.split('"').next()
+        });
+        all.extend(key);
+    }
+    all
+}
+
 #[derive(Serialize)]
 struct Report<'a> {
     ruleset: &'a str,
@@ -104,8 +136,11 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if let Some(path) = &args.out {
         if args.check {
             // An unreadable file is outdated. Comparing sizes first avoids reading a large unrelated file.
-            let is_current = std::fs::metadata(path).is_ok_and(|m| m.len() == source.len() as u64)
-                && std::fs::read(path).is_ok_and(|found| found == source.as_bytes());
+            let is_current = std::fs::metadata(path)
+                .is_ok_and(|m| m.len() <= 2 * source.len() as u64)
+                && std::fs::read_to_string(path).is_ok_and(|found| {
+                    found == source || is_equivalent_from_0_5(&found, &source, &schema)
+                });
             current = Some(is_current);
         } else {
             std::fs::write(path, &source).map_err(|error| {

@@ -63,3 +63,25 @@ fn java_takes_its_names_from_the_flags_and_refuses_invalid_ones() {
     let text = std::fs::read_to_string(home.path().join("Hunt.java")).unwrap();
     assert!(text.contains("\npackage com.example;\n") && text.contains("final class Hunt {"));
 }
+
+#[test]
+fn the_output_of_0_5_is_current_while_it_matches_the_rules() {
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/codegen-0.5.1");
+    let rules = std::fs::read_to_string(format!("{golden}/shop.rules.hcl")).unwrap();
+    let home = tempfile::tempdir().unwrap();
+    copy(golden, &home.path().join("shop"));
+    let cli = cairn().dir(home.path().join("shop"));
+    for (from, to, code) in [
+        ("default = 1", "default = 2", 0),
+        ("\"discount\"", "\"rebate\"", 3),
+        ("\"motd\"", "\"greeting\"", 3),
+        ("key  = \"id\"", "key  = \"price\"", 3),
+        ("{ type = int }", "{ type = decimal }", 3),
+    ] {
+        assert!(rules.contains(from));
+        std::fs::write(home.path().join("shop/shop.rules.hcl"), rules.replace(from, to)).unwrap();
+        for lang in ["rust", "ts", "go", "csharp", "cpp", "java"] {
+            cli.run(&format!("codegen . --lang {lang} --out {lang}.txt --check")).exits(code);
+        }
+    }
+}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import logging
 import warnings
 from ctypes import byref, c_uint64
 from uuid import UUID
@@ -28,10 +29,14 @@ def player_id(player: int | UUID | str) -> int:
 def default_seed() -> int:
     """Return 0. The first call warns, at the line that called ``eval`` or ``roll``."""
     if next(_omitted_seeds) == 0:
-        warnings.warn(
-            "no seed was given, so equal inputs always get the same draws and drops; "
-            "pass seed=random.getrandbits(64), or seed=0 if that is intended",
-            RuntimeWarning,
-            stacklevel=3,
-        )
+        try:
+            warnings.warn(
+                "no seed was given, so equal inputs always get the same draws and drops; "
+                "pass seed=random.getrandbits(64), or seed=0 if that is intended",
+                RuntimeWarning,
+                stacklevel=3,
+            )
+        except RuntimeWarning as warning:
+            # The call is valid, so it must not fail under `-W error`.
+            logging.getLogger("cairn_game").warning("%s", warning)
     return 0

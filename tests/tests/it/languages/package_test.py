@@ -100,6 +100,15 @@ class _Package(unittest.TestCase):
         self.run_worker(lambda: check(self.rules.eval, "login"))
         self.run_worker(lambda: check(self.rules.roll, "chest"))
 
+    def test_an_omitted_seed_does_not_raise_when_warnings_are_errors(self) -> None:
+        def check() -> None:
+            with warnings.catch_warnings(), self.assertLogs("cairn_game") as logs:
+                warnings.simplefilter("error")
+                self.rules.roll("chest", now_ms=0)
+            self.assertIn("no seed was given", logs.output[0])
+
+        self.run_worker(check)
+
     def test_a_uuid_is_the_same_player_as_in_the_api(self) -> None:
         for digit in range(10):
             text = f"123E4567-e89b-12d3-a456-42661417400{digit}"
