@@ -194,7 +194,9 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
             }
         }
     }
-    let fails = tally.errors > 0 || (args.deny_warnings && tally.warnings > 0);
+    let problems = compiled.diagnostics.iter().filter_map(|found| compiled.problems.of(found));
+    let remarks = problems.filter(|problem| problem.is_remark).count();
+    let fails = tally.errors > 0 || (args.deny_warnings && tally.warnings > remarks);
     Ok(if fails { Exit::Findings } else { Exit::Ok })
 }
 

@@ -22,6 +22,7 @@ mod servers;
 mod sheets;
 mod sim;
 mod stdout;
+mod table_warnings;
 mod targeted_tools;
 
 use cairn_harness::blocking::Cli;

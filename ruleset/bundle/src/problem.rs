@@ -18,6 +18,8 @@ pub struct Problem {
     pub help: Option<String>,
     /// Whether the build can proceed.
     pub is_warning: bool,
+    /// Whether the warning concerns a source that is read correctly. It does not fail `--deny-warnings`.
+    pub is_remark: bool,
 }
 
 impl Problem {
@@ -25,7 +27,15 @@ impl Problem {
     #[must_use]
     pub fn error(file: impl Into<String>, message: impl Into<String>) -> Problem {
         let (file, message) = (file.into(), message.into());
-        Problem { file, line: 0, column: 0, message, help: None, is_warning: false }
+        Problem {
+            file,
+            line: 0,
+            column: 0,
+            message,
+            help: None,
+            is_warning: false,
+            is_remark: false,
+        }
     }
 
     /// A warning about a whole file.

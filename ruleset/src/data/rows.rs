@@ -4,10 +4,13 @@ use super::TableSpec;
 use super::amount::{MarkHint, detect_mark};
 use super::cell::{CellParser, Mismatch, check_identifier};
 use super::grid::{
-    CELLS_MAX, CellKind, Grid, GridCell, GridRow, Layout, MAP_KEY, SOURCE_BYTES_MAX, quoted,
+    CELLS_MAX, CellKind, Grid, GridCell, GridRow, HEADING_ROWS_MAX, Layout, MAP_KEY,
+    SOURCE_BYTES_MAX, quoted,
 };
 use super::headings::{Headings, is_total};
+use super::outliers::Numbers;
 use super::report::Report;
+use super::shape::{self, Comparison};
 use crate::content::{Column, Datum, Kind, ROWS_MAX};
 
 /// The values of a table's data rows. A cell with an error is [`Datum::Empty`].
@@ -36,6 +39,7 @@ impl Rows {
         self.cell_count += headings.row_count * spec.def.columns.len();
         self.values.reserve(headings.row_count);
         let mut reader = RowReader::new(spec, grid, headings);
+        let start = self.values.len();
         for row in headings.rows(grid) {
             if self.cell_count > CELLS_MAX {
                 report.error(grid.over_limit(&format!("{CELLS_MAX} cells")));
@@ -60,6 +64,10 @@ impl Rows {
             self.values.push(values);
         }
         reader.warn_of_odd_rows(report);
+        if grid.is_sheet() && !report.has_errors() {
+            reader.warn_of_first_row(report);
+            reader.warn_of_outliers(&self.values[start..], report);
+        }
         Some(())
     }
 }
@@ -235,12 +243,70 @@ impl<'a> RowReader<'a> {
         Ok(key)
     }
 
+    /// Warns of a first row that holds types or descriptions. `first_row` declares that it is data.
+    fn warn_of_first_row(&self, report: &mut Report) {
+        let rows: Vec<_> = self.headings.rows(self.grid).take(HEADING_ROWS_MAX).collect();
+        let [first, below @ ..] = &rows[..] else { return };
+        let is_read =
+            |cell: &GridCell<'_>| self.readers.get(cell.column).is_some_and(|all| !all.is_empty());
+        let Comparison { like, mut unlike } = Comparison::of(first, below);
+        unlike.retain(is_read);
+        let has_only_types =
+            |row: &GridRow<'_>| row.cells().all(|cell| shape::is_type(&cell.text.to_lowercase()));
+        let is_unlike = (unlike.len() > like.len() && unlike.len() * below.len() > 1)
+            || (has_only_types(first)
+                && first.cells().count() > 1
+                && !below.iter().any(has_only_types));
+        let is_types = !unlike.is_empty() && shape::is_row_of_types(first, below);
+        if (is_unlike || is_types) && self.spec.first_row.is_none() {
+            let cells = Vec::from_iter(first.cells().map(|cell| cell.text)).join(", ");
+            let (name, number) = (self.grid.row_name(first), first.number);
+            let message = format!(
+                "{name}: {} is unlike the rows below it, but is read as data",
+                quoted(&cells)
+            );
+            let help = format!(
+                "declare `first_row = {}` to skip it, or `first_row = {number}` if it is data",
+                number + 1
+            );
+            report.warning(self.grid.error(message).at(first.line, 0).help(help));
+        }
+    }
+
+    /// Warns of a number that is spelled unlike the rest of its column. `values` are those of the data rows.
+    fn warn_of_outliers(&self, values: &[Vec<Datum>], report: &mut Report) {
+        let (grid, columns) = (self.grid, self.spec.def.declared_columns());
+        let is_odd =
+            |cell: GridCell<'_>| cell.text.contains(['%', ',', ' ']) || grid.is_grouped(cell);
+        let mut suspects = vec![false; self.readers.len()];
+        for cell in self.headings.rows(grid).flat_map(|row| row.cells()) {
+            suspects.get_mut(cell.column).into_iter().for_each(|one| *one = *one || is_odd(cell));
+        }
+        for (index, (column, source)) in columns.iter().zip(&self.headings.sources).enumerate() {
+            let (Some(at), Kind::Int | Kind::Decimal) = (source.column, &column.ty.kind) else {
+                continue;
+            };
+            let unit = if column.ty.kind == Kind::Decimal { 1e6 } else { 1.0 };
+            let mut numbers = Numbers::default();
+            let rows = self.headings.rows(grid).zip(values).take_while(|_| suspects[at]);
+            for (position, (row, values)) in rows.enumerate() {
+                if let (Some(cell), Datum::Raw(raw)) = (row.cell(at), &values[index]) {
+                    numbers.add(position, cell, *raw as f64 / unit, grid.is_grouped(cell));
+                }
+            }
+            if let Some((position, mismatch)) = numbers.outlier()
+                && let Some(row) = self.headings.rows(grid).nth(position)
+            {
+                report.cell_warning(grid, &row, Some(source), mismatch);
+            }
+        }
+    }
+
     /// Warns of skipped rows, of short rows, and of a row of totals.
     fn warn_of_odd_rows(&mut self, report: &mut Report) {
         let (grid, headings) = (self.grid, self.headings);
-        let mut warn = |row: &GridRow<'_>, message: &str, help: &str| {
-            let problem = grid.error(format!("{}: {message}", grid.row_name(row)));
-            report.warning(problem.at(row.line, 0).help(help));
+        let describe = |row: &GridRow<'_>, message: &str, help: &str| {
+            grid.error(format!("{}: {message}", grid.row_name(row))).at(row.line, 0).help(help)
         };
         let mut as_data = |row: &GridRow<'a>| {
             let mut own = Report::default();
@@ -252,16 +318,26 @@ impl<'a> RowReader<'a> {
         let mut annotations = headings.annotations.iter().map(|index| grid.row(*index));
         if let Some(row) = annotations.find(|row| as_data(row).is_some_and(is_typed)) {
             let message = "it looks like data, but is above `first_row` and is left out";
-            warn(&row, message, "correct `first_row`, or disable the row with `comments`");
+            report.warning(describe(
+                &row,
+                message,
+                "correct `first_row`, or disable the row with `comments`",
+            ));
         }
         let titles = || headings.titles.iter().map(|index| grid.row(*index));
         let top = headings.top.map(|top| grid.row(top));
         if let Some(row) = titles().find(|row| as_data(row).is_some()) {
             let message = "it looks like data, but is above the headings and is left out";
-            warn(&row, message, "move the headings to the top, or remove the row");
+            report.warning(describe(
+                &row,
+                message,
+                "move the headings to the top, or remove the row",
+            ));
         } else if let Some((row, top)) = titles().next().zip(top.as_ref()) {
             let help = format!("declare `heading_row = {}` to skip it", top.number);
-            warn(&row, "the text above the headings is left out", &help);
+            let mut remark = describe(&row, "the text above the headings is left out", &help);
+            remark.is_remark = true;
+            report.warning(remark);
         }
         // Separators after the last heading do not count.
         let last = top.and_then(|top| top.cells().last()).map_or(0, |cell| cell.column + 1);
@@ -273,7 +349,8 @@ impl<'a> RowReader<'a> {
             if let more @ 1.. = short.count() {
                 message += &format!(" ({} rows are short)", more + 1);
             }
-            warn(&row, &message, "the last cells are read as empty; add the missing separators");
+            let help = "the last cells are read as empty; add the missing separators";
+            report.warning(describe(&row, &message, help));
         }
         let key = self.headings.sources.get(self.spec.def.key).and_then(|source| source.column);
         let is_totals = |row: &GridRow<'_>| {
@@ -282,7 +359,7 @@ impl<'a> RowReader<'a> {
         };
         if let Some(row) = headings.rows(grid).next_back().filter(is_totals) {
             let message = "it looks like a row of totals, but is read as data";
-            warn(&row, message, "remove the row, or move it up if it is data");
+            report.warning(describe(&row, message, "remove the row, or move it up if it is data"));
         }
     }
 }

@@ -12,6 +12,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
+use crate::compile::Compilation;
 use crate::import::write;
 use crate::{compile, local};
 
@@ -110,6 +111,10 @@ fn add(
     if compiled.program.is_none() {
         return Err(local::invalid_rules(file, &compiled));
     }
+    if !compiled.diagnostics.is_empty() {
+        let Compilation { sources, diagnostics, problems, .. } = &compiled;
+        output::note(crate::diagnostics::render(sources, diagnostics, problems, false).trim_end());
+    }
     if existing.is_some() {
         source.text = declaration.text;
     }
@@ -130,6 +135,9 @@ fn add(
         })?,
         Format::Table => {
             output::line(&format!("{}:\n\n{}", folder.join(&source.name).display(), source.text));
+            let cells =
+                declaration.first_row.iter().map(|(name, value)| format!("{name} = {value}"));
+            output::line(&format!("first row: {}", Vec::from_iter(cells).join(", ")));
             output::line(
                 "next: review the types, add ranges and references, and run `cairn check`",
             );

@@ -1,10 +1,12 @@
 //! Infers the type of a column.
 
+use std::collections::BTreeSet;
+
 use crate::content::{CellType, Datum, Kind};
 use crate::data::cell::{CellParser, Mismatch, SPREADSHEET_ERRORS, check_identifier};
 use crate::data::grid::quoted;
 use crate::data::instant::local_time;
-use crate::data::{CellKind, ColumnOptions, Grid, GridCell, Layout, TextFormat};
+use crate::data::{CellKind, ColumnOptions, Grid, GridCell, GridRow, Layout, TextFormat};
 
 const LOCAL_DATES: &str =
     "is text because its dates have no offset; an `instant` column needs a `time_zone`";
@@ -52,6 +54,15 @@ impl<'a> Column<'a> {
                     .map_err(|Mismatch { message, .. }| locate(grid, *cell, &message))
             })
         })
+    }
+
+    /// Spells the value in `row`, the first of the first file, as games get it.
+    pub(super) fn first_value(&self, grid: &Grid, row: &GridRow<'_>) -> String {
+        let cells = self.files.first().filter(|(own, _)| std::ptr::eq(*own, grid));
+        let cell = cells.and_then(|(_, cells)| cells.first());
+        let value =
+            cell.and_then(|cell| row.cell(cell.column)).and_then(|_| self.values().next()?.ok());
+        spell(&value.unwrap_or(Datum::Empty), &self.ty.kind)
     }
 
     /// Whether the name's last word is one of the space-separated `words`.
@@ -111,7 +122,10 @@ impl<'a> Column<'a> {
             self.ty = if is_list { CellType::new(kind).list() } else { CellType::new(kind) };
             if let Some(error) = self.values().find_map(Result::err) {
                 let fitting = || self.values().take(100).flatten().count();
-                if is_numeric && 2 * fitting() >= self.cells().take(100).count() {
+                let has_only_numbers = || self.cells().all(|cell| cell.text.parse::<f64>().is_ok());
+                if is_numeric
+                    && (2 * fitting() >= self.cells().take(100).count() || has_only_numbers())
+                {
                     outlier = Some(error.clone());
                 }
                 last_error = error;
@@ -159,6 +173,9 @@ impl<'a> Column<'a> {
                 cell.text.ends_with('s') || cell.text.matches(char::is_alphabetic).count() > 1
             }),
             Kind::Decimal if self.ends_in("version ver patch build") => self.scalars().next(),
+            Kind::Decimal if self.has_versions() => {
+                self.scalars().find(|(_, cell)| cell.text.ends_with('0'))
+            }
             Kind::Int | Kind::Decimal => self.scalars().find(|(grid, cell)| {
                 let is_quoted = !grid.is_sheet() && !self.is_map_key;
                 cell.kind == CellKind::Text && (is_quoted || !self.is_clear_number(grid, cell.text))
@@ -169,7 +186,19 @@ impl<'a> Column<'a> {
         Some(locate(grid, cell, &doubt))
     }
 
-    /// Rejects what may be a list (`101,102`), an address, a version (`1.20`) or a code (`1e3`, `+44`).
+    /// Whether the cells count like the versions `1.9` and `1.10`. Prices have one number of decimals.
+    fn has_versions(&self) -> bool {
+        let parts = || self.scalars().filter_map(|(_, cell)| cell.text.split_once('.'));
+        let short: BTreeSet<&str> = parts()
+            .filter(|(whole, rest)| *whole != "0" && rest.len() == 1)
+            .map(|one| one.0)
+            .collect();
+        parts().any(|(whole, rest)| {
+            matches!(rest.as_bytes(), [b'1'..=b'3', b'0']) && short.contains(whole)
+        })
+    }
+
+    /// Rejects what may be a list (`101,102`), an address, a thousand (`1.500`) or a code (`1e3`, `+44`).
     fn is_clear_number(&self, grid: &Grid, text: &str) -> bool {
         // Semicolons show a locale that writes `1 500` and `0,5`.
         let is_localised = *grid.layout() == Layout::Delimited(';');
@@ -182,7 +211,10 @@ impl<'a> Column<'a> {
         let is_clear = match number.as_bytes()[whole.len()] {
             b' ' => is_localised && whole.len() < 3,
             b',' if !is_localised || whole.len() > 2 => false,
-            _ => self.ty.kind == Kind::Decimal && (rest == "0" || !rest.ends_with('0')),
+            _ => {
+                self.ty.kind == Kind::Decimal
+                    && (rest.len() != 3 || !rest.ends_with('0') || whole == "0")
+            }
         };
         is_clear && is_digits(whole) && is_digits(rest)
     }
@@ -210,6 +242,20 @@ impl<'a> Column<'a> {
         };
         (self.ty, self.options.format) = (CellType::new(Kind::Text), Some(format));
         self.values().find_map(Result::err).map_or(Ok(remark), Err)
+    }
+}
+
+fn spell(value: &Datum, kind: &Kind) -> String {
+    match (value, kind) {
+        (Datum::Text(text), _) => format!("{text:?}"),
+        (Datum::List(items), _) => {
+            format!("[{}]", Vec::from_iter(items.iter().map(|item| spell(item, kind))).join(", "))
+        }
+        (Datum::Raw(raw), Kind::Bool) => (*raw != 0).to_string(),
+        (Datum::Raw(raw), Kind::Decimal) => (*raw as f64 / 1e6).to_string(),
+        (Datum::Raw(raw), Kind::Duration | Kind::Instant) => format!("{raw} ms"),
+        (Datum::Raw(raw), _) => raw.to_string(),
+        _ => "null".to_owned(),
     }
 }
 

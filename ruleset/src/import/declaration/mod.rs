@@ -29,6 +29,8 @@ pub struct Declaration {
     pub text: String,
     /// The decisions that the author should review. The block has them as comments.
     pub notes: Vec<String>,
+    /// The name of each column, and its value in the source's first data row.
+    pub first_row: Vec<(String, String)>,
 }
 
 /// Proposes a table with the name, files, sheet, encoding and records of `spec`. A column gets the narrowest
@@ -264,7 +266,11 @@ fn render(
         text += &format!("column \"{name}\" {{{space}{body}{space}}}\n");
     }
     text += "}\n";
-    Declaration { text: crate::lang::format(&text).unwrap_or(text), notes }
+    let row = sheet::data_rows(spec, grid).next();
+    let value =
+        |column: &Column<'_>| Some((column.name.clone(), column.first_value(grid, row.as_ref()?)));
+    let first_row = columns.iter().filter_map(value).collect();
+    Declaration { text: crate::lang::format(&text).unwrap_or(text), notes, first_row }
 }
 
 /// One line for each attribute that has a value.

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::data::grid::{HEADING_ROWS_MAX, quoted};
-use crate::data::{CellKind, Grid, GridCell, GridRow, Problem, TableSpec};
+use crate::data::shape::{Comparison, is_row_of_types, is_type, is_value};
+use crate::data::{Grid, GridCell, GridRow, Problem, TableSpec};
 
 /// Starts the rows of headings, types and comments in Luban's sheets.
 const MARKER: &str = "##";
@@ -11,8 +12,6 @@ const MARKER: &str = "##";
 const ANNOTATION_ROWS_MAX: usize = 4;
 /// Maximum length of a heading above text. A longer cell suggests a row of data.
 const HEADING_CHARS_MAX: usize = 100;
-const TYPES: &str = "int uint integer long short byte float double decimal number bool boolean \
-                     str string text list array map enum datetime";
 
 /// Sets `heading_row`, `first_row` and `comments`. All files must agree on the row numbers.
 pub(super) fn describe(
@@ -122,8 +121,12 @@ fn comment_prefixes(grid: &Grid) -> Vec<&'static str> {
     };
     let is_comment = |prefix: &&str| {
         let rests = grid.rows().skip(1).map(|row| label(&row).strip_prefix(*prefix));
+        let is_sentence = |row: GridRow<'_>| {
+            row.width > 1 && row.cells().count() == 1 && label(&row).contains(' ')
+        };
         // A prefix of all rows, as in `#general`, belongs to the values.
-        rests.clone().any(|rest| rest.is_none_or(|rest| rest.is_empty() || rest.starts_with(' ')))
+        (rests.clone().any(|rest| rest.is_none_or(|rest| rest.is_empty() || rest.starts_with(' ')))
+            || grid.rows().skip(1).any(is_sentence))
             && !(*prefix == "#" && rests.flatten().any(|rest| is_colour(rest) || is_error(rest)))
     };
     ["#", "//"].into_iter().filter(is_comment).collect()
@@ -176,7 +179,11 @@ fn unmarked_rows(grid: &Grid, prefixes: &[&str]) -> (Option<u32>, u32) {
     let (headings, below) = (&rows[start], &rows[start + 1..]);
     let follows_comments = headings.number > top.number && label(&top).starts_with("//");
     let has_prose = headings.cells().any(|cell| cell.text.chars().count() > HEADING_CHARS_MAX);
+    // Headings may be numbers, but are neither booleans nor file names.
+    let Comparison { like, unlike } = Comparison::of(headings, below);
+    let is_record = like.len() > unlike.len() && like.iter().any(|cell| !is_value(*cell));
     let is_headings = match headings.cells().position(is_value) {
+        _ if is_record => false,
         Some(0) if !label(headings).is_empty() => false,
         _ if has_id(headings) || label(headings).is_empty() => true,
         Some(_) => !follows_comments && !captions(headings, below).is_empty(),
@@ -194,9 +201,19 @@ fn annotation_count(rows: &[GridRow<'_>]) -> usize {
     let leading = rows.iter().take(ANNOTATION_ROWS_MAX);
     let (wordy, data) = rows.split_at(leading.take_while(|row| !row.cells().any(is_value)).count());
     let types = wordy.iter().position(is_types).filter(|_| !rows.last().is_some_and(is_types));
+    let types = types.or((0..wordy.len()).find(|at| is_row_of_types(&rows[*at], &rows[at + 1..])));
     // Without a row of types, one word above numbers may be a value such as `none`.
     let (start, captions_min) = types.map_or((0, 2), |at| (at + 1, 1));
-    let words = wordy[start..].iter().map(|row| captions(row, data));
+    // Without records, only the types tell which columns hold numbers.
+    let is_integer = |cell: &GridCell<'_>| {
+        let declared = types.filter(|_| data.is_empty()).and_then(|at| wordy[at].cell(cell.column));
+        declared.is_some_and(|ty| ty.text.starts_with("int"))
+    };
+    let words = wordy[start..].iter().map(|row| {
+        let mut words = captions(row, data);
+        words.extend(row.cells().filter(is_integer).map(|cell| cell.text));
+        words
+    });
     start + words.take_while(|words| words.len() >= captions_min || words.contains("id")).count()
 }
 
@@ -215,18 +232,7 @@ fn has_id(row: &GridRow<'_>) -> bool {
     row.cells().any(|cell| ["id", "key", "name", "level"].contains(&&*cell.text.to_lowercase()))
 }
 
-/// Whether most cells name a type, such as `int32`, `string?` or `list<int>`.
+/// Whether most cells name a type in lower case.
 fn is_types(row: &GridRow<'_>) -> bool {
-    let is_type = |cell: &GridCell<'_>| {
-        let mut words = cell.text.split(|c: char| !c.is_alphabetic() && !" _".contains(c));
-        words.next().is_some_and(|word| TYPES.split(' ').any(|ty| ty == word))
-    };
-    2 * row.cells().filter(is_type).count() > row.cells().count()
-}
-
-/// Whether a cell is a number or has a type, unlike most headings.
-fn is_value(cell: GridCell<'_>) -> bool {
-    cell.kind != CellKind::Text
-        || (cell.text.contains(|c: char| c.is_ascii_digit())
-            && !cell.text.contains(char::is_alphabetic))
+    2 * row.cells().filter(|cell| is_type(cell.text)).count() > row.cells().count()
 }

@@ -81,6 +81,15 @@ fn every_shape_is_proposed_and_builds_without_warnings() {
         ("a.csv", "#|name\n1|Rat\n#2|Bat", 1, r##"comments = "#""##),
         ("a.csv", "colour|n\nred|1\n#ff0000|2", 2, r#"key = "colour""#),
         ("a.csv", "id|hp\nint|int\nNumber|Health\n1|10", 1, "heading_row = 1 first_row = 4"),
+        ("a.csv", "Name|Flies\nString|Boolean\nRat|false\nBat|true", 2, "first_row = 3"),
+        ("a.csv", "Id|Icon\nInt32|Image\n1|rat.png", 1, "first_row = 3"),
+        ("a.csv", "id|en|fr\nLIST|List|Liste\nQUIT|Quit|Quitter", 2, r#"key = "id""#),
+        ("a.csv", "Rat|rat.png|false\nBat|bat.png|true", 2, "No row looks like headings"),
+        ("a.csv", "id|rate\n1|3.999", 1, "`rate` is text because"),
+        ("a.csv", "item|price\nMap|free\nBow|10", 2, "`price` is text"),
+        ("a.csv", "id|price\n1|4.99\n2|2.50", 2, "type = decimal"),
+        ("a.csv", "id|since\n1|1.9\n2|1.10", 2, "`1.10` may not be meant as decimal"),
+        ("a.csv", "id|price\n1|1.500\n2|2", 2, "`1.500` may not be meant as decimal"),
         ("a.csv", "id|hp\nrat|none\nbat|10", 2, "`hp` is text"),
         ("a.csv", "##var|id|a|\n##type|int|list|\n|1|2|3\n##|2|2|3", 1, "position = 4"),
         ("a.csv", "// Jobs\nKNIGHT|4\nMAGE|4", 2, r#"first_row = 1 comments = "//""#),
@@ -111,6 +120,23 @@ fn every_shape_is_proposed_and_builds_without_warnings() {
 }
 
 #[test]
+fn a_first_row_that_is_unlike_its_columns_is_a_warning_whatever_its_words() {
+    for text in
+        ["nom|image|vole\nNom|Fichier|Drapeau\nRat|a.png|true", "id|en\nString|String\nQUIT|Quit"]
+    {
+        let (block, _, warnings) = serve(&[("a.csv", text)]);
+        assert!(warnings.contains("row 2: ") && warnings.contains("is unlike the rows"), "{block}");
+    }
+}
+
+#[test]
+fn the_first_row_is_spelled_as_it_is_served() {
+    let row =
+        proposal(&[("a.csv", "id|note|on|rate\nrat||yes|25%\nbat|x|no|5%")]).unwrap().first_row;
+    assert!(row.iter().map(|(_, value)| value).eq(["\"rat\"", "null", "true", "0.25"]), "{row:?}");
+}
+
+#[test]
 fn every_column_with_a_failed_formula_is_named_in_a_warning() {
     let text = format!("id|a|b|c|d|e|f|g|h|i|j|k\n1{}", "|#N/A".repeat(11));
     let (block, _, warnings) = serve(&[("a.csv", &text)]);
@@ -135,6 +161,8 @@ fn types_and_keys_hold_for_all_files() {
 fn refusals_name_the_cause() {
     for (files, cause) in [
         (&[("a.yml", "Header: {Version: 1}\nFooter: {Imports: [{a: 1}]}")][..], "no records"),
+        (&[("a.csv", "id|cost\n#see the other file|")], "no rows"),
+        (&[("a.csv", "ID|Name\nint32|string\nIndex:true|\nNumber|Title")], "no rows"),
         (&[("a.csv", "##column|##type\nx|int")], "records are columns"),
         (&[("a.csv", "##|orientation=c\nx|int")], "records are columns"),
         (&[("a.csv", "id\n1"), ("b.csv", "id\nint\n2")], "another row"),
@@ -199,7 +227,8 @@ proptest! {
             for (row, record) in rows.iter().zip(&records) {
                 for (name, value) in ["a", "b", "c"].into_iter().zip(record) {
                     let is_kept = is_served(row, name, value)
-                        || (file == "t.csv" && spelling(&row[name]) == spelling(value));
+                        || (file == "t.csv" && spelling(&row[name]) == spelling(value))
+                        || (file == "t.csv" && row[name].as_f64().is_some_and(|number| spelling(value).parse() == Ok(number)));
                     let is_named = row.get(name).is_none() && warnings.contains(&quoted(name));
                     prop_assert!(is_kept || is_named, "{value} is not in {row}: {block}");
                 }

@@ -1,0 +1,47 @@
+//! The warnings of `cairn check` about edits to a table, which `--deny-warnings` turns into failures.
+
+use std::fs;
+
+use crate::cairn;
+
+const RULES: &str = r#"ruleset "tiny" {
+  dialect = 1
+  context = "tiny@1"
+}
+data_table "mobs" {
+  from = "mobs.csv"
+  key  = "name"
+  column "name" { type = text }
+  column "icon" { type = text }
+  column "drop" { type = int }
+  column "rate" { type = decimal }
+}
+"#;
+
+#[test]
+fn a_cell_that_is_unlike_its_column_fails_but_a_title_does_not() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("all.rules.hcl"), RULES).unwrap();
+    let rows = "name,icon,drop,rate\nrat,rat.png,101,12.5\nbat,bat.png,102,30\n";
+    for (title, row, code, message) in [
+        ("", "cat,cat.png,\"101,102,103\",5", 3, "is read as 101102103"),
+        ("", "cat,cat.png,103,25%", 3, "`25%` is read as 0.25"),
+        ("", "cat,cat.png,\"2,500,000\",5", 0, ""),
+        ("", "cat,cat.png,103,1500%", 0, ""),
+        ("Monsters,,,\n", "", 0, "the text above the headings is left out"),
+    ] {
+        fs::write(folder.path().join("mobs.csv"), format!("{title}{rows}{row}")).unwrap();
+        cairn().dir(folder.path()).run("check . --deny-warnings").exits(code).prints(&[message]);
+    }
+}
+
+#[test]
+fn init_succeeds_with_a_warning_and_prints_the_first_row() {
+    let folder = tempfile::tempdir().unwrap();
+    let sheet = "name,icon,price\nNom,Fichier,\nrat,rat.png,2.50\nbat,bat.png,4.99\n";
+    fs::write(folder.path().join("mobs.csv"), sheet).unwrap();
+    let cli = cairn().dir(folder.path());
+    let first = r#"first row: name = "Nom", icon = "Fichier", price = null"#;
+    cli.run("init --table mobs.csv").ok().prints(&[first, "is unlike the rows below it"]);
+    cli.run("check . --deny-warnings").exits(3).prints(&["`first_row = 3` to skip it"]);
+}
