@@ -43,6 +43,7 @@ pub mod publish;
 pub mod receipts;
 pub mod refusals;
 mod remote;
+pub mod repair;
 pub mod roll;
 pub mod routes;
 pub mod ruleset;

@@ -15,8 +15,8 @@ use self::Subject::{
 };
 use crate::{
     Api, bundle, bundles, channels, consumers, dead_letters, evaluate, events, files, heads,
-    health, keys, kills, metrics, ofrep, openapi, params, publish, receipts, refusals, roll,
-    ruleset, signals, socket, status, surveys, tables, trace, versions,
+    health, keys, kills, metrics, ofrep, openapi, params, publish, receipts, refusals, repair,
+    roll, ruleset, signals, socket, status, surveys, tables, trace, versions,
 };
 
 /// One method on one path.
@@ -115,6 +115,7 @@ pub static ROUTES: &[Route] = &[
     route(Post, "/v1/kills", READER, allow(OPERATORS, Fleet), |method| on(method, kills::submit)),
     route(Post, "/v1/receipts", READER, allow(RELEASERS, Fleet), |method| on(method, receipts::store)),
     route(Post, "/v1/refusals", PUBLISHER, allow(RELEASERS, Fleet), |method| on(method, refusals::report)),
+    route(Post, "/v1/repair", PUBLISHER, allow(OPERATORS, Fleet), |method| on(method, repair::run)),
     route(Get, "/v1/keys", READER, allow(SIGNERS, Fleet), |method| on(method, keys::read)),
     route(Post, "/v1/keys", READER, allow(SIGNERS, Fleet), |method| on(method, keys::install)),
     route(Get, "/v1/status", READER, allow(SIGNERS, Fleet), |method| on(method, status::read)),

@@ -45,8 +45,8 @@ pub struct Instance {
     pub directory: PathBuf,
     /// The only `files` block to install, directly into the directory.
     pub block: Option<String>,
-    /// The permission bits of installed files.
-    pub mode: u32,
+    /// The permission bits of installed files. Without it, an adopted file keeps its own.
+    pub mode: Option<u32>,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 use crate::command::{self, CommandError, Environment};
 use crate::config::{Identity, Server};
 use crate::output::{self, Log};
-use crate::render::{Rendered, render};
+use crate::render::{Rendered, missing_secrets, render};
 use crate::renderings;
 use crate::root::{PRIVATE, warn};
 use crate::site::Site;
@@ -181,14 +181,20 @@ impl Deployer {
 
     /// Runs the `stop` and `reload` hooks, and records their success. Dropping the future kills them.
     pub async fn reload(&self, version: &Deployment, changes: &Changes) -> Reload {
-        let result = self.try_reload(version, changes).await;
+        let result = match self.try_reload(version, changes).await {
+            Ok(()) => {
+                if let Err(error) = self.mark_reloaded(version, changes).await {
+                    tracing::warn!(%error, "cannot record the reload, so it will be repeated");
+                }
+                Ok(())
+            }
+            failed => failed,
+        };
         let (channel, version) = (&self.server.channel, version.staged.version());
         match result {
             Ok(()) => {
                 let instance = self.server.instance().map(|one| &one.name);
                 tracing::info!(channel, instance, version, "reloaded");
-                let message = "cannot record the reload, so it will be repeated";
-                self.with_site(move |site| warn(site.mark_reloaded(), message)).await;
                 Reload::Done
             }
             Err(fault) if fault.code == RELOAD_PENDING_CODE => Reload::Busy(fault),
@@ -206,6 +212,24 @@ impl Deployer {
         }
     }
 
+    async fn mark_reloaded(
+        &self,
+        version: &Deployment,
+        changes: &Changes,
+    ) -> Result<(), StageError> {
+        let (staged, mut paths) = (version.staged.clone(), changes.paths.clone());
+        self.blocking(move |this, State { site, live, .. }| {
+            paths.extend(site.deviations());
+            paths.retain(|path| this.server.rewritten.matches(path));
+            let live = live.as_ref().filter(|_| !paths.is_empty());
+            let tree = live.map(|live| this.tree(&staged, &live.files)).transpose()?;
+            let content = |path| tree.as_ref()?.bytes(path).map(|bytes| (path, bytes));
+            let rewritten: Vec<_> = paths.iter().map(String::as_str).filter_map(content).collect();
+            site.mark_reloaded(&rewritten).map_err(|error| this.disk_error(&error))
+        })
+        .await
+    }
+
     async fn try_reload(&self, version: &Deployment, changes: &Changes) -> Result<(), StageFault> {
         let fault = |code: &str, detail| StageFault { code: code.to_owned(), detail };
         let missing =
@@ -219,12 +243,12 @@ impl Deployer {
             self.check_removed().await.map_err(failed)?;
         }
         let mut environment = self.environment(version, changes).in_folder(Some(folder));
-        // Once a hook has run, it is unknown what the server has loaded, unless the first one was postponed.
-        let (mut loaded, is_same) = self.with_site(Site::take_loaded).await.unwrap_or_default();
+        // Once a hook has run, it is unknown what the server has loaded, unless the reload is postponed.
+        let (loaded, is_same) = self.with_site(Site::begin_reload).await.unwrap_or_default();
         environment.set("SAME_AS_LOADED", if is_same { "1" } else { "0" });
         let hooks = &self.server.hooks;
         if let Some(line) = &hooks.stop {
-            self.run_reload_hook(&self.server.label("stop"), line, &environment, loaded.take())
+            self.run_reload_hook(&self.server.label("stop"), line, &environment, loaded.clone())
                 .await?;
         }
         // Even if this fails, the server must start again.
@@ -271,7 +295,7 @@ impl Deployer {
         let Err(error) = self.run_hook(name, line, environment).await else { return Ok(()) };
         let (code, detail) = match &error {
             CommandError::Failed { output, .. } if self.is_busy(&error) => {
-                self.with_site(|site| site.loaded = loaded).await;
+                self.with_site(|site| site.replace_loaded(loaded)).await;
                 (RELOAD_PENDING_CODE, format!("{name} is postponed{output}"))
             }
             CommandError::Timeout { .. } => (RELOAD_TIMEOUT_CODE, format!("{name} {error}")),
@@ -291,11 +315,19 @@ impl Deployer {
         let drift = self.blocking(|_, State { site, live, .. }| {
             site.home().iter().for_each(output::trim_all);
             let error = live.as_ref().and_then(|live| live.error.as_ref());
-            Ok(site
-                .drift()
-                .or(error.map(|error| format!("an earlier rendering is in use: {error}"))))
+            let error = error.map(|error| format!("an earlier rendering is in use: {error}"));
+            Ok(error.into_iter().chain(site.drift()).reduce(|all, one| format!("{all}; {one}")))
         });
         Some(self.server.label(drift.await.ok()??))
+    }
+
+    /// Makes the next install render and restore the files again, and reload a server that may differ from them.
+    pub async fn require_repair(&self) -> Result<(), StageError> {
+        self.blocking(|this, State { site, live, .. }| {
+            live.take_if(|live| live.error.is_some());
+            site.require_repair().map_err(|error| this.disk_error(&error))
+        })
+        .await
     }
 
     /// Waits until no disk operation is running.
@@ -310,7 +342,13 @@ impl Deployer {
             Err(error) => error,
         };
         match site.home().ok().and_then(|home| renderings::find(&home, digest)) {
-            Some(files) => Ok(Rendering { digest, files, error: Some(error) }),
+            Some(files) => {
+                let error = match &missing_secrets(&version.staged, &self.server)[..] {
+                    [] => error,
+                    names => format!("it has the former value of {}; {error}", names.join(", ")),
+                };
+                Ok(Rendering { digest, files, error: Some(error) })
+            }
             None => Err(StageError::Template { reason: self.server.label(error) }),
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt as _;
 
-use cairn_core::files::{Entry, Found};
+use cairn_core::files::{Entry, Found, Loaded};
 use cairn_template::Patterns;
 
 use crate::root::Root;
@@ -39,6 +39,7 @@ impl Scanner {
         &mut self,
         root: &Root,
         rewritten: &Patterns,
+        loaded: &Loaded,
         time_ms: u64,
     ) -> Option<String> {
         let is_public = root.dir.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
@@ -49,10 +50,13 @@ impl Scanner {
                 && (is_public || !is_rewritten)
                 && self.secret.contains(path);
             let drift = entry.drift(found, is_rewritten);
-            let is_closed = found.digest() == entry.desired && root.excludes_owner(path);
+            let is_closed = found.digest() == entry.desired
+                && entry.adopted.is_none()
+                && root.excludes_owner(path);
             let drift = drift
                 .or(is_closed.then_some("has neither the owner nor the group of its directory"));
-            let drift = drift.or(is_exposed.then_some("has a secret and is world-readable"))?;
+            let drift = drift.or(is_exposed.then_some("has a secret and is world-readable"));
+            let drift = drift.or(loaded.drift(path))?;
             Some(format!("{path} {drift}"))
         });
         let named = findings.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");

@@ -1,8 +1,9 @@
 //! In-place updates of the files that a [`Manifest`] lists. Nothing else in the folder is touched.
 
-use cairn_core::files::{Found, Manifest, Update};
+use cairn_core::files::{Entry, Found, Manifest, Ownership, Update};
 
-use crate::root::{Access, PRIVATE, Result, Root, warn};
+use crate::access::Access;
+use crate::root::{PRIVATE, Result, Root, warn};
 use crate::tree::{Tree, parents};
 
 pub(crate) struct Install<'a> {
@@ -23,14 +24,17 @@ impl Install<'_> {
             }
         }
         for path in self.tree.digests.keys() {
+            let location = self.locate(path);
             if !manifest.files.contains_key(path)
-                && let found @ Found::File { digest: Some(digest), mode } =
-                    self.home.inspect(&self.locate(path))?
+                && let found @ Found::File { digest, mode } = self.home.inspect(&location)?
             {
-                let backup = self.back_up(path, found)?;
-                let entry = manifest.files.entry(path.clone()).or_default();
-                entry.original = Some((backup, mode));
-                entry.mark_disposable(Some(digest));
+                let mut entry =
+                    Entry { adopted: self.home.ownership(&location)?, ..Entry::default() };
+                if digest.is_some() {
+                    entry.original = Some((self.back_up(path, found)?, mode));
+                    entry.mark_disposable(digest);
+                }
+                manifest.files.insert(path.clone(), entry);
             }
         }
         Ok(())
@@ -67,28 +71,39 @@ impl Install<'_> {
     }
 
     fn update(&self, manifest: &mut Manifest, path: &str) -> Result<()> {
-        let (location, access) = (self.locate(path), self.tree.access(path));
+        let location = self.locate(path);
         let found = self.home.inspect(&location)?;
+        let now = self.home.ownership(&location)?;
+        let adopted =
+            manifest.files.get_mut(path).and_then(|entry| self.refresh(&mut entry.adopted, now));
+        let access = self.tree.adopted_access(path, adopted);
         let is_rewritten = self.tree.rewritten.matches(path);
-        let update = manifest.update(path, found, access.file_mode, is_rewritten);
+        let update = manifest.update(path, found, access.expected_mode(now), is_rewritten);
         let Some(entry) = manifest.files.get_mut(path).filter(|_| update != Update::Keep) else {
             return Ok(());
         };
+        let mut moved_to = None;
         if update == Update::BackUpAndApply {
-            self.back_up(path, found)?;
+            moved_to = Some(self.back_up(path, found)?).filter(|_| found.digest().is_none());
             entry.mark_disposable(found.digest());
         }
         let original = entry.original.as_ref().and_then(|(backup, mode)| {
             let file = self.home.open_file(backup).inspect_err(|error| {
                 tracing::warn!(%error, path, "the backup is gone, so a rollback removes this file");
             });
-            Some((file.ok()?, Access { file_mode: mode & 0o777, ..access }))
+            let adopted = adopted.map(|former| (former.user, former.group));
+            Some((file.ok()?, Access { file_mode: mode & 0o777, adopted, ..access }))
         });
-        match (self.tree.bytes(path), original) {
-            (Some(bytes), _) => self.home.replace(&location, bytes, access)?,
-            (None, Some((backup, access))) => self.home.replace(&location, backup, access)?,
-            (None, None) => self.home.remove(&location)?,
+        let _span = tracing::warn_span!("install", path).entered();
+        let result = match (self.tree.bytes(path), original) {
+            (Some(bytes), _) => self.home.replace(&location, bytes, access),
+            (None, Some((backup, access))) => self.home.replace(&location, backup, access),
+            (None, None) => self.home.remove(&location),
+        };
+        if let (Err(_), Some(backup)) = (&result, moved_to) {
+            warn(self.home.rename(&backup, &location), "cannot move a file back from its backup");
         }
+        result?;
         if let Some(pending) = &mut manifest.pending {
             pending.paths.insert(path.to_owned());
         } else {
@@ -96,6 +111,32 @@ impl Install<'_> {
             tracing::warn!(path = %path.display(), "restored a file, without a reload");
         }
         Ok(())
+    }
+
+    /// Follows an administrator's changes to a file, whose permissions are `now`.
+    fn refresh(
+        &self,
+        adopted: &mut Option<Ownership>,
+        now: Option<Ownership>,
+    ) -> Option<Ownership> {
+        // A version has no modes, so a script that Cairn has created needs a `chmod +x`.
+        if adopted.is_none() && self.tree.instance.is_some_and(|(_, mode)| mode.is_none()) {
+            *adopted = now.filter(|now| now.mode & 0o100 != 0);
+        }
+        let adopted = adopted.as_mut()?;
+        let agent = rustix::process::geteuid().as_raw();
+        let directory = self.tree.instance.map(|(directory, _)| directory.user);
+        // Root also owns a file that an editor has replaced.
+        match now.filter(|now| ![0, agent].contains(&now.user)) {
+            // An agent that is not root has never written it.
+            Some(now) if agent != 0 => *adopted = now,
+            // The whole directory has a new owner.
+            Some(now) if now.user != adopted.user && Some(now.user) == directory => {
+                *adopted = Ownership { mode: adopted.mode, ..now };
+            }
+            _ => {}
+        }
+        Some(*adopted)
     }
 
     /// Preserves content that Cairn did not write, and returns its new path in `home`.

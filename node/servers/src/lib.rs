@@ -9,7 +9,7 @@
 //! | `render`, `renderings` | templates, and their retained results |
 //! | `site`, `dry_run` | one server's files, in either layout |
 //! | `versions`, `tree` | the folders behind the `current` link |
-//! | `install`, `drift`, `root` | in-place updates, and their verification, without following links |
+//! | `install`, `access`, `drift`, `root` | in-place updates, and their verification, without following links |
 //! | `command`, `output`, [`probe`] | child processes and health probes |
 //!
 //! This crate is internal to Cairn: its API can change in any release.
@@ -18,6 +18,7 @@
     reason = "an I/O crate: it uses the real clock and the system's random source"
 )]
 
+mod access;
 mod command;
 mod config;
 mod deployer;

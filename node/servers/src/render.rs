@@ -1,5 +1,7 @@
 //! Renders a version's templates with this host's values.
 
+use std::collections::BTreeSet;
+
 use cairn_runtime::stage::Staged;
 use cairn_template::{Name, Template, Value};
 use serde::{Deserialize, Serialize};
@@ -40,6 +42,26 @@ pub(crate) fn render(
         all.push(rendered);
     }
     Ok(all)
+}
+
+/// Returns the secrets that the server's templates use, and that its secrets file does not supply.
+pub(crate) fn missing_secrets(staged: &Staged, server: &Server) -> Vec<String> {
+    let secrets = server.secrets.as_deref().and_then(|file| Secrets::read(file).ok());
+    let mut missing = BTreeSet::new();
+    let files = staged.content().files();
+    for file in files.filter(|file| file.is_template && server.target(file.path).is_some()) {
+        let Ok(template) = Template::parse(file.path, file.bytes) else { continue };
+        for placeholder in &template.skeleton().placeholders {
+            if let Name::Secret(name) = placeholder.name
+                && secrets
+                    .as_ref()
+                    .is_none_or(|all| all.value(name, &server.channel, file.path).is_err())
+            {
+                missing.insert(format!("secret.{name}"));
+            }
+        }
+    }
+    missing.into_iter().collect()
 }
 
 struct Renderer<'a> {

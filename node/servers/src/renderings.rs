@@ -4,8 +4,9 @@
 
 use cairn_merkle::Digest;
 
+use crate::access::Access;
 use crate::render::Rendered;
-use crate::root::{Access, Result, Root};
+use crate::root::{Result, Root};
 
 const PATH: &str = ".cairn/renderings";
 const FORMAT: u8 = 1;

@@ -4,17 +4,19 @@
 //! replacing a folder with a link cannot redirect an operation. Files are replaced, never modified, so a hard
 //! link cannot either.
 
-use std::fs::{File, Permissions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind, Read};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use cairn_core::files::Found;
+use cairn_core::files::{Found, Ownership};
 use cairn_merkle::Digest;
 use cairn_store::StoreError;
 use cairn_types::text::with_sources;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, mkdirat, openat, renameat, statat, unlinkat};
+
+use crate::access::Access;
 
 /// The agent's private folder. Its name is also the prefix of temporary files.
 pub(crate) const PRIVATE: &str = ".cairn";
@@ -24,32 +26,6 @@ const READ_BYTES_MAX: u64 = 128 << 20;
 const SAFE: OFlags = OFlags::NOFOLLOW.union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
 
 pub(crate) type Result<T> = std::result::Result<T, StoreError>;
-
-/// The permissions of a new file, and of the folders that are created for it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Access {
-    pub(crate) file_mode: u32,
-    pub(crate) folder_mode: u32,
-    pub(crate) user: Option<u32>,
-    pub(crate) group: Option<u32>,
-}
-
-impl Access {
-    pub(crate) const PRIVATE: Access =
-        Access { file_mode: 0o600, folder_mode: 0o700, user: None, group: None };
-
-    pub(crate) fn apply(&self, file: &File, mode: u32) -> io::Result<()> {
-        // Only a member of the group may assign it. The server can read a world-readable file regardless.
-        if self.group.is_some()
-            && let Err(error) = fchown(file, self.user, self.group)
-            && mode & 0o004 == 0
-            && Some(file.metadata()?.gid()) != self.group
-        {
-            tracing::warn!(%error, self.group, "cannot give a private file its directory's group");
-        }
-        file.set_permissions(Permissions::from_mode(mode))
-    }
-}
 
 /// An open directory. Paths are relative to it. All methods block.
 pub(crate) struct Root {
@@ -85,7 +61,7 @@ impl Root {
                 // A crash must not leave the folder with the wrong permissions.
                 remove_temporary(&dir);
                 mkdirat(&dir, TEMPORARY, Mode::RWXU)?;
-                access.apply(&open_at(&dir, TEMPORARY, OFlags::DIRECTORY)?, access.folder_mode)?;
+                access.apply_to_folder(&open_at(&dir, TEMPORARY, OFlags::DIRECTORY)?)?;
                 renameat(&dir, TEMPORARY, &dir, name)?;
                 dir.sync_all()?;
             }
@@ -142,9 +118,20 @@ impl Root {
             }
             let digest = read_at(dir, name).ok().map(|bytes| Digest::of(&bytes));
             // The width of a mode depends on the platform.
-            Ok(Found::File { digest, mode: (u64::from(mode) & 0o777) as u32 })
+            Ok(Found::File { digest, mode: (u64::from(mode) & 0o6777) as u32 })
         });
         Ok(if_exists(found)?.unwrap_or(Found::Missing))
+    }
+
+    /// Returns the permissions of a regular file, which need not be readable.
+    pub(crate) fn ownership(&self, path: &str) -> Result<Option<Ownership>> {
+        let found = self.at("inspect", path, None, |dir, name| {
+            let stat = statat(dir, name, AtFlags::SYMLINK_NOFOLLOW)?;
+            let is_file = FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile;
+            let mode = (u64::from(stat.st_mode) & 0o777) as u32;
+            Ok(is_file.then_some(Ownership { mode, user: stat.st_uid, group: stat.st_gid }))
+        });
+        Ok(if_exists(found)?.flatten())
     }
 
     /// Returns whether a file is closed to both the owner and the group of the directory, as after a `chown`
@@ -176,7 +163,7 @@ impl Root {
             let mut write = || {
                 io::copy(&mut content, &mut file)?;
                 file.set_modified(fresh_time(previous.as_ref().ok().copied()))?;
-                access.apply(&file, access.file_mode)?;
+                access.apply(&file)?;
                 file.sync_all()?;
                 renameat(dir, TEMPORARY, dir, name)?;
                 dir.sync_all()

@@ -20,14 +20,15 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_core::files::{Changes, Manifest};
+use cairn_core::files::{Changes, Deviation, Manifest, Ownership, is_reverted};
 use cairn_store::StoreError;
 use cairn_types::clock::wall_ms;
 
+use crate::access::Access;
 use crate::config::{Layout, SECRETS_MARKER, Server};
 use crate::drift::Scanner;
 use crate::install::Install;
-use crate::root::{Access, Result, Root, kind, warn};
+use crate::root::{Result, Root, kind, warn};
 use crate::tree::{Tree, make_dirs, parents, remove};
 use crate::versions::Versions;
 
@@ -35,6 +36,7 @@ pub(crate) const LOCK: &str = ".cairn/lock";
 const MANIFEST: &str = ".cairn/manifest.json";
 const RESERVE: &str = ".cairn/reserve";
 const RESERVE_BYTES: u64 = 1 << 20;
+const DEFAULT_MODE: u32 = 0o644;
 
 pub(crate) struct Site {
     server: Arc<Server>,
@@ -48,8 +50,8 @@ pub(crate) struct Site {
     manifest: Manifest,
     /// Set once this process has completely installed the manifest's files.
     scanner: Option<Scanner>,
-    /// The name of the set of the last successful reload, unless another may have begun since.
-    pub(crate) loaded: Option<String>,
+    /// Set once the manifest has been read. From then on, only this process knows what the server has loaded.
+    is_attached: bool,
     /// The removed files that were still there at the last reload of the installed set.
     pub(crate) leftovers: BTreeSet<String>,
 }
@@ -79,7 +81,7 @@ impl Site {
             lock: None,
             manifest,
             scanner: None,
-            loaded: None,
+            is_attached: false,
             leftovers: BTreeSet::new(),
         };
         match site.attach() {
@@ -108,7 +110,11 @@ impl Site {
         if let Some(Err(error)) = &stored {
             tracing::warn!(%error, home = %self.home.display(), "corrupt manifest; treating all files as foreign");
         }
-        self.manifest = stored.and_then(|parsed| parsed.ok()).unwrap_or_default();
+        let stored = stored.and_then(|parsed| parsed.ok()).unwrap_or_default();
+        let previous = std::mem::replace(&mut self.manifest, stored);
+        if std::mem::replace(&mut self.is_attached, true) {
+            self.manifest.loaded = previous.loaded;
+        }
         Ok(home)
     }
 
@@ -129,11 +135,15 @@ impl Site {
         tree.rewritten = self.server.rewritten.clone();
         if let Some(instance) = self.server.instance() {
             let owner = home.dir.metadata().map_err(StoreError::io("inspect", &self.home))?;
+            let (mode, user, group) =
+                (instance.mode.unwrap_or(DEFAULT_MODE), owner.uid(), owner.gid());
+            tree.instance = Some((Ownership { mode, user, group }, instance.mode));
             tree.base_access = Access {
-                file_mode: instance.mode,
-                folder_mode: 0o700 | instance.mode | (instance.mode & 0o044) >> 2,
-                user: rustix::process::geteuid().is_root().then(|| owner.uid()),
-                group: Some(owner.gid()),
+                file_mode: mode,
+                folder_mode: 0o700 | mode | (mode & 0o044) >> 2,
+                user: rustix::process::geteuid().is_root().then_some(user),
+                group: Some(group),
+                ..Access::PRIVATE
             };
         }
         self.versions.as_ref().map_or(Ok(()), |versions| versions.protect_secrets(tree))?;
@@ -163,6 +173,10 @@ impl Site {
                 home.remove(RESERVE).and_then(|()| self.save(&home)),
                 "cannot record the rollback",
             );
+        }
+        // Staging the current set repairs it.
+        if self.versions.as_ref().and_then(Versions::current) == Some(tree.name()) {
+            self.record_edits(&home);
         }
         if let Some(versions) = &mut self.versions {
             return Ok(versions.stage(&tree, wall_ms())?.map(|folder| (folder, changes)));
@@ -195,7 +209,7 @@ impl Site {
 
     /// Makes these files the live ones. Returns the changes that the server must reload.
     ///
-    /// Edited files are restored at the first call, and when a version changes any file.
+    /// Edited files are restored at the first call, after [`Site::require_repair`], and when a version changes any file.
     pub(crate) fn install(
         &mut self,
         mut tree: Tree<'_>,
@@ -204,7 +218,11 @@ impl Site {
         let (home, time_ms) = (self.configure(&mut tree)?, wall_ms());
         let install = Install { home: &home, prefix: "", tree: &tree, time_ms };
         if self.versions.is_none() {
+            self.hand_over(&home, &tree, is_rollback);
             install.survey(&mut self.manifest)?;
+        }
+        if self.scanner.is_none() || !self.manifest.changes(&tree.digests).is_empty() {
+            self.record_edits(&home);
         }
         if self.manifest.begin(&tree.name(), &tree.digests, is_rollback) {
             self.scanner = None;
@@ -236,12 +254,66 @@ impl Site {
         }
         self.scanner
             .get_or_insert_with(|| Scanner::new(self.manifest.files.clone(), tree.secret.clone()));
-        self.manifest.pending.take_if(|_| self.server.hooks.reload.is_none());
+        if self.server.hooks.reload.is_none() {
+            self.manifest.mark_loaded();
+        } else if self.manifest.pending.is_none() {
+            // Releases before 0.7 did not record it.
+            self.manifest.loaded.set = self.manifest.history.first().cloned();
+        }
         warn(self.save(&home), "cannot update the manifest");
         if self.manifest.pending.is_none() {
-            self.settle(&home);
+            self.reserve_space(&home);
         }
         Ok(self.manifest.pending.clone())
+    }
+
+    /// Leaves in place the rewritten files that `tree` drops. A rollback still restores one that its release
+    /// changed, and removes one that it added and the server has not written to.
+    fn hand_over(&mut self, home: &Root, tree: &Tree<'_>, is_rollback: bool) {
+        let is_rollback = is_rollback || self.manifest.rollback_to == Some(tree.name());
+        let folders = tree.folders();
+        let has_moved = self.manifest.hand_over(&tree.name(), &tree.digests, |path, entry| {
+            let differs =
+                |path: &str| home.inspect(path).is_ok_and(|it| it.digest() != entry.desired);
+            let was_changed = || entry.original.as_ref().is_some_and(|(backup, _)| differs(backup));
+            let is_in_the_way =
+                folders.contains(path) || parents(path).any(|one| tree.digests.contains_key(one));
+            tree.rewritten.matches(path)
+                && !is_in_the_way
+                && (!is_rollback || (differs(path) && !was_changed()))
+        });
+        self.scanner.take_if(|_| has_moved);
+    }
+
+    /// Durably records the edits that are about to be restored.
+    fn record_edits(&mut self, home: &Root) {
+        let prefix = match (&self.versions, self.manifest.history.first()) {
+            _ if self.server.hooks.reload.is_none() => return,
+            (None, _) => String::new(),
+            (Some(versions), Some(set)) if versions.current().as_ref() == Some(set) => {
+                Versions::prefix(set)
+            }
+            // The manifest could not be saved at the last swap.
+            (Some(_), _) => return,
+        };
+        self.manifest.record_edits(|path, entry| {
+            let found = home.inspect(&format!("{prefix}{path}"));
+            !self.server.rewritten.matches(path)
+                && found.is_ok_and(|found| found.digest() != entry.desired)
+        });
+        warn(self.save(home), "cannot record the edited files");
+    }
+
+    /// Makes the next install restore every file, and reload a server that may differ from them.
+    pub(crate) fn require_repair(&mut self) -> Result<()> {
+        let home = self.attach()?;
+        self.scanner = None;
+        self.versions.iter_mut().for_each(Versions::require_repair);
+        self.record_edits(&home);
+        if self.manifest.require_reload() {
+            self.versions.as_ref().map_or(Ok(()), Versions::require_reload)?;
+        }
+        self.save(&home)
     }
 
     /// Installs changed files again just before a reload: the server may have saved its old settings over them.
@@ -271,16 +343,20 @@ impl Site {
         })
     }
 
-    /// Forgets the loaded set. Returns it, and whether it is the installed one.
-    pub(crate) fn take_loaded(&mut self) -> (Option<String>, bool) {
-        let is_same =
-            self.loaded.is_some() && self.loaded.as_ref() == self.manifest.history.first();
-        (self.loaded.take(), is_same)
+    /// Forgets the loaded set, because a hook is about to run. Returns it, and whether the server runs the
+    /// installed files already.
+    pub(crate) fn begin_reload(&mut self) -> (Option<String>, bool) {
+        let is_same = self.manifest.loaded.is_same_as(self.manifest.history.first());
+        (self.replace_loaded(None), is_same)
     }
 
-    /// Ends a deployment.
-    fn settle(&mut self, home: &Root) {
-        self.loaded = self.manifest.history.first().cloned();
+    pub(crate) fn replace_loaded(&mut self, set: Option<String>) -> Option<String> {
+        let previous = std::mem::replace(&mut self.manifest.loaded.set, set);
+        warn(self.home().and_then(|home| self.save(&home)), "cannot update the manifest");
+        previous
+    }
+
+    fn reserve_space(&self, home: &Root) {
         if self.versions.is_none() && home.open_file(RESERVE).is_err() {
             let reserved =
                 home.replace(RESERVE, std::io::repeat(1).take(RESERVE_BYTES), Access::PRIVATE);
@@ -288,12 +364,28 @@ impl Site {
         }
     }
 
-    /// Records that the server has reloaded the live files.
-    pub(crate) fn mark_reloaded(&mut self) -> Result<()> {
-        self.versions.as_ref().map_or(Ok(()), Versions::mark_reloaded)?;
-        self.manifest.pending = None;
+    /// Returns the files in which the server may differ from the installed version.
+    pub(crate) fn deviations(&self) -> impl Iterator<Item = String> {
+        self.manifest.loaded.deviations.keys().cloned()
+    }
+
+    /// Records that the server has reloaded the live files. `rewritten` has the content of those that it may
+    /// have overwritten meanwhile.
+    pub(crate) fn mark_reloaded(&mut self, rewritten: &[(&str, &[u8])]) -> Result<()> {
+        self.manifest.mark_loaded();
         let home = self.home()?;
-        self.save(&home).map(|()| self.settle(&home))
+        if let (Some(versions), [set, earlier @ ..]) = (&self.versions, &self.manifest.history[..])
+        {
+            let read = |set, path| home.read(&(Versions::prefix(set) + path)).ok().flatten();
+            for &(path, desired) in rewritten {
+                let files = earlier.first().and_then(|one| read(one, path)).zip(read(set, path));
+                if files.is_some_and(|(previous, found)| is_reverted(&previous, desired, &found)) {
+                    self.manifest.loaded.deviations.insert(path.to_owned(), Deviation::Reverted);
+                }
+            }
+            versions.mark_reloaded()?;
+        }
+        self.save(&home).map(|()| self.reserve_space(&home))
     }
 
     /// Describes the differences between the live files and the installed version.
@@ -301,7 +393,9 @@ impl Site {
         let scanner = self.scanner.as_mut().filter(|scanner| !scanner.is_empty())?;
         let folder = self.home.join(if self.versions.is_some() { "current" } else { "" });
         match Root::open(&folder) {
-            Ok(root) => scanner.scan(&root, &self.server.rewritten, wall_ms()),
+            Ok(root) => {
+                scanner.scan(&root, &self.server.rewritten, &self.manifest.loaded, wall_ms())
+            }
             Err(error) => Some(cairn_types::text::with_sources(&error)),
         }
     }

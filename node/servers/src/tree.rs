@@ -7,15 +7,14 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairn_core::files::{Digests, Found};
+use cairn_core::files::{Digests, Found, Ownership};
 use cairn_merkle::Digest;
 use cairn_store::StoreError;
 use cairn_template::Patterns;
 
-use crate::root::{Access, Root};
+use crate::access::Access;
+use crate::root::Root;
 
-pub(crate) const READ_ONLY: Access =
-    Access { file_mode: 0o444, folder_mode: 0o755, user: None, group: None };
 /// Hex digits in the name of a set. Few enough that ext4 and tmpfs store the symlink inline, without a block.
 const NAME_DIGITS: usize = 32;
 
@@ -28,6 +27,8 @@ pub(crate) struct Tree<'a> {
     /// The files that the server rewrites.
     pub(crate) rewritten: Patterns,
     pub(crate) base_access: Access,
+    /// An instance's directory, and its `mode` setting.
+    pub(crate) instance: Option<(Ownership, Option<u32>)>,
     /// Keeps a secret from being guessed from [`Tree::name`].
     pub(crate) salt: Option<Vec<u8>>,
     /// Stops [`Tree::write`] once it is set.
@@ -46,7 +47,8 @@ impl<'a> Tree<'a> {
             digests,
             secret,
             rewritten,
-            base_access: READ_ONLY,
+            base_access: Access::READ_ONLY,
+            instance: None,
             salt: None,
             cancelled: None,
         }
@@ -76,6 +78,16 @@ impl<'a> Tree<'a> {
     pub(crate) fn access(&self, path: &str) -> Access {
         let mask = if self.secret.contains(path) { 0o770 } else { 0o777 };
         Access { file_mode: self.base_access.file_mode & mask, ..self.base_access }
+    }
+
+    /// Returns the permissions of a file that was the server's own.
+    pub(crate) fn adopted_access(&self, path: &str, former: Option<Ownership>) -> Access {
+        let Some((former, (directory, setting))) = former.zip(self.instance) else {
+            return self.access(path);
+        };
+        let has_secret = self.secret.contains(path);
+        let Ownership { mode, user, group } = former.kept(setting, has_secret, directory);
+        Access { file_mode: mode, adopted: Some((user, group)), has_secret, ..self.base_access }
     }
 
     /// Returns every folder; parents come before their children.
@@ -138,7 +150,7 @@ fn make_dir(path: &Path) -> Result<(), StoreError> {
     // A trailing slash would make the system follow a link.
     let path = path.components().as_path();
     match fs::create_dir(path) {
-        Ok(()) => set_mode(path, READ_ONLY.folder_mode),
+        Ok(()) => set_mode(path, Access::READ_ONLY.folder_mode),
         Err(_) if path.symlink_metadata().is_ok_and(|found| found.is_dir()) => Ok(()),
         Err(error) => Err(StoreError::io("create the directory", path)(error)),
     }
@@ -149,7 +161,7 @@ pub(crate) fn write_new(path: &Path, bytes: &[u8], access: Access) -> Result<(),
     let write = || -> io::Result<()> {
         let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
         file.write_all(bytes)?;
-        access.apply(&file, access.file_mode)?;
+        access.apply(&file)?;
         file.sync_all()
     };
     write().map_err(StoreError::io("write", path))

@@ -24,9 +24,10 @@ use std::path::{Path, PathBuf};
 use cairn_core::files::{History, Manifest};
 use cairn_store::StoreError;
 
+use crate::access::Access;
 use crate::install::Install;
-use crate::root::{Access, Root, warn};
-use crate::tree::{READ_ONLY, Tree, list_dir, make_dirs, remove, rename, sync_dir, write_new};
+use crate::root::{Root, warn};
+use crate::tree::{Tree, list_dir, make_dirs, remove, rename, sync_dir, write_new};
 
 const SALT: &str = ".cairn/salt";
 const CURRENT: &str = "current";
@@ -129,6 +130,11 @@ impl Versions {
         Ok(Swapped { folder, is_reloaded: self.path.join(RELOADED).exists() })
     }
 
+    /// Makes the next swap repair the current files.
+    pub(crate) fn require_repair(&mut self) {
+        self.last_swapped = None;
+    }
+
     /// Returns the folder that `current` points to, if it exists.
     fn current_folder(&self) -> Option<PathBuf> {
         self.current().map(|name| self.folder(&name)).filter(|folder| folder.is_dir())
@@ -137,7 +143,7 @@ impl Versions {
     /// Records that the server has reloaded the current files.
     pub(crate) fn mark_reloaded(&self) -> Result<(), StoreError> {
         let path = self.path.join(RELOADED);
-        remove(&path).and_then(|()| write_new(&path, &[], READ_ONLY))
+        remove(&path).and_then(|()| write_new(&path, &[], Access::READ_ONLY))
     }
 
     /// Returns whether the channel has never had files. No command runs on such a channel.
@@ -210,7 +216,7 @@ impl Versions {
     }
 
     /// Durably marks a reload as pending. Called before a change, so that a crash still leads to a reload.
-    fn require_reload(&self) -> Result<(), StoreError> {
+    pub(crate) fn require_reload(&self) -> Result<(), StoreError> {
         remove(&self.path.join(RELOADED))?;
         sync_dir(&self.path)
     }
@@ -219,7 +225,7 @@ impl Versions {
     fn record(&mut self, name: &str, time_ms: u64) {
         if self.history.record(name, time_ms) {
             let (temporary, text) = (self.path.join(TEMPORARY), self.history.to_string());
-            let result = write_new(&temporary, text.as_bytes(), READ_ONLY)
+            let result = write_new(&temporary, text.as_bytes(), Access::READ_ONLY)
                 .and_then(|()| rename(&temporary, &self.path.join(HISTORY)));
             warn(result.and(remove(&temporary)), "cannot record which files have been live");
         }
@@ -245,7 +251,7 @@ impl Versions {
     }
 
     /// Returns the name of the set that `current` points to, if it is a link into `versions/`.
-    fn current(&self) -> Option<String> {
+    pub(crate) fn current(&self) -> Option<String> {
         let target = fs::read_link(self.path.join(CURRENT)).ok()?;
         let name = target.file_name()?.to_str()?;
         (target.parent()? == Path::new(VERSIONS)).then(|| name.to_owned())

@@ -20,7 +20,7 @@ const GROUPS: [(&str, &str); 4] = [
         "Releasing",
         "plan breaking build publish pending preview rollout rollback kill unkill history chart",
     ),
-    ("Operating", "status top console doctor channels events context keys token drift"),
+    ("Operating", "status top console doctor repair channels events context keys token drift"),
     ("Serving", "setup join agent config wait bridge"),
 ];
 

@@ -33,7 +33,8 @@ pub use platform::*;
 #[doc(hidden)]
 pub use {
     crate::operating::{
-        chart, console, events, history, keys, kill, publish, rollback, rollout, status, token, top,
+        chart, console, events, history, keys, kill, publish, repair, rollback, rollout, status,
+        token, top,
     },
     crate::{flags as node, output, signal},
     cairn_authoring::{
@@ -105,6 +106,7 @@ enum Cmd {
     Channels(channels::Args),
     Status(status::Args),
     Top(top::Args),
+    Repair(repair::Args),
     Console(console::Args),
     Eval(eval::Args),
     Roll(roll::Args),
@@ -175,7 +177,7 @@ fn with_context(matches: ArgMatches, arguments: &[OsString]) -> Result<ArgMatche
 /// on local files.
 fn is_local(path: &[&str], args: &ArgMatches) -> bool {
     match path {
-        ["bridge"] => true,
+        ["bridge" | "repair"] => true,
         ["console"] => false,
         ["plan"] => args.contains_id("second"),
         ["keys", "revoke"] => !args.get_flag("keep_live"),
@@ -228,6 +230,7 @@ fn run(
                 Cmd::History(args) => history::run(&args, format).await,
                 Cmd::Channels(args) => channels::run(&args, format).await,
                 Cmd::Status(args) => status::run(&args, format).await,
+                Cmd::Repair(args) => repair::run(&args, format).await,
                 Cmd::Top(args) => top::run(&args, format).await,
                 Cmd::Console(args) => console::run(args, format).await,
                 Cmd::Eval(args) => eval::run(&args, format).await,

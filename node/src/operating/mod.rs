@@ -14,6 +14,7 @@ pub mod pending;
 mod preflight;
 pub mod preview;
 pub mod publish;
+pub mod repair;
 pub mod rollback;
 pub mod rollout;
 mod rollout_status;

@@ -13,6 +13,7 @@ use cairn_types::durability::StateKind;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::health::Code;
 use cairn_types::status::{MemberState, MemberStatus, Pins, Status};
 use cairn_types::text::sanitize;
 use hyper::{Method, StatusCode};
@@ -26,6 +27,7 @@ use super::stragglers::Stragglers;
 const LONG_POLL_MIN: Duration = Duration::from_millis(200);
 /// Time that a release gets to propagate before the agent must also serve downloads for its warnings.
 const ADVICE_DELAY: Duration = Duration::from_millis(200);
+const DRIFT_WARNINGS_MAX: usize = 3;
 
 /// Returns the minimum polling interval while nodes converge: 1 ms per node, because each response lists
 /// all nodes and is built on the event loop that also propagates the release.
@@ -96,6 +98,19 @@ pub(super) fn down_suffix(down: &[String]) -> String {
 fn warn_locked_out(status: &Status, channel: &str) {
     if let Some(warning) = lockout::warning(status, channel) {
         output::note(&format!("warning: {warning}"));
+    }
+}
+
+/// A node with drift confirms a version, although it may run an edit or the former value of a secret.
+fn warn_of_drift(status: &Status, channel: &str) {
+    let mut drift = status.findings.iter().filter(|finding| {
+        finding.known_code() == Some(Code::Drift) && finding.channel.as_deref() == Some(channel)
+    });
+    for finding in drift.by_ref().take(DRIFT_WARNINGS_MAX) {
+        output::note(&format!("warning: {}", sanitize(&finding.message)));
+    }
+    if drift.next().is_some() {
+        output::note("warning: `cairn status` lists more nodes with drift");
     }
 }
 
@@ -204,6 +219,7 @@ impl Wait {
                     ));
                 }
                 warn_locked_out(&status, &goal.channel);
+                warn_of_drift(&status, &goal.channel);
                 durable::warn_over_budget(&self.client, status).await;
                 done.retain(|node, _| active().any(|one| one.node == *node));
                 return Ok(Report {

@@ -41,6 +41,7 @@ pub mod number;
 pub mod preview;
 pub mod problem;
 pub mod query;
+pub mod repair;
 pub mod roll;
 pub mod served;
 pub mod signers;

@@ -28,8 +28,6 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that a game has to finish before SIGTERM.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time that a restarted agent has to restore edited files.
-const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The way in which a host or a pod goes away.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,13 +192,9 @@ impl Host {
         machine.start().await
     }
 
-    /// Ends a hand edit as `docs/instances.md` says: restarts the agent, and reloads the servers once their
-    /// files are restored.
+    /// Ends a hand edit as `docs/instances.md` says. The checks show whether it has worked.
     pub(super) async fn repair_files(&self) -> Result<()> {
-        self.restart_agent(None).await?;
-        let _ = timeout(REPAIR_TIMEOUT, self.until_no_game(Unit::is_edited)).await;
-        self.each_game(Unit::reload);
-        Ok(())
+        self.cli().run("repair").await.map(drop)
     }
 
     /// Copies the state directory while the agent is stopped.

@@ -80,6 +80,6 @@ pub(crate) struct Requester {
 pub(crate) enum FilesDone {
     /// The changes that the server has yet to reload, and the remaining drift.
     Installed(Result<(Option<Changes>, Option<String>), StageFault>),
-    Reloaded(Reload),
+    Reloaded(Reload, Option<String>),
     Scanned(Option<String>),
 }

@@ -197,6 +197,9 @@ pub(crate) enum Request {
         generation: u64,
         reply: oneshot::Sender<()>,
     },
+    Repair {
+        reply: oneshot::Sender<Vec<oneshot::Receiver<cairn_types::repair::Repair>>>,
+    },
     Refusal {
         refusal: Refusal,
         reply: oneshot::Sender<()>,

@@ -16,7 +16,8 @@ use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
 use cairn_servers::{Deployer, Deployment, Identity, Server};
 use cairn_store::StoreError;
-use cairn_types::status::is_reload_fault;
+use cairn_types::repair::{Outcome, Repair};
+use cairn_types::status::{RELOAD_PENDING_CODE, is_reload_fault};
 use tokio::sync::oneshot;
 
 use super::completion::{Completion, FilesDone};
@@ -55,6 +56,11 @@ struct Managed {
     drift: Option<String>,
     /// `None` while a scan runs.
     scan_due: Option<Time>,
+    /// The callers of `cairn repair` that wait for the next install.
+    repair_requests: Vec<oneshot::Sender<Repair>>,
+    /// Those whose install has begun.
+    repairs: Vec<oneshot::Sender<Repair>>,
+    has_reloaded: bool,
 }
 
 /// The checks of one candidate.
@@ -175,9 +181,22 @@ impl Files {
         let had_failed = failure(server).is_some();
         let action = server.on_done(done, fx.now());
         server.perform(action, fx);
+        server.continue_repairs(fx);
         fx.schedule_report();
         let fault = failure(server).filter(|_| !had_failed)?;
         Some((server.deployer.server().channel.clone(), fault))
+    }
+
+    /// Restores the files of every server, and reloads those that may differ from them. Returns their results.
+    pub(super) fn repair(&mut self, fx: &mut Effects) -> Vec<oneshot::Receiver<Repair>> {
+        let servers = self.servers.values_mut().filter(|server| server.live.is_some());
+        let start = |server: &mut Managed| {
+            let (reply, result) = oneshot::channel();
+            server.repair_requests.push(reply);
+            server.continue_repairs(fx);
+            result
+        };
+        servers.map(start).collect()
     }
 
     pub(super) fn next_poll(&self) -> Option<Time> {
@@ -220,6 +239,46 @@ impl Managed {
             reload_guard: None,
             drift: None,
             scan_due: Some(Time::ZERO),
+            repair_requests: Vec::new(),
+            repairs: Vec::new(),
+            has_reloaded: false,
+        }
+    }
+
+    /// Once no step is running, answers the repairs that have ended and starts those that wait.
+    fn continue_repairs(&mut self, fx: &mut Effects) {
+        if self.reloader.is_working() {
+            return;
+        }
+        for reply in std::mem::take(&mut self.repairs) {
+            // The caller may have given up.
+            _ = reply.send(self.repair_result());
+        }
+        if !self.repair_requests.is_empty() {
+            // The rollback that brought the version has ended, and hooks treat a rollback as urgent.
+            if let (Some(live), None) = (&mut self.live, self.reloader.report(0).1) {
+                live.is_rollback = false;
+            }
+            let action = self.reloader.retry();
+            self.perform(action, fx);
+        }
+    }
+
+    fn repair_result(&self) -> Repair {
+        let fault = self.reloader.report(0).1;
+        let outcome = match (fault, &self.drift) {
+            (Some(fault), _) if fault.code == RELOAD_PENDING_CODE => Outcome::Postponed,
+            (Some(_), _) => Outcome::Failed,
+            (None, Some(_)) => Outcome::Drifted,
+            (None, None) if self.has_reloaded => Outcome::Reloaded,
+            (None, None) => Outcome::Intact,
+        };
+        let server = self.deployer.server();
+        Repair {
+            channel: server.channel.clone(),
+            instance: server.instance().map(|instance| instance.name.clone()),
+            outcome,
+            detail: fault.map(|fault| fault.detail.clone()).or(self.drift.clone()),
         }
     }
 
@@ -229,6 +288,7 @@ impl Managed {
         match done {
             FilesDone::Installed(Ok((changes, drift))) => {
                 let must_reload = changes.is_some();
+                self.has_reloaded = must_reload;
                 self.changes = changes.unwrap_or_default();
                 self.set_drift(drift);
                 self.reloader.on_swapped(Ok(must_reload), now)
@@ -239,10 +299,11 @@ impl Managed {
                 }
                 self.reloader.on_swapped(Err(fault), now)
             }
-            FilesDone::Reloaded(result) => {
+            FilesDone::Reloaded(result, drift) => {
                 if let (Reload::Busy(fault), None) = (&result, known) {
                     tracing::info!(channel, detail = fault.detail, "the server is busy; retrying");
                 }
+                self.set_drift(drift);
                 self.reloader.on_reloaded(result, now)
             }
             FilesDone::Scanned(drift) => {
@@ -268,7 +329,12 @@ impl Managed {
             Action::Swap => {
                 // The server or its values may be new, and then nothing has checked the live version's files.
                 let is_unchecked = !self.was_staged && !self.reloader.has_swapped();
+                let is_repair = !self.repair_requests.is_empty();
+                self.repairs.append(&mut self.repair_requests);
                 let install = async move {
+                    if is_repair {
+                        deployer.require_repair().await?;
+                    }
                     if is_unchecked {
                         deployer.check(&live, Arrival::Release).await?;
                     }
@@ -284,11 +350,12 @@ impl Managed {
                 self.reload_guard = Some(guard);
                 let changes = std::mem::take(&mut self.changes);
                 self.spawn(fx, async move {
-                    FilesDone::Reloaded(tokio::select! {
+                    let result = tokio::select! {
                         result = deployer.reload(&live, &changes) => result,
                         // The reloader ignores the result of an interrupted reload.
                         _ = interrupted => Reload::Done,
-                    })
+                    };
+                    FilesDone::Reloaded(result, deployer.scan().await)
                 });
             }
             Action::Interrupt => self.reload_guard = None,

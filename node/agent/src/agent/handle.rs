@@ -20,6 +20,7 @@ use cairn_trust::identity::Verifier;
 use cairn_types::channels::Progress;
 use cairn_types::events::Consumers;
 use cairn_types::health::Refusal;
+use cairn_types::repair::Repairs;
 
 use cairn_types::keys::KeysResponse;
 use cairn_types::kills::KillStatus;
@@ -291,6 +292,13 @@ impl AgentHandle {
     /// Records or ends a bridge's refusal of an object.
     pub async fn report_refusal(&self, refusal: Refusal) -> Result<(), Stopped> {
         self.request(|reply| Request::Refusal { refusal, reply }).await
+    }
+
+    /// Restores the files of this host's servers, and waits for the reloads that this requires.
+    pub async fn repair(&self) -> Result<Repairs, Stopped> {
+        let results = self.request(|reply| Request::Repair { reply }).await?;
+        let servers = futures::future::try_join_all(results).await;
+        Ok(Repairs { servers: servers.map_err(|_| self.stopped_error())? })
     }
 
     /// Returns the state of a channel's rollout.

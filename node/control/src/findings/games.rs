@@ -64,8 +64,8 @@ fn deviations(report: &Report) -> impl Iterator<Item = Finding> {
             Finding::new(
                 Code::Drift,
                 format!("{name} has DRIFT on {channel}: {drift}"),
-                "correct any missing value and restart the agent, which restores the files and keeps \
-                 a copy; list files that the server writes in `rewritten` or --rewritten-files",
+                "correct any missing value and run `cairn repair` on that host, which keeps a copy of \
+                 the edit; list files that the server writes in `rewritten` or --rewritten-files",
             )
         });
         let pinned = (!one.pinned.is_empty()).then(|| {

@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
+use super::loaded::{Deviation, Loaded};
+use super::ownership::Ownership;
+
 /// Forgetting a disposable content costs only a redundant backup.
 const DISPOSABLE_MAX: usize = 4;
 /// Forgetting a set of files costs only another check.
@@ -28,6 +31,11 @@ pub struct Manifest {
     pub history: Vec<String>,
     /// The set that was staged for a rollback. After a crash, installing it is still a rollback.
     pub rollback_to: Option<String>,
+    #[serde(default, skip_serializing_if = "Loaded::is_unknown")]
+    pub loaded: Loaded,
+    /// The files that a version dropped and the server keeps. They return to `files` as they are.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub left: BTreeMap<String, Entry>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +46,9 @@ pub struct Entry {
     pub disposable: Vec<Digest>,
     /// The backup path and mode of the unmanaged file that a release replaced. A rollback restores it.
     pub original: Option<(String, u32)>,
+    /// The permissions of that file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopted: Option<Ownership>,
 }
 
 /// The changes that a server has not loaded yet.
@@ -111,6 +122,59 @@ impl Manifest {
         let desired = |path: &String| self.files.get(path)?.desired.as_ref();
         let paths = self.files.keys().chain(files.keys());
         paths.filter(|path| desired(path) != files.get(*path)).cloned().collect()
+    }
+
+    /// Leaves to the server the selected files that `files` lacks, and takes back those that it has. Returns
+    /// whether any has moved.
+    pub fn hand_over(
+        &mut self,
+        name: &str,
+        files: &Digests,
+        select: impl Fn(&str, &Entry) -> bool,
+    ) -> bool {
+        let is_dropped = |path: &String, entry: &mut Entry| {
+            entry.desired.is_some() && !files.contains_key(path) && select(path, entry)
+        };
+        let dropped: Vec<_> = self.files.extract_if(.., is_dropped).collect();
+        let returned: Vec<_> =
+            self.left.extract_if(.., |path, _| files.contains_key(path)).collect();
+        let has_moved = !dropped.is_empty() || !returned.is_empty();
+        self.left.extend(dropped);
+        self.files.extend(returned);
+        if has_moved && self.changes(files).is_empty() {
+            // The installed files are now those of the set `name`.
+            if self.loaded.set.is_some() && self.loaded.set.as_ref() == self.history.first() {
+                self.loaded.set = Some(name.to_owned());
+            }
+            prepend(&mut self.history, name.to_owned(), HISTORY_MAX);
+        }
+        has_moved
+    }
+
+    /// Records the edits that the server may have loaded. Call it before they are restored.
+    pub fn record_edits(&mut self, is_edited: impl Fn(&str, &Entry) -> bool) {
+        for (path, entry) in &self.files {
+            // An interrupted install leaves a pending file with its previous content.
+            let is_pending = self.pending.as_ref().is_some_and(|one| one.paths.contains(path));
+            if entry.desired.is_some() && !is_pending && is_edited(path, entry) {
+                self.loaded.deviations.entry(path.clone()).or_insert(Deviation::Edited);
+            }
+        }
+    }
+
+    /// Makes a reload pending if the server may differ from the installed version. Returns whether it may.
+    pub fn require_reload(&mut self) -> bool {
+        let paths = self.loaded.deviations.keys();
+        if paths.len() > 0 {
+            self.pending.get_or_insert_default().paths.extend(paths.cloned());
+        }
+        !self.loaded.deviations.is_empty()
+    }
+
+    /// Records that the server has loaded the installed version.
+    pub fn mark_loaded(&mut self) {
+        self.pending = None;
+        self.loaded = Loaded { set: self.history.first().cloned(), ..Loaded::default() };
     }
 
     /// Makes the set `name` the desired one. Returns whether any file changes.

@@ -3,10 +3,14 @@
 
 mod arrival;
 mod history;
+mod loaded;
 mod manifest;
+mod ownership;
 mod reload;
 
 pub use arrival::{Arrival, is_rollback};
 pub use history::History;
+pub use loaded::{Deviation, Loaded, is_reverted};
 pub use manifest::{Changes, Digests, Entry, Found, Manifest, Update};
+pub use ownership::Ownership;
 pub use reload::{Action, Reload, Reloader, Reloaders};

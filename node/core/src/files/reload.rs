@@ -147,6 +147,17 @@ impl Reloader {
         self.next_poll().filter(|due| *due <= now).and_then(|_| self.swap())
     }
 
+    /// Repeats the swap at once, unless a step is running.
+    pub fn retry(&mut self) -> Option<Action> {
+        if self.is_working() { None } else { self.swap() }
+    }
+
+    /// Returns whether a swap or a reload is running.
+    #[must_use]
+    pub fn is_working(&self) -> bool {
+        !matches!(self.step, Step::Idle | Step::Backoff(_))
+    }
+
     /// Returns whether any swap has succeeded since startup, regardless of the reload's outcome.
     #[must_use]
     pub fn has_swapped(&self) -> bool {

@@ -89,7 +89,7 @@ fn server(
         name,
         directory: directory.ok_or_else(|| missing("directory", "/srv/game"))?,
         block: table.parse("block", block)?,
-        mode: table.parse("mode", values::mode)?.unwrap_or(0o644),
+        mode: table.parse("mode", values::mode)?,
     };
     let secrets = table.parse("secrets", |text| {
         let path = base.join(text);

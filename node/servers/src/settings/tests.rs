@@ -78,7 +78,7 @@ fn instance_is_read_with_bom_crlf_and_the_agents_defaults() {
     let server = servers(flags, &[], &text.replace('\n', "\r\n")).unwrap().remove(0);
     let (instance, probe) = (server.instance().unwrap(), server.probe.as_ref().unwrap());
     assert_eq!(Some(instance.directory.with_file_name("private")), server.secrets);
-    assert_eq!((instance.mode, server.hooks.busy_exit_code), (0o660, Some(75)));
+    assert_eq!((instance.mode, server.hooks.busy_exit_code), (Some(0o660), Some(75)));
     assert_eq!((server.hooks.reload.as_deref(), server.hooks.timeout.as_secs()), (Some("a\nb"), 7));
     assert_eq!((probe.interval.as_secs(), probe.tolerance.threshold), (2, Some(3)));
     let values: Vec<_> = server.variables.values().map(ToString::to_string).collect();

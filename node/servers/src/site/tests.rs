@@ -22,15 +22,10 @@ fn tree(files: &str) -> Tree<'_> {
     tree
 }
 
-fn open(dir: &TempDir) -> Result<Site> {
+fn open(dir: &TempDir, mode: Option<u32>) -> Result<Site> {
     let directory = dir.path().join("game");
     let server = Server {
-        layout: Layout::Instance(Instance {
-            name: "one".to_owned(),
-            directory,
-            block: None,
-            mode: 0o664,
-        }),
+        layout: Layout::Instance(Instance { name: "one".to_owned(), directory, block: None, mode }),
         hooks: Hooks { reload: Some("true".to_owned()), ..Hooks::default() },
         rewritten: Patterns::new(&["*.ini".to_owned()]).unwrap(),
         ..Server::default()
@@ -55,9 +50,13 @@ fn listing(folder: &Path) -> Vec<String> {
 
 impl Host {
     fn with(files: &str) -> Host {
+        Host::with_mode(files, Some(0o664))
+    }
+
+    fn with_mode(files: &str, mode: Option<u32>) -> Host {
         let dir = TempDir::new().unwrap();
         fs::create_dir(dir.path().join("outside")).unwrap();
-        let mut host = Host { site: open(&dir).unwrap(), dir };
+        let mut host = Host { site: open(&dir, mode).unwrap(), dir };
         host.deploy(files, false);
         host
     }
@@ -65,14 +64,16 @@ impl Host {
     fn restart(&mut self) {
         // Closing is not enough: another test's child process may have inherited the descriptor.
         self.site.lock.take().unwrap().unlock().unwrap();
-        self.site = open(&self.dir).unwrap();
+        self.site = open(&self.dir, self.site.server.instance().unwrap().mode).unwrap();
     }
 
     /// Installs and reloads. Returns the changed files.
     fn deploy(&mut self, files: &str, is_rollback: bool) -> String {
         self.site.stage(tree(files), is_rollback).unwrap();
-        let changes = self.site.install(tree(files), is_rollback).unwrap().unwrap_or_default();
-        self.site.mark_reloaded().unwrap();
+        let Some(changes) = self.site.install(tree(files), is_rollback).unwrap() else {
+            return String::new();
+        };
+        self.site.mark_reloaded(&[]).unwrap();
         Vec::from_iter(changes.paths).join(" ")
     }
 
@@ -106,11 +107,11 @@ fn only_managed_files_and_folders_change() {
     host.deploy("a/inner=3", false);
     host.deploy("a=4", false);
     host.expect("a=4 maps/own=map save/", "");
-    assert!(open(&host.dir).is_err(), "a second agent");
+    assert!(open(&host.dir, None).is_err(), "a second agent");
 }
 
 #[test]
-fn edits_are_drift_until_a_restart_restores_them_without_a_reload() {
+fn edits_are_drift_until_the_server_reloads() {
     let files = "a=1 b=1 c.ini=1";
     let mut host = Host::with(files);
     host.edit("a", "edit");
@@ -118,9 +119,96 @@ fn edits_are_drift_until_a_restart_restores_them_without_a_reload() {
     fs::remove_file(host.path("b")).unwrap();
     assert_eq!(host.deploy(files, false), "");
     assert_eq!(host.site.drift().unwrap(), "a is modified, b is missing");
+    for _ in 0..2 {
+        host.restart();
+        assert_eq!(host.deploy(files, false), "");
+        assert!(host.site.drift().unwrap().starts_with("a was restored, but the server has not"));
+        host.expect("a=1 b=1 c.ini=rewritten", "a=edit");
+    }
+    for changed in ["a b", ""] {
+        host.site.require_repair().unwrap();
+        assert_eq!((host.deploy(files, false), host.site.drift()), (changed.to_owned(), None));
+    }
+}
+
+#[test]
+fn the_loaded_set_outlives_a_restart_but_not_an_interrupted_reload() {
+    for (is_postponed, edit, is_same) in
+        [(true, "1", true), (false, "1", false), (true, "edit", false)]
+    {
+        let mut host = Host::with("a=1 b=1");
+        host.edit("b", edit);
+        host.site.install(tree("a=2 b=1"), false).unwrap();
+        let (loaded, _) = host.site.begin_reload();
+        if is_postponed {
+            host.site.replace_loaded(loaded);
+        }
+        host.restart();
+        assert!(host.site.install(tree("a=1 b=1"), true).unwrap().is_some());
+        assert_eq!(host.site.begin_reload().1, is_same);
+    }
+}
+
+#[test]
+fn an_adopted_file_keeps_its_mode_unless_the_settings_name_one() {
+    let paths = ["start", "private", "setuid", "rcon", "open"];
+    for (setting, expected) in [
+        (None, [0o755, 0o600, 0o750, 0o600, 0o640, 0o644]),
+        (Some(0o664), [0o664, 0o664, 0o664, 0o660, 0o660, 0o664]),
+    ] {
+        let mut host = Host::with_mode("", setting);
+        for (path, mode) in paths.into_iter().zip([0o755, 0o600, 0o6750, 0o600, 0o644]) {
+            host.edit(path, "1");
+            fs::set_permissions(host.path(path), fs::Permissions::from_mode(mode)).unwrap();
+        }
+        for text in ["1", "2"] {
+            let files = format!("start={text} private={text} setuid={text} new={text}");
+            host.deploy(&format!("{files} rcon=secret open=secret"), false);
+            let mode = |path: &&str| host.path(path).metadata().unwrap().mode() & 0o7777;
+            assert_eq!(Vec::from_iter(paths.iter().chain(&["new"]).map(mode)), expected);
+            fs::remove_file(host.path("start")).unwrap();
+            host.restart();
+        }
+    }
+}
+
+#[test]
+fn a_script_that_an_administrator_made_executable_stays_so() {
+    let mut host = Host::with_mode("start=1", None);
+    fs::set_permissions(host.path("start"), fs::Permissions::from_mode(0o750)).unwrap();
+    host.deploy("start=2", false);
+    assert_eq!(host.path("start").metadata().unwrap().mode() & 0o777, 0o750);
+}
+
+#[test]
+fn a_rewritten_file_stays_as_it_is_when_a_version_drops_it_and_brings_it_back() {
+    let mut host = Host::with("a=1 bans.ini=1");
+    host.edit("bans.ini", "more");
+    assert_eq!(host.deploy("a=2", false), "a");
     host.restart();
-    assert_eq!((host.deploy(files, false), host.site.drift()), (String::new(), None));
-    host.expect("a=1 b=1 c.ini=rewritten", "a=edit");
+    assert_eq!(host.deploy("a=1 bans.ini=1", true), "a");
+    host.deploy("a=1 bans.ini=1 new.ini=1 used.ini=1", false);
+    host.edit("used.ini", "more");
+    host.deploy("a=1 bans.ini=1", true);
+    host.expect("a=1 bans.ini=more used.ini=more", "");
+    assert_eq!(host.site.drift(), None);
+
+    assert_eq!(host.deploy("a=1", false), "");
+    host.site.install(tree("a=2"), false).unwrap();
+    host.site.install(tree("a=1"), true).unwrap();
+    assert!(host.site.begin_reload().1, "the server runs these files already");
+}
+
+#[test]
+fn rolling_back_an_adoption_keeps_what_the_server_has_written_since() {
+    for (adopted, expected) in [("1", "more"), ("2", "1")] {
+        let mut host = Host::with("");
+        host.edit("bans.ini", "1");
+        host.deploy(&format!("bans.ini={adopted}"), false);
+        host.edit("bans.ini", "more");
+        host.deploy("", true);
+        assert_eq!(listing(&host.site.home), [format!("bans.ini={expected}")]);
+    }
 }
 
 #[test]
@@ -221,9 +309,13 @@ fn lost_manifest_makes_every_file_foreign() {
 
 #[test]
 fn manifest_format_is_stable() {
-    let golden = include_str!("../golden/manifest-1.json");
-    let manifest: Manifest = serde_json::from_str(golden).unwrap();
-    assert_eq!(serde_json::to_string(&manifest).unwrap(), golden.trim_end());
+    for golden in [
+        include_str!("../golden/manifest-1.json"),
+        include_str!("../golden/manifest-1-loaded.json"),
+    ] {
+        let manifest: Manifest = serde_json::from_str(golden).unwrap();
+        assert_eq!(serde_json::to_string(&manifest).unwrap(), golden.trim_end());
+    }
 }
 
 #[test]

@@ -6,7 +6,8 @@ use std::path::Path;
 use cairn_core::files::Digests;
 use cairn_store::StoreError;
 
-use crate::root::{Access, PRIVATE, Result, Root, fresh_time, warn};
+use crate::access::Access;
+use crate::root::{PRIVATE, Result, Root, fresh_time, warn};
 use crate::tree::{list_dir, parents, rename};
 
 /// Maximum number of foreign entries in a log line.

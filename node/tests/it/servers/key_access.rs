@@ -129,6 +129,7 @@ fn each_key_is_authorized_only_for_its_role_and_scope() {
         ("POST /v1/kills", "oO"),
         ("POST /v1/receipts", "obOB"),
         ("POST /v1/refusals", "obOB"),
+        ("POST /v1/repair", "oO"),
         ("GET /v1/keys", "pobPOB"),
         ("POST /v1/keys", "pobPOB"),
         ("GET /v1/status", "pobPOB"),

@@ -102,6 +102,7 @@ fn every_route_and_response_is_documented() {
         ("POST", "/v1/kills", "/v1/kills", "", 400),
         ("POST", "/v1/receipts", "/v1/receipts", "", 400),
         ("POST", "/v1/refusals", "/v1/refusals", "", 400),
+        ("POST", "/v1/repair", "/v1/repair", "", 200),
         ("GET", "/v1/status", "/v1/status", "", 200),
         ("POST", "/ofrep/v1/evaluate/flags", "/ofrep/v1/evaluate/flags", &flags, 200),
         (

@@ -25,12 +25,12 @@ const FIRST_PORT: u16 = 8_100;
 
 /// The hook creates this file to restart the server, and waits until it is removed.
 const RESTART: &str = "restart";
-/// Exists while the server cannot answer that it is empty: it has players, hangs or is down.
-const NOT_EMPTY: &str = "not-empty";
+/// Exists while the server answers that it has players.
+const HAS_PLAYERS: &str = "has-players";
 /// The recipe for busy servers in `docs/files-on-servers.md`.
 const HOOK: &str = r#"#!/bin/sh
 cd "$(dirname "$0")"
-test "$CAIRN_ROLLBACK$CAIRN_SAME_AS_LOADED" = 10 || test ! -e not-empty || exit 75
+test "$CAIRN_ROLLBACK$CAIRN_SAME_AS_LOADED" = 10 || ! test -e has-players || exit 75
 touch restart
 while test -e restart; do sleep 0.05; done
 "#;
@@ -148,13 +148,8 @@ impl Unit {
         Ok(())
     }
 
-    pub(in crate::chaos) fn is_edited(&self) -> bool {
-        let file = std::fs::read(&self.launch.path).unwrap_or_default();
-        serde_json::from_slice(&file).is_ok_and(|version: Version| version == Version::EDITED)
-    }
-
     /// Restarts a server without the SDK, so that it reads its file again.
-    pub(in crate::chaos) fn reload(&mut self) {
+    fn reload(&mut self) {
         if self.launch.game.reads == Source::Files {
             self.restart();
         }
@@ -185,17 +180,13 @@ impl Unit {
         if is_requested {
             std::fs::remove_file(request)?;
         }
-        let (marker, is_empty) = (self.directory.join(NOT_EMPTY), self.is_empty());
-        match (marker.exists(), is_empty) {
-            (true, true) => std::fs::remove_file(marker)?,
-            (false, false) if self.directory.exists() => std::fs::write(marker, "")?,
+        let marker = self.directory.join(HAS_PLAYERS);
+        match (marker.exists(), self.has_players && self.is_responsive()) {
+            (true, false) => std::fs::remove_file(marker)?,
+            (false, true) if self.directory.exists() => std::fs::write(marker, "")?,
             _ => {}
         }
         Ok(())
-    }
-
-    fn is_empty(&self) -> bool {
-        !self.has_players && self.is_responsive()
     }
 
     fn is_responsive(&self) -> bool {

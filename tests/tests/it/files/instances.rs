@@ -80,7 +80,7 @@ async fn rollback_reloads_but_fails_while_an_added_file_remains() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn drift_is_reported_and_restored_without_a_reload() -> Result<()> {
+async fn drift_is_reported_until_the_server_has_reloaded() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     let settings =
@@ -109,9 +109,39 @@ async fn drift_is_reported_and_restored_without_a_reload() -> Result<()> {
     cluster.assert_file("lobby/motd", "one")?;
     cluster.assert_file("lobby/bans.txt", "cheater")?;
     ensure!(files_containing(&cluster.path("lobby/.cairn/backups"), "edited")?.len() == 1);
-    eventually(async || {
-        ensure!(!cluster.status(0).await?.to_string().contains(drift));
-        Ok(())
-    })
-    .await
+    let status = cluster.cli(1)?.exits(exit::FINDINGS, "status --check").await?;
+    assert_contains(&status, &["lobby: motd was restored, but", "cairn repair"])?;
+
+    cluster.take_calls(2)?;
+    for (agent, call) in [(1, "reload"), (2, "reload one")] {
+        for (result, calls) in [("restored and reloaded", call), ("no reload was needed", "")] {
+            assert_contains(&cluster.cli(agent)?.ok("repair").await?, &[result])?;
+            cluster.assert_calls(agent, calls)?;
+        }
+    }
+    cluster.assert_file("lobby/bans.txt", "cheater")?;
+    assert_contains(&cluster.cli(0)?.stderr(2, "repair").await?, &["manages no files"])?;
+    eventually(async || cluster.cli(0)?.ok("status --check").await.map(drop)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_that_saves_its_old_settings_on_exit_is_drift_under_files() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    let loaded = cluster.path("loaded").display().to_string();
+    let settings = [
+        &format!("CAIRN_FILES={}", cluster.host_path(1, "files").display()),
+        &format!("CAIRN_ON_ACTIVATE=cp -f '{loaded}' config/motd; cp -f config/motd '{loaded}'"),
+        "CAIRN_REWRITTEN_FILES=config/motd",
+    ];
+    cluster.add_agent(&[PROD], &settings).await?;
+    cluster.publish_motds(&["one", "two"]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    let warning = cluster.cli(0)?.stderr(0, "rollout 2.0.0 --reason test").await?;
+    assert_contains(&warning, &["config/motd has its previous settings"])?;
+    cluster.cli(1)?.exits(exit::FINDINGS, "repair").await?;
+    // The server is stopped.
+    fs::remove_file(loaded)?;
+    cluster.cli(1)?.ok("repair").await?;
+    cluster.assert_file("loaded", "two")
 }

@@ -1,5 +1,6 @@
 //! Plain files on real processes: `--files`, `--instances` and their commands.
 
+mod adoption;
 mod commands;
 mod instances;
 mod nginx;

@@ -213,5 +213,15 @@ async fn documented_sidecar_starts_on_a_new_pod_and_reloads_nginx() -> Result<()
     let get = enter.args(&["bash", "-ec", GET]);
     eventually(async || assert_contains(&get.ok("").await?, &["hello"])).await?;
     cluster.release(PROD, "2.0.0").await?;
-    eventually(async || assert_contains(&get.ok("").await?, &["again"])).await
+    eventually(async || assert_contains(&get.ok("").await?, &["again"])).await?;
+
+    // `nginx -t` accepts a port that is in use, and the running server refuses it.
+    let taken = format!("listen 8080; listen {};", cluster.agents[controller].gossip());
+    cluster
+        .publish_config("3.0.0", &[("nginx.conf", &conf.replace("listen 8080;", &taken))])
+        .await?;
+    let cli = cluster.cli(controller)?;
+    let error = cli.stderr(exit::ROLLED_BACK, "rollout 3.0.0 --reason test --timeout 1m").await?;
+    assert_contains(&error, &["reload.timeout"])?;
+    cli.ok("rollback --reason test").await.map(drop)
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use cairn_harness::slot;
 
 use super::{CANARY, await_channel, files_containing};
@@ -63,7 +63,7 @@ async fn busy_server_holds_the_canary_and_is_named_by_rollback() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hook_learns_that_a_rollback_only_undoes_a_postponed_version() -> Result<()> {
     let _slot = slot::take();
-    let settings = "busy_exit_code = 75\n\
+    let settings = "busy_exit_code = 75\nstop = 'true'\n\
         reload = 'grep -q one motd || exit 75; printf $CAIRN_ROLLBACK$CAIRN_SAME_AS_LOADED > flags'";
     let cluster = cluster(settings).await?;
     cluster.assert_file("lobby/flags", "00")?;
@@ -71,6 +71,32 @@ async fn hook_learns_that_a_rollback_only_undoes_a_postponed_version() -> Result
     await_channel(&cluster, "/rejected/code", "host.reload_pending").await?;
     cluster.cli(0)?.ok("rollback --reason test").await?;
     cluster.assert_file("lobby/flags", "11")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_recipe_for_busy_servers_waits_for_players_but_not_for_a_dead_server() -> Result<()> {
+    let _slot = slot::take();
+    let page = include_str!("../../../../docs/files-on-servers.md");
+    let recipe = page.split("```").find(|block| block.starts_with("toml\nbusy_exit_code"));
+    let settings = recipe.context("no recipe")?["toml".len()..]
+        .replace("on_activate", "reload")
+        .replace("/usr/local/bin/arena-has-players", "grep -q [1-9] players")
+        .replace("systemctl restart arena", "cp motd loaded");
+    let cluster = cluster(&settings).await?;
+    let (cli, players) = (cluster.cli(0)?, cluster.path("lobby/players"));
+    cluster.release(PROD, "2.0.0").await?;
+    cli.ok("rollback --reason test").await?;
+    fs::write(&players, "3")?;
+    fs::write(cluster.path("lobby/motd"), "edited")?;
+    assert_contains(&cluster.cli(1)?.exits(exit::TIMEOUT, "repair").await?, &["postponed"])?;
+    let rollout = cli.spawn("rollout 2.0.0 --reason test --override --timeout 2m")?;
+    eventually(async || cluster.assert_file("lobby/motd", "two")).await?;
+    await_channel(&cluster, "/rejected/code", "host.reload_pending").await?;
+    cluster.assert_file("lobby/loaded", "one")?;
+    // A dead server does not answer.
+    fs::remove_file(&players)?;
+    rollout.exits(0).await?;
+    cluster.assert_file("lobby/loaded", "two")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -82,6 +82,10 @@ async fn missing_secret_rejects_a_release_but_not_a_rollback() -> Result<()> {
     let error = cli.stderr(exit::ROLLED_BACK, "rollout 3.0.0 --reason test").await?;
     assert_contains(&error, &["stage.template", "config/server.cfg", "rcon"])?;
     assert_rendered(&cluster, 2)?;
-    cli.ok("rollback --to 1.0.0 --reason test").await?;
+    let warnings = cli.stderr(0, "rollback --to 1.0.0 --reason test").await?;
+    assert_contains(
+        &warnings,
+        &["lobby: an earlier rendering", "the former value of secret.rcon"],
+    )?;
     assert_rendered(&cluster, 1)
 }

@@ -102,6 +102,7 @@ impl EventLoop {
             Request::ChannelViews { channel: None, reply } => {
                 drop(reply.send(control.channel_views(core, replica.channels(), now)))
             }
+            Request::Repair { reply } => drop(reply.send(io.activator.files.repair(fx))),
             Request::Refusal { refusal, reply } => {
                 control.record_refusal(&refusal, now);
                 _ = reply.send(());
