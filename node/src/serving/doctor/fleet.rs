@@ -17,7 +17,12 @@ const SHOWN_MAX: usize = 5;
 pub(super) fn run(status: &Status, records: &[Channel]) -> (Vec<Check>, Vec<Finding>) {
     let (problems, warnings): (Vec<_>, Vec<_>) =
         status.all_findings().into_iter().partition(|one| one.severity == Severity::Problem);
-    let found: Vec<Check> = by_cause(&problems).iter().flat_map(|group| list(group)).collect();
+    let mut found: Vec<Check> =
+        by_cause(&problems).iter().flat_map(|group| list(check_name(group[0]), group)).collect();
+    // Scripts look for this blocker under either check.
+    let unreachable =
+        problems.iter().find(|one| one.known_code() == Some(Code::CoordinatorUnreachable));
+    found.extend(unreachable.into_iter().flat_map(|one| list("leader", &[one])));
     let mut checks = vec![Check::ok("agent", format!("{} is reachable", status.name))];
     checks.extend(status.channels.iter().map(|one| channel(one, records)));
     let alive = status.members.iter().filter(|member| member.down_ms.is_none()).count();
@@ -30,8 +35,7 @@ pub(super) fn run(status: &Status, records: &[Channel]) -> (Vec<Check>, Vec<Find
     (checks, warnings)
 }
 
-fn list(group: &[&Finding]) -> Vec<Check> {
-    let name = check_name(group[0]);
+fn list(name: &'static str, group: &[&Finding]) -> Vec<Check> {
     let check = |one: &&Finding| Check {
         code: Some(one.code.clone()),
         ..Check::finding(name, one.cause(), &one.next_step)
@@ -54,7 +58,7 @@ fn check_name(finding: &Finding) -> &'static str {
         Some(Code::Drift) => "files",
         Some(Code::CrashLoop | Code::ProbeFailing) => "games",
         Some(Code::EventLog | Code::DeadLetters) => "log",
-        Some(Code::CoordinatorUnreachable | Code::TwoCoordinators) => "leader",
+        Some(Code::TwoCoordinators) => "leader",
         Some(Code::NotDurable | Code::RecordSkipped) => "durable",
         Some(code) if BlockerKind::ALL.iter().any(|(_, name)| *name == code.name()) => "blocked",
         Some(_) => "members",
@@ -208,7 +212,7 @@ mod tests {
             status.set_findings(vec![finding.clone()]);
             let (checks, warnings) = run(&status, &[]);
             let count = checks.iter().filter(|one| one.is_finding()).count();
-            assert_eq!(count == 1, finding.severity == Severity::Problem);
+            assert_eq!(count > 0, finding.severity == Severity::Problem);
             let text = super::super::text(count, &checks, &warnings);
             assert!(text.contains(&finding.message) && text.contains(&finding.next_step), "{text}");
         }
