@@ -236,10 +236,14 @@ impl GameRollout {
             let frame = self.cluster.world.now.plus(FRAME);
             self.cluster.after(FRAME, Event::Frame);
             while self.cluster.world.now < frame {
+                let commands_count = self.cluster.observer.timeline.commands.len();
                 if self.cluster.world.done || !self.cluster.step() {
                     return;
                 }
-                if !self.is_large() {
+                // C1 compares a command's claim with the fleet at the moment of its exit.
+                if !self.is_large()
+                    || self.cluster.observer.timeline.commands.len() > commands_count
+                {
                     self.cluster.observe();
                 }
             }
