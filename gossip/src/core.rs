@@ -96,6 +96,11 @@ impl Core {
                     self.statuses.query(member, fx);
                 }
             }
+            Input::SendStatus(node) => {
+                if let Some(member) = self.overlay.membership.others().get(&node) {
+                    self.statuses.send_own(member, fx);
+                }
+            }
             Input::Leaving => self.leave(fx),
             Input::FlushStatuses => {
                 self.statuses.flush(&self.overlay.view.up().collect::<Vec<_>>(), fx)

@@ -128,6 +128,14 @@ fn harmful_versions_are_stopped_and_good_ones_complete() {
     }
 }
 
+/// All peers of some pod stop at the same time as it does.
+#[test]
+#[ignore = "slow: fifty nodes"]
+fn replacing_every_pod_at_once_is_no_crash() {
+    let config = Config { has_games: true, nodes_max: 52, ..Config::default() };
+    assert_eq!(sweep(106..107, &config).of("good version, Deploy: Completed"), 1);
+}
+
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn pending_and_pinned_canaries_are_no_evidence() {

@@ -128,6 +128,8 @@ pub enum Input {
     ExpediteStatus,
     /// Requests a member's status from that member, and connects to it if necessary.
     QueryStatus(crate::types::id::NodeId),
+    /// Sends this node's status to a member, and connects to it if necessary.
+    SendStatus(crate::types::id::NodeId),
     /// Peers learned at run time, for example from a coordinator's registry: announced to like
     /// [`crate::Config::seeds`]. Replaces the peers of an earlier call; beyond
     /// [`crate::config::LEARNED_SEEDS_MAX`] the rest is ignored.

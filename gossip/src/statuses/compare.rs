@@ -145,6 +145,12 @@ impl Statuses {
         fx.out.push(Output::Send { to: *peer, at: Some(addr.clone()), frame, class: Class::Bulk });
     }
 
+    /// See [`crate::Input::SendStatus`].
+    pub(crate) fn send_own(&self, Member { peer, addr }: &Member, fx: &mut Effects<'_>) {
+        let frame = Frame::new(Body::Status(vec![self.own.clone()]));
+        fx.out.push(Output::Send { to: *peer, at: Some(addr.clone()), frame, class: Class::Bulk });
+    }
+
     pub(crate) fn on_request(&self, peer: Peer, ids: &[u32], fx: &mut Effects<'_>) {
         let statuses = ids.iter().take(VERSIONS_MAX).flat_map(|id| self.by_boot_id(*id));
         for part in frames(statuses.cloned().collect(), |status| status) {

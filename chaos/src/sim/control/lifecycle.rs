@@ -254,7 +254,10 @@ impl Cluster {
         process.host.games.probes.iter_mut().for_each(|probe| probe.stop(false));
         self.etcd.resign(process.id());
         self.report(slot);
-        self.world.handle_gossip(slot, Input::Leaving);
+        let departure = self.processes[slot].as_ref().map(|process| process.control.departure());
+        for input in departure.into_iter().flatten() {
+            self.world.handle_gossip(slot, input);
+        }
         self.schedule_on(DRAIN, slot, ProcessEvent::Exit { restarts });
     }
 

@@ -230,7 +230,7 @@ impl Peers {
     }
 
     /// Flushes and closes all links.
-    pub(super) async fn finish(self) {
-        self.links.finish().await;
+    pub(super) async fn finish(self, awaits_dials: bool) {
+        self.links.finish(awaits_dials).await;
     }
 }

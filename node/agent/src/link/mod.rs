@@ -100,6 +100,8 @@ const SEED_ERRORS_MAX: usize = 256;
 
 /// Timeout at shutdown for flushing the queues, and again for closing the links.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
+/// Enough for a handshake with another continent.
+const LAST_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone)]
 pub struct LinkLimits {
@@ -537,15 +539,19 @@ impl LinkQueue {
 }
 
 impl Links {
-    /// Briefly flushes the send queues, then closes every link.
-    pub async fn finish(mut self) {
+    /// Briefly flushes the send queues, then closes every link. With `awaits_dials`, there is time to connect first.
+    pub async fn finish(mut self, awaits_dials: bool) {
         let drained = async {
             while self.queued_bytes() > 0 {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
         // Frames for a peer that is not reading, or is still being dialed, are dropped.
-        let _ = tokio::time::timeout(DRAIN_TIMEOUT, drained).await;
+        let _ = tokio::time::timeout(
+            if awaits_dials { LAST_DIAL_TIMEOUT } else { DRAIN_TIMEOUT },
+            drained,
+        )
+        .await;
         let open = self.links.values_mut().flat_map(|link| link.connections.drain(..));
         let tasks = open.map(|open| {
             open.stop.notify_one();

@@ -481,6 +481,19 @@ impl Control {
         self.fleet.before_0_7().any(|member| member.is_controller())
     }
 
+    /// Returns whether a running rollout includes this node, as of the last report.
+    pub fn is_canary(&self) -> bool {
+        self.own.rollouts.iter().any(|part| part.included)
+    }
+
+    /// Returns the inputs that announce a graceful stop, after the last report. A canary tells the controllers
+    /// itself: its peers may be stopping too, and a stop that the leader does not hear of counts as a crash.
+    pub fn departure(&self) -> Vec<Input> {
+        let members = self.fleet.priority_reports().map(|(member, _)| member);
+        let controllers = members.filter(|member| self.is_canary() && member.is_controller());
+        controllers.map(|member| Input::SendStatus(member.node)).chain([Input::Leaving]).collect()
+    }
+
     /// Returns whether other nodes are known, and all have announced their shutdown.
     pub fn are_all_peers_leaving(&mut self, core: &Agent) -> bool {
         self.fleet.refresh(core.replica());

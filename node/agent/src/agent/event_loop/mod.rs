@@ -131,13 +131,13 @@ impl EventLoop {
             self.io.is_leaving = true;
             self.fx.schedule_report();
             self.drive();
-            self.input(cairn_gossip::Input::Leaving);
+            self.control.departure().into_iter().for_each(|input| self.input(input));
             self.fx.stop(Ended { reason, restart: false });
         }
     }
 
     async fn stop(mut self) -> Ended {
-        self.io.peers.finish().await;
+        self.io.peers.finish(self.control.is_canary()).await;
         self.fx.tasks().shutdown().await;
         self.io.probes.finish().await;
         self.io.activator.finish().await;
