@@ -2,6 +2,7 @@
 
 test "the purse grows with the level" {
   on      = boss_kill
+  params  = { boss_gold = 120, boss_gold_per_level = 9 }
   trigger = { boss = "moss_giant", zone = "meadow", deaths = 1 }
   cases = [
     { name = "level 1", trigger = { level = 1 }, payload = { coins = 129 } },
@@ -17,6 +18,7 @@ test "the purse grows with the level" {
 
 test "farming bosses gives leftovers and no purse" {
   on        = boss_kill
+  params    = { boss_run_limit = 12 }
   trigger   = { level = 50, boss = "kraken", zone = "meadow", deaths = 1 }
   rates     = { boss_runs = 13 }
   fired     = [boss_leftovers]
@@ -30,6 +32,7 @@ test "farming bosses gives leftovers and no purse" {
 
 test "the twelfth kill of an hour is not yet farming" {
   on        = boss_kill
+  params    = { boss_run_limit = 12 }
   trigger   = { level = 50 }
   rates     = { boss_runs = 12 }
   fired     = [boss_purse]
@@ -38,6 +41,7 @@ test "the twelfth kill of an hour is not yet farming" {
 
 test "a first kill pays three times and gives a chest" {
   on      = boss_kill
+  params  = { boss_gold = 120, first_kill_bonus = 3 }
   trigger = { level = 20, first = true, deaths = 1 }
   fired   = [boss_first_kill]
   expect "credit" {
@@ -68,6 +72,7 @@ test "a trophy mount needs level 30" {
 
 test "a fast kill counts from level 30" {
   on      = boss_kill
+  params  = { speed_kill = "3m" }
   trigger = { took = "2m59s", deaths = 1, party = 3 }
   cases = [
     { name = "level 29", trigger = { level = 29 }, not_fired = [boss_speed] },
@@ -78,6 +83,7 @@ test "a fast kill counts from level 30" {
 
 test "who dies often gets something for it" {
   on      = boss_kill
+  params  = { wipe_mercy = 10 }
   trigger = { level = 5, deaths = 10, took = "40m" }
   fired   = [boss_mercy, boss_slog]
   expect "toast" {

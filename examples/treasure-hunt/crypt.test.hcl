@@ -42,6 +42,7 @@ test "a lich crown needs level 40" {
 
 test "the sexton pays for bones by the head" {
   on      = monster_kill
+  params  = { bone_price = 3 }
   trigger = { zone = "crypt", party = 4, level = 12 }
   seed    = 5
   fired   = [crypt_bones]
@@ -73,6 +74,7 @@ test "the healing grows with the level" {
 
 test "who opens too many chests wakes the dead" {
   on      = chest_open
+  params  = { restless_after = 8 }
   trigger = { zone = "crypt", chest = "crate" }
   cases = [
     { name = "eight", rates = { chests_opened = 8 }, payload = { count = 2 } },
@@ -86,6 +88,7 @@ test "who opens too many chests wakes the dead" {
 
 test "seven chests wake nobody" {
   on        = chest_open
+  params    = { restless_after = 8 }
   trigger   = { zone = "crypt" }
   rates     = { chests_opened = 7 }
   not_fired = [crypt_restless]
@@ -104,6 +107,7 @@ test "a riddle of the crypt gives three friends two relics" {
 
 test "a hunt night begins with a dragon" {
   on            = timer.night_hunt
+  params        = { dragon_hp = 500 }
   now           = "2026-11-20T19:00:00Z"
   fired_exactly = [dragon_night]
   cases = [

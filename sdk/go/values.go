@@ -10,8 +10,8 @@ import (
 )
 
 // For returns the live version with its parameters resolved for a player and a time, in one round trip. It waits
-// as Eval does. The player is a decimal id, a UUID or other text; the zero time means now. The result never
-// changes, so call For again after Changed.
+// as Eval does. The player is a decimal id, a UUID or other text; with the zero time, the values follow
+// their schedules. The result keeps its version, so call For again after Changed.
 func (rules *Rules) For(ctx context.Context, player string, at time.Time) (*Version, error) {
 	body := append(make([]byte, 8), player...)
 	if len(player) > playerBytesMax {

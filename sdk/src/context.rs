@@ -148,7 +148,7 @@ impl Context {
     /// Sets the time, in milliseconds since the Unix epoch. Timers not overridden with [`Context::active`]
     /// follow their schedules, which costs two comparisons until one of them starts or ends. If the time
     /// jumps between calls, set the timers first to avoid evaluating their schedules. While the time is unset or
-    /// 0, overrides of parameters follow the system time.
+    /// 0, overrides of parameters follow the system time, and so do the timers that a `during` names.
     ///
     /// # Errors
     /// `OutOfRange` outside 1970 to 9999, which the compiler relies on.

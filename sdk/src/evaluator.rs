@@ -9,6 +9,7 @@ use cairn_bundle::loot::Gives;
 use cairn_bundle::meta::RuleMeta;
 use cairn_bundle::page::Key;
 use cairn_bundle::scope::Scope;
+use cairn_bundle::targeting::KILL_PREFIX;
 
 #[cfg(feature = "wasmtime")]
 use crate::Engine;
@@ -233,7 +234,7 @@ impl Evaluator {
         self.set_kills(version.kills());
     }
 
-    /// Disables these rules and fragments and enables all others. Names unknown to the version are
+    /// Disables these rules, fragments and overrides, and enables all others. Names unknown to the version are
     /// ignored. Costs one comparison if the set is unchanged.
     pub fn set_kills(&mut self, kills: &Kills) {
         if self.kills.as_ref() == Some(kills) {
@@ -242,6 +243,7 @@ impl Evaluator {
         for unit in &mut self.units {
             unit.kills = None;
         }
+        self.patch.iter_mut().for_each(|patch| patch.killed.clear());
         for name in kills.names() {
             self.kill(name, true);
         }
@@ -253,6 +255,15 @@ impl Evaluator {
     /// next call of [`Evaluator::set_kills`].
     pub fn kill(&mut self, name: &str, killed: bool) -> bool {
         self.kills = None;
+        let image = self.version.image();
+        if let Some(slot) = name.strip_prefix(KILL_PREFIX).and_then(|name| image.param_index(name))
+        {
+            if let Some(patch) = &mut self.patch {
+                patch.killed.retain(|known| *known != slot);
+                patch.killed.extend(killed.then_some(slot));
+            }
+            return true;
+        }
         let mut found = false;
         for (meta, unit) in self.version.fragments().iter().zip(&mut self.units) {
             let rule = meta.rules.iter().position(|rule| rule.name == name);
@@ -303,13 +314,10 @@ impl Evaluator {
         let Evaluator { sandbox, version, units, fragments, run, recorder, patch, .. } = self;
         run.begin(ContextView::new(bytes, 0).map_or(0, |view| view.seed()));
         let (fragments, chain) = fragments.on(context.on());
+        let (given, mut bytes) = (bytes, bytes);
         if let Some(patch) = patch {
-            patch.apply(
-                version,
-                (bytes, Some(context)),
-                fragments,
-                (&mut *sandbox, &mut units[..]),
-            );
+            let runners = (&mut *sandbox, &mut units[..]);
+            bytes = patch.apply(version, (given, Some(context)), fragments, runners);
         }
         let unit = |fragment: &u16| units.get(usize::from(*fragment));
         let is_enabled = |unit: &Unit| unit.kills.is_none();
@@ -340,7 +348,7 @@ impl Evaluator {
             }
         }
         if let Some(recorder) = recorder {
-            recorder.record_evaluation(context.on(), bytes, context.timer_overrides(), run.fired());
+            recorder.record_evaluation(context.on(), given, context.timer_overrides(), run.fired());
         }
         Ok(Decision { sandbox, units, run })
     }
@@ -359,7 +367,7 @@ impl Evaluator {
     /// Builds a request to roll a loot table outside any rule, for [`Version::roll_request`]. The table is
     /// identified by its game id or its name. Conditional entries are evaluated against the context; they are
     /// excluded if the table is not `on` the context's trigger and no rule of that trigger rolls it. Kill
-    /// switches have no effect here. Draws are the same as in [`Version::roll`]. Allocates nothing after the
+    /// switches of rules have no effect here. Draws are the same as in [`Version::roll`]. Allocates nothing after the
     /// first few calls.
     ///
     /// # Errors
@@ -371,7 +379,7 @@ impl Evaluator {
         count: u32,
     ) -> Result<LootRequest<'_>> {
         self.check_version(context)?;
-        let bytes = context.bytes()?;
+        let mut bytes = context.bytes()?;
         let version = Arc::clone(&self.version);
         let (image, table) = (version.image(), version.table(table)?);
         let mut masks = std::mem::take(&mut self.masks);
@@ -389,9 +397,9 @@ impl Evaluator {
             step += 1;
         }
         let (fragments, _) = self.fragments.on(context.on());
-        if let Some(patch) = &self.patch {
+        if let Some(patch) = &mut self.patch {
             let input = (bytes, Some(context));
-            patch.apply(&version, input, fragments, (&mut self.sandbox, &mut self.units));
+            bytes = patch.apply(&version, input, fragments, (&mut self.sandbox, &mut self.units));
         }
         for &fragment in fragments {
             let Some(meta) = version.fragments().get(usize::from(fragment)) else { continue };
@@ -431,14 +439,11 @@ impl Evaluator {
     // Always inlined: a call would return the `Result` through memory, which adds 1 ns to about 20 ns.
     #[inline(always)]
     pub fn eval_raw(&mut self, fragment: u16, context: &[u8]) -> Result<&[u8]> {
-        if let Some(patch) = &self.patch {
-            patch.apply(
-                &self.version,
-                (context, None),
-                &[fragment],
-                (&mut self.sandbox, &mut self.units),
-            );
-        }
+        let runners = (&mut self.sandbox, &mut self.units[..]);
+        let context = match &mut self.patch {
+            Some(patch) => patch.apply(&self.version, (context, None), &[fragment], runners),
+            None => context,
+        };
         let Some(unit) = self.units.get_mut(usize::from(fragment)) else {
             return Err(unknown_fragment(&self.version, fragment));
         };

@@ -262,7 +262,7 @@ impl Follower {
             }
             _ => {
                 let mut version = self.open(&record)?;
-                version.kills = disabled;
+                version.set_kills(disabled);
                 version.meter = lock(&self.reporter).meter(&version);
                 Some(version)
             }
@@ -283,7 +283,7 @@ impl Follower {
         let Some(mut version) = read.filter(|read| read.digest != live.digest) else {
             return Ok(None);
         };
-        version.kills = live.kills().clone();
+        version.set_kills(live.kills().clone());
         self.prepare(version, None, 0).map(Some)
     }
 

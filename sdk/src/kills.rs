@@ -1,4 +1,4 @@
-//! Kill switches: the rules and fragments disabled on a channel, by name, for every version.
+//! Kill switches: the rules, fragments and overrides disabled on a channel, by name, for every version.
 //!
 //! The agent stores them in `STATE/live/<channel>.kills`, replaces that file by renaming, and then
 //! changes the word in `STATE/live/<channel>.gen` so that readers reload. The file does not exist
@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_bundle::meta::FragmentMeta;
+use cairn_bundle::targeting::KILL_PREFIX;
 use serde::{Deserialize, Serialize};
 
 use crate::live::file_stem;
@@ -20,7 +21,8 @@ pub const KILLS_FORMAT: u8 = 1;
 /// Maximum record size: the cluster's maximum number of names, each of maximum length.
 pub const KILLS_BYTES_MAX: u64 = 256 << 10;
 
-/// Sorted names of disabled rules and fragments. Cheap to clone, and to compare with a clone.
+/// Sorted names of disabled rules and fragments, and `overrides:NAME` for the targeted overrides of a
+/// parameter. Cheap to clone, and to compare with a clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kills(Option<Arc<[String]>>);
 
@@ -50,6 +52,11 @@ impl Kills {
     #[must_use]
     pub fn contains(&self, name: &str) -> bool {
         self.names().binary_search_by(|known| known.as_str().cmp(name)).is_ok()
+    }
+
+    /// The parameters whose targeted overrides are disabled.
+    pub fn params(&self) -> impl Iterator<Item = &str> {
+        self.names().iter().filter_map(|name| name.strip_prefix(KILL_PREFIX))
     }
 
     /// Adds the rules of the disabled `fragments`, for a version that may have them in other fragments.

@@ -1,6 +1,7 @@
 //! Mapping files: the image and the generation word.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering, fence};
 
 use memmap2::{Mmap, MmapOptions};
@@ -9,9 +10,9 @@ use crate::permissions::{self, FileKind};
 use crate::platform::{FileId, file_id};
 use crate::{Error, Result};
 
-/// The bytes of an image: mapped, or owned by a host that built them itself.
-#[derive(Debug)]
-pub struct ImageBytes(Source);
+/// The bytes of an image: mapped, or owned by a host that built them itself. Clones share them.
+#[derive(Clone, Debug)]
+pub struct ImageBytes(Arc<Source>);
 
 #[derive(Debug)]
 enum Source {
@@ -22,7 +23,7 @@ enum Source {
 impl AsRef<[u8]> for ImageBytes {
     #[inline]
     fn as_ref(&self) -> &[u8] {
-        match &self.0 {
+        match &*self.0 {
             Source::Owned(bytes) => bytes,
             Source::Mapped(map) => map,
         }
@@ -31,7 +32,7 @@ impl AsRef<[u8]> for ImageBytes {
 
 impl From<Vec<u8>> for ImageBytes {
     fn from(bytes: Vec<u8>) -> ImageBytes {
-        ImageBytes(Source::Owned(bytes))
+        ImageBytes(Arc::new(Source::Owned(bytes)))
     }
 }
 
@@ -48,7 +49,7 @@ impl ImageBytes {
         // can write to it (checked on the open descriptor). The agent never modifies an image in place: it
         // writes a temporary file and renames it, which does not affect existing mappings.
         let map = unsafe { MmapOptions::new().map(&file) }.map_err(fail)?;
-        Ok(ImageBytes(Source::Mapped(map)))
+        Ok(ImageBytes(Arc::new(Source::Mapped(map))))
     }
 }
 

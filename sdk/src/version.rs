@@ -38,6 +38,8 @@ pub struct Version {
     /// The rule set.
     pub ruleset: String,
     /// Shared with copies of this version that have different kill switches.
+    pub(crate) declared: Arc<Image<ImageBytes>>,
+    /// `declared` without the overrides that `kills` disables.
     image: Arc<Image<ImageBytes>>,
     scope: Scope,
     /// The parameter values in `scope`, resolved once.
@@ -52,7 +54,7 @@ pub struct Version {
     /// Computed for the first generated context.
     pub(crate) claims: Arc<OnceLock<Claims>>,
     schedules: Arc<OnceLock<Schedules>>,
-    pub(crate) kills: Kills,
+    kills: Kills,
     /// Present if a reader reports on this version.
     pub(crate) meter: Option<Arc<Meter>>,
     /// Present if the version was read from a bundle file.
@@ -119,14 +121,15 @@ impl Version {
         let tables =
             (0..image.table_count() as u16).map(|index| TableDraw::of(&image, index)).collect();
         let page = image.page(&scope);
-        let schema = OnceLock::new();
+        let (schema, image) = (OnceLock::new(), Arc::new(image));
         Ok(Version {
             generation,
             digest,
             version,
             ruleset,
             is_targeted: !image.targeting().slots.is_empty(),
-            image: Arc::new(image),
+            declared: Arc::clone(&image),
+            image,
             scope,
             page,
             fragments,
@@ -172,14 +175,15 @@ impl Version {
         Ok(version)
     }
 
-    /// The same version with exactly these rules and fragments disabled. Shares the image.
+    /// The same version with exactly these kill switches. Shares the image.
     #[must_use]
     pub fn under(&self, kills: Kills) -> Version {
-        Version {
+        let mut version = Version {
             generation: self.generation,
             digest: self.digest,
             version: self.version.clone(),
             ruleset: self.ruleset.clone(),
+            declared: Arc::clone(&self.declared),
             image: Arc::clone(&self.image),
             scope: self.scope.clone(),
             page: self.page.clone(),
@@ -190,10 +194,18 @@ impl Version {
             schema: self.schema.clone(),
             claims: Arc::clone(&self.claims),
             schedules: Arc::clone(&self.schedules),
-            kills,
+            kills: Kills::default(),
             meter: self.meter.clone(),
             origin: self.origin.clone(),
-        }
+        };
+        version.set_kills(kills);
+        version
+    }
+
+    pub(crate) fn set_kills(&mut self, kills: Kills) {
+        let reduced = self.declared.without_overrides(kills.params());
+        self.image = reduced.map_or_else(|| Arc::clone(&self.declared), Arc::new);
+        self.kills = kills;
     }
 
     /// The disabled rules and fragments. Evaluators created from this version apply them.
@@ -202,7 +214,7 @@ impl Version {
         &self.kills
     }
 
-    /// The image: triggers, enums, tables, timers and so on.
+    /// The image: triggers, enums, tables, timers and so on. It lacks the overrides that are disabled.
     #[must_use]
     pub fn image(&self) -> &Image<ImageBytes> {
         &self.image
@@ -212,7 +224,7 @@ impl Version {
     #[doc(hidden)]
     #[must_use]
     pub fn new_meter(&self, is_sampling: bool) -> Meter {
-        Meter::new(Arc::clone(&self.image), self.fragments(), is_sampling)
+        Meter::new(Arc::clone(&self.declared), self.fragments(), is_sampling)
     }
 
     /// The schema hash. It equals the constant written by `cairn codegen` unless the code was

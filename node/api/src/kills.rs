@@ -13,7 +13,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
 
-use crate::stored::Rules;
+use crate::stored::Targets;
 use crate::{Api, body};
 
 /// Maximum body size: a record that embeds the record it ends, with both signatures.
@@ -38,30 +38,36 @@ pub async fn list(
         requested => Some(api.managed_channel(requested).await?),
     };
     let kills = api.agent.kills(channel).await.map_err(Problem::stopped)?;
-    let fragments = match channel {
-        Some(channel) => rules(&api, channel).await?,
-        None => Rules::new(),
+    let Targets { fragments, params } = match channel {
+        Some(channel) => targets(&api, channel).await?,
+        None => Targets::default(),
     };
     let names = fragments.iter().flat_map(|(name, rules)| std::iter::once(name).chain(rules));
     let names = names.cloned().collect();
-    Ok(Json(Kills { kills, names, fragments }).into_response())
+    Ok(Json(Kills { kills, names, fragments, params }).into_response())
 }
 
-/// Returns the rules of the version that this agent serves. If it serves none, uses the channel's recorded
+/// Returns the targets in the version that this agent serves. If it serves none, uses the channel's recorded
 /// version and, during a rollout, also its baseline.
-async fn rules(api: &Api, channel: &str) -> Result<Rules, Problem> {
+async fn targets(api: &Api, channel: &str) -> Result<Targets, Problem> {
     if let Some(live) = api.agent.live(channel) {
-        return Ok(live.rules_by_fragment().collect());
+        let fragments = live.rules_by_fragment().collect();
+        return Ok(Targets { fragments, params: live.targeted_params() });
     }
     let state = api.channel_state(channel).await?;
     let versions = state.digest.into_iter().chain(state.rollout.map(|rollout| rollout.from.digest));
-    let (store, names) = (api.agent.store().clone(), api.rule_names.clone());
+    let (store, names) = (api.agent.store().clone(), api.kill_targets.clone());
     let read = tokio::task::spawn_blocking(move || {
-        let mut all = Rules::new();
-        for (fragment, mut rules) in versions.filter_map(|one| names.get(&store, one)).flatten() {
-            let known = all.entry(fragment).or_default();
-            rules.retain(|rule| !known.contains(rule));
-            known.extend(rules);
+        let add = |known: &mut Vec<String>, mut more: Vec<String>| {
+            more.retain(|name| !known.contains(name));
+            known.extend(more);
+        };
+        let mut all = Targets::default();
+        for Targets { fragments, params } in versions.filter_map(|one| names.get(&store, one)) {
+            for (fragment, rules) in fragments {
+                add(all.fragments.entry(fragment).or_default(), rules);
+            }
+            add(&mut all.params, params);
         }
         all
     });

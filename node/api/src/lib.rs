@@ -91,7 +91,7 @@ pub struct ApiState {
     pub agent: AgentHandle,
     /// Becomes true at shutdown, so that long polls respond immediately.
     pub stopping: watch::Receiver<bool>,
-    rule_names: Arc<stored::RuleNames>,
+    kill_targets: Arc<stored::KillTargets>,
     cache: cache::ResponseCache,
 }
 

@@ -141,7 +141,7 @@ impl ApiServer {
         let state = ApiState {
             agent,
             stopping: stopping.clone(),
-            rule_names: Default::default(),
+            kill_targets: Default::default(),
             cache: Default::default(),
         };
         let api = Api(Arc::new(state));

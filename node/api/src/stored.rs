@@ -5,6 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use cairn_bundle::content::chunk;
 use cairn_bundle::envelope::Envelope;
+use cairn_bundle::image::{self, Image};
 use cairn_bundle::manifest::{FragmentKind, Manifest, Provenance};
 use cairn_bundle::whitelist;
 use cairn_merkle::Digest;
@@ -12,33 +13,48 @@ use cairn_store::Store;
 use cairn_types::problem::Problem;
 use cairn_types::signers::{Authorship, KeyNames, Signer};
 
-/// Maximum number of versions whose rule names are cached. The oldest entry is evicted first.
+/// Maximum number of versions whose targets are cached. The oldest entry is evicted first.
 const CACHED_MAX: usize = 16;
 
-/// The names of each fragment's rules.
-pub(crate) type Rules = BTreeMap<String, Vec<String>>;
+/// What kill switches can disable in a version.
+#[derive(Clone, Default)]
+pub(crate) struct Targets {
+    /// The names of each fragment's rules.
+    pub(crate) fragments: BTreeMap<String, Vec<String>>,
+    /// The parameters that have targeted overrides.
+    pub(crate) params: Vec<String>,
+}
 
-/// A cache of rule names, which a console polls several times per second.
+/// A cache of targets, which a console polls several times per second.
 #[derive(Default)]
-pub(crate) struct RuleNames(Mutex<VecDeque<(Digest, Rules)>>);
+pub(crate) struct KillTargets(Mutex<VecDeque<(Digest, Targets)>>);
 
-impl RuleNames {
-    /// The rules of a version; `None` unless all of its code is stored.
-    pub(crate) fn get(&self, store: &Store, digest: Digest) -> Option<Rules> {
+impl KillTargets {
+    /// The targets in a version; `None` unless all that describes them is stored.
+    pub(crate) fn get(&self, store: &Store, digest: Digest) -> Option<Targets> {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, rules)) = cached.iter().find(|(known, _)| *known == digest) {
-            return Some(rules.clone());
+        if let Some((_, targets)) = cached.iter().find(|(known, _)| *known == digest) {
+            return Some(targets.clone());
         }
-        let mut rules = Rules::new();
-        for entry in manifest(store, digest)?.fragments {
-            if entry.kind == FragmentKind::Code && !chunk::is_chunk(&entry) {
+        let (manifest, mut targets) = (manifest(store, digest)?, Targets::default());
+        for entry in &manifest.fragments {
+            if entry.kind == FragmentKind::Code && !chunk::is_chunk(entry) {
                 let meta = whitelist::prove(&store.fragment(&entry.digest).ok()??).ok()?;
-                rules.insert(meta.name, meta.rules.into_iter().map(|rule| rule.name).collect());
+                let rules = meta.rules.into_iter().map(|rule| rule.name).collect();
+                targets.fragments.insert(meta.name, rules);
             }
         }
-        cached.push_front((digest, rules.clone()));
+        let blob = |digest: &Digest| Some(store.fragment(digest).ok()??.to_vec());
+        if chunk::has_targeting(&manifest) {
+            // Rules can be killed while content is missing, so that result is only left uncached.
+            let Ok(Ok(image)) = image::build(&manifest, &blob).map(Image::open) else {
+                return Some(targets);
+            };
+            targets.params = image.targeted_params().map(str::to_owned).collect();
+        }
+        cached.push_front((digest, targets.clone()));
         cached.truncate(CACHED_MAX);
-        Some(rules)
+        Some(targets)
     }
 }
 

@@ -8,16 +8,21 @@ use cairn_cli::output::{self, Format};
 use cairn_ruleset::calendar::{
     Calendar, PeriodError, TimeZone, calendar, document, with_overrides,
 };
+use cairn_ruleset::contents::Contents;
 use cairn_ruleset::ir::{Schedule, TimerDef};
 use cairn_ruleset::schedule;
 use cairn_ruleset::value::duration_text;
+use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::suggest;
 use cairn_types::text::plural;
+use maud::Markup;
 use serde::Serialize;
 
 use super::version::Version;
+
+const DEFAULT_PERIOD_MS: i64 = 28 * 86_400_000;
 
 const EXAMPLES: &str = "Examples:
   # list December in Paris time
@@ -67,13 +72,6 @@ struct Report<'a> {
 
 /// Fails with exit code 2 for an invalid period or an unknown timer, 3 for invalid rules.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let invalid = |error: PeriodError| {
-        let hint = match &error {
-            PeriodError::Zone { zone } => zone_hint(zone),
-            _ => "example: --from 2026-12-01 --to 2026-12-31".to_owned(),
-        };
-        Failure::usage(error.to_string()).hint(hint)
-    };
     let mut contents = Version::open(&args.rules)?.contents;
     if let Some(unknown) =
         args.timer.iter().find(|name| !contents.timers.iter().any(|timer| timer.name == **name))
@@ -113,6 +111,30 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
     }
     Ok(Exit::Ok)
+}
+
+/// Renders the timers and overrides from the day `from` to `to`. Empty text selects the next four weeks, and the
+/// timers' zone.
+///
+/// # Errors
+/// Exit code 2 for an invalid period or zone.
+pub fn markup(contents: &Contents, [from, to, zone_name]: [&str; 3]) -> Result<Markup, Failure> {
+    let zone_name = if zone_name.is_empty() { default_zone(&contents.timers) } else { zone_name };
+    let zone = TimeZone::named(zone_name).map_err(invalid)?;
+    let minute = wall_ms().cast_signed() / 60_000 * 60_000;
+    let from_ms = if from.is_empty() { minute } else { zone.first(from).map_err(invalid)? };
+    let to_ms =
+        if to.is_empty() { from_ms + DEFAULT_PERIOD_MS } else { zone.last(to).map_err(invalid)? };
+    let calendar = with_overrides(contents, from_ms, to_ms).map_err(invalid)?;
+    Ok(page::markup((zone_name, zone), (from_ms, to_ms), &calendar))
+}
+
+fn invalid(error: PeriodError) -> Failure {
+    let hint = match &error {
+        PeriodError::Zone { zone } => zone_hint(zone),
+        _ => "example: --from 2026-12-01 --to 2026-12-31".to_owned(),
+    };
+    Failure::usage(error.to_string()).hint(hint)
 }
 
 /// Returns the time zone that all cron timers share, or else UTC.

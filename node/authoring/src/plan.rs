@@ -1,6 +1,7 @@
 //! `cairn plan`: shows the semantic difference between two versions.
 
 pub mod odds;
+pub mod reverts;
 mod text;
 
 use std::io::{self, Write as _};
@@ -9,6 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
+use cairn_client::channel;
 use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, Odds};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
 use cairn_types::exit::Exit;
@@ -19,6 +21,7 @@ use maud::Markup;
 use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
 
+use self::reverts::Revert;
 use super::version::Version;
 use crate::diagnostics;
 
@@ -64,6 +67,9 @@ struct Report<'a> {
     breaking: usize,
     changes: Changes<'a>,
     summary: String,
+    /// Only in a comparison with the live version.
+    #[serde(skip_serializing_if = "<[Revert]>::is_empty")]
+    reverts: &'a [Revert],
     /// Only with `--max-odds-change`.
     #[serde(flatten)]
     odds: Option<&'a odds::Check>,
@@ -92,7 +98,26 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             (Version::live(&args.node, &args.channel).await?, new)
         }
     };
-    print(&old, &new, at_ms, (args.full, args.max_odds_change), format)
+    let mut undone = Vec::new();
+    if args.second.is_none() {
+        match find_reverts(args, [&old, &new]).await {
+            Ok(found) => undone = found,
+            Err(failure) => warn(&format!("cannot check for reverts: {}", failure.message)),
+        }
+    }
+    let exit = print(&old, &new, at_ms, (args.full, args.max_odds_change, &undone), format)?;
+    reverts::lines(&undone).iter().for_each(|line| warn(line));
+    Ok(exit)
+}
+
+fn warn(text: &str) {
+    output::note(&format!("warning: {}", sanitize(text)));
+}
+
+async fn find_reverts(args: &Args, versions: [&Version; 2]) -> Result<Vec<Revert>, Failure> {
+    let client = args.node.client()?;
+    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    reverts::find(&client, &channel::read(&client, &name).await?, versions, false).await
 }
 
 /// Prints the changes from `old` to `new`. Timers are compared from `at_ms` on.
@@ -103,14 +128,14 @@ pub fn between(
     full: bool,
     format: Format,
 ) -> Result<Exit, Failure> {
-    print(old, new, at_ms, (full, None), format)
+    print(old, new, at_ms, (full, None, &[]), format)
 }
 
 fn print(
     old: &Version,
     new: &Version,
     at_ms: i64,
-    (full, odds_max): (bool, Option<Factor>),
+    (full, odds_max, reverts): (bool, Option<Factor>, &[Revert]),
     format: Format,
 ) -> Result<Exit, Failure> {
     let comparison = compare(old, new, at_ms)?;
@@ -130,6 +155,7 @@ fn print(
                 breaking: comparison.breaking(),
                 changes: Changes(&comparison, extent),
                 summary: comparison.summary(),
+                reverts,
                 odds: check.as_ref(),
             };
             let written = serde_json::to_writer(&mut out, &report).map_err(io::Error::from);

@@ -34,6 +34,11 @@ pub fn form_args(
     };
     let option = |name: &str| field(name).map(|text| format!("--{name}={text}"));
     let owned = |args: &[&str]| args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<String>>();
+    if field("reverts").is_some() && field("confirm").is_none() {
+        return Err(Failure::usage(
+            "this version undoes earlier changes; confirm that you mean to",
+        ));
+    }
     let mut args = match action {
         Action::Release => {
             let mut args = vec!["rollout".to_owned(), required("version", "which version")?];

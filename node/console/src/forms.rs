@@ -4,13 +4,14 @@ use cairn_client::escape;
 use cairn_control::command::guard::Snapshot;
 use cairn_types::channels::{Channel, Quarantined};
 use cairn_types::failure::Failure;
+use cairn_types::kills::KILL_PREFIX;
 use cairn_types::signers::Authorship;
 use cairn_types::versions::Version;
 use maud::{Markup, html};
 
 use crate::actions::Action;
 use crate::arguments::{BAKE, Fields, STEPS, form_args, shell_command};
-use crate::parts::{authorship, sentence};
+use crate::parts::{authorship, confirmation, sentence};
 use crate::tracker::timestamp;
 use crate::view::{View, ago, grouped};
 
@@ -23,6 +24,8 @@ pub struct Form<'a> {
     pub snapshot: &'a Snapshot,
     /// Warnings about earlier rollbacks of the target version's content.
     pub warnings: Vec<String>,
+    /// The changes in the target version that undo earlier work.
+    pub reverts: Vec<String>,
     /// Field values from the query string or the previous submission.
     pub fields: &'a Fields,
     /// CSRF token.
@@ -110,6 +113,13 @@ impl Form<'_> {
                 ),
             ),
             Action::Resume => ("Resume".to_owned(), format!("The rollout of {live} continues.")),
+            Action::Kill if self.field("rule").starts_with(KILL_PREFIX) => (
+                "Disable overrides".to_owned(),
+                format!(
+                    "The parameter's overrides by time or player are disabled on all {nodes} nodes, \
+                     in this version and in later ones. Its default and its values by zone or shard apply."
+                ),
+            ),
             Action::Kill => (
                 "Disable a rule".to_owned(),
                 format!(
@@ -119,7 +129,7 @@ impl Form<'_> {
             ),
             Action::Unkill => (
                 format!("Enable {}", self.field("rule")),
-                format!("The rule is enabled again on all {nodes} nodes."),
+                format!("It is enabled again on all {nodes} nodes."),
             ),
             Action::Freeze => (
                 "Freeze".to_owned(),
@@ -143,10 +153,10 @@ impl Form<'_> {
             @if self.current.needs_approval && self.action == Action::Release {
                 p { "This channel requires a second person: a version's publisher cannot release it." }
             }
-            @if self.error.is_some() || !self.warnings.is_empty() {
+            @if self.error.is_some() || !self.warnings.is_empty() || !self.reverts.is_empty() {
                 div id="deeds" role="alert" { ul {
                     @if let Some(error) = &self.error { (alert(error)) }
-                    @for warning in &self.warnings { li class="act" { "Warning: " (warning) } }
+                    @for warning in self.warnings.iter().chain(&self.reverts) { li class="act" { "Warning: " (warning) } }
                 } }
             }
             @if let Some(changes) = &self.changes { section id="changes" { h2 { "Changes" } (changes) } }
@@ -154,6 +164,7 @@ impl Form<'_> {
             form method="post" action=(query) {
                 input type="hidden" name="token" value=(self.token);
                 (self.action_fields())
+                @if !self.reverts.is_empty() { input type="hidden" name="reverts" value="yes"; (confirmation("yes")) }
                 p {
                     label for="reason" { "Reason" }
                     input id="reason" name="reason" required autocomplete="off" value=(self.field("reason"));
@@ -186,11 +197,14 @@ impl Form<'_> {
             Action::Unkill => hidden("rule"),
             Action::Kill => html! {
                 p {
-                    label for="rule" { "Rule, or fragment (all rules of a file on one trigger)" }
+                    label for="rule" { "Rule, fragment (all rules of a file on one trigger), or a parameter's overrides" }
                     select id="rule" name="rule" required {
                         option value="" { "Choose one" }
                         @for rule in &self.view.rules {
                             option value=(rule) selected[*rule == self.field("rule")] { (rule) }
+                        }
+                        @for name in self.view.params.iter().map(|param| format!("{KILL_PREFIX}{param}")) {
+                            option value=(name) selected[name == self.field("rule")] { (name) }
                         }
                     }
                 }
@@ -252,6 +266,7 @@ impl Form<'_> {
     /// Returns the equivalent command line, with placeholders for missing fields.
     fn command(&self) -> Option<String> {
         let mut fields = self.fields.clone();
+        fields.remove("reverts");
         fields.entry("reason".to_owned()).or_insert_with(|| "TEXT".to_owned());
         if self.action == Action::Kill {
             fields.entry("rule".to_owned()).or_insert_with(|| "RULE".to_owned());

@@ -1,6 +1,7 @@
 //! The HTML page of one channel. Each section has an id, so that it can be updated on its own.
 
 use cairn_client::escape;
+use cairn_types::kills::KILL_PREFIX;
 use cairn_types::text::sanitize;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
@@ -104,7 +105,7 @@ pub fn page(view: &View, ctx: &PageContext) -> String {
                     div role="status" { (select(&["verdict"])) }
                     (select(&["acts", "deeds"]))
                     div class="columns" {
-                        div { (select(&["troubles", "release", "fleet", "off", "traffic"])) }
+                        div { (select(&["troubles", "release", "awaiting", "fleet", "running", "off", "traffic"])) }
                         div { (select(&["history", "news"])) }
                     }
                 }
@@ -163,6 +164,8 @@ pub fn sections(view: &View, ctx: &PageContext) -> Vec<(&'static str, String)> {
         ("troubles", problems(view)),
         ("release", release(view.release.as_ref())),
         ("fleet", fleet(&view.fleet, view.propagation.as_ref())),
+        ("awaiting", awaiting_approval(view, ctx)),
+        ("running", running_overrides(view, ctx)),
         ("off", kill_switches(view, ctx)),
         ("traffic", traffic::section(view)),
         ("history", history(view, ctx)),
@@ -445,6 +448,41 @@ pub fn propagation_text(propagation: &Propagation) -> String {
     }
 }
 
+fn can_sign(ctx: &PageContext) -> bool {
+    ctx.controls.as_ref().is_some_and(|controls| controls.key_error.is_none())
+}
+
+fn awaiting_approval(view: &View, ctx: &PageContext) -> Markup {
+    let all = &view.awaiting_approval;
+    html! { @if !all.is_empty() { section id="awaiting" {
+        h2 { "Awaiting approval" }
+        @for one in all.iter().take(SHOWN_MAX) { article {
+            h3 { (one.version) }
+            p { (authorship(&one.authorship)) }
+            @if can_sign(ctx) {
+                a class="button" href=(format!("{}&version={}", form_url(ctx, view, Action::Release), escape(&one.version))) {
+                    "Review " (one.version) "…"
+                }
+            }
+        } }
+        @if all.len() > SHOWN_MAX { p { "and " (all.len() - SHOWN_MAX) " older" } }
+    } } }
+}
+
+fn running_overrides(view: &View, ctx: &PageContext) -> Markup {
+    html! { @if !view.overrides.is_empty() { section id="running" {
+        h2 { "Running overrides" }
+        @for one in &view.overrides { article {
+            p { (one) span class="soft" { ", in " (one.version) } }
+            @if can_sign(ctx) {
+                a class="button" href=(format!("{}&rule={}", form_url(ctx, view, Action::Kill), escape(&format!("{KILL_PREFIX}{}", one.param)))) {
+                    "Disable the overrides of " (one.param) "…"
+                }
+            }
+        } }
+    } } }
+}
+
 fn kill_switches(view: &View, ctx: &PageContext) -> Markup {
     html! {
         section id="off" {
@@ -464,7 +502,8 @@ fn kill_switches(view: &View, ctx: &PageContext) -> Markup {
                         }
                         "."
                     }
-                    @if ctx.controls.as_ref().is_some_and(|controls| controls.key_error.is_none()) {
+                    @if let Some(names) = &kill.ignored_by { p class="refused" { "Ignored by " (names) "." } }
+                    @if can_sign(ctx) {
                         a class="button" href=(format!("{}&rule={}", form_url(ctx, view, Action::Unkill), escape(&kill.rule))) {
                             "Enable " (kill.rule) "…"
                         }

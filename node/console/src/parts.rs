@@ -69,6 +69,14 @@ pub(crate) fn authorship(Authorship { publisher, revision }: &Authorship) -> Mar
     }
 }
 
+/// Renders the checkbox without which a form does not accept changes that undo earlier work.
+pub(crate) fn confirmation(value: &str) -> Markup {
+    html! { p {
+        input type="checkbox" id="confirm" name="confirm" value=(value) required;
+        label class="inline" for="confirm" { " I mean to undo the earlier changes that are listed above." }
+    } }
+}
+
 /// Renders a message, with backtick spans as `<code>`.
 #[must_use]
 pub fn sentence(text: &str) -> Markup {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cairn_client::channel::fleet_channels;
 use cairn_client::{ApiResponse, Client, escape};
+use cairn_control::command::pending::unreleased;
 use cairn_types::channels::{Channel, Channels, History, Progress, Step};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
@@ -14,6 +15,8 @@ use cairn_types::failure::Failure;
 use cairn_types::kills::Kills;
 use cairn_types::status::Status;
 use cairn_types::traffic::Traffic;
+use cairn_types::versions::{Version, Versions};
+use futures::future::join;
 use hyper::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -37,7 +40,7 @@ const POLL_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// Minimum ratio of idle time to poll duration. Throttles the slow polls of a large fleet.
 const IDLE_RATIO: u32 = 3;
 
-/// Polling interval for traffic statistics, which fan out to many nodes.
+/// Polling interval for traffic statistics, which fan out to many nodes, and for published versions.
 const TRAFFIC_PERIOD: Duration = Duration::from_secs(2);
 
 /// Read-only access to an agent's API.
@@ -139,12 +142,24 @@ impl<A: AgentApi> Poller<A> {
                     before.traffic_at.elapsed() < TRAFFIC_PERIOD
                         && before.history.0.generation == responses.channel.generation
                 });
-                let (traffic, traffic_at) = match recent {
-                    Some(before) => (before.cached.view.traffic.clone(), before.traffic_at),
-                    None => (self.traffic(&responses).await, Instant::now()),
+                let ((traffic, awaiting_approval), traffic_at) = match recent {
+                    Some(Entry { cached, traffic_at, .. }) => (
+                        (cached.view.traffic.clone(), cached.view.awaiting_approval.clone()),
+                        *traffic_at,
+                    ),
+                    None => {
+                        let both =
+                            join(self.traffic(&responses), self.awaiting_approval(&responses));
+                        let (traffic, awaiting) = both.await;
+                        ((traffic, awaiting.unwrap_or_default()), Instant::now())
+                    }
                 };
                 let mut tracker = before.map(|before| before.tracker).unwrap_or_default();
-                let view = View { traffic, ..build_view(&responses, &mut tracker, wall_ms()) };
+                let view = View {
+                    traffic,
+                    awaiting_approval,
+                    ..build_view(&responses, &mut tracker, wall_ms())
+                };
                 let cached = Arc::new(CachedView { view, outage: None });
                 let history = (Stamp::of(&responses.status, &responses.channel), responses.history);
                 cache.default_channel = first;
@@ -205,8 +220,8 @@ impl<A: AgentApi> Poller<A> {
                 all.generations
             }
         };
-        let Kills { kills, names: rules, .. } = kills;
-        Ok(Responses { status, channels, channel, progress, history, kills, rules })
+        let Kills { kills, names: rules, params, .. } = kills;
+        Ok(Responses { status, channels, channel, progress, history, kills, rules, params })
     }
 
     /// Fetches the traffic of a channel with games. A failure gives `None`: the page works without traffic.
@@ -215,6 +230,21 @@ impl<A: AgentApi> Poller<A> {
         usage.find(|usage| usage.channel == channel.channel)?;
         let path = format!("/v1/channels/{}/traffic", channel.channel);
         tokio::time::timeout(PERIOD, self.read(&path)).await.ok()?.ok()
+    }
+
+    /// Fetches the versions that await approval. Only a controller with a coordinator knows them.
+    async fn awaiting_approval(
+        &self,
+        Responses { channel, history, .. }: &Responses,
+    ) -> Option<Vec<Version>> {
+        let path = channel
+            .needs_approval
+            .then(|| format!("/v1/versions?channel={}", escape(&channel.channel)))?;
+        let Versions { mut versions, .. } =
+            tokio::time::timeout(PERIOD, self.read(&path)).await.ok()?.ok()?;
+        let live = versions.iter().position(|one| Some(one.digest) == channel.digest);
+        let later = versions.split_off(live.unwrap_or(0));
+        Some(unreleased(channel, history, later, &[]).into_iter().map(|one| one.version).collect())
     }
 
     /// Sends a `GET` request and decodes the response.

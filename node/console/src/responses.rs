@@ -21,6 +21,8 @@ pub struct Responses {
     pub kills: Vec<KillStatus>,
     /// The rules and fragments that can be disabled, also from `/v1/kills`.
     pub rules: Vec<String>,
+    /// The parameters whose overrides can be disabled.
+    pub params: Vec<String>,
 }
 
 // Former names.

@@ -18,7 +18,8 @@ const HISTORY_MAX: usize = 50;
 
 /// Builds the view at `now_ms` and records the poll in `tracker`.
 pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> View {
-    let Responses { status, channels, channel, progress, history, kills, rules } = responses;
+    let Responses { status, channels, channel, progress, history, kills, rules, params } =
+        responses;
     let members = nodes(responses);
     let newest = history.first();
     let description = newest.map(|step| {
@@ -54,6 +55,13 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
         warnings,
         kill_switches: kills.iter().filter(|kill| kill.off).map(kill_switch).collect(),
         rules: rules.clone(),
+        params: params.clone(),
+        overrides: status
+            .overrides
+            .iter()
+            .filter(|one| one.channel == channel.channel)
+            .cloned()
+            .collect(),
         history: changes(history),
         activity: tracker.activity(),
         events: tracker.events(status.delivered_count, now_ms),
@@ -109,6 +117,7 @@ fn kill_switch(kill: &KillStatus) -> KillSwitch {
         confirmed: kill.confirmed,
         nodes: kill.nodes,
         behind: kill.behind.clone(),
+        ignored_by: kill.shortfall(),
     }
 }
 

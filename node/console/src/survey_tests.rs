@@ -88,6 +88,7 @@ fn responses(count: usize) -> Responses {
         history,
         kills,
         rules,
+        params: Vec::new(),
     }
 }
 

@@ -5,8 +5,10 @@
 use std::collections::BTreeMap;
 
 use cairn_types::health::Severity;
+use cairn_types::overrides::RunningOverride;
 use cairn_types::signers::Authorship;
 use cairn_types::traffic::Traffic;
+use cairn_types::versions::Version;
 use serde::Serialize;
 
 /// The displayed state of a channel.
@@ -47,6 +49,15 @@ pub struct View {
     pub kill_switches: Vec<KillSwitch>,
     /// Rules and fragments that can be disabled.
     pub rules: Vec<String>,
+    /// Parameters whose overrides can be disabled.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub params: Vec<String>,
+    /// The scheduled overrides that are in effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub overrides: Vec<RunningOverride>,
+    /// On a channel that requires a second person, the versions published after the live one, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub awaiting_approval: Vec<Version>,
     /// Newest generation first.
     pub history: Vec<Change>,
     /// Changes observed while polling, newest first.
@@ -253,6 +264,9 @@ pub struct KillSwitch {
     pub nodes: usize,
     /// Some of the nodes that have not applied the kill switch yet.
     pub behind: Vec<String>,
+    /// The agents and games that are too old for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ignored_by: Option<String>,
 }
 
 /// One generation in the channel's history.

@@ -65,6 +65,7 @@ fn report(flags: u16) -> Report {
         diverged: Vec::new(),
         refusals: Vec::new(),
         reinstated_keys: Vec::new(),
+        overrides: Vec::new(),
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -201,6 +202,18 @@ fn status_report_with_game_health() {
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     report.reinstated_keys = vec!["alice".into()];
     let bytes = golden("report-reinstated-keys.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    report.overrides = vec![cairn_types::overrides::RunningOverride {
+        channel: "hunt/prod".into(),
+        version: "1.4.2".into(),
+        param: "herd".into(),
+        value: "900".into(),
+        variant: "stampede".into(),
+        from_ms: Some(413),
+        until_ms: None,
+        during: Some("night".into()),
+    }];
+    let bytes = golden("report-overrides.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -7,6 +7,7 @@ use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
+use cairn_types::overrides::RunningOverride;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -37,6 +38,11 @@ pub trait Host {
     /// Returns the games of a channel, if it has any.
     fn usage(&self, _channel: &str) -> Option<Usage> {
         None
+    }
+
+    /// Returns the scheduled overrides that are in effect on a channel.
+    fn overrides(&self, _channel: &str) -> Vec<RunningOverride> {
+        Vec::new()
     }
 
     /// Returns the progress and the exits of a channel's games.

@@ -9,6 +9,7 @@ use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, SkippedRecord};
 use cairn_types::health::Refusal;
+use cairn_types::overrides::RunningOverride;
 use cairn_types::status::{
     CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, NodeRollout, Rejection, TEMPLATE_CODE,
     is_reload_fault, is_transient,
@@ -115,6 +116,7 @@ pub(crate) struct Report {
     pub(crate) refusals: Vec<Refusal>,
     /// The names of the keys that were revoked, and that the key list authorizes again.
     pub(crate) reinstated_keys: Vec<String>,
+    pub(crate) overrides: Vec<RunningOverride>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -307,6 +309,7 @@ impl Report {
             let bytes = self.to_bytes();
             if bytes.len() > bytes_max
                 && (self.diverged.pop().is_some()
+                    || self.overrides.pop().is_some()
                     || self.refusals.pop().is_some()
                     || self.usage.pop().is_some()
                     || self.games.pop().is_some()
@@ -386,6 +389,7 @@ impl Report {
             &self.diverged,
             &self.refusals,
             &self.reinstated_keys,
+            &self.overrides,
         );
         let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -400,6 +404,7 @@ impl Report {
             self.diverged.is_empty(),
             self.refusals.is_empty(),
             self.reinstated_keys.is_empty(),
+            self.overrides.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -465,6 +470,7 @@ impl Report {
         let servers: Vec<Servers> = take_or_default(rest);
         (report.is_overloaded, report.diverged) = (take_or_default(rest), take_or_default(rest));
         (report.refusals, report.reinstated_keys) = (take_or_default(rest), take_or_default(rest));
+        report.overrides = take_or_default(rest);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -563,6 +569,7 @@ mod tests {
             diverged: Vec::new(),
             refusals: Vec::new(),
             reinstated_keys: Vec::new(),
+            overrides: Vec::new(),
             zone: "eu-west".to_owned(),
             level: LEVEL,
             truncated: false,

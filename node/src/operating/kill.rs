@@ -1,5 +1,5 @@
-//! `cairn kill` and `cairn unkill`: kill switches, which disable a rule or fragment on every node regardless
-//! of the live version.
+//! `cairn kill` and `cairn unkill`: kill switches, which disable a rule, a fragment or a parameter's overrides
+//! on every node regardless of the live version.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use cairn_types::durability::StateKind;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::kills::{KillStatus, Kills};
+use cairn_types::kills::{KILL_PREFIX, KillStatus, Kills};
 use cairn_types::text::sanitize;
 use hyper::Method;
 use serde::Serialize;
@@ -28,6 +28,7 @@ const EXAMPLES: &str = "Examples:
   cairn kill crypt_drop --reason \"drops twice\"           # disable one rule on every node
   cairn kill crypt_drop --reason \"drops twice\" --for 2h  # enable it again after two hours
   cairn kill bosses/boss_kill --reason \"crashes raids\"   # disable a file's rules on a trigger
+  cairn kill --param spawn_rate --reason \"too many\"      # disable its overrides by time or player
   cairn kill                                             # list the active kill switches";
 
 const UNKILL_EXAMPLES: &str = "Example:
@@ -38,24 +39,27 @@ const POLL_PERIOD: Duration = Duration::from_millis(10);
 /// Maximum number of attempts to record a kill switch on conflicts.
 const ATTEMPTS_MAX: usize = 5;
 
-/// Disable a rule on every node with a kill switch, or list the active kill switches
+/// Disable a rule or a parameter's overrides on every node, or list the active kill switches
 #[derive(Debug, clap::Args)]
-#[command(before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES, group = clap::ArgGroup::new("target").requires("reason"))]
 pub struct Args {
     /// Rule, or fragment as listed by `cairn build`. It stays disabled in later versions too
-    #[arg(requires = "reason")]
+    #[arg(group = "target")]
     rule: Option<String>,
-    /// Reason to record in the audit history; required with a rule
-    #[arg(long, value_name = "TEXT", value_parser = non_empty, requires = "rule")]
+    /// Parameter whose overrides by time or player to disable, in later versions too
+    #[arg(long, value_name = "NAME", value_parser = overrides_of, group = "target")]
+    param: Option<String>,
+    /// Reason to record in the audit history; required with a rule or --param
+    #[arg(long, value_name = "TEXT", value_parser = non_empty, requires = "target")]
     reason: Option<String>,
     /// Actor to record in the audit history [default: $USER]
     #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = non_empty)]
     actor: Option<String>,
     /// Have the leader enable the rule again after this time, such as 30m or 2h
-    #[arg(long = "for", value_name = "DURATION", value_parser = parse_ttl, requires = "rule")]
+    #[arg(long = "for", value_name = "DURATION", value_parser = parse_ttl, requires = "target")]
     ttl: Option<Duration>,
     /// Accept a name that is not in the live version, such as a rule of a canary or a future version
-    #[arg(long, requires = "rule")]
+    #[arg(long, requires = "target")]
     unchecked: bool,
     #[command(flatten)]
     channel: ChannelArgs,
@@ -66,12 +70,16 @@ pub struct Args {
     pub(super) snapshot: Option<Snapshot>,
 }
 
-/// Enable a rule that `cairn kill` disabled
+/// Enable a rule or a parameter's overrides that `cairn kill` disabled
 #[derive(Debug, clap::Args)]
 #[command(before_help = UNKILL_EXAMPLES)]
 pub struct UnkillArgs {
     /// Rule or fragment to enable
-    rule: String,
+    #[arg(required_unless_present = "param")]
+    rule: Option<String>,
+    /// Parameter whose overrides to enable
+    #[arg(long, value_name = "NAME", value_parser = overrides_of, conflicts_with = "rule")]
+    param: Option<String>,
     #[command(flatten)]
     record: RecordArgs,
     #[command(flatten)]
@@ -81,6 +89,11 @@ pub struct UnkillArgs {
     /// The state that a console form showed.
     #[arg(skip)]
     pub(super) snapshot: Option<Snapshot>,
+}
+
+/// Returns the name of a parameter's kill switch.
+fn overrides_of(param: &str) -> Result<String, String> {
+    non_empty(param).map(|name| format!("{KILL_PREFIX}{name}"))
 }
 
 fn parse_ttl(text: &str) -> Result<Duration, String> {
@@ -97,10 +110,12 @@ fn parse_ttl(text: &str) -> Result<Duration, String> {
 /// Disables a rule and waits until all reachable nodes confirm. Without a rule, lists the kill switches.
 ///
 /// # Errors
-/// Exit code 2 for an unknown rule, 5 on timeout, 7 for a conflicting concurrent change.
+/// Exit code 2 for an unknown name, 4 if old agents or games keep the overrides, 5 on timeout,
+/// 7 for a conflicting concurrent change.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
-    let (Some(rule), Some(reason)) = (&args.rule, &args.reason) else {
+    let (Some(rule), Some(reason)) = (args.rule.as_ref().or(args.param.as_ref()), &args.reason)
+    else {
         return list(&client, args.channel.channel.as_deref(), format).await;
     };
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
@@ -144,6 +159,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                         "warning: `{rule}` has too many rules to record; some are enabled again if its file is renamed"
                     ));
                 }
+                if let Some(hint) = command::param_hint(&known, rule) {
+                    output::note(&format!("warning: this changes no value: {hint}"));
+                }
                 return wait(&client, &kill, started, &args.node, format).await;
             }
         }
@@ -158,12 +176,13 @@ pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> 
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let known = read(&client, Some(&name)).await?;
+    let rule = args.rule.as_deref().or(args.param.as_deref()).unwrap_or_default();
     if let Some(snapshot) = &args.snapshot {
         snapshot.check(&channel::read(&client, &name).await?)?;
-        snapshot.check_kill(&known, &args.rule)?;
+        snapshot.check_kill(&known, rule)?;
     }
     let author = author(args.record.actor(), &args.record.reason);
-    let kill = command::enable(&known, &name, &args.rule, &author)?;
+    let kill = command::enable(&known, &name, rule, &author)?;
     let started = Instant::now();
     submit(&client, &args.node.keys, &kill).await?;
     wait(&client, &kill, started, &args.node, format).await
@@ -174,9 +193,16 @@ pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> 
 pub(super) async fn warn_unmatched(client: &Client, channel: &str) {
     let Ok(known) = read(client, Some(channel)).await else { return };
     for kill in command::unmatched(&known) {
+        let subject = kill.param().map_or("rule or fragment", |_| "overrides");
         output::note(&format!(
-            "warning: `{}` is killed, but this version has no such rule or fragment; if it was renamed, kill the new name",
+            "warning: `{}` is killed, but this version has no such {subject}; if it was renamed, kill the new name",
             sanitize(&kill.rule)
+        ));
+    }
+    let params = known.kills.iter().filter(|kill| kill.off).filter_map(KillStatus::param);
+    for param in params.filter(|param| known.params.iter().any(|known| known == param)) {
+        output::note(&format!(
+            "warning: the overrides of `{param}` stay disabled, new ones too, until `cairn unkill --param {param}`"
         ));
     }
 }
@@ -243,6 +269,12 @@ async fn wait(
             let took_ms = took.as_secs_f64() * 1_000.0;
             super::wait::check_unreachable_nodes(client, &channel).await?;
             let durable = durable::confirm(client, StateKind::Kills).await;
+            if let Some(names) = progress.shortfall() {
+                let message = format!("{rule} is disabled, but not on: {}", sanitize(&names));
+                return Err(Failure::new(Exit::Rollout, message).hint(
+                    "agents and SDKs before 0.7 keep the overrides; release a version without them",
+                ));
+            }
             match format {
                 Format::Json => {
                     output::json(&Report {
@@ -302,10 +334,11 @@ fn show(kills: &[KillStatus]) -> String {
     let rows: Vec<Vec<String>> = off
         .map(|kill| {
             let nodes = format!("{}/{}", kill.confirmed, kill.nodes);
-            let behind = match kill.behind.is_empty() {
+            let mut behind = match kill.behind.is_empty() {
                 true => nodes,
                 false => format!("{nodes}, waiting for {}", kill.behind.join(", ")),
             };
+            behind.extend(kill.shortfall().map(|names| format!(", ignored by {names}")));
             vec![
                 kill.channel.clone(),
                 kill.rule.clone(),
@@ -333,6 +366,7 @@ mod tests {
     fn list_shows_disabled_rules_and_lagging_nodes() {
         let kill = |rule: &str, off: bool, behind: &[&str]| KillStatus {
             rules: Vec::new(),
+            ignored_by: None,
             seen: None,
             channel: "hunt/prod".to_owned(),
             rule: rule.to_owned(),

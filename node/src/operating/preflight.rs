@@ -153,7 +153,7 @@ pub(super) async fn check(
         contents,
     };
     let (old, new) = (version(old, &baseline), version(new, target));
-    let summary = (format == Format::Table).then_some(Summary { old, new, rules_only });
+    let summary = Some(Summary { old, new, rules_only, format });
     if let Some(reason) = breaking::refusal(current, target, &breaks, status).filter(|_| is_guarded)
     {
         summary::print(summary, timeout).await;

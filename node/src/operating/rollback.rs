@@ -155,6 +155,29 @@ pub(super) async fn abort(operation: Operation<'_>, from: Option<&str>) -> Resul
 }
 
 /// Opens the signing key. A missing key is an error only later, if there is something to sign.
+/// Warns about the overrides that were running `before`, and that the rollback to `target` has not ended.
+async fn warn_same_overrides(operation: &Operation<'_>, before: &Status, target: &str) {
+    let earlier = || before.overrides.iter().filter(|one| one.channel == operation.current.channel);
+    if earlier().next().is_none() {
+        return;
+    }
+    let after = match operation.client.read::<Status>("/v1/status").await {
+        Ok(after) => after.overrides,
+        Err(failure) => {
+            let warning = format!("warning: cannot check running overrides: {}", failure.message);
+            return output::note(&sanitize(&warning));
+        }
+    };
+    for kept in
+        after.iter().filter(|one| one.version == target && earlier().any(|it| it.is_like(one)))
+    {
+        output::note(&sanitize(&format!(
+            "warning: {target} has the same running override, {kept}; `cairn kill --param {}` disables it",
+            kept.param
+        )));
+    }
+}
+
 fn signer(operation: &Operation<'_>) -> Option<Signer> {
     Signer::open(operation.keys.path()?).ok()
 }
@@ -240,6 +263,7 @@ async fn apply(
     };
     if outcome.is_ok() {
         send_receipt(&operation).await;
+        warn_same_overrides(&operation, &status, &goal.version).await;
     }
     outcome.map_err(|failure| match failure.exit {
         Exit::Timeout => {

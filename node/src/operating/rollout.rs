@@ -243,6 +243,9 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         for warning in channel::earlier_rollbacks(&client, &goal.channel, &target).await {
             output::note(&format!("warning: {warning}"));
         }
+        if let Some(summary) = &summary {
+            summary.warn_reverts(&client, &checked).await;
+        }
         super::summary::print(summary, args.node.timeout).await;
     };
     let exit = if args.watch && goal.is_staged {

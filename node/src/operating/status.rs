@@ -118,15 +118,21 @@ fn render(status: &Status, fleet_channels: &[Channel], may_summarize: bool) -> S
     parts.extend([findings("!", &problems), findings("warning:", &warnings)].into_iter().flatten());
     let killed = status.kills.iter().map(|kill| {
         let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;
-        let line = format!(
+        let mut line = format!(
             "! {rule} is disabled on {channel}, on {confirmed}/{nodes} nodes, by {actor}: {reason}"
         );
+        line.extend(kill.shortfall().map(|names| format!("; ignored by {names}")));
         sanitize(&line).into_owned()
     });
     let killed: Vec<String> = killed.collect();
     if !killed.is_empty() {
         parts.push(killed.join("\n"));
     }
+    let running = status.overrides.iter().map(|one| {
+        sanitize(&format!("running override in {} on {}: {one}", one.version, one.channel))
+            .into_owned()
+    });
+    parts.extend(running.reduce(|lines, line| format!("{lines}\n{line}")));
     let staged = fleet_channels.iter().filter(|one| one.rollout.is_some()).map(|one| &one.channel);
     for channel in status.trials.iter().map(|trial| &trial.channel).chain(staged) {
         let channel = sanitize(channel);

@@ -117,3 +117,27 @@ fn a_chance_beyond_the_limits_is_left_empty_and_fails_the_command() {
     assert!(sheet.contains("wide,e0,0.551204681396,,Chances are missing"), "{sheet}");
     check_page(&dir, &["not computed"]);
 }
+
+#[test]
+fn amounts_have_their_own_chances() {
+    let entry = |name, weight, count| {
+        format!("entry \"{name}\" {{\nitem = \"gems\"\nweight = {weight}\ncount = {count}\n}}\n")
+    };
+    let entries =
+        [entry("few", 49, "10"), entry("again", 50, "10"), entry("heap", 1, "[4000, 6000]")];
+    let (dir, cli) = rules(&format!("loot_table \"chest\" {{\n{}}}\n", entries.concat()));
+    let cli = cli.args("export odds --rules .");
+    assert!(cli.ok("").ends_with("chest,gems,1,1,Rounded to 12 decimals.\n"));
+    let sheet = cli.ok("--amounts --page odds.html");
+    let rows: Vec<_> = sheet.lines().filter_map(|line| Some(line.split_once("gems,")?.1)).collect();
+    assert_eq!(
+        rows,
+        [
+            "0.99,0.99,Rounded to 12 decimals.,10,10,9.9",
+            "0.01,0.01,Rounded to 12 decimals.,4000,6000,50"
+        ]
+    );
+    check_page(&dir, &[">any<", ">4000 to 6000</td><td class=\"number\">1 %"]);
+    let amounts = &cli.json("")["tables"][0]["items"][0]["amounts"];
+    assert_eq!(json!([amounts[1]["min"], amounts[1]["base_chance"]]), json!([4000, 0.01]));
+}

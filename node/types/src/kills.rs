@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+pub use cairn_bundle::targeting::KILL_PREFIX;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 /// All kill switches, and the names that can be disabled.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Kills {
     /// The latest record for each rule and fragment.
     pub kills: Vec<KillStatus>,
@@ -16,6 +17,9 @@ pub struct Kills {
     /// The rules of each fragment in `names`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fragments: BTreeMap<String, Vec<String>>,
+    /// The parameters of that version that have targeted overrides.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub params: Vec<String>,
 }
 
 /// The response to a signed request that sets or clears a kill switch.
@@ -36,7 +40,7 @@ pub struct KillResponse {
 pub struct KillStatus {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// Name of the rule or of the fragment.
+    /// Name of the rule or of the fragment, or `overrides:` and that of a parameter.
     pub rule: String,
     /// Whether the rule is disabled.
     pub off: bool,
@@ -63,6 +67,26 @@ pub struct KillStatus {
     /// The rules in the fragment when it was disabled. They stay disabled when they move to another fragment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<String>,
+    /// For a parameter: some agents and games that are too old to disable its overrides. Absent if the
+    /// responding agent is one of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ignored_by: Option<Vec<String>>,
+}
+
+impl KillStatus {
+    /// Returns the parameter whose overrides the record concerns, if it does.
+    pub fn param(&self) -> Option<&str> {
+        self.rule.strip_prefix(KILL_PREFIX)
+    }
+
+    /// Names the agents and games on which this kill switch has no effect, if there are any.
+    pub fn shortfall(&self) -> Option<String> {
+        self.param().filter(|_| self.off)?;
+        match &self.ignored_by {
+            None => Some("the agent that answered, and any other before 0.7".to_owned()),
+            Some(names) => (!names.is_empty()).then(|| names.join(", ")),
+        }
+    }
 }
 
 /// The kills that a record supersedes. Also part of the signed record, so its encoding must not change.

@@ -38,6 +38,7 @@ pub mod keys;
 pub mod kills;
 pub mod liveness;
 pub mod number;
+pub mod overrides;
 pub mod preview;
 pub mod problem;
 pub mod query;

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+pub use super::limits::WEIGHT_SUM_MAX;
 use super::syntax::lexer::{Lexer, TokenKind};
 pub use super::syntax::raw_blocks::{RawBlock, scan_blocks};
 

@@ -20,6 +20,7 @@ mod encoding;
 mod estimate;
 mod file;
 mod guided;
+mod hidden;
 mod line_diff;
 mod lookups;
 mod loot;
@@ -32,6 +33,8 @@ mod rules;
 mod scenario;
 mod schema;
 mod seed;
+#[doc(hidden)]
+pub mod settings;
 mod space;
 mod targets;
 #[cfg(test)]

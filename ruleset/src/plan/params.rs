@@ -3,12 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use super::hidden::Reach;
 use super::{Action, Change, Detail, Kind, join_by_name};
 use crate::content::{self, Cell, CellType, Content};
 use crate::contents::Contents;
 use crate::scope::Scope;
 use crate::targeting::is_synthetic;
-use crate::value::Value;
+use crate::value::{Value, instant_text};
+
+/// Maximum number of pairs of overrides that are examined for one parameter, and of those that are reported.
+const PAIRS_MAX: usize = 256;
+const HIDDEN_MAX: usize = 8;
 
 /// A parameter from the schema or from the content. A new type can move it from one to the other.
 pub(super) struct Param<'a> {
@@ -22,11 +27,15 @@ pub(super) struct Param<'a> {
     targeted: Vec<Targeted>,
 }
 
-#[derive(PartialEq)]
 struct Targeted {
     description: String,
-    from_ms: Option<i64>,
-    until_ms: Option<i64>,
+    reach: Reach,
+}
+
+impl PartialEq for Targeted {
+    fn eq(&self, other: &Self) -> bool {
+        self.description == other.description
+    }
 }
 
 impl Targeted {
@@ -37,14 +46,15 @@ impl Targeted {
             minutes @ ..2880 => format!("{} h {} min", minutes / 60, minutes % 60),
             minutes => format!("{} days {} h", minutes / 1440, minutes / 60 % 24),
         };
-        if let Some(until) = self.until_ms.filter(|until| *until <= at_ms) {
+        let when = &self.reach.when;
+        if let Some(until) = when.until_ms.filter(|until| *until <= at_ms) {
             return Some(format!("ended {} ago, so it has no effect", distance(until)));
         }
-        let start = self.from_ms.map(|from| match from > at_ms {
+        let start = when.from_ms.map(|from| match from > at_ms {
             true => format!("starts in {}", distance(from)),
             false => format!("already started {} ago", distance(from)),
         });
-        let end = self.until_ms.map(|until| format!("ends in {}", distance(until)));
+        let end = when.until_ms.map(|until| format!("ends in {}", distance(until)));
         start.into_iter().chain(end).reduce(|start, end| format!("{start} and {end}"))
     }
 }
@@ -134,8 +144,7 @@ pub(super) fn collect<'a>(contents: &'a Contents, content: Option<Content<'a>>) 
         if let Some(param) = params.iter_mut().find(|param| param.name == one.param) {
             param.targeted.push(Targeted {
                 description: format!("{} {} (variant {})", one.value, one.phrase, one.variant),
-                from_ms: one.when.from_ms,
-                until_ms: one.when.until_ms,
+                reach: Reach::of(contents, one.when),
             });
         }
     }
@@ -205,7 +214,25 @@ fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>, at_ms: i64) ->
         details.push(Detail { what: format!("{name} (default {default})"), old, new });
         details.extend(timing.map(|what| Detail { what, old: None, new: None }));
     }
+    details.extend(hidden(old, new, at_ms).map(|what| Detail { what, old: None, new: None }));
     details
+}
+
+/// Describes the pairs in `new` in which one override hides another, unless `old` had them in that order.
+fn hidden(old: &[Targeted], new: &[Targeted], at_ms: i64) -> impl Iterator<Item = String> {
+    let before: Vec<_> = new.iter().map(|one| old.iter().position(|known| known == one)).collect();
+    let pairs = (0..new.len()).flat_map(|later| (0..later).map(move |first| (first, later)));
+    let added = pairs.filter(move |(a, b)| before[*a].zip(before[*b]).is_none_or(|(a, b)| a >= b));
+    let notes = added.take(PAIRS_MAX).filter_map(move |(first, later)| {
+        let at = new[first].reach.first_overlap(&new[later].reach, at_ms)?;
+        let time = match at > at_ms {
+            true => format!(", first at {}", instant_text(at).replace(".000Z", "Z")),
+            false => String::new(),
+        };
+        let (winner, first, later) = (&new[first].description, first + 1, later + 1);
+        Some(format!("override #{first} hides override #{later} where both apply{time}: {winner}"))
+    });
+    notes.take(HIDDEN_MAX)
 }
 
 impl<'a> Param<'a> {

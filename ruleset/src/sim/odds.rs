@@ -53,7 +53,7 @@ pub fn declared_within<T: Tables + ?Sized>(
     rows: &[(u16, u16)],
     steps: &mut u64,
 ) -> Result<Option<Vec<Declared>>, SimError> {
-    compute(tables, plan, rows, (Basis::Plan, false), steps)
+    compute(tables, plan, rows, (Basis::Plan, Grouping::Entry), steps)
 }
 
 /// Like [`declared`], as if no table had a pity.
@@ -65,7 +65,7 @@ pub fn base<T: Tables + ?Sized>(
     plan: &Plan,
     rows: &[(u16, u16)],
 ) -> Result<Option<Vec<Declared>>, SimError> {
-    compute(tables, plan, rows, (Basis::NoPity, false), &mut { STEPS_MAX })
+    compute(tables, plan, rows, (Basis::NoPity, Grouping::Entry), &mut { STEPS_MAX })
 }
 
 /// The odds of an item, from all entries that give it. A figure is `None` if computing it exceeds a limit.
@@ -74,6 +74,8 @@ pub fn base<T: Tables + ?Sized>(
 pub struct ItemOdds<'a> {
     /// The item's name.
     pub item: &'a str,
+    /// From [`amounts`], the range of the amount that one drop gives.
+    pub amount: Option<(u32, u32)>,
     /// The odds as if no table had a pity.
     pub base: Option<Declared>,
     /// The long-run average for a player who keeps rolling this table.
@@ -88,23 +90,60 @@ pub fn items<'a, T: Tables + ?Sized>(
     tables: &'a T,
     plan: &Plan,
 ) -> Result<Vec<ItemOdds<'a>>, SimError> {
-    let (mut names, mut rows) = (Vec::new(), Vec::new());
+    grouped(tables, plan, Grouping::Item)
+}
+
+/// Like [`items`], with separate odds for each `count` with which entries give an item.
+///
+/// # Errors
+/// As [`items`].
+pub fn amounts<'a, T: Tables + ?Sized>(
+    tables: &'a T,
+    plan: &Plan,
+) -> Result<Vec<ItemOdds<'a>>, SimError> {
+    grouped(tables, plan, Grouping::Amount)
+}
+
+fn grouped<'a, T: Tables + ?Sized>(
+    tables: &'a T,
+    plan: &Plan,
+    grouping: Grouping,
+) -> Result<Vec<ItemOdds<'a>>, SimError> {
+    let (mut groups, mut rows) = (Vec::new(), Vec::new());
     for row in plan.rows(tables)? {
-        if let Some(Gives::Item(item)) = tables.entry(row.0, row.1.into()).map(|entry| entry.gives)
-            && !names.contains(&item)
+        if let Some(entry) = tables.entry(row.0, row.1.into())
+            && let Gives::Item(item) = entry.gives
+            && !groups.contains(&(item, grouping.amount(entry.count)))
         {
-            names.push(item);
+            groups.push((item, grouping.amount(entry.count)));
             rows.push(row);
         }
     }
-    let on = |basis| compute(tables, plan, &rows, (basis, true), &mut { STEPS_MAX });
+    let on = |basis| compute(tables, plan, &rows, (basis, grouping), &mut { STEPS_MAX });
     let (base, with_pity) = (on(Basis::NoPity)?, on(Basis::LongRun)?);
-    let odds = names.into_iter().enumerate().map(|(at, item)| ItemOdds {
+    let odds = groups.into_iter().enumerate().map(|(at, (item, amount))| ItemOdds {
         item,
+        amount,
         base: base.as_ref().map(|all| all[at]),
         with_pity: with_pity.as_ref().map(|all| all[at]),
     });
     Ok(odds.collect())
+}
+
+/// The entries for which a row stands.
+#[derive(Clone, Copy, PartialEq)]
+enum Grouping {
+    Entry,
+    /// All that give its item.
+    Item,
+    /// All that give its item with the same count.
+    Amount,
+}
+
+impl Grouping {
+    fn amount(self, count: (u32, u32)) -> Option<(u32, u32)> {
+        (self == Grouping::Amount).then_some(count)
+    }
 }
 
 /// The miss counts over which odds are averaged.
@@ -120,11 +159,11 @@ fn compute<T: Tables + ?Sized>(
     tables: &T,
     plan: &Plan,
     rows: &[(u16, u16)],
-    (basis, by_item): (Basis, bool),
+    (basis, grouping): (Basis, Grouping),
     steps: &mut u64,
 ) -> Result<Option<Vec<Declared>>, SimError> {
     let (missed, expected) = (BTreeMap::new(), BTreeMap::new());
-    let mut odds = Odds { tables, plan, by_item, missed, expected, steps: *steps };
+    let mut odds = Odds { tables, plan, grouping, missed, expected, steps: *steps };
     let chain = if basis == Basis::NoPity { Chain::default() } else { Chain::new(&odds)? };
     let mut all = vec![Declared { share: 1.0, drops: 0.0, items: 0.0 }; rows.len()];
     let mut computed = || {
@@ -171,8 +210,7 @@ impl Expected {
 pub(super) struct Odds<'a, T: ?Sized> {
     pub(super) tables: &'a T,
     pub(super) plan: &'a Plan,
-    /// Whether a row stands for every entry that gives its item.
-    by_item: bool,
+    grouping: Grouping,
     /// Per table, the probability of missing the current row with the guaranteed entries, and with one roll.
     missed: BTreeMap<u16, (f64, f64)>,
     expected: BTreeMap<u16, Expected>,
@@ -203,9 +241,14 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
 
     /// Whether a drop of this entry is a drop of the row.
     pub(super) fn counts_for(&self, row: (u16, u16), table: u16, index: usize) -> bool {
-        let gives = |table, index| self.tables.entry(table, index).map(|entry| entry.gives);
+        let group = |table, index| {
+            self.tables
+                .entry(table, index)
+                .map(|entry| (entry.gives, self.grouping.amount(entry.count)))
+        };
         row == (table, index as u16)
-            || self.by_item && gives(row.0, usize::from(row.1)) == gives(table, index)
+            || self.grouping != Grouping::Entry
+                && group(row.0, usize::from(row.1)) == group(table, index)
     }
 
     pub(super) fn head(&self, table: u16, depth: u32) -> Result<Head, LootError> {

@@ -41,3 +41,29 @@ rule "hunt_begins" {
   on = timer.night_hunt
   broadcast "hunt.begins" { dragons = 3 + pick(3) }
 }
+
+# Active at any time but 0, which stands for the system clock.
+timer "modern" {
+  cron     = "0 1 * * *"
+  zone     = "UTC"
+  duration = "24h"
+}
+
+trigger "fair" { fields = {} }
+
+param "is_modern" {
+  type    = bool
+  default = false
+  override {
+    during = modern
+    value  = true
+  }
+}
+
+rule "one_clock" {
+  on = fair
+  emit "clock" {
+    by_override = param.is_modern
+    by_timer    = active(modern)
+  }
+}

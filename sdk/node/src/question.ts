@@ -1,3 +1,4 @@
+import { playerId } from "./player.js";
 import type { Slot, Version } from "./version.js";
 
 /** A generated context type. */
@@ -23,7 +24,7 @@ export interface Question {
   readonly fields?: Readonly<Record<string, Plain>>;
   /** The seed of the random draws: 64 bits, 0 by default. */
   readonly seed?: bigint | number;
-  /** The player: a 64-bit id, 0 by default, or a UUID with hyphens. */
+  /** The player: a 64-bit id, 0 by default, a UUID or other text. */
   readonly player?: bigint | number | string;
   /** Milliseconds since 1970; defaults to the current time. */
   readonly nowMs?: bigint | number;
@@ -42,24 +43,6 @@ export type Asked = Context | { readonly context: Context; readonly misses: Miss
 /** @internal */
 export function missesOf(asked: Asked | undefined): Misses {
   return asked && typeof asked === "object" && "misses" in asked ? (asked.misses ?? {}) : {};
-}
-
-const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
-
-/**
- * Returns a player's unsigned id, as generated contexts take it. As in the HTTP API, that of a UUID is the XOR
- * of its halves.
- */
-export function playerId(player: bigint | number | string): bigint {
-  if (typeof player === "string" && UUID.test(player)) {
-    const bits = BigInt(`0x${player.replaceAll("-", "")}`);
-    return BigInt.asUintN(64, (bits >> 64n) ^ bits);
-  }
-  try {
-    return BigInt.asUintN(64, BigInt(player));
-  } catch {
-    throw new RangeError(`the player is ${String(player)}, expected an integer or a UUID with hyphens`);
-  }
 }
 
 // The bytes of a context, see docs/socket.md.

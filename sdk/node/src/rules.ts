@@ -3,7 +3,8 @@ import { randomUUID } from "node:crypto";
 import { type Answer, answers, type Rolled, rolled } from "./answer.js";
 import { Broken, Link, post, Problem, type Reply } from "./link.js";
 import { Activity, whenSettled } from "./progress.js";
-import { type Asked, type Misses, missesOf, named, pack, packSeed, playerId, triggerOf } from "./question.js";
+import { playerId } from "./player.js";
+import { type Asked, type Misses, missesOf, named, pack, packSeed, triggerOf } from "./question.js";
 import type { Values } from "./values.js";
 import type { Version } from "./version.js";
 
@@ -178,7 +179,7 @@ export class Rules {
 
   /**
    * Returns the live version with its parameters resolved for a player and a time, in one round trip. The player is
-   * an id, a UUID or other text; the time defaults to now. The result never changes, so call this again on a change.
+   * an id, a UUID or other text; without a time, the values follow their schedules. Call this again on a change.
    */
   async for(player: bigint | number | string, nowMs: bigint | number = 0): Promise<Version> {
     const key = Buffer.from(typeof player === "string" ? player : String(playerId(player)));

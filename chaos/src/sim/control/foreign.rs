@@ -72,7 +72,7 @@ impl Cluster {
         let signed = key.sign_directive(&change.directive(&view, &author, None).ok()?).ok()?;
         let record = ChannelRecord::following(None, signed);
 
-        let known = Kills { kills: Vec::new(), names: Vec::new(), fragments: Default::default() };
+        let known = Kills::default();
         let kill = kill::disable(&known, channel, RULE, &author, false).ok()?;
         let kill = Record { signed: key.sign(kill.encode().ok()?), kill };
         let foreign = &mut self.observer.timeline.foreign;

@@ -269,8 +269,9 @@ impl Connection {
                 Ok(None) => return Next::Read,
                 Ok(Some((kind, body))) => {
                     state.touch();
+                    let client = (self.presence.as_ref(), self.follows_schedules);
                     if let Err(problem) =
-                        handle_frame(session, self.presence.as_ref(), &mut self.outbox, kind, &body)
+                        handle_frame(session, client, &mut self.outbox, kind, &body)
                     {
                         write_error(&mut self.outbox, &problem);
                     }
@@ -287,7 +288,7 @@ impl Connection {
 
 fn handle_frame(
     session: &mut EvalSession,
-    presence: Option<&Presence>,
+    (presence, follows_schedules): (Option<&Presence>, bool),
     outbox: &mut Vec<u8>,
     kind: u32,
     body: &[u8],
@@ -301,9 +302,13 @@ fn handle_frame(
             writer.finish();
         }
         ClientFrame::Resolve(now_ms, player) => {
-            let now_ms = targeting::time(Some(now_ms))?.unwrap_or_else(wall_ms);
+            let given = targeting::time(Some(now_ms))?;
+            let now_ms = given.unwrap_or_else(wall_ms);
             let target = Target { scope: session.scope(), player: player_id(player), now_ms };
-            let values = Values::resolved(session.live(), target);
+            let values = match given.is_none() && follows_schedules {
+                true => Values::scheduled(session.live(), target),
+                false => Values::resolved(session.live(), target),
+            };
             let mut writer = Writer::new(outbox, frame::RESOLVED);
             writer.bytes(&serde_json::to_vec(&values).unwrap_or_default());
             writer.finish();

@@ -1,7 +1,7 @@
 //! The JSON description of parameters that depend on the player or the time.
 //!
-//! The agent resolves players. Clients get the schedule of the values without a player, so that their copy changes
-//! on time even while the agent is down.
+//! The agent resolves players. Clients get the schedule of the values, so that their copy changes on time even
+//! while the agent is down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,10 +62,12 @@ impl<'a> Values<'a> {
         Values::of(live, query, |_| false)
     }
 
-    /// Like [`Values::resolved`] without a player, but with all choices for a value that may still change.
+    /// Like [`Values::resolved`], but with all of the player's choices for a value that may still change.
     pub(super) fn scheduled(live: &'a Live, query: Query<'_>) -> Values<'a> {
-        let mut values =
-            Values::of(live, query, |when| !when.has_player() && when.applies_in(query.scope));
+        let targeting = live.image().targeting();
+        let mut values = Values::of(live, query, |when| {
+            targeting.matches(&when.without_time(), query, |_| true)
+        });
         let choices = values.params.values().flat_map(|param| &param.choices);
         let used: BTreeSet<u16> = choices.filter_map(|choice| choice.during).collect();
         let timers = (0_u16..).zip(live.image().timers()).filter(|(at, _)| used.contains(at));

@@ -24,11 +24,10 @@ pub(super) fn write(
     period: (i64, i64),
     calendar: &Calendar,
 ) -> Result<(), Failure> {
-    parts::write(path, title, &markup(title, zone, period, calendar))
+    parts::write(path, title, &html! { h1 { (title) } (markup(zone, period, calendar)) })
 }
 
-fn markup(
-    title: &str,
+pub(super) fn markup(
     (zone_name, zone): (&str, TimeZone),
     (from_ms, to_ms): (i64, i64),
     calendar: &Calendar,
@@ -38,12 +37,19 @@ fn markup(
         timers.entry(&window.timer).or_default().push(window);
     }
     html! {
-        h1 { (title) }
         p { (zone.text(from_ms)) " to " (zone.text(to_ms)) ", time zone " (zone_name) }
         @for timer in &calendar.always { p { strong { (timer) } " is active throughout." } }
         @if !timers.is_empty() {
             h2 { "At a glance" }
-            table {
+            table class="timelines" {
+                tr {
+                    td {}
+                    td class="wide" { div class="axis soft" {
+                        // The weekday and the date.
+                        @for ms in [from_ms, from_ms.midpoint(to_ms), to_ms] { span { (format!("{:.14}", zone.text(ms))) } }
+                    } }
+                    td {}
+                }
                 @for (timer, windows) in &timers {
                     tr {
                         th { (timer) }

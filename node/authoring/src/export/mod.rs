@@ -16,6 +16,7 @@ use cairn_types::failure::Failure;
 use cairn_types::{suggest, text};
 use serde::Serialize;
 
+pub use self::odds::sheet as odds_sheet;
 use super::csv;
 use super::import::write;
 use super::version::Version;

@@ -1,7 +1,9 @@
 # `cairn test` runs these: what the game sends, and what the rules have to answer.
+# A test names the `params` that it assumes, so that designers can change their defaults.
 
 test "a wave grows with its players" {
   on     = wave_start
+  params = { monsters_per_player = 3 }
   active = { rush_hour = false }
   cases = [
     { trigger = { players = 1 }, payload = { monsters = 3 } },
@@ -13,6 +15,7 @@ test "a wave grows with its players" {
 test "twice as many come in the rush hour" {
   on      = wave_start
   trigger = { players = 4 }
+  params  = { monsters_per_player = 3 }
   active  = { rush_hour = true }
   expect "spawn" { payload = { monsters = 24 } }
 }

@@ -17,13 +17,16 @@ const zone = document.getElementById("time_zone");
 if (zone instanceof HTMLInputElement) zone.value ||= Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /**
- * Returns each weight's share of the total, or NaN for all if one is invalid.
+ * Returns each weight's share of the total, or NaN for all if one is invalid. `null` is an absent entry.
  * @param {(string | null | undefined)[]} texts
  */
 function shares(texts) {
   // The source may have a weight in parentheses.
-  const weights = texts.map((text) => Number(text?.replace(/[()]/g, "")));
-  const total = weights.reduce((sum, weight) => sum + (Number.isInteger(weight) && weight > 0 ? weight : NaN), 0);
+  const weights = texts.map((text) => {
+    const weight = Number(text?.replace(/[()]/g, ""));
+    return text === null ? 0 : Number.isInteger(weight) && weight > 0 ? weight : NaN;
+  });
+  const total = weights.reduce((sum, weight) => sum + weight, 0);
   return weights.map((weight) => weight / total);
 }
 
@@ -35,7 +38,9 @@ function percent(share) {
 function showOdds() {
   const rows = [...document.querySelectorAll("tr[data-weight]")];
   const saved = shares(rows.map((row) => row.getAttribute("data-weight")));
-  const typed = shares(rows.map((row) => row.querySelector("input")?.value));
+  const added = document.getElementById("new_weight");
+  const kept = rows.map((row) => (row.querySelector(":checked") ? null : row.querySelector("input")?.value));
+  const typed = shares([...kept, added instanceof HTMLInputElement && added.value ? added.value : null]);
   rows.forEach((row, at) => {
     row.querySelector(".saved")?.replaceChildren(percent(saved[at]));
     // Screen readers announce only the row that is being edited.

@@ -1,6 +1,9 @@
 //! The inputs of each kind of declaration, and how a submission changes its file.
 
-use cairn_ruleset::lang::{Source, raw, raw::RawBlock};
+use cairn_client::escape;
+use cairn_ruleset::lang::raw::{RawBlock, WEIGHT_SUM_MAX};
+use cairn_ruleset::lang::{Source, raw};
+use cairn_ruleset::value::parse_duration;
 use cairn_types::failure::Failure;
 
 use super::patch::Patch;
@@ -38,6 +41,10 @@ impl<'a> Block<'a> {
         !self.file.name.starts_with("../")
     }
 
+    pub(super) fn url(self) -> String {
+        format!("/edit/{}/{}", self.raw.kind, escape(&self.raw.label))
+    }
+
     fn literals(self, name: &str) -> Vec<String> {
         let value = self.get(name).unwrap_or("");
         raw::literals(value).into_iter().map(|span| raw::text(&value[span])).collect()
@@ -54,7 +61,9 @@ pub(super) struct Input<'a> {
     pub(super) optional: bool,
     /// `None` in a new override.
     pub(super) block: Option<Block<'a>>,
-    attribute: &'static str,
+    pub(super) attribute: &'static str,
+    /// The smallest and the largest value, as text. The compiler checks those that are not numbers or durations.
+    range: Option<(String, String)>,
 }
 
 impl<'a> Input<'a> {
@@ -66,7 +75,7 @@ impl<'a> Input<'a> {
         help: &str,
     ) -> Input<'a> {
         let (name, label, help) = (attribute.to_owned(), label.to_owned(), help.to_owned());
-        Input { name, label, help, kind, optional: true, block, attribute }
+        Input { name, label, help, kind, optional: true, block, attribute, range: None }
     }
 
     pub(super) fn source(&self) -> Option<&'a str> {
@@ -77,9 +86,47 @@ impl<'a> Input<'a> {
     pub(super) fn current(&self) -> Option<String> {
         self.source().map_or(Some(String::new()), |source| self.kind.show(source))
     }
+
+    /// Returns the submitted text, unless it is absent or leaves the source unchanged.
+    fn edited(&self, fields: &Fields) -> Option<String> {
+        // Browsers submit line breaks as CRLF.
+        let typed = fields.get(&self.name)?.replace("\r\n", "\n");
+        (typed != self.current()? || self.block.is_none()).then_some(typed)
+    }
+
+    /// Returns the literal for a text, or `None` for an optional input that is empty.
+    fn literal(&self, typed: &str, fields: &Fields) -> Result<Option<String>, String> {
+        if self.optional && typed.trim().is_empty() {
+            return Ok(None);
+        }
+        let literal =
+            self.kind.literal(typed, self.source().unwrap_or(""), field(fields, "time_zone"))?;
+        let Some((min, max)) = &self.range else { return Ok(Some(literal)) };
+        let number =
+            |text: &str| text.parse().ok().or(parse_duration(text).ok().map(|ms| ms as f64));
+        let is_outside = |text: &&str| match [min, *text, max].map(number) {
+            [Some(min), Some(value), Some(max)] => !(min..=max).contains(&value),
+            _ => false,
+        };
+        match typed.lines().map(str::trim).find(is_outside) {
+            Some(value) => {
+                Err(format!("{value} is outside {min} to {max}; enter a value in that range"))
+            }
+            None => Ok(Some(literal)),
+        }
+    }
+
+    /// Returns what is wrong with the submitted text, if anything is.
+    pub(super) fn fault(&self, fields: &Fields) -> Option<String> {
+        self.literal(&self.edited(fields)?, fields).err()
+    }
+
+    fn invalid(&self, reason: &str) -> Failure {
+        Failure::usage(format!("{}: {reason}", self.label))
+    }
 }
 
-/// The form of a parameter, an override, an audience or a loot table.
+/// The form of a parameter, an override, an audience, a loot table or a timer.
 pub struct Form<'a> {
     pub(super) rules: &'a Rules<'a>,
     pub(super) block: Block<'a>,
@@ -136,6 +183,7 @@ impl<'a> Rules<'a> {
             ("loot_table", Part::Declaration) => {
                 block.children("entry").filter_map(weight).collect()
             }
+            ("timer", Part::Declaration) => timer_inputs(block),
             _ => return None,
         };
         Some(Form { rules: self, block, part, inputs })
@@ -164,13 +212,12 @@ impl<'a> Rules<'a> {
         };
         let range = [param.literals("range"), param.literals("type")].concat();
         let mut help = help.to_owned();
-        if let [min, max] = &range[..] {
-            help += &format!(" from {min} to {max}");
-        }
+        let range = <[String; 2]>::try_from(range).ok().map(<(String, String)>::from);
+        help.extend(range.as_ref().map(|(min, max)| format!(" from {min} to {max}")));
         help.extend(param.get("unit").map(|unit| format!(", in {}", raw::text(unit))));
         help += if is_list { "; one per line." } else { "." };
         let kind = if is_list { Kind::List(Box::new(kind)) } else { kind };
-        Input { optional: false, ..Input::new(block, attribute, label, kind, &help) }
+        Input { optional: false, range, ..Input::new(block, attribute, label, kind, &help) }
     }
 
     fn override_inputs(&'a self, param: Block<'a>, block: Option<Block<'a>>) -> Vec<Input<'a>> {
@@ -230,8 +277,48 @@ fn weight(entry: Block<'_>) -> Option<Input<'_>> {
     entry.get("weight").map(|_| Input {
         name: format!("weight-{}", entry.raw.label),
         optional: false,
+        range: weight_range(),
         ..Input::new(Some(entry), "weight", &entry.raw.label, Kind::Int, "")
     })
+}
+
+fn weight_range() -> Option<(String, String)> {
+    Some(("1".to_owned(), WEIGHT_SUM_MAX.to_string()))
+}
+
+/// The inputs of a new loot entry. The attribute of its name is empty.
+pub(super) fn entry_inputs() -> [Input<'static>; 4] {
+    let input = |name: &str, attribute, label, kind, help| Input {
+        name: format!("new_{name}"),
+        ..Input::new(None, attribute, label, kind, help)
+    };
+    [
+        input("entry", "", "Name of the entry", Kind::Word, "Such as silver_ring."),
+        Input {
+            range: weight_range(),
+            ..input("weight", "weight", "Weight", Kind::Int, "A whole number.")
+        },
+        input("item", "item", "Item", Kind::Word, "The game's id, if it differs from the name."),
+        input("count", "count", "Count", Kind::Count, "Such as 3, or 1 to 3. Empty means 1."),
+    ]
+}
+
+fn timer_inputs(timer: Block<'_>) -> Vec<Input<'_>> {
+    let input =
+        |attribute, label, help| Input::new(Some(timer), attribute, label, Kind::Word, help);
+    let cron = "Minute, hour, day, month and weekday: 30 20 * * FRI is every Friday at 20:30.";
+    let schedule = [
+        input("cron", "Schedule", cron),
+        input(
+            "zone",
+            "Time zone",
+            "Such as Europe/Paris. The schedule follows its daylight saving time.",
+        ),
+        input("every", "Period", "A duration, such as 1h30m."),
+    ];
+    let present = schedule.into_iter().filter(|input| input.source().is_some());
+    let duration = input("duration", "Duration", "How long it stays active, such as 2h.");
+    present.map(|input| Input { optional: false, ..input }).chain([duration]).collect()
 }
 
 impl Form<'_> {
@@ -250,26 +337,14 @@ impl Form<'_> {
             patch.remove_block(block.raw);
             return Ok(patch.finish());
         }
+        let is_removed =
+            |block: &Block<'_>| fields.contains_key(&format!("remove-{}", block.raw.label));
         let mut added = Vec::new();
-        for input in &self.inputs {
-            let (Some(typed), Some(current)) = (fields.get(&input.name), input.current()) else {
-                continue;
-            };
-            // Browsers submit line breaks as CRLF.
-            let typed = typed.replace("\r\n", "\n");
-            if input.block.is_some() && typed == current {
-                continue;
-            }
-            let value = (!input.optional || !typed.trim().is_empty())
-                .then(|| {
-                    input.kind.literal(
-                        &typed,
-                        input.source().unwrap_or(""),
-                        field(fields, "time_zone"),
-                    )
-                })
-                .transpose()
-                .map_err(|reason| Failure::usage(format!("{}: {reason}", input.label)))?;
+        for input in
+            self.inputs.iter().filter(|input| !input.block.as_ref().is_some_and(is_removed))
+        {
+            let Some(typed) = input.edited(fields) else { continue };
+            let value = input.literal(&typed, fields).map_err(|reason| input.invalid(&reason))?;
             match input.block {
                 Some(block) => patch.set(block.raw, input.attribute, value),
                 None => added.extend(value.map(|value| (input.attribute, value))),
@@ -286,8 +361,32 @@ impl Form<'_> {
             added.sort_by_key(|(attribute, _)| *attribute == "value");
             patch.add_override(self.block.raw, &added, fields.contains_key("first"));
         }
+        self.block
+            .children("entry")
+            .filter(is_removed)
+            .for_each(|entry| patch.remove_block(entry.raw));
+        if let Some(last) = self.block.children("entry").last() {
+            add_entry(&mut patch, last, fields)?;
+        }
         Ok(patch.finish())
     }
+}
+
+/// Adds an entry after `last`, if the submission has one.
+fn add_entry(patch: &mut Patch<'_>, last: Block<'_>, fields: &Fields) -> Result<(), Failure> {
+    let mut body = Vec::new();
+    for input in entry_inputs() {
+        let literal = input.literal(field(fields, &input.name), fields);
+        body.extend(
+            literal.map_err(|reason| input.invalid(&reason))?.map(|value| (input.attribute, value)),
+        );
+    }
+    match &body[..] {
+        [] => {}
+        [("", label), ("weight", _), ..] => patch.add_entry(last.raw, label, &body[1..]),
+        _ => return Err(Failure::usage("New entry: enter both a name and a weight")),
+    }
+    Ok(())
 }
 
 fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {

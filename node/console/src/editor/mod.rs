@@ -4,6 +4,7 @@
 //! tests the edited text before it writes it.
 
 mod form;
+mod live;
 pub mod pages;
 mod patch;
 #[cfg(test)]
@@ -11,6 +12,8 @@ mod tests;
 mod value;
 
 pub use form::{Form, Rules};
+pub use live::Context;
+pub use value::instant_ms;
 
 /// Filters the index, proposes the browser's time zone, and updates odds while the user types.
 pub const SCRIPT: &str = include_str!("editor.js");

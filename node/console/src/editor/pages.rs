@@ -5,17 +5,19 @@ use cairn_ruleset::schedule::zone_names;
 use cairn_types::failure::Failure;
 use maud::{Markup, PreEscaped, html};
 
-use super::form::{Block, Form, Input, Part, Rules};
+use super::form::{Block, Form, Input, Part, Rules, entry_inputs};
+use super::live::{Context, Note};
 use super::value::Kind;
 use crate::arguments::Fields;
 use crate::page::subpage;
-use crate::parts::sentence;
+use crate::parts::{confirmation, sentence};
 
 /// Renders a whole page with the editor's navigation.
 pub fn page(title: &str, body: &Markup) -> String {
     let body = html! {
         nav aria-label="Editor" {
-            strong { "Cairn" } a href="/" { "Fleet" } a href="/edit" { "Rules" } a href="/edit/plan" { "Review changes" }
+            strong { "Cairn" } a href="/" { "Fleet" } a href="/edit" { "Rules" }
+            a href="/edit/calendar" { "Calendar" } a href="/edit/player" { "Player" } a href="/edit/plan" { "Review changes" }
         }
         h1 { (title) }
         // `subpage` would display line breaks and tabs as escapes.
@@ -36,13 +38,9 @@ pub fn alert(headline: &str, failure: &Failure) -> Markup {
     }
 }
 
-fn url(block: Block<'_>) -> String {
-    format!("/edit/{}/{}", block.raw.kind, escape(&block.raw.label))
-}
-
 fn link(block: Block<'_>) -> Markup {
     html! {
-        @if block.is_editable() { a href=(url(block)) { (block.raw.label) } } @else { (block.raw.label) " (imported)" }
+        @if block.is_editable() { a href=(block.url()) { (block.raw.label) } } @else { (block.raw.label) " (imported)" }
     }
 }
 
@@ -51,6 +49,24 @@ fn summary(block: Block<'_>) -> String {
     match (block.raw.kind, share, block.get("players")) {
         ("param", ..) => format!("{:.60} {}", block.text("default"), block.text("unit")),
         ("loot_table", ..) => block.children("entry").count().to_string(),
+        ("timer", ..) => {
+            let parts = ["cron", "zone", "every", "duration"]
+                .into_iter()
+                .filter(|name| block.get(name).is_some());
+            let word = |name| {
+                if name == "duration" {
+                    "for "
+                } else if name == "every" {
+                    "every "
+                } else {
+                    ""
+                }
+            };
+            parts
+                .map(|name| format!("{}{}", word(name), block.text(name)))
+                .collect::<Vec<_>>()
+                .join(", ")
+        }
         (_, Some(share), None) => format!("{share} % of players"),
         (_, Some(share), Some(_)) => format!("{share} % and listed players"),
         _ => "listed players".to_owned(),
@@ -58,14 +74,16 @@ fn summary(block: Block<'_>) -> String {
 }
 
 /// Renders the list of declarations.
-pub fn index(rules: &Rules<'_>) -> String {
+pub fn index(rules: &Rules<'_>, context: &Context) -> String {
     let sections = [
         ("param", "Parameters", "Default"),
         ("audience", "Audiences", "Players"),
         ("loot_table", "Loot tables", "Entries"),
+        ("timer", "Timers", "Schedule"),
     ];
     let body = html! {
         p { label for="filter" { "Filter" } input id="filter" type="search" autofocus autocomplete="off"; }
+        (uncompared(context))
         @for (kind, title, column) in sections {
             @if rules.all(kind).next().is_some() {
                 section class="declarations" {
@@ -74,7 +92,11 @@ pub fn index(rules: &Rules<'_>) -> String {
                         thead { tr { th { "Name" } th { (column) } th { "File" } } }
                         tbody { @for block in rules.all(kind) { tr {
                             td { (link(block)) small { (block.text("doc")) } }
-                            td { (summary(block)) @if block.children("override").next().is_some() { small { "has overrides" } } }
+                            td {
+                                (summary(block))
+                                @if block.children("override").next().is_some() { small { "has overrides" } }
+                                @if context.of(block).next().is_some() { small class="live" { "differs from " (context.live) ", which is live" } }
+                            }
                             td class="soft" { (block.file.name) }
                         } } }
                     }
@@ -85,13 +107,36 @@ pub fn index(rules: &Rules<'_>) -> String {
     page("Edit rules", &body)
 }
 
-/// Renders a form. `typed` and `error` are those of a rejected submission.
-pub fn form(form: &Form<'_>, token: &str, typed: &Fields, error: Option<&Failure>) -> String {
+fn uncompared(context: &Context) -> Markup {
+    html! { @if let Some(error) = &context.error { p class="soft" { "Live values are not shown: " (sentence(error)) } } }
+}
+
+/// What the inputs of a form show besides the source.
+#[derive(Clone, Copy)]
+struct Filled<'a> {
+    typed: &'a Fields,
+    notes: &'a [Note],
+}
+
+fn note(note: &Note) -> Markup {
+    html! { (note.text) @if let Some(url) = &note.url { " " a href=(url) { "Use the live value" } } }
+}
+
+/// Renders a form. `typed` is from a link that adopts a live value, or from the submission that `error` rejects.
+pub fn form(
+    (form, context): (&Form<'_>, &Context),
+    token: &str,
+    typed: &Fields,
+    error: Option<&Failure>,
+) -> String {
+    let notes = context.notes(form, typed);
+    let (filled, others) =
+        (Filled { typed, notes: &notes }, notes.iter().filter(|one| one.input.is_none()));
     let (block, name) = (form.block, &form.block.raw.label);
     let (title, back) = match form.part {
         Part::Declaration => (name.clone(), "/edit".to_owned()),
-        Part::Override(_) => (format!("Override of {name}"), url(block)),
-        Part::NewOverride => (format!("New override of {name}"), url(block)),
+        Part::Override(_) => (format!("Override of {name}"), block.url()),
+        Part::NewOverride => (format!("New override of {name}"), block.url()),
     };
     let is_time = |input: &Input<'_>| {
         [Kind::Instant, Kind::List(Box::new(Kind::Instant))].contains(&input.kind)
@@ -99,15 +144,18 @@ pub fn form(form: &Form<'_>, token: &str, typed: &Fields, error: Option<&Failure
     let body = html! {
         p { (block.text("doc")) small { (block.file.name) } }
         @if let Some(error) = error { (alert("Nothing was saved:", error)) }
+        (uncompared(context))
+        @if others.clone().next().is_some() { ul class="notice moving" id="differences" { @for one in others { li { (note(one)) } } } }
         form method="post" autocomplete="off" {
             input type="hidden" name="token" value=(token);
             @if block.raw.kind == "loot_table" {
-                (weights(form, typed))
+                (weights(form, filled))
+                fieldset { legend { "Add an entry" } div class="pair" { @for input in &entry_inputs() { (field(input, filled)) } } }
             } @else if let Part::Declaration = form.part {
-                @for input in &form.inputs { (field(input, typed)) }
-                @if form.inputs.iter().any(is_time) { (time_zone(typed)) }
+                @for input in &form.inputs { (field(input, filled)) }
+                @if form.inputs.iter().any(is_time) { (time_zone(filled)) } @else if block.raw.kind == "timer" { (zones()) }
             } @else {
-                (override_fields(form, typed))
+                (override_fields(form, filled))
             }
             p class="buttons" {
                 button class="main" { "Save" }
@@ -116,29 +164,44 @@ pub fn form(form: &Form<'_>, token: &str, typed: &Fields, error: Option<&Failure
             }
         }
         @if let ("param", Part::Declaration) = (block.raw.kind, form.part) { (overrides(form)) }
+        @if block.raw.kind == "loot_table" {
+            p { a download href=(format!("/edit/odds.csv?table={}", escape(name))) { "Download the live odds" } " · "
+                a download href=(format!("/edit/odds.csv?table={}&rules=saved", escape(name))) { "Download the saved odds" } }
+        }
+        @if !context.next.is_empty() {
+            h2 { "Next occurrences, as saved" }
+            ul id="next" { @for time in &context.next { li { (time) } } }
+        }
     };
     page(&title, &body)
 }
 
 /// Renders a form whose submission was based on another text of the file. Saving the submitted values again
 /// would undo the concurrent change, so they are only listed, except in a new override.
-pub fn conflict(current: &Form<'_>, token: &str, sent: &Fields, mut error: Failure) -> String {
+pub fn conflict(
+    shown: (&Form<'_>, &Context),
+    token: &str,
+    sent: &Fields,
+    mut error: Failure,
+) -> String {
+    let current = shown.0;
     if let Part::NewOverride = current.part {
-        return form(current, token, sent, Some(&error.hint("check your input, and save again")));
+        return form(shown, token, sent, Some(&error.hint("check your input, and save again")));
     }
-    let differences = current.inputs.iter().filter_map(|input| {
+    let added = entry_inputs();
+    let differences = current.inputs.iter().chain(&added).filter_map(|input| {
         let typed = sent.get(&input.name)?.replace("\r\n", "\n");
         (typed != input.current()?).then(|| format!("\n{}: {typed}", input.label))
     });
     let differences = Some(differences.collect::<String>()).filter(|text| !text.is_empty());
     error.rendered = differences.map(|text| format!("You submitted{text}"));
-    form(current, token, &Fields::new(), Some(&error.hint("the form now shows the file's values")))
+    form(shown, token, &Fields::new(), Some(&error.hint("the form now shows the file's values")))
 }
 
-fn override_fields(form: &Form<'_>, typed: &Fields) -> Markup {
+fn override_fields(form: &Form<'_>, filled: Filled<'_>) -> Markup {
     let fields = |names: &[&str]| {
         html! {
-            @for input in form.inputs.iter().filter(|input| names.contains(&input.name.as_str())) { (field(input, typed)) }
+            @for input in form.inputs.iter().filter(|input| names.contains(&input.name.as_str())) { (field(input, filled)) }
         }
     };
     let is_new = matches!(form.part, Part::NewOverride);
@@ -149,22 +212,22 @@ fn override_fields(form: &Form<'_>, typed: &Fields) -> Markup {
             legend { "Players" }
             div class="pair" { (fields(&["audience", "arm", "share"])) }
             @if is_new { div class="pair" {
-                (field(&Input::new(None, "new_audience", "New audience", Kind::Word, "A name, such as early_access."), typed))
-                (field(&Input::new(None, "new_share", "Share of players (%)", Kind::Percent, "Raising it later keeps these players."), typed))
+                (field(&Input::new(None, "new_audience", "New audience", Kind::Word, "A name, such as early_access."), filled))
+                (field(&Input::new(None, "new_share", "Share of players (%)", Kind::Percent, "Raising it later keeps these players."), filled))
             } }
         }
-        fieldset { legend { "Time" } div class="pair" { (fields(&["from", "until"])) (time_zone(typed)) (fields(&["during"])) } }
+        fieldset { legend { "Time" } div class="pair" { (fields(&["from", "until"])) (time_zone(filled)) (fields(&["during"])) } }
         fieldset { legend { "Servers" } div class="pair" { (fields(&["zone", "shard"])) } }
         (fields(&["variant"]))
         @if is_new && !form.block.raw.blocks.is_empty() { p {
-            input type="checkbox" id="first" name="first" value="yes" checked[typed.contains_key("first")];
+            input type="checkbox" id="first" name="first" value="yes" checked[filled.typed.contains_key("first")];
             label class="inline" for="first" { " Put it first: among overrides by time or player, the first match wins." }
         } }
     }
 }
 
 fn overrides(form: &Form<'_>) -> Markup {
-    let url = url(form.block);
+    let url = form.block.url();
     html! {
         h2 { "Overrides" }
         @if !form.block.raw.blocks.is_empty() {
@@ -189,10 +252,10 @@ fn overrides(form: &Form<'_>) -> Markup {
 }
 
 /// The script fills in the odds.
-fn weights(form: &Form<'_>, typed: &Fields) -> Markup {
+fn weights(form: &Form<'_>, filled: Filled<'_>) -> Markup {
     html! {
         table class="weights" {
-            thead { tr { th { "Entry" } th { "Weight" } th class="number" { "Saved odds" } th class="number" { "New odds" } td {} } }
+            thead { tr { th { "Entry" } th { "Weight" } th class="number" { "Saved odds" } th class="number" { "New odds" } td {} th { "Remove" } } }
             tbody { @for entry in form.block.children("entry") {
                 @let input = form.inputs.iter().find(|input| input.label == entry.raw.label);
                 tr data-weight=[entry.get("weight")] {
@@ -203,7 +266,7 @@ fn weights(form: &Form<'_>, typed: &Fields) -> Markup {
                         }
                     }
                     @if let Some(input) = input {
-                        td { (control(input, typed)) }
+                        td { (control(input, filled)) }
                         td class="number soft saved" {}
                         td class="number" { output for=(input.name) aria-live="off" {} }
                         td { progress value="0" aria-hidden="true" {} }
@@ -212,6 +275,9 @@ fn weights(form: &Form<'_>, typed: &Fields) -> Markup {
                             @if let Some(chance) = entry.get("chance") { "independent chance of " (chance) } @else { "guaranteed" }
                         }
                     }
+                    @let remove = format!("remove-{}", entry.raw.label);
+                    td class="remove" { input type="checkbox" name=(remove) value="yes" checked[filled.typed.contains_key(&remove)]
+                        aria-label=(format!("Remove {}", entry.raw.label)); }
                 }
             } }
         }
@@ -219,31 +285,40 @@ fn weights(form: &Form<'_>, typed: &Fields) -> Markup {
     }
 }
 
-fn time_zone(typed: &Fields) -> Markup {
+fn zones() -> Markup {
+    html! { datalist id="zones" { @for zone in zone_names() { option value=(zone) {} } } }
+}
+
+fn time_zone(filled: Filled<'_>) -> Markup {
     let help = "For times that do not end in Z or an offset.";
     html! {
-        (field(&Input::new(None, "time_zone", "Time zone", Kind::Word, help), typed))
-        datalist id="zones" { @for zone in zone_names() { option value=(zone) {} } }
+        (field(&Input::new(None, "time_zone", "Time zone", Kind::Word, help), filled))
+        (zones())
     }
 }
 
-fn field(input: &Input<'_>, typed: &Fields) -> Markup {
+fn field(input: &Input<'_>, filled: Filled<'_>) -> Markup {
     html! {
         p {
             label for=(input.name) { (input.label) }
-            (control(input, typed))
+            (control(input, filled))
             small id=(format!("{}-help", input.name)) { (input.help) }
         }
     }
 }
 
-fn control(input: &Input<'_>, typed: &Fields) -> Markup {
+fn control(input: &Input<'_>, Filled { typed, notes }: Filled<'_>) -> Markup {
     let (name, required) = (input.name.as_str(), !input.optional);
     let Some(current) = input.current() else {
         return html! { input id=(name) readonly value=[input.source()]; small { "Change this value in the file." } };
     };
     let value = typed.get(name).map_or(current, |text| text.replace("\r\n", "\n"));
-    let help = (!input.help.is_empty()).then(|| format!("{name}-help"));
+    let fault = input.fault(typed);
+    let invalid = fault.as_ref().map(|_| "true");
+    let help = fault.as_ref().map(|_| format!("{name}-fault"));
+    let help = help.or((!input.help.is_empty()).then(|| format!("{name}-help")));
+    let has_zones = name == "time_zone"
+        || input.block.is_some_and(|it| it.raw.kind == "timer") && name == "zone";
     let focus = typed.is_empty() && ["value", "default"].contains(&name);
     html! {
         @match &input.kind {
@@ -255,19 +330,21 @@ fn control(input: &Input<'_>, typed: &Fields) -> Markup {
             }
             Kind::Text | Kind::List(_) => {
                 // Browsers drop the first line break.
-                textarea id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] rows="5" { "\n" (value) }
+                textarea id=(name) name=(name) aria-describedby=[help.as_ref()] aria-invalid=[invalid] autofocus[focus] rows="5" { "\n" (value) }
             }
             // Not `type="number"`: Chromium ignores keys that it does not expect, so `0,5` would become 5.
-            Kind::Int | Kind::Decimal | Kind::Percent | Kind::Instant | Kind::Word | Kind::Player => {
+            Kind::Int | Kind::Decimal | Kind::Percent | Kind::Count | Kind::Instant | Kind::Word | Kind::Player => {
                 input id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] required[required] value=(value)
-                    list=[(name == "time_zone").then_some("zones")];
+                    aria-invalid=[invalid] list=[has_zones.then_some("zones")];
             }
         }
+        @if let Some(fault) = &fault { small class="fault" id=(format!("{name}-fault")) { (sentence(fault)) "." } }
+        @for one in notes.iter().filter(|one| one.input.as_deref() == Some(name)) { small class="live" { (note(one)) } }
     }
 }
 
-/// Renders the form that publishes the reviewed rules.
-pub fn publish_form(token: &str, version: &str, revision: &str) -> Markup {
+/// Renders the form that publishes the reviewed rules. `confirm` is the value that confirms their reverts, if any.
+pub fn publish_form(token: &str, version: &str, revision: &str, confirm: Option<&str>) -> Markup {
     html! {
         h2 { "Publish" }
         form method="post" autocomplete="off" {
@@ -277,6 +354,7 @@ pub fn publish_form(token: &str, version: &str, revision: &str) -> Markup {
                 p { label for="version" { "Version" } input id="version" name="version" required value=(version); }
                 p { label for="revision" { "Revision" } input id="revision" name="revision" value=(revision) placeholder="optional: a commit or ticket"; }
             }
+            @if let Some(value) = confirm { (confirmation(value)) }
             button class="main" { "Publish" }
         }
     }

@@ -51,6 +51,22 @@ impl<'a> Patch<'a> {
         self.insert(raw::line_end(self.text, after), &block);
     }
 
+    /// Adds an entry after the block `last`. `label` is a string literal.
+    pub(super) fn add_entry(&mut self, last: &RawBlock<'_>, label: &str, body: &[(&str, String)]) {
+        let start = self.offset(last.kind);
+        let before = &self.text[self.line_start(start)..start];
+        let indent = &before[..before.len() - before.trim_start().len()];
+        let width = body.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+        let line =
+            |(name, value): &(&str, String)| format!("{indent}{indent}{name:width$} = {value}\n");
+        let inside = match body {
+            [(name, value)] => format!(" {name} = {value} "),
+            _ => format!("\n{}{indent}", body.iter().map(line).collect::<String>()),
+        };
+        let entry = format!("{indent}entry {label} {{{inside}}}\n");
+        self.insert(raw::line_end(self.text, last.inside.end), &entry);
+    }
+
     /// Adds a one-line declaration after a top-level block.
     pub(super) fn add_after(&mut self, block: &RawBlock<'_>, line: &str) {
         let at = raw::line_end(self.text, block.inside.end);

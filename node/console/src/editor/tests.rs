@@ -1,7 +1,7 @@
 use cairn_ruleset::lang::{self, Source};
 
 use super::value::Kind;
-use super::{Rules, pages};
+use super::{Context, Rules, pages};
 use crate::arguments::Fields;
 
 /// Deliberately not formatted.
@@ -109,7 +109,9 @@ fn input_never_becomes_syntax_or_markup() {
         let form = rules.form("param", "motd", None).unwrap();
         assert_eq!(form.inputs[0].current().unwrap(), text);
         assert!(
-            !(pages::form(&form, "", &Fields::new(), None) + &pages::index(&rules)).contains("<b>")
+            !(pages::form((&form, &Context::default()), "", &Fields::new(), None)
+                + &pages::index(&rules, &Context::default()))
+                .contains("<b>")
         );
     }
     for name in ["value", "audience", "arm", "from", "new_audience", "new_share"] {
@@ -159,4 +161,27 @@ fn kept_offset_must_agree_with_the_zone() {
 fn imported_file_has_no_form() {
     let files = [Source { name: "../shared/a.rules.hcl".to_owned(), text: RULES.to_owned() }];
     assert!(Rules::scan(&files).form("param", "rate", None).is_none());
+}
+
+#[test]
+fn loot_entries_are_added_and_removed() {
+    let ring = [("new_entry", "ring"), ("new_weight", "3")];
+    let added = edit(RULES, "loot_table chest", &ring).unwrap();
+    assert!(added.contains("(2) }\n\tentry \"ring\" { weight = 3 }\n}"), "{added}");
+    let more = [
+        ("new_item", "a\"${b}"),
+        ("new_count", "1 to 3"),
+        ("remove-gem", "yes"),
+        ("weight-gem", "x"),
+    ];
+    let replaced = edit(RULES, "loot_table chest", &[&ring[..], &more].concat()).unwrap();
+    let entry = "# é\n\tentry \"ring\" {\n\t\tweight = 3\n\t\titem   = \"a\\\"$${b}\"\n\t\tcount  = [1, 3]\n\t}\n}";
+    assert!(replaced.contains(entry), "{replaced}");
+    for (pairs, message) in [
+        (&ring[..1], "both a name and a weight"),
+        (&[ring[0], ("new_weight", "0")], "Weight: 0 is outside 1 to"),
+        (&[ring[0], ring[1], ("new_count", "3-1")], "`3-1` is not a count"),
+    ] {
+        assert!(edit(RULES, "loot_table chest", pairs).unwrap_err().contains(message), "{message}");
+    }
 }

@@ -1,9 +1,9 @@
-//! Converts between the text of an input and a literal. Any input becomes exactly one value or an error; the
-//! compiler checks its range.
+//! Converts between the text of an input and a literal. Any input becomes exactly one value or an error.
 
 use cairn_ruleset::lang::raw;
 use cairn_ruleset::schedule::{Local, Zone};
 use cairn_ruleset::scope::is_hidden;
+use cairn_ruleset::value::parse_instant;
 use cairn_types::text::sanitize;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub(super) enum Kind {
     Decimal,
     /// A fraction in the source, a percentage in the form.
     Percent,
+    /// A whole number, or a range of them.
+    Count,
     Instant,
     /// A string without surrounding spaces, such as a duration or a zone.
     Word,
@@ -54,6 +56,7 @@ impl Kind {
                 Err(_) => Err(format!("`{word}` is not a whole number")),
             },
             Kind::Decimal => decimal(word, 6),
+            Kind::Count => count(word),
             Kind::Percent => match decimal(word.trim_end_matches(['%', ' ']), 4)?.parse::<f64>() {
                 Ok(percent @ 0.0..=100.0) => decimal(&rounded(percent / 100.0), 6),
                 _ => Err(format!("`{word}` is outside 0 to 100")),
@@ -179,6 +182,30 @@ fn instant(text: &str, old: &str, zone: &str) -> Result<String, String> {
         Local::Skipped(_) => {
             Err(format!("the clocks in {zone} skip `{text}`; choose another time"))
         }
+    }
+}
+
+/// Converts the time of an input in `zone` to milliseconds since the Unix epoch.
+///
+/// # Errors
+/// A sentence about the input.
+pub fn instant_ms(text: &str, zone: &str) -> Result<i64, String> {
+    let parsed = parse_instant(&instant(text, "", zone)?).ok();
+    parsed.filter(|ms| *ms > 0).ok_or_else(|| format!("`{text}` is not a time from 1970 to 9999"))
+}
+
+/// Converts `3` or `1 to 3`.
+fn count(text: &str) -> Result<String, String> {
+    let bounds = text.replace("to", "-");
+    match bounds
+        .split('-')
+        .map(|bound| bound.trim().parse())
+        .collect::<Result<Vec<u32>, _>>()
+        .as_deref()
+    {
+        Ok([count]) => Ok(count.to_string()),
+        Ok([min, max]) if min <= max => Ok(format!("[{min}, {max}]")),
+        _ => Err(format!("`{text}` is not a count such as 3, or 1 to 3")),
     }
 }
 

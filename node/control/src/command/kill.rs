@@ -2,17 +2,17 @@
 
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::kills::{KillStatus, Kills};
+use cairn_types::kills::{KILL_PREFIX, KillStatus, Kills};
 use cairn_types::suggest;
 use cairn_types::text::sanitize;
 
 use super::change::Author;
 use crate::kill::Kill;
 
-/// Returns the record that disables a rule or fragment. `known` are the channel's kill switches.
+/// Returns the record that disables a rule, a fragment or a parameter's overrides. `known` are the channel's kill switches.
 ///
 /// # Errors
-/// Exit code 2 if `check_name` is set and the live version has no such rule or fragment.
+/// Exit code 2 if `check_name` is set and the live version has nothing of that name.
 pub fn disable(
     known: &Kills,
     channel: &str,
@@ -21,20 +21,8 @@ pub fn disable(
     check_name: bool,
 ) -> Result<Kill, Failure> {
     let previous = known.kills.iter().find(|kill| kill.rule == rule);
-    if check_name && previous.is_none() && !known.names.iter().any(|name| name == rule) {
-        let (message, hint) = match known.names.is_empty() {
-            true => (format!("no version is live on {channel} at this agent"), String::new()),
-            false => {
-                let names = known.names.iter().map(String::as_str);
-                (
-                    format!("no rule `{rule}` in the version live on {channel}"),
-                    format!("{}; ", suggest::hint(rule, names)),
-                )
-            }
-        };
-        return Err(Failure::usage(message).hint(format!(
-            "{hint}for a rule that exists only in a canary or a future version, add --unchecked"
-        )));
+    if check_name && previous.is_none() {
+        check(known, channel, rule)?;
     }
     let earlier =
         previous.filter(|previous| previous.off).into_iter().flat_map(|previous| &previous.rules);
@@ -56,6 +44,44 @@ pub fn disable(
     Ok(Kill { duration_ms: None, ..kill })
 }
 
+/// Returns whether the live version has something that a kill switch of this name disables.
+fn is_known(known: &Kills, name: &str) -> bool {
+    known.names.iter().any(|rule| rule == name)
+        || name
+            .strip_prefix(KILL_PREFIX)
+            .is_some_and(|name| known.params.iter().any(|one| one == name))
+}
+
+/// Returns a hint if a bare name is a parameter with overrides, and no rule.
+pub fn param_hint(known: &Kills, name: &str) -> Option<String> {
+    (!is_known(known, name) && known.params.iter().any(|param| param == name)).then(|| {
+        format!("`{name}` is a parameter; `cairn kill --param {name}` disables its overrides")
+    })
+}
+
+fn check(known: &Kills, channel: &str, name: &str) -> Result<(), Failure> {
+    if is_known(known, name) {
+        return Ok(());
+    }
+    let (subject, missing, name, names) = match name.strip_prefix(KILL_PREFIX) {
+        Some(name) => {
+            ("an override", "parameter with overrides by time or player", name, &known.params)
+        }
+        None => ("a rule", "rule", name, &known.names),
+    };
+    let unchecked =
+        format!("for {subject} that exists only in a canary or a future version, add --unchecked");
+    if known.names.is_empty() && known.params.is_empty() {
+        let message = format!("no version is live on {channel} at this agent");
+        return Err(Failure::usage(message).hint(unchecked));
+    }
+    let hint = param_hint(known, name).unwrap_or_else(|| {
+        format!("{}; {unchecked}", suggest::hint(name, names.iter().map(String::as_str)))
+    });
+    Err(Failure::usage(format!("no {missing} `{name}` in the version live on {channel}"))
+        .hint(hint))
+}
+
 /// Returns the record that enables a rule or fragment again.
 ///
 /// # Errors
@@ -71,6 +97,9 @@ pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Resu
                 "it is part of the disabled fragment `{0}`: run `cairn unkill {0}`",
                 fragment.rule
             )
+        }
+        None if off().any(|kill| kill.param() == Some(rule)) => {
+            format!("its overrides are: run `cairn unkill --param {rule}`")
         }
         None if off().next().is_none() => "no rules are disabled on this channel".to_owned(),
         None => suggest::hint(rule, off().map(|kill| kill.rule.as_str())),
@@ -125,9 +154,8 @@ pub fn progress<'a>(known: &'a Kills, submitted: &Kill) -> Result<&'a KillStatus
 
 /// Returns the kills that disable nothing in the live version, because it has none of their names.
 pub fn unmatched(known: &Kills) -> impl Iterator<Item = &KillStatus> {
-    let matches = |kill: &KillStatus| {
-        kill.rules.iter().chain([&kill.rule]).any(|name| known.names.contains(name))
-    };
+    let matches =
+        |kill: &KillStatus| kill.rules.iter().chain([&kill.rule]).any(|name| is_known(known, name));
     known.kills.iter().filter(move |kill| kill.off && !known.names.is_empty() && !matches(kill))
 }
 
@@ -139,7 +167,7 @@ mod tests {
     fn a_fragment_whose_rule_names_exceed_the_record_can_be_killed() {
         let rules = (0..4_096).map(|index| format!("a_long_rule_name_{index}")).collect();
         let fragments = [("big".to_owned(), rules)].into();
-        let known = Kills { kills: Vec::new(), names: vec!["big".to_owned()], fragments };
+        let known = Kills { names: vec!["big".to_owned()], fragments, ..Kills::default() };
         let author = Author { actor: "ops".to_owned(), reason: "crashes".to_owned(), time_ms: 1 };
         let kill = disable(&known, "hunt/prod", "big", &author, true).unwrap();
         assert!(kill.off && kill.rules.len() > 100 && kill.encode().is_ok());

@@ -6,7 +6,7 @@ use cairn_types::health::{Code, Finding};
 
 use super::Inputs;
 use crate::games::Trouble;
-use crate::report::Report;
+use crate::report::{Report, name_list};
 
 pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     let of_node = |report: &Report| {
@@ -14,7 +14,8 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
             let change = inputs.records.get(channel).and_then(|chain| chain.first());
             let change = change.map(describe).unwrap_or_default();
             let message = format!("{} on {channel}: {text}", report.name);
-            Finding::new(code, message, format!("{fix}{change}")).on_channel(channel)
+            let fix = format!("{fix}{change}{}", overrides(report, channel));
+            Finding::new(code, message, fix).on_channel(channel)
         });
         let all = troubles.chain(deviations(report)).chain(failed_gates(report));
         all.map(|one| one.on_node(&report.name)).collect::<Vec<_>>()
@@ -54,6 +55,15 @@ fn troubles(report: &Report) -> impl Iterator<Item = (&str, Code, String, &'stat
 fn describe(Directive { target, actor, time_ms, .. }: &Directive) -> String {
     let time = instant_text(time_ms.cast_signed());
     format!("; the channel last changed at {time}, to {}, by {actor}", target.version)
+}
+
+/// Names the running overrides, which change a game's values without any release.
+fn overrides(report: &Report, channel: &str) -> String {
+    let all = report.overrides.iter().filter(|one| one.channel == channel);
+    match &all.map(ToString::to_string).collect::<Vec<_>>()[..] {
+        [] => String::new(),
+        all => format!("; running overrides, which `cairn kill --param` stops: {}", name_list(all)),
+    }
 }
 
 fn deviations(report: &Report) -> impl Iterator<Item = Finding> {

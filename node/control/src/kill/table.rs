@@ -161,6 +161,7 @@ impl Kills {
                 signed: register.signed_digests(),
                 seen: Some(register.seen()),
                 rules: kill.rules.clone(),
+                ignored_by: None,
             }
         })
     }

@@ -1,5 +1,6 @@
 //! Gathers the inputs of the fleet's findings, and this node's part in them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_gossip::{Directive, NodeId, Replica, Time};
@@ -80,6 +81,7 @@ impl Control {
             disk_hung: facts.disk_hung,
             refusals: self.refusals(now),
             reinstated_keys: facts.reinstated_keys.clone(),
+            overrides: self.profile.channels.iter().flat_map(|name| host.overrides(name)).collect(),
             ..self.own.clone()
         };
         let others = self.fleet.active().filter_map(|one| Some((one.node, one.report.as_deref()?)));
@@ -87,6 +89,8 @@ impl Control {
         for (_, report) in &reports {
             status.pins.extend(report.deviations.iter().filter_map(|one| one.pins(&report.name)));
         }
+        let overrides: BTreeSet<_> = reports.iter().flat_map(|(_, one)| &one.overrides).collect();
+        status.overrides = overrides.into_iter().cloned().collect();
         let stopped = self.fleet.all().filter(|one| {
             let may_return = (one.live.is_none() || one.is_leaving()) && !one.is_ephemeral;
             may_return && one.report.as_ref().is_some_and(|report| report.level < LEVEL_TARGETING)

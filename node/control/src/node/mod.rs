@@ -342,6 +342,16 @@ impl Control {
             self.next_poll = self.next_poll.min(now.plus(JOINING_PERIOD));
         }
         let rollouts = self.participate(core, host, facts.leaving, now);
+        // A fast timer must not set the rate of reports, so overrides are limited like the list of games.
+        let kills = if facts.kills_unwritten { 0 } else { self.kills.digest() };
+        let was_activated = channels.iter().any(|one| {
+            self.own.channel(&one.channel).map(|known| known.active_generation)
+                != Some(one.active_generation)
+        });
+        let overrides = match now >= self.games_due || was_activated || kills != self.own.kills {
+            true => self.profile.channels.iter().flat_map(|name| host.overrides(name)).collect(),
+            false => self.own.overrides.clone(),
+        };
         let usage = self.usage(core, host, now);
         let is_overloaded = self.is_overloaded(replica, now);
         let census = self.save_census(replica, facts.leaving, now);
@@ -362,7 +372,8 @@ impl Control {
             games: self.monitors.iter().filter_map(|(name, one)| one.report(name)).collect(),
             challenges: self.rollouts.challenges().map(|(of, one)| (of.clone(), one)).collect(),
             rollouts,
-            kills: if facts.kills_unwritten { 0 } else { self.kills.digest() },
+            kills,
+            overrides,
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
             keyless: !facts.has_controller_key,

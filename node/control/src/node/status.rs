@@ -11,12 +11,13 @@ use cairn_types::blocker::Blocker;
 use cairn_types::channels::{Channel, Progress};
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{ChannelStatus, Status};
+use cairn_types::traffic::{Games, Usage};
 
 use super::{Control, NodeRole};
 use crate::admission::ChannelView;
 use crate::fleet::{Member, members};
 use crate::host::Host;
-use crate::report::Report;
+use crate::report::{LEVEL_SERVERS, Report};
 use crate::{blockers, channel, supply};
 
 /// Time that a node may be ahead of a record before that is reported. A report can overtake its directive.
@@ -303,6 +304,29 @@ impl Control {
         self.kill_progress(host, channel, now)
     }
 
+    /// Returns some of a channel's agents and games that keep the overrides of a killed parameter.
+    fn without_param_kills(&self, host: &dyn Host, channel: &str) -> Vec<String> {
+        let games = |node: &str, usage: &Usage| -> Vec<String> {
+            // The Go and Node packages get their values from the agent, and SDKs before 0.6 load no targeting.
+            let old = usage.games.iter().filter(|Games { sdk, .. }| {
+                sdk.contains(" 0.6.") && !sdk.starts_with("go ") && !sdk.starts_with("node ")
+            });
+            old.map(|one| format!("{} ({}) on {node}", one.program, one.sdk)).collect()
+        };
+        let mut all =
+            host.usage(channel).map(|own| games(&self.own.name, &own)).unwrap_or_default();
+        for report in self.fleet.serving(channel).filter_map(|one| one.report.as_deref()) {
+            all.extend((report.level < LEVEL_SERVERS).then(|| format!("agent {}", report.name)));
+            let usage = report.usage.iter().filter(|usage| usage.channel == channel);
+            all.extend(usage.flat_map(|usage| games(&report.name, usage)));
+        }
+        if let more @ 1.. = all.len().saturating_sub(BEHIND_SHOWN_MAX) {
+            all.truncate(BEHIND_SHOWN_MAX);
+            all.push(format!("{more} more"));
+        }
+        all
+    }
+
     fn kill_progress(&self, host: &dyn Host, channel: Option<&str>, now: Time) -> Vec<KillStatus> {
         let (digest, is_written) = (self.kills.digest(), !host.facts().kills_unwritten);
         let progress = |kill: KillStatus| {
@@ -319,6 +343,7 @@ impl Control {
                 confirmed: nodes.len() - behind.clone().count(),
                 nodes: nodes.len(),
                 behind: behind.take(BEHIND_SHOWN_MAX).collect(),
+                ignored_by: kill.param().map(|_| self.without_param_kills(host, &kill.channel)),
                 ..kill
             }
         };

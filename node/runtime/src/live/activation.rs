@@ -50,6 +50,7 @@ impl LiveTable {
             metrics: Arc::new(metrics),
             kills: disabled.kills.clone(),
             loaded: staged.loaded.clone(),
+            served: staged.loaded.version_under(&disabled.kills),
             etags: Default::default(),
             digests: Arc::default(),
             traffic: self

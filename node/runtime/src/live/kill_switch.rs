@@ -30,6 +30,7 @@ impl Live {
             metrics: self.metrics.clone(),
             kills: kills.clone(),
             loaded: self.loaded.clone(),
+            served: self.loaded.version_under(kills),
             etags: Default::default(),
             digests: self.digests.clone(),
             traffic: self.traffic.clone(),
@@ -49,6 +50,11 @@ impl Live {
         self.loaded.version().fragments().iter().map(|fragment| {
             (fragment.name.clone(), fragment.rules.iter().map(|rule| rule.name.clone()).collect())
         })
+    }
+
+    /// The parameters that have targeted overrides, disabled or not.
+    pub fn targeted_params(&self) -> Vec<String> {
+        self.loaded.version().image().targeted_params().map(str::to_owned).collect()
     }
 
     /// Whether the version has a rule in a fragment.

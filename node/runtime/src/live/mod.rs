@@ -66,6 +66,8 @@ pub struct Live {
     metrics: Arc<GateMetrics>,
     kills: Kills,
     loaded: Arc<Loaded>,
+    /// The loaded version, without the overrides that `kills` disables.
+    served: Arc<cairn_sdk::Version>,
     digests: Arc<parts::Digests>,
     /// The results of [`Live::etag`], and of [`Live::etag_at`] for the default scope.
     etags: [OnceLock<String>; 2],
@@ -111,7 +113,7 @@ impl Live {
 
     /// The image and its names, for reads that need no evaluation.
     pub fn image(&self) -> &cairn_bundle::image::Image<cairn_sdk::ImageBytes> {
-        self.loaded.version().image()
+        self.served.image()
     }
 
     /// Returns the unquoted entity tag. It depends on the content and kill switches, not the generation.

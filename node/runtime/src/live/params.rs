@@ -1,13 +1,20 @@
 //! The parameters and timers of a live version, in human-readable form.
 
+use std::cmp::Reverse;
+
 use cairn_bundle::content::Param;
 use cairn_bundle::ir::TimerDef;
 use cairn_bundle::targeting::{Audience, Condition, Members, Override, Query};
 use cairn_bundle::value::Value;
 use cairn_sdk::{Origin, Page, Scope};
+use cairn_types::overrides::RunningOverride;
 use cairn_types::value::{JsonType, ParamValue, Targeted};
 
 use super::{Live, wall_ms};
+
+/// Maximum number of running overrides that a node reports for a channel, and of characters in a value.
+const RUNNING_MAX: usize = 16;
+const VALUE_CHARS_MAX: usize = 40;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParamInfo {
@@ -76,6 +83,44 @@ impl Live {
         let scoped = image.overrides().filter(|entry| entry.param == index);
         let scoped = scoped.map(|entry| (to_scope(entry.zone, entry.shard), entry.value)).collect();
         self.param_at(index, &page, scoped, query)
+    }
+
+    /// The scheduled overrides whose time has come, for any player or scope. The latest to start is first.
+    pub fn running_overrides(&self, now_ms: i64) -> Vec<RunningOverride> {
+        let (image, mut all) = (self.image(), Vec::new());
+        let mut add = |param: &str, one: &Override, value: &dyn Fn() -> String| {
+            let Condition { from_ms, until_ms, during, .. } = one.when;
+            if one.when.has_time()
+                && (from_ms.unwrap_or(now_ms)..until_ms.unwrap_or(i64::MAX)).contains(&now_ms)
+                && during.is_none_or(|timer| image.timer_active(timer, now_ms))
+            {
+                all.push(RunningOverride {
+                    channel: self.channel.clone(),
+                    version: self.version().to_owned(),
+                    param: param.to_owned(),
+                    value: value().chars().take(VALUE_CHARS_MAX).collect(),
+                    variant: one.variant.clone(),
+                    from_ms,
+                    until_ms,
+                    during: during.and_then(|timer| image.timer_name(timer)).map(str::to_owned),
+                });
+            }
+        };
+        for (slot, overrides) in &image.targeting().slots {
+            let Some(param) = image.param(*slot) else { continue };
+            for one in overrides {
+                let raw = one.raw().unwrap_or(0);
+                add(param.name, one, &|| Value::from_raw(param.slot.ty, raw, image).to_string());
+            }
+        }
+        for param in image.targeting().cells.keys().filter_map(|name| image.content().param(name)) {
+            param
+                .targeted()
+                .for_each(|(one, cell)| add(&param.def().name, one, &|| cell.to_string()));
+        }
+        all.sort_by_key(|one| Reverse((one.during.is_some(), one.from_ms)));
+        all.truncate(RUNNING_MAX);
+        all
     }
 
     fn param_at(

@@ -132,6 +132,14 @@ impl Loaded {
         &self.version
     }
 
+    /// Returns the version without the overrides that `kills` disables. Evaluators apply kills themselves.
+    pub(crate) fn version_under(&self, kills: &Kills) -> Arc<Version> {
+        match kills.params().next() {
+            Some(_) => Arc::new(self.version.under(kills.clone())),
+            None => self.version.clone(),
+        }
+    }
+
     /// Runs `work` on a pooled sandbox, with the parameters of `scope` and with `kills` applied.
     pub(crate) fn with_sandbox<T>(
         &self,

@@ -1,7 +1,9 @@
 //! The routes that edit a rule directory. An edit is checked and tested in memory, and only then written.
 
 mod commit;
+mod live;
 mod review;
+mod views;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -80,6 +82,9 @@ pub(super) fn routes(
             get(async || ([(CONTENT_TYPE, "text/javascript; charset=utf-8")], SCRIPT)),
         )
         .route("/edit/plan", get(review::show).post(review::submit))
+        .route("/edit/calendar", get(views::calendar))
+        .route("/edit/player", get(views::player))
+        .route("/edit/odds.csv", get(views::odds))
         .route("/edit/{kind}/{name}", get(show).post(submit))
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
         .with_state(Arc::new(Mutex::new(editor)))
@@ -114,7 +119,9 @@ fn status(failure: &Failure) -> StatusCode {
 
 async fn index(editor: Shared, uri: Uri) -> Response {
     handle(editor, uri, |editor| {
-        Ok(Html(pages::index(&Rules::scan(&editor.read()?))).into_response())
+        let sources = editor.read()?;
+        let context = editor.context(&sources, None);
+        Ok(Html(pages::index(&Rules::scan(&sources), &context)).into_response())
     })
     .await
 }
@@ -168,23 +175,32 @@ impl Editor {
             &file.name,
             &file.text,
         ]);
+        let timer = (kind == "timer").then_some(name);
         let Some(sent) = sent else {
-            return Ok(Html(pages::form(&form, &token, &Fields::new(), None)).into_response());
+            let (context, mut adopted) = (self.context(&sources, timer), query.clone());
+            adopted.remove("override");
+            return Ok(Html(pages::form((&form, &context), &token, &adopted, None)).into_response());
         };
         if sent.get("token") != Some(&token) {
             let message = format!(
                 "{} has changed since this form was opened, or the form is from another console",
                 file.name
             );
-            let page = pages::conflict(&form, &token, sent, Failure::new(Exit::Conflict, message));
+            let shown = (&form, &self.context(&sources, timer));
+            let page = pages::conflict(shown, &token, sent, Failure::new(Exit::Conflict, message));
             return Ok((StatusCode::CONFLICT, Html(page)).into_response());
         }
         let message = format!("Change {kind} {name}");
         Ok(match form.apply(sent).and_then(|text| self.save(&sources, file, &text, &message)) {
             Ok(()) => Redirect::to("/edit/plan?saved").into_response(),
             Err(failure) => {
-                (status(&failure), Html(pages::form(&form, &token, sent, Some(&failure))))
-                    .into_response()
+                let page = pages::form(
+                    (&form, &self.context(&sources, timer)),
+                    &token,
+                    sent,
+                    Some(&failure),
+                );
+                (status(&failure), Html(page)).into_response()
             }
         })
     }
@@ -218,4 +234,8 @@ impl Editor {
         };
         Ok(())
     }
+}
+
+fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {
+    fields.get(name).map_or("", |text| text.trim())
 }

@@ -10,7 +10,7 @@ use axum::http::header::{COOKIE, LOCATION, SET_COOKIE};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
-use cairn_authoring::plan;
+use cairn_authoring::plan::{self, reverts};
 use cairn_authoring::version::Version;
 use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_client::{Client, channel, escape};
@@ -22,6 +22,7 @@ use cairn_console::poller::{CachedView, ChannelQuery, Poller};
 use cairn_console::site::{self, Site, error_page, security_headers};
 use cairn_console::view::View;
 use cairn_control::command::guard::Snapshot;
+use cairn_gossip::BundleRef;
 use cairn_types::channels::{Channel, History};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
@@ -34,6 +35,7 @@ use futures::future::OptionFuture;
 use maud::{Markup, html};
 use serde::Deserialize;
 
+use super::super::summary::REVERTS_TIMEOUT;
 use super::super::{history, kill, pending};
 use super::issued::{IssuedForm, scope};
 use super::session::Session;
@@ -226,12 +228,14 @@ impl Console {
                 let warnings = target
                     .filter(|_| action == Action::Release)
                     .map(|new| self.warnings(&current, new));
+                let reverts = released.map(|(_, new)| self.reverts(&current, new));
                 let authorship = target.map(|version| self.authorship(view, action, version));
-                let (authorship, changes, preview, warnings) = tokio::join!(
+                let (authorship, changes, preview, warnings, reverts) = tokio::join!(
                     OptionFuture::from(authorship),
                     OptionFuture::from(changes),
                     OptionFuture::from(preview),
-                    OptionFuture::from(warnings)
+                    OptionFuture::from(warnings),
+                    OptionFuture::from(reverts)
                 );
                 let mut snapshot = Snapshot::of(&current, scope(action));
                 if action == Action::Unkill {
@@ -239,12 +243,18 @@ impl Console {
                         .with_kills(&kill::read(&self.client, Some(&current.channel)).await?);
                 }
                 let entry = current.quarantined.iter().find(|entry| Some(&entry.version) == target);
+                let mut warnings = warnings.unwrap_or_default();
+                let reverts = reverts.transpose().unwrap_or_else(|failure| {
+                    warnings.push(format!("cannot check for reverts: {}", failure.message));
+                    None
+                });
                 let form = Form {
                     action,
                     view,
                     current: &current,
                     snapshot: &snapshot,
-                    warnings: warnings.unwrap_or_default(),
+                    warnings,
+                    reverts: reverts.unwrap_or_default(),
                     fields: &fields,
                     token: self.session.issue(action, &view.channel, snapshot.clone()),
                     quarantined: entry,
@@ -281,6 +291,23 @@ impl Console {
             Ok(version) => channel::earlier_rollbacks(&client, &current.channel, &version).await,
             Err(_) => Vec::new(),
         }
+    }
+
+    /// Describes the changes in `target` that undo earlier work on the channel.
+    async fn reverts(&self, current: &Channel, target: &str) -> Result<Vec<String>, Failure> {
+        let Some(live) = current.versions.first() else { return Ok(Vec::new()) };
+        let search = async {
+            let new = channel::find_version(&self.client, current, target).await?;
+            let rules_only = live.envelope_bytes.max(new.envelope_bytes) > SMALL_ENVELOPE_BYTES;
+            let download = async |version: &BundleRef| {
+                let contents = compare::download(&self.client, version, rules_only).await?;
+                Ok::<_, Failure>(Version { label: String::new(), digest: version.digest, contents })
+            };
+            let (live, new) = tokio::try_join!(download(live), download(&new))?;
+            reverts::find(&self.client, current, [&live, &new], rules_only).await
+        };
+        let found = tokio::time::timeout(REVERTS_TIMEOUT, search).await;
+        Ok(reverts::lines(&found.map_err(|_| Failure::new(Exit::Timeout, "it takes too long"))??))
     }
 
     /// Renders a version's decisions on recent game inputs, or the error.

@@ -3,6 +3,7 @@
 //! With `CAIRN_SCREENSHOT` set to the absolute path of `docs/images/console.png`, the test also writes the
 //! README's screenshot.
 
+mod designers;
 mod live_ops;
 
 use std::ffi::OsString;
@@ -58,7 +59,7 @@ fn node() -> OsString {
 }
 
 /// Writes the scenarios next to a `node_modules` link and returns their paths.
-fn scripts(home: &Path) -> [PathBuf; 2] {
+fn scripts(home: &Path) -> [PathBuf; 3] {
     std::os::unix::fs::symlink(tools("playwright/node_modules"), home.join("node_modules"))
         .unwrap();
     let write = |name: &str, text: &str| {
@@ -69,6 +70,7 @@ fn scripts(home: &Path) -> [PathBuf; 2] {
     [
         write("drive.mjs", include_str!("console/drive.mjs")),
         write("live_ops.mjs", include_str!("console/live_ops.mjs")),
+        write("designers.mjs", include_str!("console/designers.mjs")),
     ]
 }
 
@@ -113,10 +115,10 @@ fn release_rollback_and_kill_work_by_keyboard_alone() {
 #[ignore = "needs node and tsc"]
 fn scripts_pass_type_checking() {
     let home = tempfile::tempdir().unwrap();
-    let [script, live_ops] = scripts(home.path());
+    let [script, live_ops, designers] = scripts(home.path());
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/src/live.js");
     let compiler = tools("node-package/node_modules");
-    for file in [page.with_file_name("editor/editor.js"), page, script, live_ops] {
+    for file in [page.with_file_name("editor/editor.js"), page, script, live_ops, designers] {
         Cli::new(node())
             .arg(compiler.join("typescript/bin/tsc"))
             .args("--noEmit --allowJs --checkJs --strict --noUnusedLocals --noImplicitReturns")

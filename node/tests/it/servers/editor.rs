@@ -40,14 +40,14 @@ fn rules(home: &Path, folder: &str) -> PathBuf {
     file
 }
 
-struct Browser {
+pub(super) struct Browser {
     origin: String,
     cookie: String,
 }
 
 impl Browser {
     /// Opens the URL that a process prints.
-    fn open(process: &Process) -> Browser {
+    pub(super) fn open(process: &Process) -> Browser {
         until(|| process.stdout().contains("/open?key="));
         let printed = process.stdout();
         let (origin, key) =
@@ -57,7 +57,7 @@ impl Browser {
         Browser { origin: origin.to_owned(), cookie: cookie.to_owned() }
     }
 
-    fn get(&self, path: &str) -> String {
+    pub(super) fn get(&self, path: &str) -> String {
         Request::new(&self.origin, &format!("GET {path}"))
             .header("cookie", &self.cookie)
             .returns(200)
@@ -74,13 +74,13 @@ impl Browser {
             .body(format!("token={token}&{fields}"))
     }
 
-    fn fill(&self, path: &str, fields: &str) -> Request {
+    pub(super) fn fill(&self, path: &str, fields: &str) -> Request {
         self.anonymous(path, path, fields).header("cookie", &self.cookie)
     }
 }
 
 #[track_caller]
-fn contains(page: &str, parts: &[&str]) {
+pub(super) fn contains(page: &str, parts: &[&str]) {
     assert!(parts.iter().all(|part| page.contains(part)), "{parts:?} in {page}");
 }
 
@@ -96,7 +96,10 @@ fn dev_saves_only_valid_current_and_authorized_edits() {
     contains(&browser.get("/edit"), &[PARAM]);
 
     let rejected = |fields| browser.fill(PARAM, fields).returns(400).text();
-    contains(&rejected("default=12"), &["outside 0 to 9", "value=\"12\""]);
+    contains(
+        &rejected("default=12"),
+        &["id=\"default-fault\">12 is outside 0 to 9", "value=\"12\""],
+    );
     contains(&rejected("default=0"), &["FAIL  something spawns", "value=\"0\""]);
     browser.anonymous(PARAM, PARAM, "default=4").returns(403);
     browser

@@ -280,7 +280,7 @@ fn invalid_kill_commands_change_nothing_and_give_a_hint() {
     kill(&["dorp", "--reason", "r"], &["no rule `dorp`", "did you mean `drop`?", "--unchecked"]);
     kill(&["drop"], &["--reason"]);
     kill(&["drop", "--reason", " "], &["must not be empty"]);
-    kill(&["--reason", "r"], &["<RULE>"]);
+    kill(&["--reason", "r"], &["<RULE|--param"]);
     kill(&["drop", "--reason", "r", "--for", "0s"], &["must not be zero"]);
     kill(&["drop", "--reason", "r", "--for", "soon"], &["is not a duration"]);
     kill(&["drop", "--reason", "r", "--channel", "hunt/prd"], &["did you mean `hunt/prod`?"]);

@@ -46,7 +46,7 @@ impl<S: Read + Write> Frames<S> {
         (frames, serde_json::from_slice(&version).unwrap())
     }
 
-    fn send(&mut self, kind: u32, body: &[u8]) {
+    pub(super) fn send(&mut self, kind: u32, body: &[u8]) {
         self.0.write_all(&frame(kind, body)).unwrap();
     }
 

@@ -9,6 +9,7 @@ use crate::blocker::Blocker;
 use crate::durability::Durability;
 use crate::health::Finding;
 use crate::kills::KillStatus;
+use crate::overrides::RunningOverride;
 use crate::traffic::Usage;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -92,6 +93,9 @@ pub struct Status {
     /// The pinned games of all live nodes, including this one.
     #[serde(default)]
     pub pins: Vec<Pins>,
+    /// The scheduled overrides that are in effect on any live node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overrides: Vec<RunningOverride>,
     /// This node's status in each running staged rollout.
     #[serde(default)]
     pub trials: Vec<NodeRollout>,

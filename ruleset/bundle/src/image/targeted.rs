@@ -50,6 +50,32 @@ impl<B: AsRef<[u8]>> Image<B> {
         &self.content.targeting
     }
 
+    /// The names of the parameters that are declared with targeted overrides.
+    pub fn targeted_params(&self) -> impl Iterator<Item = &str> {
+        let slots = self.targeting().slots.keys().filter_map(|slot| self.param(*slot));
+        slots.map(|param| param.name).chain(self.targeting().cells.keys().map(String::as_str))
+    }
+
+    /// A copy in which these parameters have no targeted overrides; `None` if none of them has any.
+    #[must_use]
+    pub fn without_overrides<'n>(&self, params: impl Iterator<Item = &'n str>) -> Option<Image<B>>
+    where
+        B: Clone,
+    {
+        let mut copy: Option<Image<B>> = None;
+        for name in params {
+            let (slot, known) = (self.param_index(name), self.targeting());
+            if slot.map_or_else(|| known.of_cell(name), |slot| known.of_slot(slot)).is_empty() {
+                continue;
+            }
+            let Targeting { slots, cells, .. } =
+                &mut copy.get_or_insert_with(|| self.clone()).content.targeting;
+            let overrides = slot.map_or_else(|| cells.get_mut(name), |slot| slots.get_mut(&slot));
+            overrides.into_iter().for_each(Vec::clear);
+        }
+        copy
+    }
+
     /// Whether a timer is active by its schedule; `false` unless an override depends on it.
     #[must_use]
     pub fn timer_active(&self, timer: u16, now_ms: i64) -> bool {

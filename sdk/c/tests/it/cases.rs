@@ -388,10 +388,11 @@ fn render_cases() -> String {
     ]
     .concat();
     let logins: Vec<_> = timers().into_iter().take(6).collect();
-    let groups: [(&[&str], Vec<String>); 3] = [
+    let groups: [(&[&str], Vec<String>); 4] = [
         (&[], all),
         (&["purse"], boss_queries(12, 2)),
         (&["spoils", "timers/login"], [boss_queries(12, 3), logins].concat()),
+        (&["overrides:banner", "overrides:spawns"], targeting::killed_queries()),
     ];
     let schema = Version::open(1, Host::new(&[]).image).unwrap().schema_hash();
     let mut text = format!("{{\"ruleset\": \"cases\", \"schema\": \"{schema}\", \"groups\": [");

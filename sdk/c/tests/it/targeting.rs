@@ -30,8 +30,10 @@ pub(crate) fn queries() -> Vec<String> {
     let mut queries = Vec::new();
     let (upper, bare) = (UUID.to_uppercase(), UUID.replace('-', ""));
     let numbers = ["0", "17", "017", "+17", "-1", "18446744073709551615", "18446744073709551616"];
+    let (digits, blocks) = ("1234567890".repeat(4), "x".repeat(129));
+    let long = [&digits[..21], &digits[..32], "-9223372036854775809", &blocks[..64], &blocks];
     let names = [UUID, &upper, &bare, "zoë", "Zoë", "zoë\0", " 17", "0x11", ""];
-    for key in numbers.iter().chain(&names).map(|key| escaped(key.as_bytes())) {
+    for key in numbers.iter().chain(&names).chain(&long).map(|key| escaped(key.as_bytes())) {
         queries.push(format!("player id text={key}"));
         queries.push(format!("param_for season now=1 player={key}"));
     }
@@ -55,8 +57,20 @@ pub(crate) fn queries() -> Vec<String> {
     queries.push(format!("value_for tiers now={FROM} player=0"));
     queries.push(format!("eval visit now={HUNT} seed=1 player=0 active.night_hunt=0"));
     queries.push(format!("eval visit now={FROM} seed=1 player=0 active.night_hunt=1"));
+    let at_zero =
+        ["", " active.modern=0"].map(|set| format!("eval fair now=0 seed=1 player=0{set}"));
+    queries.extend(at_zero);
     queries.extend(["param season", "param audience.testers"].map(str::to_owned));
     queries
+}
+
+/// The queries for the group in which the overrides of `spawns` and `banner` are disabled.
+pub(crate) fn killed_queries() -> Vec<String> {
+    let each = ["", " at=eu-west/"].into_iter().flat_map(|scope| {
+        ["param_for spawns", "param_for season", "value_for banner", "eval visit seed=1"]
+            .map(|ask| format!("{ask} now={FROM} player=17{scope}"))
+    });
+    each.chain([format!("value_for banner now={HUNT} player=0")]).collect()
 }
 
 #[test]

@@ -7,6 +7,7 @@ import {
   type Drop,
   type Misses,
   open,
+  playerId,
   Problem,
   type Rules,
   type Value,
@@ -135,7 +136,7 @@ async function answer(
     const player = decodeURIComponent(words.get("player") ?? words.get("text") ?? "");
     const version = await rules.for(player, number(words, "now"));
     if (kind === "player") {
-      return String(version.player);
+      return playerId(player) === version.player ? String(version.player) : "eval and for disagree";
     }
     const value = kind === "param_for" ? version.param(what) : undefined;
     const shown = kind === "value_for" ? content(version, "value", what, words) : value ? plain(value) : "refused";

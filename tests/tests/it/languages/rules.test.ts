@@ -15,7 +15,7 @@ await test("an invalid request does not affect its batch", async (context) => {
   const invalid: [unknown, RegExp][] = [
     [{ on: "nobody" }, /no trigger `nobody`/],
     [{ on: "boss_kill" }, /`level` of `boss_kill` is missing/],
-    [{ ...login, player: "bob" }, /bob, expected an integer or a UUID/],
+    [{ ...login, player: "b".repeat(1025) }, /1025 bytes, limit 1024/],
     [{ ...login, seed: 0.5 }, /0\.5/],
     [{ bytes: () => undefined }, /not set/],
     [{ bytes: () => new Uint8Array(3) }, /context/],

@@ -1,7 +1,5 @@
 //! `cairn kill` and `cairn unkill`.
 
-use std::collections::BTreeMap;
-
 use cairn_control::authority;
 use cairn_control::command::{Author, kill};
 use cairn_control::kill::{Kill, Record};
@@ -23,7 +21,7 @@ pub(in crate::sim::control) const RULES: [&str; 2] = ["loot", "spawn"];
 fn list_kills(node: &mut Node<'_>, channel: &str) -> Kills {
     let kills =
         node.process.control.kill_statuses(node.core, &node.process.host, Some(channel), node.now);
-    Kills { kills, names: RULES.map(str::to_owned).into(), fragments: BTreeMap::new() }
+    Kills { kills, names: RULES.map(str::to_owned).into(), ..Kills::default() }
 }
 
 impl Cluster {

@@ -10,6 +10,7 @@ use cairn_runtime::live::LiveTable;
 use cairn_types::clock::wall_ms;
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
+use cairn_types::overrides::RunningOverride;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -102,6 +103,11 @@ impl Host for Components {
 
     fn usage(&self, channel: &str) -> Option<Usage> {
         self.live.load(channel)?.usage()
+    }
+
+    fn overrides(&self, channel: &str) -> Vec<RunningOverride> {
+        let live = self.live.load(channel);
+        live.map(|live| live.running_overrides(wall_ms().cast_signed())).unwrap_or_default()
     }
 
     fn secrets(&self) -> Vec<String> {

@@ -12,25 +12,35 @@ pub(super) fn write(path: &Path, version: &Version, tables: &[Table<'_>]) -> Res
         h1 { "Drop chances" }
         (provenance(version))
         p class="soft" {
-            "Each figure is the chance that one roll gives the item at least once. The base chance ignores pity. "
+            "Each figure is the chance that one roll gives the item at least once, in that amount per drop. The base chance ignores pity. "
             "The chance with pity is the long-run average for a player who keeps rolling the same table. "
             "Figures are rounded to ten decimal places; ≈ marks those that are shown with fewer."
         }
         @for table in tables {
             h2 { (table.table) }
             div class="scroll" { table {
-                tr { th { "Item" } th class="number" { "Base chance" } th class="number" { "With pity" } }
-                @for item in &table.items { tr {
-                    td { (item.item) }
-                    td class="number" { (percent(item.base_chance)) }
-                    td class="number" { (percent(item.chance_with_pity)) }
-                } }
+                tr { th { "Item" } th class="number" { "Amount" } th class="number" { "Base chance" } th class="number" { "With pity" } }
+                @for item in &table.items {
+                    @if item.amounts.len() > 1 { (row(item.item, "any", [item.base_chance, item.chance_with_pity])) }
+                    @for one in &item.amounts {
+                        @let amount = if one.min == one.max { one.min.to_string() } else { format!("{} to {}", one.min, one.max) };
+                        (row(item.item, &amount, [one.base_chance, one.chance_with_pity]))
+                    }
+                }
             } }
             (pities(&table.terms))
-            p { (table.note()) }
+            p { (table.note(true)) }
         }
     };
     parts::write(path, &format!("Drop chances of {}", version.contents.ruleset), &body)
+}
+
+fn row(item: &str, amount: &str, chances: [Option<f64>; 2]) -> Markup {
+    html! { tr {
+        td { (item) }
+        td class="number" { (amount) }
+        @for chance in chances { td class="number" { (percent(chance)) } }
+    } }
 }
 
 /// Names the version that a page describes.

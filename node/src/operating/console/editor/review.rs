@@ -4,9 +4,10 @@ use axum::extract::Form as Sent;
 use axum::http::{StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Response};
 use cairn_authoring::draft::Draft;
+use cairn_authoring::plan::reverts::{self, Revert};
 use cairn_authoring::version::Version;
 use cairn_authoring::{build, compile, local, plan};
-use cairn_client::{channel, directive, escape, keys};
+use cairn_client::{directive, escape, keys};
 use cairn_console::arguments::Fields;
 use cairn_console::editor::pages;
 use cairn_ruleset::lang::Options;
@@ -16,10 +17,10 @@ use cairn_types::failure::Failure;
 use cairn_types::query::Query;
 use cairn_types::text::plural;
 use cairn_types::versions::Versions;
-use maud::html;
+use maud::{Markup, html};
 use tokio::runtime::Handle;
 
-use super::{Editor, Page, Shared, handle, status};
+use super::{Editor, Page, Shared, field, handle, status};
 use crate::operating::publish;
 
 pub(super) async fn show(editor: Shared, uri: Uri, Query(query): Query<Fields>) -> Response {
@@ -42,7 +43,8 @@ pub(super) async fn submit(
                 .hint("nothing was published; review the new plan"));
         }
         editor
-            .publish(draft, &query, &sent)
+            .check_confirmed(&query, &sent)
+            .and_then(|()| editor.publish(draft, &query, &sent))
             .or_else(|failure| editor.review(&query, &sent, Some(&failure)))
     })
     .await
@@ -55,6 +57,8 @@ struct Baseline {
     channels: Vec<String>,
     version: Option<Version>,
     published: Vec<String>,
+    /// The changes that undo earlier work on the selected channel.
+    reverts: Vec<Revert>,
 }
 
 impl Editor {
@@ -62,18 +66,26 @@ impl Editor {
         self.session.derive_token(&["publish", &draft.digest.to_string()])
     }
 
-    /// Returns the rule set's channels, the selected one first.
-    async fn channels(&self, ruleset: &str, query: &Fields) -> Result<Vec<String>, Failure> {
-        let status = channel::loaded_status(&self.client).await?;
-        let mut names = status.fleet_channels();
-        names.extend(self.channel.as_deref());
-        names.retain(|name| name.split('/').next() == Some(ruleset));
-        let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
-        names.sort_by_key(|name| Some(name) != query.get("channel").or(self.channel.as_ref()));
-        Ok(names)
+    /// The token that confirms exactly these reverts, if there are any.
+    fn confirmation(&self, reverts: &[Revert]) -> Option<String> {
+        let all: Vec<String> = reverts.iter().map(ToString::to_string).collect();
+        (!all.is_empty()).then(|| self.session.derive_token(&["confirm", &all.join("\n")]))
     }
 
-    async fn baseline(&self, ruleset: &str, query: &Fields) -> Result<Baseline, Failure> {
+    /// Rejects reverts that were not confirmed. A colleague may have released since the plan was shown.
+    fn check_confirmed(&self, query: &Fields, sent: &Fields) -> Result<(), Failure> {
+        let new = self.compile(&self.read()?)?;
+        let baseline = Handle::current().block_on(self.baseline(&new, query))?;
+        if self.confirmation(&baseline.reverts).is_some_and(|token| token != field(sent, "confirm"))
+        {
+            return Err(Failure::new(Exit::Conflict, "these rules undo earlier changes").hint(
+                "nothing was published; take over the live values, or confirm the list below",
+            ));
+        }
+        Ok(())
+    }
+
+    async fn baseline(&self, new: &Version, query: &Fields) -> Result<Baseline, Failure> {
         if self.workspace.is_watched {
             let rules = &self.workspace.rules;
             let compiled = self
@@ -83,17 +95,20 @@ impl Editor {
             let version = compiled.and_then(|compiled| Version::compiled(rules, compiled).ok());
             return Ok(Baseline { version, ..Baseline::default() });
         }
-        let channels = self.channels(ruleset, query).await?;
+        let channels = self.channels(&new.contents.ruleset, query).await?;
         let Some(name) = channels.first() else { return Ok(Baseline::default()) };
-        let version = match channel::read(&self.client, name).await?.versions.first() {
-            Some(live) => Some(Version::download(&self.client, live).await?),
-            None => None,
+        let (reverts, version) = match self.live(name).await? {
+            Some((current, live)) => {
+                (reverts::find(&self.client, &current, [&live, new], false).await?, Some(live))
+            }
+            None => (Vec::new(), None),
         };
         let known: Versions =
             self.client.read(&format!("/v1/versions?channel={}", escape(name))).await?;
         Ok(Baseline {
             channels,
             version,
+            reverts,
             published: known.versions.into_iter().map(|one| one.version).collect(),
         })
     }
@@ -103,8 +118,7 @@ impl Editor {
         let (token, warnings, cases) =
             (self.publish_token(&draft), draft.warnings(), draft.compiled.cases.len());
         let new = Version::compiled(&self.workspace.rules, draft.compiled)?;
-        let baseline =
-            Handle::current().block_on(self.baseline(&new.contents.schema.ruleset, query));
+        let baseline = Handle::current().block_on(self.baseline(&new, query));
         let old = baseline.as_ref().ok().and_then(|baseline| baseline.version.as_ref());
         let changes = old.map(|old| plan::markup(old, &new)).transpose()?;
         let body = html! {
@@ -118,7 +132,8 @@ impl Editor {
                     @if let Some(changes) = &changes { section id="changes" { h2 { "Changes of the last save" } (changes) } }
                     p { code { "cairn dev" } " publishes and rolls out every saved change. " a href="/" { "Show the fleet" } }
                 }
-                Ok(Baseline { channels, published, .. }) => {
+                Ok(Baseline { channels, published, reverts, .. }) => {
+                    @if !reverts.is_empty() { (reverts_notice(reverts)) }
                     section id="changes" {
                         h2 { "Changes" }
                         p class="soft" {
@@ -131,7 +146,7 @@ impl Editor {
                         @if let Some(changes) = &changes { (changes) }
                     }
                     @let version = sent.get("version").cloned().unwrap_or_else(|| next_version(published));
-                    (pages::publish_form(&token, &version, field(sent, "revision")))
+                    (pages::publish_form(&token, &version, field(sent, "revision"), self.confirmation(reverts).as_deref()))
                 }
             }
         };
@@ -172,8 +187,18 @@ impl Editor {
     }
 }
 
-fn field<'a>(sent: &'a Fields, name: &str) -> &'a str {
-    sent.get(name).map_or("", |text| text.trim())
+fn reverts_notice(reverts: &[Revert]) -> Markup {
+    let has_form = |one: &&Revert| ["param", "loot_table", "timer", "audience"].contains(&one.kind);
+    html! { section id="reverts" {
+        h2 { "This undoes earlier changes" }
+        p { "The checkout may be out of date. Update it, or take over each live value in its form." }
+        ul class="notice act" { @for (index, line) in reverts::lines(reverts).iter().enumerate() { li {
+            (line)
+            @if let Some(Revert { kind, name, .. }) = reverts.get(index).filter(has_form).filter(|one| one.to_string() == *line) {
+                " " a href=(format!("/edit/{kind}/{}", escape(name))) { "Open " (name) }
+            }
+        } } }
+    } }
 }
 
 /// Proposes the patch release after the highest published release.

@@ -55,6 +55,14 @@ export async function tabTo(text) {
   throw new Error(`the keyboard does not come to ${text}: ${passed.join(" | ")}`);
 }
 
+/** Activates a link or button, and waits for the next page. @param {string} text @param {string} heading */
+export async function follow(text, heading) {
+  await tabTo(text);
+  await Promise.all([page.waitForEvent("load"), page.keyboard.press("Enter")]);
+  check((await page.locator("h1").innerText()).includes(heading), `no ${heading} in ${await page.innerText("body")}`);
+  if (await page.locator("[autofocus]").count()) await page.locator("[autofocus]:focus").waitFor();
+}
+
 /** Opens the form behind a button, and sees that one key leads away from it. @param {string} button */
 export async function open(button) {
   await tabTo(button);

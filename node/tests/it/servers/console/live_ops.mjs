@@ -1,20 +1,12 @@
 // @ts-check
 // Alice schedules doubled spawns for 5 % of players and publishes. Only Bob can release. Prints the instant.
 
-import { browser, check, look, open, origins, page, says, screenshot, send, tabTo, wrong } from "./browser.mjs";
+import { browser, check, follow, look, open, origins, page, says, screenshot, send, tabTo, wrong } from "./browser.mjs";
 
 /** @type {{ url: string, bob: string, odds: string, screenshot: string | null }} */
 const given = JSON.parse(process.argv[2] ?? "");
 origins.push(new URL(given.bob).origin);
 const day = `${new Date().getUTCFullYear() + 1}-01-08`;
-
-/** Activates a link or button, and waits for the next page. @param {string} text @param {string} heading */
-async function follow(text, heading) {
-  await tabTo(text);
-  await Promise.all([page.waitForEvent("load"), page.keyboard.press("Enter")]);
-  check((await page.locator("h1").innerText()).includes(heading), `no ${heading} in ${await page.innerText("body")}`);
-  if (await page.locator("[autofocus]").count()) await page.locator("[autofocus]:focus").waitFor();
-}
 
 /** @param {string} reason */
 async function release(reason) {
@@ -58,6 +50,8 @@ await says(/all 3 nodes serve 1\.0\.0/);
 await look("refused");
 
 await page.goto(given.bob);
+await page.locator("#awaiting", { hasText: /1\.0\.1.*alice/s }).waitFor();
+await look("awaiting");
 await follow("Unreleased versions", "Unreleased versions");
 await page.locator("article", { hasText: /alice.*spawn_rate/s }).waitFor();
 await look("pending");

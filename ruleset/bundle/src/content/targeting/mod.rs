@@ -104,6 +104,12 @@ impl Condition {
         self.from_ms.is_some() || self.until_ms.is_some() || self.during.is_some()
     }
 
+    /// The same condition at any time.
+    #[must_use]
+    pub fn without_time(&self) -> Condition {
+        Condition { from_ms: None, until_ms: None, during: None, ..self.clone() }
+    }
+
     /// Whether it depends on the player.
     #[must_use]
     pub fn has_player(&self) -> bool {
@@ -239,6 +245,9 @@ impl Targeting {
         }
     }
 }
+
+/// The prefix of a kill switch that disables the targeted overrides of the parameter whose name follows.
+pub const KILL_PREFIX: &str = "overrides:";
 
 /// Whether the compiler added this parameter for `audience.NAME` or `experiment.NAME.ARM` in an expression.
 /// Such parameters take the last slots, and are hidden from users.

@@ -1,0 +1,108 @@
+//! The live version, with which the editor's pages compare the saved rules.
+
+use std::time::Duration;
+
+use cairn_authoring::version::Version;
+use cairn_authoring::{compile, plan};
+use cairn_client::channel;
+use cairn_console::arguments::Fields;
+use cairn_console::editor::Context;
+use cairn_ruleset::calendar::TimeZone;
+use cairn_ruleset::contents::Contents;
+use cairn_ruleset::ir::Schedule;
+use cairn_ruleset::lang::{Options, Source};
+use cairn_ruleset::plan::settings::differences;
+use cairn_types::channels::Channel;
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use tokio::runtime::Handle;
+
+use super::Editor;
+
+/// A form opens without live values after this time, so that an outage does not stop editing.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of occurrences that a timer's form lists.
+const NEXT_COUNT: usize = 5;
+
+impl Editor {
+    /// Returns the rule set's channels, the selected one first.
+    pub(super) async fn channels(
+        &self,
+        ruleset: &str,
+        query: &Fields,
+    ) -> Result<Vec<String>, Failure> {
+        let status = channel::loaded_status(&self.client).await?;
+        let mut names = status.fleet_channels();
+        names.extend(self.channel.as_deref());
+        names.retain(|name| name.split('/').next() == Some(ruleset));
+        let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
+        names.sort_by_key(|name| Some(name) != query.get("channel").or(self.channel.as_ref()));
+        Ok(names)
+    }
+
+    /// Returns a channel, and its live version if it has one.
+    pub(super) async fn live(&self, name: &str) -> Result<Option<(Channel, Version)>, Failure> {
+        let current = channel::read(&self.client, name).await?;
+        let Some(live) = current.versions.first() else { return Ok(None) };
+        let version = Version::download(&self.client, live).await?;
+        Ok(Some((current, version)))
+    }
+
+    /// Like [`Editor::live`], for the selected channel of a rule set.
+    pub(super) fn selected(
+        &self,
+        ruleset: &str,
+        query: &Fields,
+    ) -> Result<Option<(Channel, Version)>, Failure> {
+        let read = async {
+            match self.channels(ruleset, query).await?.first() {
+                Some(name) => self.live(name).await,
+                None => Ok(None),
+            }
+        };
+        let read = Handle::current().block_on(async { tokio::time::timeout(TIMEOUT, read).await });
+        read.map_err(|_| Failure::new(Exit::Timeout, "the agent does not answer"))?
+    }
+
+    /// Compiles sources without running their tests.
+    pub(super) fn compile(&self, sources: &[Source]) -> Result<Version, Failure> {
+        let rules = &self.workspace.rules;
+        Version::compiled(rules, compile::check_at(rules, sources.to_vec(), Options::CASES))
+    }
+
+    /// Returns what a page shows besides `sources`. `timer` is the one that it edits.
+    pub(super) fn context(&self, sources: &[Source], timer: Option<&str>) -> Context {
+        let mut context = Context::default();
+        let mut fill = || -> Result<(), Failure> {
+            let (saved, now_ms) = (self.compile(sources)?.contents, plan::instant(None)?);
+            context.next =
+                timer.and_then(|name| occurrences(&saved, name, now_ms)).unwrap_or_default();
+            // `cairn dev` makes every saved change live.
+            if !self.workspace.is_watched
+                && let Some((_, live)) = self.selected(&saved.ruleset, &Fields::new())?
+            {
+                context.differences = differences(&live.contents, &saved, now_ms);
+                context.live = live.label;
+            }
+            Ok(())
+        };
+        context.error = fill().err().map(|failure| failure.message);
+        context
+    }
+}
+
+/// Lists a timer's next occurrences in its own zone.
+fn occurrences(contents: &Contents, name: &str, now_ms: i64) -> Option<Vec<String>> {
+    let timer = contents.timers.iter().find(|timer| timer.name == name)?;
+    let zone = match &timer.schedule {
+        Schedule::Cron { zone, .. } => TimeZone::named(zone).ok()?,
+        Schedule::Every { .. } => TimeZone::default(),
+    };
+    let clock = contents.clockwork(timer)?;
+    let starts = std::iter::successors(clock.next_after(now_ms), |start| clock.next_after(*start));
+    let describe = |start| match clock.end_of(start, timer.duration_ms) {
+        end if end > start => format!("{} until {}", zone.text(start), zone.text(end)),
+        _ => zone.text(start),
+    };
+    Some(starts.take(NEXT_COUNT).map(describe).collect())
+}

@@ -1,0 +1,185 @@
+//! Two designers with their own checkouts: a plan says whose work it undoes.
+
+use std::fs;
+use std::path::Path;
+
+use cairn_harness::blocking::Cli;
+use cairn_harness::files::{copy, folder};
+use cairn_harness::slot;
+use serde_json::{Value, json};
+
+use super::editor::{Browser, contains};
+use super::launch::{Server, solo};
+use crate::cairn;
+
+const RULES: &str = r#"ruleset "hunt" {
+  dialect = 1
+  context = "hunt@1"
+}
+timer "night" {
+  cron     = "0 20 * * *"
+  zone     = "UTC"
+  duration = "2h"
+}
+param "spawns" {
+  type     = int(0, 99)
+  default  = 3
+  external = true
+  override {
+    during = night
+    value  = 4
+  }
+}
+param "greeting" {
+  type    = text
+  default = "Hello"
+}
+loot_table "chest" {
+  entry "coin" { weight = 5 }
+}
+"#;
+const WEEKEND: &str =
+    "value  = 4\n  }\n  override {\n    from  = \"2999-01-09T00:00:00+01:00\"\n    value = 9";
+
+fn edit(home: &Path, checkout: &str, changes: &[(&str, &str)]) {
+    let file = home.join(checkout).join("a.rules.hcl");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, changes.iter().fold(text, |text, (old, new)| text.replace(old, new))).unwrap();
+}
+
+fn release(cli: &Cli, checkout: &str, version: &str) -> String {
+    cli.ok(&format!("publish {checkout} --version {version}"));
+    cli.env("CAIRN_ACTOR", checkout)
+        .run(&format!("rollout {version} --reason tuning"))
+        .exits(0)
+        .text()
+}
+
+fn reverts(cli: &Cli, checkout: &str) -> Vec<Value> {
+    let plan: Value =
+        serde_json::from_str(&cli.exits(3, &format!("plan {checkout} -o json"))).unwrap();
+    let all = plan["reverts"].as_array().into_iter().flatten();
+    all.map(|one| json!([one["name"], one["version"], one["actor"], one["rolled_back"]])).collect()
+}
+
+/// Alice has released five changes, which Bob's checkout lacks.
+fn fleet(home: &Path) -> (Server, Cli) {
+    let server = Server::agent(home, &solo(home, "hunt/prod"));
+    let cli = server.cli.dir(home);
+    release(&cli, "bob", "1.0.0");
+    let gem = "weight = 7 }\n  entry \"gem\" { weight = 1 }";
+    let changes =
+        [("= 3", "= 6"), ("value  = 4", WEEKEND), ("weight = 5 }", gem), ("0 20", "0 21")];
+    edit(home, "alice", &changes);
+    let plan = cli.exits(3, "plan alice");
+    contains(
+        &plan,
+        &["override #1 hides override #2 where both apply, first at 2999-01-09T21:00:00Z"],
+    );
+    assert!(!release(&cli, "alice", "1.0.1").contains("revert"));
+    edit(home, "bob", &[("Hello", "Welcome")]);
+    (server, cli)
+}
+
+#[test]
+fn plan_and_rollout_name_reverted_releases_and_rolled_back_values() {
+    let _slot = slot::take();
+    let home = folder(&[("alice/a.rules.hcl", RULES), ("bob/a.rules.hcl", RULES)]);
+    let (home, (_server, cli)) = (home.path(), fleet(home.path()));
+    let stale = ["chest", "chest", "spawns", "spawns", "night"]
+        .map(|name| json!([name, "1.0.1", "alice", false]));
+    assert_eq!(reverts(&cli, "bob"), stale);
+    contains(
+        &release(&cli, "bob", "1.0.2"),
+        &["warning: param spawns: 6 → 3 reverts 1.0.1 by alice: “tuning”"],
+    );
+    cli.ok("rollback --reason stale");
+
+    edit(home, "alice", &[("= 6", "= 60")]);
+    assert_eq!(reverts(&cli, "alice"), [Value::Null; 0], "a new value undoes nothing");
+    release(&cli, "alice", "1.0.3");
+    cli.ok("rollback --reason crashes");
+    edit(home, "alice", &[("Hello", "Hi")]);
+    assert_eq!(reverts(&cli, "alice"), [json!(["spawns", "1.0.3", "alice", true])]);
+    cli.run("plan alice")
+        .prints(&["6 → 60 brings back 1.0.3 by alice, which was rolled back: “crashes”"]);
+    assert!(!cli.run("rollout 1.0.0 --reason deliberate").exits(0).text().contains("revert"));
+}
+
+#[test]
+fn console_requires_confirmation_and_adopts_every_live_value() {
+    let _slot = slot::take();
+    let home = folder(&[("alice/a.rules.hcl", RULES), ("bob/a.rules.hcl", RULES)]);
+    let (_server, cli) = fleet(home.path());
+    let console = cli.spawn("console --port 0 --rules bob");
+    let browser = Browser::open(&console);
+    contains(
+        &browser.fill("/edit/plan", "version=1.0.2").returns(409).text(),
+        &["6 → 3 reverts 1.0.1"],
+    );
+    let page = browser.get("/edit/plan");
+    let confirm =
+        page.split_once("name=\"confirm\" value=\"").unwrap().1.split('"').next().unwrap();
+    browser.fill("/edit/plan", &format!("version=1.0.2&confirm={confirm}")).returns(200);
+    let form = "/do/release?channel=hunt/prod&version=1.0.2";
+    contains(&browser.get(form), &["6 → 3 reverts 1.0.1", "name=\"confirm\""]);
+    browser.fill(form, "version=1.0.2&reverts=yes&reason=x").returns(400);
+
+    contains(&browser.get("/edit"), &["differs from 1.0.1"]);
+    contains(&browser.get("/edit/param/spawns"), &["Live in 1.0.1: 6."]);
+    for form in ["/edit/param/spawns", "/edit/loot_table/chest", "/edit/timer/night"] {
+        while let Some((before, _)) = browser.get(form).split_once("\">Use the live value") {
+            let url = before.rsplit('"').next().unwrap().replace("&amp;", "&");
+            browser.fill(&url, url.split_once('?').unwrap().1).returns(303);
+        }
+    }
+    contains(&cli.exits(3, "plan bob"), &["greeting", "Plan: 1 changed, 0 added, 0 removed"]);
+    browser.fill("/edit/plan", "version=1.0.3").returns(200);
+
+    let player = "/edit/player?player=7&at=2999-01-09+21:30&time_zone=UTC";
+    contains(&browser.get(player), &["variant night", "an earlier override hides it"]);
+    cli.ok("kill --param spawns --reason crashes");
+    contains(&browser.get(player), &["<strong>6</strong>", "a kill switch disables it"]);
+    contains(&browser.get("/edit/calendar"), &["param.spawns = 4 during night", "<svg"]);
+    contains(&browser.get("/edit/odds.csv?table=chest"), &["hunt,1.0.1,chest,gem,0.125,"]);
+}
+
+/// Replaces each parameter's default with the lower or the upper end of its range.
+fn move_defaults(dir: &Path, end: usize) -> usize {
+    let mut moved = 0;
+    for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            moved += move_defaults(&path, end);
+        } else if path.to_string_lossy().ends_with(".rules.hcl") {
+            let mut lines: Vec<String> =
+                fs::read_to_string(&path).unwrap().lines().map(str::to_owned).collect();
+            for at in 1..lines.len() {
+                if let Some(range) = lines[at].strip_prefix("  range   = [")
+                    && lines[at - 1].starts_with("  default")
+                {
+                    let value = range.split([',', ']']).nth(end).unwrap();
+                    (lines[at - 1], moved) = (format!("  default = {value}"), moved + 1);
+                }
+            }
+            fs::write(&path, lines.join("\n") + "\n").unwrap();
+        }
+    }
+    moved
+}
+
+#[test]
+fn tests_of_the_starter_and_the_example_accept_any_default() {
+    let home = tempfile::tempdir().unwrap();
+    let cli = cairn().dir(home.path());
+    cli.ok("init starter");
+    copy(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/treasure-hunt"),
+        &home.path().join("example"),
+    );
+    for (name, count) in [("starter", 1), ("example", 70)] {
+        for end in 0..2 {
+            assert!(move_defaults(&home.path().join(name), end) >= count, "{name}");
+            cli.ok(&["test", name]);
+        }
+    }
+}

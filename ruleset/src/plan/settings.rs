@@ -1,0 +1,375 @@
+//! A version as separate settings, so that each can be traced through a channel's versions. Not part of the
+//! public API.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use cairn_merkle::Digest;
+
+use crate::content::Cell;
+use crate::contents::Contents;
+use crate::image::Image;
+use crate::ir::{Loot, Missed, Schedule, TimerDef};
+use crate::schedule::date_text;
+use crate::scope::Scope;
+use crate::targeting::{Members, Override};
+use crate::value::{Value, decimal_text, duration_text, instant_text};
+
+/// Identifies a setting in every version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    /// The keyword of the declaration, or `rules` for a fragment.
+    pub kind: &'static str,
+    /// The name of the declaration.
+    pub name: String,
+    /// An entry's name, a row's key or an override's conditions. Empty for the declaration itself.
+    pub part: String,
+}
+
+/// The attributes of a setting, by their names in the source. Text has no quotes, and a list one item per line.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Setting(pub Vec<(&'static str, String)>);
+
+impl Setting {
+    /// Returns an attribute, or empty text.
+    #[must_use]
+    pub fn get(&self, name: &str) -> &str {
+        self.0.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value)
+    }
+
+    fn and(mut self, name: &'static str, value: Option<impl ToString>) -> Setting {
+        self.0.extend(value.map(|value| (name, value.to_string())));
+        self
+    }
+}
+
+/// An override shows only its value, because its key has the conditions.
+impl fmt::Display for Setting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = match &self.0[..] {
+            [("default" | "value" | "cells", value), ..] => value.clone(),
+            all => {
+                let attributes = all.iter().map(|(name, value)| format!("{name} {value}"));
+                attributes.collect::<Vec<_>>().join(", ")
+            }
+        };
+        f.write_str(&text.replace('\n', ", "))
+    }
+}
+
+/// A setting that two versions do not share. `None` means that it is absent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The setting.
+    pub key: Key,
+    /// Its value in the old version.
+    pub old: Option<Setting>,
+    /// Its value in the new version.
+    pub new: Option<Setting>,
+}
+
+/// The settings of one version. Overrides that have ended are left out.
+#[derive(Debug, Default)]
+pub struct Settings(BTreeMap<Key, Setting>);
+
+/// Returns the settings in which two versions differ at `at_ms`.
+#[must_use]
+pub fn differences(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Difference> {
+    let [old, new] =
+        [old, new].map(|contents| Image::open(&contents.image[..]).ok().zip(Some(contents)));
+    let (Some(old), Some(new)) = (old, new) else { return Vec::new() };
+    let rows = |image: &Image<&[u8]>, name: &str| {
+        image.content().table(name).map(|one| Digest::of(one.bytes()))
+    };
+    let has_changed = |name: &str| rows(&old.0, name) != rows(&new.0, name);
+    let [old, new] =
+        [&old, &new].map(|(image, contents)| Settings::read(contents, image, at_ms, &has_changed));
+    let keys: BTreeSet<&Key> = old.0.keys().chain(new.0.keys()).collect();
+    let changed = keys.into_iter().filter(|key| old.get(key) != new.get(key));
+    changed
+        .map(|key| Difference {
+            key: key.clone(),
+            old: old.get(key).cloned(),
+            new: new.get(key).cloned(),
+        })
+        .collect()
+}
+
+impl Settings {
+    /// Returns a version's values of the settings in `wanted`.
+    #[must_use]
+    pub fn of(contents: &Contents, at_ms: i64, wanted: &[Difference]) -> Settings {
+        let Ok(image) = Image::open(&contents.image[..]) else { return Settings::default() };
+        let has_rows = |name: &str| wanted.iter().any(|one| one.key.name == name);
+        let mut all = Settings::read(contents, &image, at_ms, &has_rows).0;
+        Settings(wanted.iter().filter_map(|one| all.remove_entry(&one.key)).collect())
+    }
+
+    /// Returns a setting, if the version has it.
+    #[must_use]
+    pub fn get(&self, key: &Key) -> Option<&Setting> {
+        self.0.get(key)
+    }
+
+    /// `has_rows` selects the data tables to read.
+    fn read(
+        contents: &Contents,
+        image: &Image<&[u8]>,
+        at_ms: i64,
+        has_rows: &dyn Fn(&str) -> bool,
+    ) -> Settings {
+        let mut all = Settings::default();
+        all.add_params(contents, image, at_ms);
+        all.add_loot(contents);
+        all.add_players(image);
+        for timer in &contents.timers {
+            all.add("timer", &timer.name, "", of_timer(timer));
+        }
+        for code in &contents.fragments {
+            all.add("rules", &code.meta.name, "", one("code", code.digest.short()));
+            for rule in &code.meta.rules {
+                all.add("rule", &rule.name, "", one("on", contents.on_name(code.meta.on)));
+            }
+        }
+        for file in image.content().files() {
+            all.add("file", file.path, "", one("content", Digest::of(file.bytes).short()));
+        }
+        for table in image.content().tables().filter(|table| has_rows(&table.def().name)) {
+            for row in table.rows() {
+                let cells: Vec<String> = row.cells().map(|(_, cell)| cell.to_string()).collect();
+                all.add(
+                    "table",
+                    &table.def().name,
+                    &row.key().to_string(),
+                    one("cells", cells.join(", ")),
+                );
+            }
+        }
+        all
+    }
+
+    /// Of two overrides with the same conditions, only the first has an effect.
+    fn add(&mut self, kind: &'static str, name: &str, part: &str, setting: Setting) {
+        self.0.entry(Key { kind, name: name.to_owned(), part: part.to_owned() }).or_insert(setting);
+    }
+
+    fn add_params(&mut self, contents: &Contents, image: &Image<&[u8]>, at_ms: i64) {
+        let targeting = image.targeting();
+        let scoped = |scope: &Scope, value: String| {
+            one("value", value).and("zone", scope.zone.as_ref()).and("shard", scope.shard.as_ref())
+        };
+        let targeted = |Override { when, variant, .. }: &Override, value: String| {
+            let audience =
+                when.audience.map(|at| targeting.audiences[usize::from(at)].name.clone());
+            let arm = when.arm.map(|(of, arm)| {
+                let of = &targeting.experiments[usize::from(of)];
+                format!("{}.{}", of.name, of.arms[usize::from(arm)].0)
+            });
+            let during = when.during.and_then(|at| image.timer_name(at));
+            let implied = arm.as_deref().or(audience.as_deref()).or(during).unwrap_or("scheduled");
+            let setting = scoped(&when.scope, value)
+                .and("variant", Some(variant).filter(|variant| *variant != implied))
+                .and("audience", audience)
+                .and("arm", arm)
+                .and("from", when.from_ms.map(instant))
+                .and("until", when.until_ms.map(instant))
+                .and("during", during);
+            let has_ended = when.until_ms.is_some_and(|until| until <= at_ms);
+            (!has_ended).then(|| (contents.phrase(targeting, when), setting))
+        };
+        let raw = |ty, raw| value_text(&Value::from_raw(ty, raw, contents));
+        for param in image.params() {
+            let (name, ty) = (param.name, param.slot.ty);
+            self.add("param", name, "", one("default", raw(ty, param.default)));
+            let overrides = targeting.of_slot(param.index).iter();
+            for (part, setting) in overrides.filter_map(|one| targeted(one, raw(ty, one.raw()?))) {
+                self.add("param", name, &part, setting);
+            }
+        }
+        for entry in image.overrides() {
+            let Some(param) = image.param(entry.param) else { continue };
+            let scope = Scope {
+                zone: entry.zone.map(str::to_owned),
+                shard: entry.shard.map(str::to_owned),
+            };
+            self.add(
+                "param",
+                param.name,
+                &format!("in {scope}"),
+                scoped(&scope, raw(param.slot.ty, entry.value)),
+            );
+        }
+        for param in image.content().params() {
+            let name = &param.def().name;
+            self.add("param", name, "", one("default", cell_text(param.default())));
+            for (scope, cell) in param.overrides() {
+                self.add("param", name, &format!("in {scope}"), scoped(scope, cell_text(cell)));
+            }
+            for (part, setting) in
+                param.targeted().filter_map(|(one, cell)| targeted(one, cell_text(cell)))
+            {
+                self.add("param", name, &part, setting);
+            }
+        }
+    }
+
+    fn add_loot(&mut self, contents: &Contents) {
+        for table in &contents.tables {
+            let draws = table.draws();
+            let own =
+                one("rolls", range(draws.range())).and("unique", draws.is_unique().then_some(true));
+            self.add("loot_table", &table.name, "", own);
+            for (entry, index) in table.entries.iter().zip(0..) {
+                let (item, inner) = match &entry.loot {
+                    Loot::Item(item) => (Some(item).filter(|item| **item != entry.name), None),
+                    Loot::Table(at) => (None, contents.tables.get(usize::from(*at))),
+                };
+                let pity = table.pities.iter().find(|pity| pity.entry == index);
+                let setting = Setting::default()
+                    .and("weight", (!entry.guaranteed).then_some(entry.weight))
+                    .and("chance", entry.chance())
+                    .and(
+                        "guaranteed",
+                        (entry.guaranteed && entry.chance().is_none()).then_some(true),
+                    )
+                    .and("item", item)
+                    .and("table", inner.map(|inner| &inner.name))
+                    .and("count", (entry.count != (1, 1)).then(|| range(entry.count)))
+                    .and("conditional", entry.conditional.then_some(true))
+                    .and("pity after", pity.map(|pity| pity.after));
+                self.add("loot_table", &table.name, &entry.name, setting);
+            }
+        }
+    }
+
+    fn add_players(&mut self, image: &Image<&[u8]>) {
+        let percent =
+            |share: u32| decimal_text(i64::from(share) * 100).trim_end_matches(".0").to_owned();
+        for audience in &image.targeting().audiences {
+            let setting = match &audience.members {
+                Members::Share { share, .. } => one("share", percent(*share)),
+                Members::Players(ids) => {
+                    let bytes: Vec<u8> = ids.iter().flat_map(|id| id.to_le_bytes()).collect();
+                    one("members", format!("{} ({})", ids.len(), Digest::of(&bytes).short()))
+                }
+            };
+            self.add("audience", &audience.name, "", setting);
+        }
+        for experiment in &image.targeting().experiments {
+            let arms = experiment.arms.iter().map(|(name, weight)| format!("{name} = {weight}"));
+            let arms = arms.collect::<Vec<_>>().join("\n");
+            let setting = one("share", percent(experiment.share)).and("arms", Some(arms));
+            self.add("experiment", &experiment.name, "", setting);
+        }
+    }
+}
+
+fn of_timer(timer: &TimerDef) -> Setting {
+    let duration = |ms: u64| (ms > 0).then(|| duration_text(i64::try_from(ms).unwrap_or(i64::MAX)));
+    let schedule = match &timer.schedule {
+        Schedule::Cron { expression, zone } => one("cron", expression).and("zone", Some(zone)),
+        Schedule::Every { period_ms } => Setting::default().and("every", duration(*period_ms)),
+    };
+    let days = timer.except.days.iter();
+    let days = days.map(|days| format!("{}..{}", date_text(days.first), date_text(days.last)));
+    schedule
+        .and("duration", duration(timer.duration_ms))
+        .and("jitter", duration(timer.jitter_ms))
+        .and("missed", (timer.missed == Missed::Fire).then_some("fire"))
+        .and("except", days.reduce(|all, days| format!("{all}\n{days}")))
+        .and("until", timer.except.until_ms.map(instant))
+}
+
+fn one(name: &'static str, value: impl ToString) -> Setting {
+    Setting(vec![(name, value.to_string())])
+}
+
+fn range((min, max): (u32, u32)) -> String {
+    if min == max { min.to_string() } else { format!("{min} to {max}") }
+}
+
+fn instant(ms: i64) -> String {
+    instant_text(ms).replace(".000Z", "Z")
+}
+
+fn value_text(value: &Value) -> String {
+    if let Value::Instant(ms) = value { instant(*ms) } else { value.to_string() }
+}
+
+fn cell_text(cell: Cell<'_>) -> String {
+    match cell {
+        Cell::List(items) => items.map(cell_text).collect::<Vec<_>>().join("\n"),
+        _ => cell.to_value().as_ref().map(value_text).unwrap_or_default(),
+    }
+}
+
+/// Why a change deserves a warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Undoes {
+    /// It returns to an earlier value, and the release with this index has set the live one.
+    Release(usize),
+    /// It restores what the rolled-back version with this index had changed.
+    Rollback(usize),
+}
+
+impl Difference {
+    /// Returns whose work a change from the live version undoes. `earlier` has the versions before the live one,
+    /// latest first, and index 0 of [`Undoes::Release`] is the live one. `rolled_back` pairs each version with the
+    /// one that it replaced, if that is known.
+    #[must_use]
+    pub fn undoes(
+        &self,
+        earlier: &[Settings],
+        rolled_back: &[(Settings, Option<Settings>)],
+    ) -> Option<Undoes> {
+        let is_same = |version: &Settings| version.get(&self.key) == self.new.as_ref();
+        let restored = rolled_back.iter().position(|(version, replaced)| {
+            is_same(version)
+                && replaced.as_ref().map_or(self.new.is_some(), |before| !is_same(before))
+        });
+        restored.map(Undoes::Rollback).or_else(|| {
+            let setter = earlier.iter().position(|one| one.get(&self.key) != self.old.as_ref())?;
+            earlier.iter().any(is_same).then_some(Undoes::Release(setter))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each version has this value of one setting, and 0 means that it is absent.
+    fn undoes(new: u8, line: &[u8], rolled_back: &[(u8, Option<u8>)]) -> Option<Undoes> {
+        let key = Key { kind: "param", name: "coins".to_owned(), part: String::new() };
+        let value = |value: u8| (value > 0).then(|| one("default", value));
+        let version =
+            |it: u8| Settings(value(it).map(|it| (key.clone(), it)).into_iter().collect());
+        let earlier: Vec<_> = line[1..].iter().copied().map(version).collect();
+        let rolled_back: Vec<_> =
+            rolled_back.iter().map(|(bad, before)| (version(*bad), before.map(version))).collect();
+        Difference { key: key.clone(), old: value(line[0]), new: value(new) }
+            .undoes(&earlier, &rolled_back)
+    }
+
+    #[test]
+    fn only_a_return_to_an_earlier_value_reverts_the_release_that_set_the_live_one() {
+        assert_eq!(undoes(10, &[25, 10], &[]), Some(Undoes::Release(0)));
+        assert_eq!(undoes(10, &[30, 30, 25, 10], &[]), Some(Undoes::Release(1)));
+        assert_eq!(
+            undoes(0, &[25, 25, 0], &[]),
+            Some(Undoes::Release(1)),
+            "a stale checkout lacks it"
+        );
+        assert_eq!(undoes(11, &[25, 10], &[]), None);
+        assert_eq!(undoes(0, &[25, 10], &[]), None);
+    }
+
+    #[test]
+    fn only_what_a_rolled_back_version_changed_is_brought_back() {
+        assert_eq!(undoes(99, &[10], &[(99, Some(10))]), Some(Undoes::Rollback(0)));
+        assert_eq!(undoes(0, &[10], &[(0, Some(10))]), Some(Undoes::Rollback(0)));
+        assert_eq!(undoes(99, &[10], &[(99, None)]), Some(Undoes::Rollback(0)));
+        assert_eq!(undoes(5, &[7, 5], &[(5, Some(5))]), Some(Undoes::Release(0)));
+        assert_eq!(undoes(0, &[7], &[(0, None)]), None);
+    }
+}
