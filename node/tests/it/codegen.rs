@@ -69,7 +69,7 @@ fn the_output_of_0_5_is_current_while_it_matches_the_rules() {
     let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/codegen-0.5.1");
     let rules = std::fs::read_to_string(format!("{golden}/shop.rules.hcl")).unwrap();
     let home = tempfile::tempdir().unwrap();
-    copy(golden, &home.path().join("shop"));
+    copy(golden, home.path().join("shop"));
     let cli = cairn().dir(home.path().join("shop"));
     for (from, to, code) in [
         ("default = 1", "default = 2", 0),

@@ -49,6 +49,10 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     all
 }
 
+fn names(dir: &Path) -> Vec<String> {
+    contents(dir).keys().map(|path| path.strip_prefix(dir).unwrap().display().to_string()).collect()
+}
+
 #[test]
 fn repeating_setup_completes_it_after_any_write() {
     let (home, cli) = set_up();
@@ -72,7 +76,7 @@ fn repeating_setup_completes_it_after_any_write() {
     // A controller that lost its disk must assume that the fleet has a history.
     fs::remove_dir_all(home.path().join("first")).unwrap();
     cli.run(SETUP).ok().prints(&["replaces its embedded controller"]);
-    assert!(contents(&home.path().join("first/state")).is_empty());
+    assert_eq!(names(&home.path().join("first/state")), [".gitignore"]);
 
     fs::remove_dir_all(home.path().join("keys")).unwrap();
     let without_keys = contents(home.path());
@@ -156,7 +160,8 @@ fn join_string_has_three_sources_and_stays_private() {
     ] {
         assert!(!output.text().contains(&text[20..40]), "{output}");
     }
-    assert_eq!(contents(&home.path().join("second/trust")).len(), 3);
+    let trusted = names(&home.path().join("second/trust"));
+    assert_eq!(trusted, [".gitignore", "cluster.key", "keys.list", "root.pub"]);
 }
 
 #[test]

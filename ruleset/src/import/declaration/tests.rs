@@ -85,7 +85,7 @@ fn every_shape_is_proposed_and_builds_without_warnings() {
         ("a.csv", "Id|Icon\nInt32|Image\n1|rat.png", 1, "first_row = 3"),
         ("a.csv", "id|en|fr\nLIST|List|Liste\nQUIT|Quit|Quitter", 2, r#"key = "id""#),
         ("a.csv", "Rat|rat.png|false\nBat|bat.png|true", 2, "No row looks like headings"),
-        ("a.csv", "id|rate\n1|3.999", 1, "`rate` is text because"),
+        ("a.csv", "id|rate\n1|3.9999999", 1, "`rate` is text because"),
         ("a.csv", "item|price\nMap|free\nBow|10", 2, "`price` is text"),
         ("a.csv", "id|price\n1|4.99\n2|2.50", 2, "type = decimal"),
         ("a.csv", "id|since\n1|1.9\n2|1.10", 2, "`1.10` may not be meant as decimal"),
