@@ -293,6 +293,7 @@ impl Reader {
             return Ok(false);
         }
         self.live = Arc::new(self.live.under(off));
+        self.period = stable_period(&self.live);
         self.evaluator.iter_mut().for_each(|evaluator| evaluator.adopt(&self.live));
         Ok(true)
     }

@@ -39,7 +39,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(10);
 /// Maximum number of attempts to record a kill switch on conflicts.
 const ATTEMPTS_MAX: usize = 5;
 
-/// Disable a rule or a parameter's overrides on every node, or list the active kill switches
+/// Disable a rule or a parameter's overrides on every node, or list kill switches
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES, group = clap::ArgGroup::new("target").requires("reason"))]
 pub struct Args {

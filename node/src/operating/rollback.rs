@@ -14,6 +14,7 @@ use cairn_types::channels::Channel;
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::overrides::RunningOverride;
 use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 
@@ -128,7 +129,11 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     })?;
     let (old, new) =
         (Version::download(client, live).await?, Version::download(client, &target).await?);
-    plan::between(&old, &new, plan::instant(None)?, false, format)?;
+    let now_ms = plan::instant(None)?;
+    plan::between(&old, &new, now_ms, false, format)?;
+    let [before, after] =
+        [old.evaluator(false)?, new.evaluator(false)?].map(|one| one.running_overrides(now_ms));
+    warn_kept(&before, &after, version);
     Ok(Exit::Ok)
 }
 
@@ -154,22 +159,27 @@ pub(super) async fn abort(operation: Operation<'_>, from: Option<&str>) -> Resul
     apply(operation, from, baseline, None, false).await
 }
 
-/// Opens the signing key. A missing key is an error only later, if there is something to sign.
 /// Warns about the overrides that were running `before`, and that the rollback to `target` has not ended.
 async fn warn_same_overrides(operation: &Operation<'_>, before: &Status, target: &str) {
-    let earlier = || before.overrides.iter().filter(|one| one.channel == operation.current.channel);
-    if earlier().next().is_none() {
+    let mut before = before.overrides.clone();
+    before.retain(|one| one.channel == operation.current.channel);
+    if before.is_empty() {
         return;
     }
-    let after = match operation.client.read::<Status>("/v1/status").await {
-        Ok(after) => after.overrides,
+    match operation.client.read::<Status>("/v1/status").await {
+        Ok(after) => warn_kept(&before, &after.overrides, target),
         Err(failure) => {
-            let warning = format!("warning: cannot check running overrides: {}", failure.message);
-            return output::note(&sanitize(&warning));
+            output::note(&sanitize(&format!(
+                "warning: cannot check running overrides: {}",
+                failure.message
+            )));
         }
-    };
+    }
+}
+
+fn warn_kept(before: &[RunningOverride], after: &[RunningOverride], target: &str) {
     for kept in
-        after.iter().filter(|one| one.version == target && earlier().any(|it| it.is_like(one)))
+        after.iter().filter(|one| one.version == target && before.iter().any(|it| it.is_like(one)))
     {
         output::note(&sanitize(&format!(
             "warning: {target} has the same running override, {kept}; `cairn kill --param {}` disables it",
@@ -178,6 +188,7 @@ async fn warn_same_overrides(operation: &Operation<'_>, before: &Status, target:
     }
 }
 
+/// Opens the signing key. A missing key is an error only later, if there is something to sign.
 fn signer(operation: &Operation<'_>) -> Option<Signer> {
     Signer::open(operation.keys.path()?).ok()
 }
@@ -263,6 +274,8 @@ async fn apply(
     };
     if outcome.is_ok() {
         send_receipt(&operation).await;
+    }
+    if outcome.as_ref().err().is_none_or(|failure| failure.exit != Exit::Unreachable) {
         warn_same_overrides(&operation, &status, &goal.version).await;
     }
     outcome.map_err(|failure| match failure.exit {

@@ -118,10 +118,9 @@ fn render(status: &Status, fleet_channels: &[Channel], may_summarize: bool) -> S
     parts.extend([findings("!", &problems), findings("warning:", &warnings)].into_iter().flatten());
     let killed = status.kills.iter().map(|kill| {
         let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;
-        let mut line = format!(
+        let line = format!(
             "! {rule} is disabled on {channel}, on {confirmed}/{nodes} nodes, by {actor}: {reason}"
         );
-        line.extend(kill.shortfall().map(|names| format!("; ignored by {names}")));
         sanitize(&line).into_owned()
     });
     let killed: Vec<String> = killed.collect();

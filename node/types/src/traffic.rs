@@ -45,6 +45,14 @@ pub struct Games {
     pub count: u32,
 }
 
+impl Games {
+    /// Whether they keep the overrides of a killed parameter. The Go and Node packages get their values from the
+    /// agent, and SDKs before 0.6 load no version that has such overrides.
+    pub fn ignores_param_kills(&self) -> bool {
+        self.sdk.contains(" 0.6.") && !self.sdk.starts_with("go ") && !self.sdk.starts_with("node ")
+    }
+}
+
 impl Usage {
     /// Returns whether a trigger was evaluated recently, or may have been.
     pub fn has_used(&self, trigger: &str) -> bool {

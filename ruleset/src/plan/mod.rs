@@ -28,6 +28,8 @@ mod odds;
 mod odds_change;
 mod params;
 mod renames;
+#[doc(hidden)]
+pub mod reverts;
 mod rule_odds;
 mod rules;
 mod scenario;

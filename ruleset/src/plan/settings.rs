@@ -5,15 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use cairn_merkle::Digest;
+use wasmparser::{Operator, Parser, Payload};
 
+use super::params::cell_type;
 use crate::content::Cell;
-use crate::contents::Contents;
+use crate::contents::{Code, Contents};
 use crate::image::Image;
 use crate::ir::{Loot, Missed, Schedule, TimerDef};
+use crate::layout::PARAMS_OFFSET;
 use crate::schedule::date_text;
 use crate::scope::Scope;
 use crate::targeting::{Members, Override};
-use crate::value::{Value, decimal_text, duration_text, instant_text};
+use crate::value::{Value, decimal_text, duration_text, instant_text, parse_instant};
+
+/// The only attribute of a setting that exists because others do: a parameter's type, or the order of two
+/// overrides. It differs only between versions that both have it.
+const ASPECT: &str = "is";
+/// Maximum number of a parameter's overrides whose order is compared.
+const ORDERED_MAX: usize = 32;
 
 /// Identifies a setting in every version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +46,13 @@ impl Setting {
         self.0.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value)
     }
 
+    /// Returns the names of the attributes in which two settings differ.
+    #[must_use]
+    pub fn differing(&self, other: &Setting) -> Vec<&'static str> {
+        let names: BTreeSet<_> = self.0.iter().chain(&other.0).map(|(name, _)| *name).collect();
+        names.into_iter().filter(|name| self.get(name) != other.get(name)).collect()
+    }
+
     fn and(mut self, name: &'static str, value: Option<impl ToString>) -> Setting {
         self.0.extend(value.map(|value| (name, value.to_string())));
         self
@@ -47,7 +63,7 @@ impl Setting {
 impl fmt::Display for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = match &self.0[..] {
-            [("default" | "value" | "cells", value), ..] => value.clone(),
+            [("default" | "value" | "cells" | ASPECT, value), ..] => value.clone(),
             all => {
                 let attributes = all.iter().map(|(name, value)| format!("{name} {value}"));
                 attributes.collect::<Vec<_>>().join(", ")
@@ -66,11 +82,13 @@ pub struct Difference {
     pub old: Option<Setting>,
     /// Its value in the new version.
     pub new: Option<Setting>,
+    /// Whether it is an override that, in the old version, takes precedence over one that the new version has.
+    pub was_first: bool,
 }
 
 /// The settings of one version. Overrides that have ended are left out.
 #[derive(Debug, Default)]
-pub struct Settings(BTreeMap<Key, Setting>);
+pub struct Settings(pub(super) BTreeMap<Key, Setting>);
 
 /// Returns the settings in which two versions differ at `at_ms`.
 #[must_use]
@@ -85,12 +103,25 @@ pub fn differences(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Difference
     let [old, new] =
         [&old, &new].map(|(image, contents)| Settings::read(contents, image, at_ms, &has_changed));
     let keys: BTreeSet<&Key> = old.0.keys().chain(new.0.keys()).collect();
-    let changed = keys.into_iter().filter(|key| old.get(key) != new.get(key));
+    let changed = keys.into_iter().filter(|key| match (old.get(key), new.get(key)) {
+        (Some(only), None) | (None, Some(only)) => only.get(ASPECT).is_empty(),
+        (old, new) => old != new,
+    });
+    let was_first = |key: &Key| {
+        let others =
+            new.0.range(Key { part: String::new(), ..key.clone() }..).map(|(other, _)| other);
+        key.kind == "param"
+            && others.take_while(|other| other.name == key.name).any(|other| {
+                let (part, first) = order(&key.part, &other.part);
+                old.get(&Key { part, ..key.clone() }) == Some(&first)
+            })
+    };
     changed
         .map(|key| Difference {
             key: key.clone(),
             old: old.get(key).cloned(),
             new: new.get(key).cloned(),
+            was_first: was_first(key),
         })
         .collect()
 }
@@ -126,7 +157,7 @@ impl Settings {
             all.add("timer", &timer.name, "", of_timer(timer));
         }
         for code in &contents.fragments {
-            all.add("rules", &code.meta.name, "", one("code", code.digest.short()));
+            all.add("rules", &code.meta.name, "", one("code", fingerprint(code, image).short()));
             for rule in &code.meta.rules {
                 all.add("rule", &rule.name, "", one("on", contents.on_name(code.meta.on)));
             }
@@ -151,6 +182,24 @@ impl Settings {
     /// Of two overrides with the same conditions, only the first has an effect.
     fn add(&mut self, kind: &'static str, name: &str, part: &str, setting: Setting) {
         self.0.entry(Key { kind, name: name.to_owned(), part: part.to_owned() }).or_insert(setting);
+    }
+
+    /// Adds a parameter's targeted overrides, and the order of those whose periods overlap.
+    fn add_targeted(&mut self, name: &str, all: Vec<(String, Setting)>) {
+        let ends_before = |a: &Setting, b: &Setting| {
+            let [until, from] =
+                [a.get("until"), b.get("from")].map(|text| parse_instant(text).ok());
+            until.zip(from).is_some_and(|(until, from)| until <= from)
+        };
+        for (at, (later, b)) in all.iter().enumerate().take(ORDERED_MAX) {
+            for (first, _) in
+                all[..at].iter().filter(|(_, a)| !ends_before(a, b) && !ends_before(b, a))
+            {
+                let (part, setting) = order(first, later);
+                self.add("param", name, &part, setting);
+            }
+        }
+        all.into_iter().for_each(|(part, setting)| self.add("param", name, &part, setting));
     }
 
     fn add_params(&mut self, contents: &Contents, image: &Image<&[u8]>, at_ms: i64) {
@@ -182,9 +231,11 @@ impl Settings {
             let (name, ty) = (param.name, param.slot.ty);
             self.add("param", name, "", one("default", raw(ty, param.default)));
             let overrides = targeting.of_slot(param.index).iter();
-            for (part, setting) in overrides.filter_map(|one| targeted(one, raw(ty, one.raw()?))) {
-                self.add("param", name, &part, setting);
-            }
+            self.add("param", name, "type", one(ASPECT, contents.slot_text(&param.slot)));
+            self.add_targeted(
+                name,
+                overrides.filter_map(|one| targeted(one, raw(ty, one.raw()?))).collect(),
+            );
         }
         for entry in image.overrides() {
             let Some(param) = image.param(entry.param) else { continue };
@@ -205,11 +256,10 @@ impl Settings {
             for (scope, cell) in param.overrides() {
                 self.add("param", name, &format!("in {scope}"), scoped(scope, cell_text(cell)));
             }
-            for (part, setting) in
-                param.targeted().filter_map(|(one, cell)| targeted(one, cell_text(cell)))
-            {
-                self.add("param", name, &part, setting);
-            }
+            self.add("param", name, "type", one(ASPECT, cell_type(&param.def().ty)));
+            let overrides =
+                param.targeted().filter_map(|(one, cell)| targeted(one, cell_text(cell)));
+            self.add_targeted(name, overrides.collect());
         }
     }
 
@@ -250,7 +300,10 @@ impl Settings {
                 Members::Share { share, .. } => one("share", percent(*share)),
                 Members::Players(ids) => {
                     let bytes: Vec<u8> = ids.iter().flat_map(|id| id.to_le_bytes()).collect();
-                    one("members", format!("{} ({})", ids.len(), Digest::of(&bytes).short()))
+                    one(
+                        "listed players:",
+                        format!("{} (list {})", ids.len(), Digest::of(&bytes).short()),
+                    )
                 }
             };
             self.add("audience", &audience.name, "", setting);
@@ -262,6 +315,31 @@ impl Settings {
             self.add("experiment", &experiment.name, "", setting);
         }
     }
+}
+
+/// Returns the part and the setting which say that one override precedes another.
+fn order(first: &str, later: &str) -> (String, Setting) {
+    let part = format!("order of “{}” and “{}”", first.min(later), first.max(later));
+    (part, one(ASPECT, format!("“{first}” first")))
+}
+
+/// Hashes a fragment's instructions and outcomes. Parameters count by name, because adding one moves their slots.
+fn fingerprint(code: &Code, image: &Image<&[u8]>) -> Digest {
+    let outcomes = code.meta.rules.iter().flat_map(|rule| &rule.outcomes);
+    let mut text: String = outcomes.map(|outcome| format!("{outcome:?}")).collect();
+    for payload in Parser::new(0).parse_all(&code.wasm) {
+        let Ok(Payload::CodeSectionEntry(body)) = payload else { continue };
+        let operators = body.get_operators_reader().into_iter().flatten().map_while(Result::ok);
+        text.extend(operators.map(|operator| {
+            let offset =
+                if let Operator::I64Load { memarg } = operator { memarg.offset } else { 0 };
+            let slot =
+                offset.checked_sub(PARAMS_OFFSET.into()).and_then(|at| u16::try_from(at / 8).ok());
+            slot.and_then(|slot| image.slot(slot))
+                .map_or_else(|| format!("{operator:?}"), |param| param.name.to_owned())
+        }));
+    }
+    Digest::of(text.as_bytes())
 }
 
 fn of_timer(timer: &TimerDef) -> Setting {
@@ -280,7 +358,7 @@ fn of_timer(timer: &TimerDef) -> Setting {
         .and("until", timer.except.until_ms.map(instant))
 }
 
-fn one(name: &'static str, value: impl ToString) -> Setting {
+pub(super) fn one(name: &'static str, value: impl ToString) -> Setting {
     Setting(vec![(name, value.to_string())])
 }
 
@@ -300,76 +378,5 @@ fn cell_text(cell: Cell<'_>) -> String {
     match cell {
         Cell::List(items) => items.map(cell_text).collect::<Vec<_>>().join("\n"),
         _ => cell.to_value().as_ref().map(value_text).unwrap_or_default(),
-    }
-}
-
-/// Why a change deserves a warning.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Undoes {
-    /// It returns to an earlier value, and the release with this index has set the live one.
-    Release(usize),
-    /// It restores what the rolled-back version with this index had changed.
-    Rollback(usize),
-}
-
-impl Difference {
-    /// Returns whose work a change from the live version undoes. `earlier` has the versions before the live one,
-    /// latest first, and index 0 of [`Undoes::Release`] is the live one. `rolled_back` pairs each version with the
-    /// one that it replaced, if that is known.
-    #[must_use]
-    pub fn undoes(
-        &self,
-        earlier: &[Settings],
-        rolled_back: &[(Settings, Option<Settings>)],
-    ) -> Option<Undoes> {
-        let is_same = |version: &Settings| version.get(&self.key) == self.new.as_ref();
-        let restored = rolled_back.iter().position(|(version, replaced)| {
-            is_same(version)
-                && replaced.as_ref().map_or(self.new.is_some(), |before| !is_same(before))
-        });
-        restored.map(Undoes::Rollback).or_else(|| {
-            let setter = earlier.iter().position(|one| one.get(&self.key) != self.old.as_ref())?;
-            earlier.iter().any(is_same).then_some(Undoes::Release(setter))
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Each version has this value of one setting, and 0 means that it is absent.
-    fn undoes(new: u8, line: &[u8], rolled_back: &[(u8, Option<u8>)]) -> Option<Undoes> {
-        let key = Key { kind: "param", name: "coins".to_owned(), part: String::new() };
-        let value = |value: u8| (value > 0).then(|| one("default", value));
-        let version =
-            |it: u8| Settings(value(it).map(|it| (key.clone(), it)).into_iter().collect());
-        let earlier: Vec<_> = line[1..].iter().copied().map(version).collect();
-        let rolled_back: Vec<_> =
-            rolled_back.iter().map(|(bad, before)| (version(*bad), before.map(version))).collect();
-        Difference { key: key.clone(), old: value(line[0]), new: value(new) }
-            .undoes(&earlier, &rolled_back)
-    }
-
-    #[test]
-    fn only_a_return_to_an_earlier_value_reverts_the_release_that_set_the_live_one() {
-        assert_eq!(undoes(10, &[25, 10], &[]), Some(Undoes::Release(0)));
-        assert_eq!(undoes(10, &[30, 30, 25, 10], &[]), Some(Undoes::Release(1)));
-        assert_eq!(
-            undoes(0, &[25, 25, 0], &[]),
-            Some(Undoes::Release(1)),
-            "a stale checkout lacks it"
-        );
-        assert_eq!(undoes(11, &[25, 10], &[]), None);
-        assert_eq!(undoes(0, &[25, 10], &[]), None);
-    }
-
-    #[test]
-    fn only_what_a_rolled_back_version_changed_is_brought_back() {
-        assert_eq!(undoes(99, &[10], &[(99, Some(10))]), Some(Undoes::Rollback(0)));
-        assert_eq!(undoes(0, &[10], &[(0, Some(10))]), Some(Undoes::Rollback(0)));
-        assert_eq!(undoes(99, &[10], &[(99, None)]), Some(Undoes::Rollback(0)));
-        assert_eq!(undoes(5, &[7, 5], &[(5, Some(5))]), Some(Undoes::Release(0)));
-        assert_eq!(undoes(0, &[7], &[(0, None)]), None);
     }
 }

@@ -5,7 +5,8 @@ use std::fmt;
 use cairn_client::{Client, compare};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
-use cairn_ruleset::plan::settings::{Difference, Settings, Undoes, differences};
+use cairn_ruleset::plan::reverts::{self, Undoes};
+use cairn_ruleset::plan::settings::{Difference, Settings, differences};
 use cairn_types::channels::{Channel, History, Quarantined};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -43,6 +44,10 @@ impl fmt::Display for Revert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind, format!("{} {}", self.name, self.part).trim_end())?;
         match (&self.old, &self.new) {
+            // Their values are digests.
+            (Some(_), Some(_)) if ["rules", "file"].contains(&self.kind) => {
+                write!(f, ": the change")?
+            }
             (Some(old), Some(new)) => write!(f, ": {old} → {new}")?,
             (Some(old), None) => write!(f, ": removing {old}")?,
             (None, new) => write!(f, ": adding {}", new.as_deref().unwrap_or_default())?,
@@ -126,8 +131,8 @@ pub async fn find(
         quarantined.push(entry);
         rolled_back.push((settings, replaced));
     }
-    let revert = |change: &Difference| {
-        let ((digest, version), rollback) = match change.undoes(&line, &rolled_back)? {
+    let revert = |(change, undoes): (&Difference, Undoes)| {
+        let ((digest, version), rollback) = match undoes {
             Undoes::Release(at) => (releases[at], None),
             Undoes::Rollback(at) => {
                 let Quarantined { digest, version, reason, .. } = quarantined[at];
@@ -139,7 +144,7 @@ pub async fn find(
         let [old, new] = [&change.old, &change.new].map(|setting| {
             setting.as_ref().map(|one| one.to_string().chars().take(VALUE_CHARS_MAX).collect())
         });
-        Some(Revert {
+        Revert {
             kind: change.key.kind,
             name: change.key.name.clone(),
             part: change.key.part.clone(),
@@ -150,7 +155,7 @@ pub async fn find(
             actor: step.map(|step| step.actor.clone()),
             publisher: publisher.filter(|_| current.needs_approval).map(ToString::to_string),
             reason: rollback.or(step.map(|step| &step.reason)).cloned(),
-        })
+        }
     };
-    Ok(changes.iter().filter_map(revert).collect())
+    Ok(reverts::find(&changes, &line, &rolled_back).into_iter().map(revert).collect())
 }

@@ -38,27 +38,32 @@ impl Context {
         self.differences.iter().filter(is_own)
     }
 
-    /// Returns the notes for a form. Its links keep what is `typed` in its inputs.
+    /// Returns the notes for a form. The links beside its inputs keep what is `typed`.
     pub(super) fn notes(&self, form: &Form<'_>, typed: &Fields) -> Vec<Note> {
         let mut notes = Vec::new();
-        for Difference { key, old: live, new: saved } in self.of(form.block) {
+        for Difference { key, old: live, new: saved, was_first } in self.of(form.block) {
+            let is_override =
+                live.iter().chain(saved).any(|one| one.0.first().is_some_and(|it| it.0 == "value"));
             let subject = match (key.kind, key.part.as_str()) {
                 (_, "") => key.name.clone(),
-                ("param", part) => format!("The override {part}"),
+                (_, part) if is_override => format!("The override {part}"),
+                ("param", part) => format!("The {part}"),
                 (_, part) => format!("The entry {part}"),
             };
             let note =
                 |text: String, url| Note { input: None, text: format!("{subject} {text}"), url };
             let version = &self.live;
             match (live, saved, form.part) {
-                (Some(live), _, Part::Override(block)) if is_same_override(block, live) => {
+                (Some(live), _, Part::Override(block))
+                    if is_override && is_same_override(block, live) =>
+                {
                     notes.extend(self.attributes(form, typed, (None, live, saved.as_ref())));
                 }
                 (_, _, Part::Override(_) | Part::NewOverride) => {}
                 (None, ..) => notes.push(note(format!("is not in {version}."), None)),
                 (Some(live), None, _) => {
-                    let url = if key.kind == "param" {
-                        override_url(form, live)
+                    let url = if is_override {
+                        override_url(form, live, *was_first)
                     } else {
                         entry_url(form, &key.part, live)
                     };
@@ -68,7 +73,8 @@ impl Context {
                     ));
                 }
                 (Some(live), _, _) if key.kind == "param" && !key.part.is_empty() => {
-                    notes.push(note(format!("is {live} in {version}."), override_url(form, live)));
+                    let url = override_url(form, live, false).filter(|_| is_override);
+                    notes.push(note(format!("is {live} in {version}."), url));
                 }
                 (Some(live), saved, _) => {
                     let entry = Some(key.part.as_str()).filter(|part| !part.is_empty());
@@ -86,11 +92,7 @@ impl Context {
         typed: &Fields,
         (entry, live, saved): (Option<&str>, &Setting, Option<&Setting>),
     ) -> Vec<Note> {
-        let only_saved =
-            saved.iter().flat_map(|saved| &saved.0).filter(|(name, _)| live.get(name).is_empty());
-        let mut names: Vec<&str> = live.0.iter().chain(only_saved).map(|(name, _)| *name).collect();
-        names.dedup();
-        names.retain(|name| saved.map_or("", |saved| saved.get(name)) != live.get(name));
+        let names = live.differing(saved.unwrap_or(&Setting::default()));
         let note = |name: &str| {
             let (value, version) = (live.get(name), &self.live);
             let shown =
@@ -107,14 +109,14 @@ impl Context {
                     url: None,
                 };
             };
-            let fields = form.inputs.iter().filter_map(|other| match other.name == input.name {
-                true => Some((other.name.as_str(), value)),
-                false => Some((other.name.as_str(), typed.get(&other.name)?.as_str())),
-            });
             let part = match form.part {
                 Part::Override(_) => override_index(form, live).map(|at| at.to_string()),
                 _ => None,
             };
+            let kept = typed.iter().filter(|(name, _)| **name != input.name && *name != "token");
+            let fields = kept
+                .map(|(name, text)| (name.as_str(), text.as_str()))
+                .chain([(input.name.as_str(), value)]);
             let url = Some(url(form, part.as_deref(), fields));
             Note {
                 input: Some(input.name.clone()),
@@ -137,10 +139,9 @@ fn accepts(input: &Input<'_>, value: &str) -> bool {
 /// Whether an override in the source has the conditions of a live one.
 fn is_same_override(block: Block<'_>, live: &Setting) -> bool {
     let instant = |text: &str| parse_instant(text).ok();
-    live.0.first().is_some_and(|(name, _)| *name == "value")
-        && ["zone", "shard", "audience", "arm", "during"]
-            .iter()
-            .all(|name| block.text(name) == live.get(name))
+    ["zone", "shard", "audience", "arm", "during"]
+        .iter()
+        .all(|name| block.text(name) == live.get(name))
         && ["from", "until"]
             .iter()
             .all(|name| instant(&block.text(name)) == instant(live.get(name)))
@@ -152,7 +153,7 @@ fn override_index(form: &Form<'_>, live: &Setting) -> Option<usize> {
 
 /// Returns the form of the override with the same conditions, or else of a new one. `None` if the checkout
 /// lacks an audience, an arm or a timer that it names.
-fn override_url(form: &Form<'_>, live: &Setting) -> Option<String> {
+fn override_url(form: &Form<'_>, live: &Setting, is_first: bool) -> Option<String> {
     let index = override_index(form, live);
     let part = index.map_or("new".to_owned(), |at| at.to_string());
     let target = form.rules.form("param", &form.block.raw.label, Some(&part))?;
@@ -162,7 +163,8 @@ fn override_url(form: &Form<'_>, live: &Setting) -> Option<String> {
     let fits = |(name, value): &(&str, &str)| {
         target.inputs.iter().any(|it| it.name == *name && accepts(it, value))
     };
-    fields.iter().all(fits).then(|| url(form, Some(&part), fields))
+    let placement = [("time_zone", "UTC")].into_iter().chain(is_first.then_some(("first", "yes")));
+    fields.iter().all(fits).then(|| url(form, Some(&part), fields.into_iter().chain(placement)))
 }
 
 /// Returns the form with a new entry. `None` if that needs an attribute for which it has no input.
@@ -175,14 +177,13 @@ fn entry_url(form: &Form<'_>, name: &str, live: &Setting) -> Option<String> {
     Some(url(form, None, fields.collect::<Option<Vec<_>>>()?))
 }
 
-/// Live instants are in UTC.
 fn url<'a>(
     form: &Form<'_>,
     part: Option<&'a str>,
     fields: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> String {
     let fields = part.map(|part| ("override", part)).into_iter().chain(fields);
-    let query: String =
-        fields.map(|(name, value)| format!("{}={}&", escape(name), escape(value))).collect();
-    format!("{}?{query}time_zone=UTC", form.block.url())
+    let query: Vec<_> =
+        fields.map(|(name, value)| format!("{}={}", escape(name), escape(value))).collect();
+    format!("{}?{}", form.block.url(), query.join("&"))
 }

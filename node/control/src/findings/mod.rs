@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use cairn_gossip::{Directive, NodeId, Time};
 use cairn_types::health::{Code, Finding};
+use cairn_types::kills::KillStatus;
 use cairn_types::status::Status;
 
 use crate::command::breaking::AWAITS_MEMBERS;
@@ -48,6 +49,7 @@ pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(divergence::findings(&inputs.reports));
     all.extend(refused_objects(&inputs.reports));
     all.extend(approval::findings(inputs));
+    all.extend(inputs.status.kills.iter().filter_map(ignored_kill));
     all.sort_by_key(|finding| finding.severity);
     all
 }
@@ -88,6 +90,18 @@ fn control_plane(Inputs { status, leaders, awaits_hosts, .. }: &Inputs<'_>) -> V
         Finding::new(Code::AwaitsMembers, AWAITS_MEMBERS, "wait; this ends within a minute")
     }));
     all
+}
+
+fn ignored_kill(kill: &KillStatus) -> Option<Finding> {
+    let (param, channel) = (kill.param()?, &kill.channel);
+    let message = format!(
+        "the kill of the overrides of {param} on {channel} is ignored by {}",
+        kill.shortfall()?
+    );
+    let fix = format!(
+        "upgrade them, or release a version without the overrides and run `cairn unkill --param {param}`"
+    );
+    Some(Finding::new(Code::MemberTooOld, message, fix).on_channel(channel))
 }
 
 /// Returns one finding for each object, although several bridges may report it.

@@ -11,7 +11,7 @@ use cairn_types::blocker::Blocker;
 use cairn_types::channels::{Channel, Progress};
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{ChannelStatus, Status};
-use cairn_types::traffic::{Games, Usage};
+use cairn_types::traffic::Usage;
 
 use super::{Control, NodeRole};
 use crate::admission::ChannelView;
@@ -307,10 +307,7 @@ impl Control {
     /// Returns some of a channel's agents and games that keep the overrides of a killed parameter.
     fn without_param_kills(&self, host: &dyn Host, channel: &str) -> Vec<String> {
         let games = |node: &str, usage: &Usage| -> Vec<String> {
-            // The Go and Node packages get their values from the agent, and SDKs before 0.6 load no targeting.
-            let old = usage.games.iter().filter(|Games { sdk, .. }| {
-                sdk.contains(" 0.6.") && !sdk.starts_with("go ") && !sdk.starts_with("node ")
-            });
+            let old = usage.games.iter().filter(|one| one.ignores_param_kills());
             old.map(|one| format!("{} ({}) on {node}", one.program, one.sdk)).collect()
         };
         let mut all =

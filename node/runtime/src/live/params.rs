@@ -85,40 +85,54 @@ impl Live {
         self.param_at(index, &page, scoped, query)
     }
 
-    /// The scheduled overrides whose time has come, for any player or scope. The latest to start is first.
+    /// The scheduled overrides that apply now to some player in some scope. The latest to start is first.
     pub fn running_overrides(&self, now_ms: i64) -> Vec<RunningOverride> {
         let (image, mut all) = (self.image(), Vec::new());
-        let mut add = |param: &str, one: &Override, value: &dyn Fn() -> String| {
-            let Condition { from_ms, until_ms, during, .. } = one.when;
-            if one.when.has_time()
-                && (from_ms.unwrap_or(now_ms)..until_ms.unwrap_or(i64::MAX)).contains(&now_ms)
-                && during.is_none_or(|timer| image.timer_active(timer, now_ms))
-            {
-                all.push(RunningOverride {
-                    channel: self.channel.clone(),
-                    version: self.version().to_owned(),
-                    param: param.to_owned(),
-                    value: value().chars().take(VALUE_CHARS_MAX).collect(),
-                    variant: one.variant.clone(),
-                    from_ms,
-                    until_ms,
-                    during: during.and_then(|timer| image.timer_name(timer)).map(str::to_owned),
-                });
-            }
+        let is_due = |Override { when, .. }: &Override| {
+            (when.from_ms.unwrap_or(now_ms)..when.until_ms.unwrap_or(i64::MAX)).contains(&now_ms)
+                && when.during.is_none_or(|timer| image.timer_active(timer, now_ms))
         };
+        let mut add =
+            |param: &str, earlier: &[Override], one: &Override, value: &dyn Fn() -> String| {
+                let Condition { from_ms, until_ms, during, audience, arm, .. } = one.when;
+                let hides = |other: &Override| {
+                    other.when.applies_in(&one.when.scope)
+                        && other.when.audience.is_none_or(|it| Some(it) == audience)
+                        && other.when.arm.is_none_or(|it| Some(it) == arm)
+                        && is_due(other)
+                };
+                if one.when.has_time() && is_due(one) && !earlier.iter().any(hides) {
+                    all.push(RunningOverride {
+                        channel: self.channel.clone(),
+                        version: self.version().to_owned(),
+                        param: param.to_owned(),
+                        value: value().chars().take(VALUE_CHARS_MAX).collect(),
+                        variant: one.variant.clone(),
+                        from_ms,
+                        until_ms,
+                        during: during.and_then(|timer| image.timer_name(timer)).map(str::to_owned),
+                    });
+                }
+            };
         for (slot, overrides) in &image.targeting().slots {
             let Some(param) = image.param(*slot) else { continue };
-            for one in overrides {
+            for (at, one) in overrides.iter().enumerate() {
                 let raw = one.raw().unwrap_or(0);
-                add(param.name, one, &|| Value::from_raw(param.slot.ty, raw, image).to_string());
+                add(param.name, &overrides[..at], one, &|| {
+                    Value::from_raw(param.slot.ty, raw, image).to_string()
+                });
             }
         }
-        for param in image.targeting().cells.keys().filter_map(|name| image.content().param(name)) {
-            param
-                .targeted()
-                .for_each(|(one, cell)| add(&param.def().name, one, &|| cell.to_string()));
+        for (name, overrides) in &image.targeting().cells {
+            let cells = image.content().param(name).into_iter().flat_map(Param::targeted);
+            for (at, (one, cell)) in cells.enumerate() {
+                add(name, &overrides[..at], one, &|| cell.to_string());
+            }
         }
-        all.sort_by_key(|one| Reverse((one.during.is_some(), one.from_ms)));
+        // A timer's window counts as a day old, so that many timers do not displace an event that has just begun.
+        all.sort_by_key(|one| {
+            Reverse(one.from_ms.max(one.during.as_ref().map(|_| now_ms - 86_400_000)))
+        });
         all.truncate(RUNNING_MAX);
         all
     }

@@ -147,7 +147,7 @@ impl Session {
     pub(super) fn add_warning(&self, id: u64, warning: &str) {
         let mut submissions = self.submissions.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, submission)) = submissions.iter_mut().find(|(known, _)| *known == id) {
-            submission.warnings.push(warning.to_owned());
+            submission.warnings.push(warning.replace("\n  hint:", ";"));
         }
     }
 

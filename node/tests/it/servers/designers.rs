@@ -144,6 +144,53 @@ fn console_requires_confirmation_and_adopts_every_live_value() {
     contains(&browser.get("/edit/odds.csv?table=chest"), &["hunt,1.0.1,chest,gem,0.125,"]);
 }
 
+#[test]
+fn order_range_and_code_are_reverted_but_an_extended_event_is_not() {
+    let _slot = slot::take();
+    let rule = "trigger \"kill\" { fields = {} }\nrule \"drop\" {\n on = kill\n when = param.spawns > 10\n emit \"x\" {}\n}\n";
+    let rules = format!("{RULES}{rule}");
+    let home = folder(&[("alice/a.rules.hcl", &rules), ("bob/a.rules.hcl", &rules)]);
+    let home = home.path();
+    let server = Server::agent(home, &solo(home, "hunt/prod"));
+    let cli = server.cli.dir(home);
+    release(&cli, "bob", "1.0.0");
+    let event = "from = \"2999-01-01T00:00:00Z\"\n    until = \"2999-01-03T00:00:00Z\"\n    value = 9\n  }\n  override {\n    during";
+    edit(home, "alice", &[("during", event), ("> 10", "> 20"), ("int(0, 99)", "int(0, 50)")]);
+    release(&cli, "alice", "1.0.1");
+    edit(home, "alice", &[("01-03", "01-04")]);
+    assert_eq!(reverts(&cli, "alice"), [Value::Null; 0]);
+
+    // The new parameter moves the slot that the rule reads.
+    edit(
+        home,
+        "bob",
+        &[(
+            "param \"spawns",
+            "param \"first\" {\n type = bool\n default = true\n}\nparam \"spawns",
+        )],
+    );
+    let warnings =
+        ["spawns type: int(0, 50) → int(0, 99) reverts", "rules a/kill: the change reverts"];
+    cli.run("plan bob").prints(&warnings);
+    let console = cli.spawn("console --port 0 --rules bob");
+    contains(&Browser::open(&console).get("/edit/param/spawns"), &["first=yes"]);
+
+    edit(
+        home,
+        "bob",
+        &[(
+            "value  = 4",
+            &format!(
+                "value  = 4\n  }}\n  override {{\n    {}",
+                &event[..event.find("\n  }").unwrap()]
+            ),
+        )],
+    );
+    release(&cli, "bob", "1.0.2");
+    edit(home, "alice", &[("01-04", "01-03")]);
+    cli.run("plan alice").prints(&["warning: param spawns order of “during night” and “from 2999"]);
+}
+
 /// Replaces each parameter's default with the lower or the upper end of its range.
 fn move_defaults(dir: &Path, end: usize) -> usize {
     let mut moved = 0;
@@ -174,7 +221,7 @@ fn tests_of_the_starter_and_the_example_accept_any_default() {
     cli.ok("init starter");
     copy(
         concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/treasure-hunt"),
-        &home.path().join("example"),
+        home.path().join("example"),
     );
     for (name, count) in [("starter", 1), ("example", 70)] {
         for end in 0..2 {

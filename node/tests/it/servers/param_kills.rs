@@ -115,6 +115,7 @@ fn controller_that_serves_no_channel_names_and_kills_a_running_override() {
     cli.run("status")
         .exits(0)
         .prints(&["running override in 1.0.1 on hunt/prod: herd = 900 (variant stampede)"]);
+    cli.run("rollback --plan --reason crashes").prints(&["1.0.0 has the same running override"]);
     cli.run("rollback --reason crashes")
         .exits(0)
         .prints(&["1.0.0 has the same running override, herd = 900"]);
@@ -177,8 +178,10 @@ fn older_agent_is_named_and_still_follows_versions_and_rule_kills() {
     controller.cli.fails(4, "kill --param herd --reason crashes", &["not on: agent old"]);
     old.cli.fails(4, "kill --param motd --unchecked --reason typo", &["the agent that answered"]);
     assert_eq!([served(&controller).0, served(&old).0], [5, 900]);
-    controller.cli.run("status").prints(&["ignored by agent old"]);
+    controller.cli.run("status --check").exits(3).prints(&["ignored by agent old"]);
     release(home, &controller, "1.0.1");
     controller.cli.ok("kill stampede --reason crashes");
     controller.cli.ok("unkill --param herd --reason fixed");
+    controller.cli.ok("unkill --param motd --reason fixed");
+    controller.cli.ok("status --check");
 }

@@ -22,6 +22,7 @@ use tokio::runtime::Handle;
 
 use super::{Editor, Page, Shared, field, handle, status};
 use crate::operating::publish;
+use crate::operating::summary::REVERTS_TIMEOUT;
 
 pub(super) async fn show(editor: Shared, uri: Uri, Query(query): Query<Fields>) -> Response {
     handle(editor, uri, move |editor| editor.review(&query, &Fields::new(), None)).await
@@ -59,6 +60,8 @@ struct Baseline {
     published: Vec<String>,
     /// The changes that undo earlier work on the selected channel.
     reverts: Vec<Revert>,
+    /// The reason why they are unknown.
+    unchecked: Option<String>,
 }
 
 impl Editor {
@@ -66,19 +69,19 @@ impl Editor {
         self.session.derive_token(&["publish", &draft.digest.to_string()])
     }
 
-    /// The token that confirms exactly these reverts, if there are any.
-    fn confirmation(&self, reverts: &[Revert]) -> Option<String> {
+    /// The token that confirms exactly these reverts, or that they are unknown. `None` if there are none.
+    fn confirmation(&self, Baseline { reverts, unchecked, .. }: &Baseline) -> Option<String> {
         let all: Vec<String> = reverts.iter().map(ToString::to_string).collect();
-        (!all.is_empty()).then(|| self.session.derive_token(&["confirm", &all.join("\n")]))
+        (!all.is_empty() || unchecked.is_some())
+            .then(|| self.session.derive_token(&["confirm", &all.join("\n")]))
     }
 
     /// Rejects reverts that were not confirmed. A colleague may have released since the plan was shown.
     fn check_confirmed(&self, query: &Fields, sent: &Fields) -> Result<(), Failure> {
         let new = self.compile(&self.read()?)?;
         let baseline = Handle::current().block_on(self.baseline(&new, query))?;
-        if self.confirmation(&baseline.reverts).is_some_and(|token| token != field(sent, "confirm"))
-        {
-            return Err(Failure::new(Exit::Conflict, "these rules undo earlier changes").hint(
+        if self.confirmation(&baseline).is_some_and(|token| token != field(sent, "confirm")) {
+            return Err(Failure::new(Exit::Conflict, "these rules may undo earlier changes").hint(
                 "nothing was published; take over the live values, or confirm the list below",
             ));
         }
@@ -97,18 +100,22 @@ impl Editor {
         }
         let channels = self.channels(&new.contents.ruleset, query).await?;
         let Some(name) = channels.first() else { return Ok(Baseline::default()) };
-        let (reverts, version) = match self.live(name).await? {
-            Some((current, live)) => {
-                (reverts::find(&self.client, &current, [&live, new], false).await?, Some(live))
+        let (mut reverts, mut unchecked, live) = (Vec::new(), None, self.live(name).await?);
+        if let Some((current, live)) = &live {
+            let search = reverts::find(&self.client, current, [live, new], false);
+            match tokio::time::timeout(REVERTS_TIMEOUT, search).await {
+                Ok(Ok(found)) => reverts = found,
+                Ok(Err(failure)) => unchecked = Some(failure.message),
+                Err(_) => unchecked = Some("it takes too long".to_owned()),
             }
-            None => (Vec::new(), None),
-        };
+        }
         let known: Versions =
             self.client.read(&format!("/v1/versions?channel={}", escape(name))).await?;
         Ok(Baseline {
             channels,
-            version,
+            version: live.map(|(_, version)| version),
             reverts,
+            unchecked,
             published: known.versions.into_iter().map(|one| one.version).collect(),
         })
     }
@@ -132,7 +139,9 @@ impl Editor {
                     @if let Some(changes) = &changes { section id="changes" { h2 { "Changes of the last save" } (changes) } }
                     p { code { "cairn dev" } " publishes and rolls out every saved change. " a href="/" { "Show the fleet" } }
                 }
-                Ok(Baseline { channels, published, reverts, .. }) => {
+                Ok(baseline) => {
+                    @let Baseline { channels, published, reverts, unchecked, .. } = baseline;
+                    @if let Some(reason) = unchecked { p class="notice look" { "This may undo earlier changes. The check failed: " (reason) } }
                     @if !reverts.is_empty() { (reverts_notice(reverts)) }
                     section id="changes" {
                         h2 { "Changes" }
@@ -146,7 +155,7 @@ impl Editor {
                         @if let Some(changes) = &changes { (changes) }
                     }
                     @let version = sent.get("version").cloned().unwrap_or_else(|| next_version(published));
-                    (pages::publish_form(&token, &version, field(sent, "revision"), self.confirmation(reverts).as_deref()))
+                    (pages::publish_form(&token, &version, field(sent, "revision"), self.confirmation(baseline).as_deref()))
                 }
             }
         };

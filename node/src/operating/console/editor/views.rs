@@ -7,6 +7,7 @@ use cairn_authoring::version::Version;
 use cairn_authoring::{calendar, export, plan};
 use cairn_console::arguments::Fields;
 use cairn_console::editor::{instant_ms, pages};
+use cairn_ruleset::lang::raw::scan_blocks;
 use cairn_ruleset::scope::Scope;
 use cairn_ruleset::targeting::{self, Condition, Targeting, player_id};
 use cairn_ruleset::value::instant_text;
@@ -29,14 +30,22 @@ struct Subject {
 impl Editor {
     /// Returns the live version, or the saved rules on request or if nothing is live.
     fn subject(&self, query: &Fields) -> Result<Subject, Failure> {
-        let saved = self.compile(&self.read()?)?;
-        let live = match field(query, "rules") {
-            "saved" => None,
-            _ => self.selected(&saved.contents.ruleset, query)?,
+        // An error in the checkout must not hide the live version.
+        let sources = self.read()?;
+        let mut blocks = sources.iter().flat_map(|file| scan_blocks(&file.text));
+        let live = match blocks.find(|block| block.kind == "ruleset") {
+            Some(block) if field(query, "rules") != "saved" => {
+                self.selected(&block.label, query)?
+            }
+            _ => None,
         };
         let Some((current, version)) = live else {
             let description = "The saved rules, without kill switches.".to_owned();
-            return Ok(Subject { version: saved, description, kills: Kills::default() });
+            return Ok(Subject {
+                version: self.compile(&sources)?,
+                description,
+                kills: Kills::default(),
+            });
         };
         let known = Handle::current().block_on(kill::read(&self.client, Some(&current.channel)))?;
         let kills =

@@ -20,7 +20,7 @@ fn neither_of_two_designers_loses_the_work_of_the_other() {
     cli.ok("publish hunt --version 1.0.0");
     cli.ok("rollout 1.0.0 --reason launch");
     let mut consoles = ["alice", "bob"].map(|name| {
-        copy(home.join("hunt"), &home.join(name));
+        copy(home.join("hunt"), home.join(name));
         cli.env("CAIRN_ACTOR", name).spawn(&format!("console --port 0 --rules {name}"))
     });
     let urls = consoles.each_mut().map(|console| console.line(|line| line.starts_with("http://")));
