@@ -23,6 +23,7 @@ use crate::value::{Names, Value};
 use crate::whitelist;
 
 pub use overrides::TargetedOverride;
+pub(crate) use overrides::short_instant;
 
 /// The decoded contents of a version.
 #[derive(Clone, Debug)]

@@ -16,7 +16,7 @@ use cairn_types::signers::{Authorship, KeyNames, Signer};
 /// Maximum number of versions whose targets are cached. The oldest entry is evicted first.
 const CACHED_MAX: usize = 16;
 
-/// What kill switches can disable in a version.
+/// The targets of kill switches in a version.
 #[derive(Clone, Default)]
 pub(crate) struct Targets {
     /// The names of each fragment's rules.

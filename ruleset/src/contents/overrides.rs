@@ -21,6 +21,11 @@ pub struct TargetedOverride {
     pub phrase: String,
 }
 
+/// Formats an instant, without its milliseconds if they are 0.
+pub(crate) fn short_instant(ms: i64) -> String {
+    instant_text(ms).replace(".000Z", "Z")
+}
+
 impl Contents {
     /// Opening an image takes linear time, which versions without targeting are spared.
     fn targeted_image(&self) -> Option<Image<&[u8]>> {
@@ -61,13 +66,12 @@ impl Contents {
         let audience = when.audience.map(|at| &targeting.audiences[usize::from(at)]);
         let arm = when.arm.map(|(at, arm)| (&targeting.experiments[usize::from(at)], arm));
         let timer = when.during.and_then(|at| self.timers.get(usize::from(at)));
-        let time = |at| instant_text(at).replace(".000Z", "Z");
         let parts = [
             audience.map(|audience| format!("for audience {}", audience.name)),
             arm.map(|(of, arm)| format!("in arm {}.{}", of.name, of.arms[usize::from(arm)].0)),
             (!when.scope.is_nowhere()).then(|| format!("in {}", when.scope)),
-            when.from_ms.map(|at| format!("from {}", time(at))),
-            when.until_ms.map(|at| format!("until {}", time(at))),
+            when.from_ms.map(|at| format!("from {}", short_instant(at))),
+            when.until_ms.map(|at| format!("until {}", short_instant(at))),
             timer.map(|timer| format!("during {}", timer.name)),
         ];
         parts.into_iter().flatten().collect::<Vec<_>>().join(" ")

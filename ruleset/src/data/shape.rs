@@ -7,7 +7,7 @@ use super::grid::{CellKind, GridCell, GridRow};
 const TYPES: &str = "int uint integer long short byte float double decimal number bool boolean \
                      str string text list array map enum datetime";
 
-/// What a cell looks like, unless it is arbitrary text.
+/// The shape of a cell, unless it is arbitrary text.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shape {
     Number,

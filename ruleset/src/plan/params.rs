@@ -6,10 +6,10 @@ use std::fmt;
 use super::hidden::Reach;
 use super::{Action, Change, Detail, Kind, join_by_name};
 use crate::content::{self, Cell, CellType, Content};
-use crate::contents::Contents;
+use crate::contents::{Contents, short_instant};
 use crate::scope::Scope;
 use crate::targeting::is_synthetic;
-use crate::value::{Value, instant_text};
+use crate::value::Value;
 
 /// Maximum number of pairs of overrides that are examined for one parameter, and of those that are reported.
 const PAIRS_MAX: usize = 256;
@@ -226,7 +226,7 @@ fn hidden(old: &[Targeted], new: &[Targeted], at_ms: i64) -> impl Iterator<Item 
     let notes = added.take(PAIRS_MAX).filter_map(move |(first, later)| {
         let at = new[first].reach.first_overlap(&new[later].reach, at_ms)?;
         let time = match at > at_ms {
-            true => format!(", first at {}", instant_text(at).replace(".000Z", "Z")),
+            true => format!(", first at {}", short_instant(at)),
             false => String::new(),
         };
         let (winner, first, later) = (&new[first].description, first + 1, later + 1);

@@ -2,7 +2,7 @@
 
 use super::settings::{Difference, Settings};
 
-/// Why a change deserves a warning.
+/// The earlier work that a change undoes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Undoes {
     /// It returns to an earlier value, and the release with this index has set the live one. Index 0 is
@@ -34,8 +34,7 @@ impl Difference {
 /// Returns the changes that undo earlier work. `earlier` has the versions before the live one, latest first.
 /// `rolled_back` pairs each version with the one that it replaced, if that is known.
 ///
-/// Giving an override a new start or a new
-/// end removes one setting and adds another, which undoes nothing.
+/// Giving an override a new start or a new end removes one setting and adds another, which undoes nothing.
 #[must_use]
 pub fn find<'a>(
     changes: &'a [Difference],

@@ -9,14 +9,14 @@ use wasmparser::{Operator, Parser, Payload};
 
 use super::params::cell_type;
 use crate::content::Cell;
-use crate::contents::{Code, Contents};
+use crate::contents::{Code, Contents, short_instant};
 use crate::image::Image;
 use crate::ir::{Loot, Missed, Schedule, TimerDef};
 use crate::layout::PARAMS_OFFSET;
 use crate::schedule::date_text;
 use crate::scope::Scope;
 use crate::targeting::{Members, Override};
-use crate::value::{Value, decimal_text, duration_text, instant_text, parse_instant};
+use crate::value::{Value, decimal_text, duration_text, parse_instant};
 
 /// The only attribute of a setting that exists because others do: a parameter's type, or the order of two
 /// overrides. It differs only between versions that both have it.
@@ -87,7 +87,7 @@ pub struct Difference {
 }
 
 /// The settings of one version. Overrides that have ended are left out.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Settings(pub(super) BTreeMap<Key, Setting>);
 
 /// Returns the settings in which two versions differ at `at_ms`.
@@ -220,8 +220,8 @@ impl Settings {
                 .and("variant", Some(variant).filter(|variant| *variant != implied))
                 .and("audience", audience)
                 .and("arm", arm)
-                .and("from", when.from_ms.map(instant))
-                .and("until", when.until_ms.map(instant))
+                .and("from", when.from_ms.map(short_instant))
+                .and("until", when.until_ms.map(short_instant))
                 .and("during", during);
             let has_ended = when.until_ms.is_some_and(|until| until <= at_ms);
             (!has_ended).then(|| (contents.phrase(targeting, when), setting))
@@ -355,7 +355,7 @@ fn of_timer(timer: &TimerDef) -> Setting {
         .and("jitter", duration(timer.jitter_ms))
         .and("missed", (timer.missed == Missed::Fire).then_some("fire"))
         .and("except", days.reduce(|all, days| format!("{all}\n{days}")))
-        .and("until", timer.except.until_ms.map(instant))
+        .and("until", timer.except.until_ms.map(short_instant))
 }
 
 pub(super) fn one(name: &'static str, value: impl ToString) -> Setting {
@@ -366,12 +366,8 @@ fn range((min, max): (u32, u32)) -> String {
     if min == max { min.to_string() } else { format!("{min} to {max}") }
 }
 
-fn instant(ms: i64) -> String {
-    instant_text(ms).replace(".000Z", "Z")
-}
-
 fn value_text(value: &Value) -> String {
-    if let Value::Instant(ms) = value { instant(*ms) } else { value.to_string() }
+    if let Value::Instant(ms) = value { short_instant(*ms) } else { value.to_string() }
 }
 
 fn cell_text(cell: Cell<'_>) -> String {

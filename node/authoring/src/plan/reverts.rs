@@ -1,5 +1,6 @@
 //! Finds the changes of a plan that undo a recent release, or that bring back a rolled-back value.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use cairn_client::{Client, compare};
@@ -32,7 +33,7 @@ pub struct Revert {
     /// The release that is reverted, or the version that was rolled back.
     version: String,
     rolled_back: bool,
-    /// Who released `version`, unless the agent's history lacks that.
+    /// The actor who released `version`, unless the agent's history lacks that.
     actor: Option<String>,
     /// Its publisher, on a channel where that is another person.
     publisher: Option<String>,
@@ -75,7 +76,8 @@ pub fn lines(all: &[Revert]) -> Vec<String> {
 /// `rules_only`, both lack their content. A version that the channel has had is chosen on purpose, and has none.
 ///
 /// # Errors
-/// Exit code 6 if the agent is unreachable, or the agent's error.
+/// Exit code 6 if the agent is unreachable, or the agent's error, also for a version that it must retain and
+/// lacks.
 pub async fn find(
     client: &Client,
     current: &Channel,
@@ -101,13 +103,22 @@ pub async fn find(
     // The oldest step that names a version has released it.
     let release = |digest| history.generations.iter().rposition(|step| step.digest == digest);
     let select = |contents: &Contents| Settings::of(contents, at_ms, &changes);
-    let read =
-        async |version: &BundleRef| match compare::download(client, version, rules_only).await {
-            Ok(contents) => Ok(Some(select(&contents))),
-            // The agent no longer stores it.
-            Err(failure) if failure.exit == Exit::Usage => Ok(None),
+    let mut cache = BTreeMap::from([(live.digest, select(&live.contents))]);
+    let mut read = async |version: &BundleRef| {
+        if let Some(settings) = cache.get(&version.digest) {
+            return Ok(Some(settings.clone()));
+        }
+        match compare::download(client, version, rules_only).await {
+            Ok(contents) => {
+                Ok(Some(cache.entry(version.digest).or_insert(select(&contents)).clone()))
+            }
+            // Retention may have deleted any other version.
+            Err(failure) if failure.exit == Exit::Usage && !current.versions.contains(version) => {
+                Ok(None)
+            }
             Err(failure) => Err(failure),
-        };
+        }
+    };
     let (mut releases, mut line) = (vec![(live.digest, &live.contents.version)], Vec::new());
     for version in earlier {
         if let Some(settings) = read(version).await? {

@@ -8,7 +8,7 @@ use super::form::{Block, Form, Input, Part, entry_inputs};
 use super::value::Kind;
 use crate::arguments::Fields;
 
-/// What the editor's pages show besides the sources.
+/// The live values and timer occurrences on the editor's pages.
 #[derive(Default)]
 pub struct Context {
     /// The number of the live version.
@@ -138,13 +138,15 @@ fn accepts(input: &Input<'_>, value: &str) -> bool {
 
 /// Whether an override in the source has the conditions of a live one.
 fn is_same_override(block: Block<'_>, live: &Setting) -> bool {
-    let instant = |text: &str| parse_instant(text).ok();
+    // An absent bound is empty text, and equals only another absent one.
+    let is_same_instant = |name: &&str| {
+        let (own, theirs) = (block.text(name), live.get(name));
+        own == theirs || matches!([&own, theirs].map(parse_instant), [Ok(a), Ok(b)] if a == b)
+    };
     ["zone", "shard", "audience", "arm", "during"]
         .iter()
         .all(|name| block.text(name) == live.get(name))
-        && ["from", "until"]
-            .iter()
-            .all(|name| instant(&block.text(name)) == instant(live.get(name)))
+        && ["from", "until"].iter().all(is_same_instant)
 }
 
 fn override_index(form: &Form<'_>, live: &Setting) -> Option<usize> {

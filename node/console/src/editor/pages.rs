@@ -111,7 +111,7 @@ fn uncompared(context: &Context) -> Markup {
     html! { @if let Some(error) = &context.error { p class="soft" { "Live values are not shown: " (sentence(error)) } } }
 }
 
-/// What the inputs of a form show besides the source.
+/// The submitted text and the live values of a form's inputs.
 #[derive(Clone, Copy)]
 struct Filled<'a> {
     typed: &'a Fields,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-/// What a server runs, according to its last successful reload.
+/// The files that a server runs, according to its last successful reload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loaded {
     /// The name of the set of files. `None` from the start of a reload until it succeeds or is postponed.
