@@ -21,6 +21,8 @@ pub struct Config {
     pub publish: PublishConfig,
     /// Whether seeds may become known after the start, by [`Input::Seeds`](crate::Input::Seeds).
     pub expects_seeds: bool,
+    /// Whether the previous process had peers. They may hold newer events than this node's log.
+    pub had_peers: bool,
     /// Whether this node's disk is discarded when it stops. Such a node opens no event stream, but forwards
     /// its publishes to one of [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
     pub is_ephemeral: bool,
@@ -277,6 +279,7 @@ impl Config {
                 epoch_wait: Duration::from_secs(1),
             },
             expects_seeds: false,
+            had_peers: false,
             is_ephemeral: false,
             started_ms: 0,
             content: ContentConfig {

@@ -13,12 +13,18 @@ use crate::wire::join_point::JoinState;
 
 /// A log of this age without an era belongs to a fleet that was founded before release 0.6.
 const ESTABLISHED_AFTER: Duration = Duration::from_secs(3_600);
+/// Time that former peers get to dial a restarted node. Exceeds their longest redial interval.
+const FORMER_PEERS_WAIT: Duration = Duration::from_secs(15);
 
 impl Core {
     pub(super) fn start_joining(&mut self, fx: &mut Effects<'_>) {
         self.events.join_point.is_new_node = era::of(self.events.log.lamport) == 0
             && self.retention.ages.oldest_age(0, fx.now) < ESTABLISHED_AFTER;
-        let has_seeds = !fx.config.seeds.is_empty() || fx.config.expects_seeds;
+        let has_seeds =
+            !fx.config.seeds.is_empty() || fx.config.expects_seeds || fx.config.had_peers;
+        if fx.config.had_peers {
+            self.events.join_point.expects_peers_until = fx.now.plus(FORMER_PEERS_WAIT);
+        }
         if (has_seeds || self.retention.epoch.number > 0) && !fx.config.publish.epoch_wait.is_zero()
         {
             self.events.publisher.pause();
@@ -41,8 +47,10 @@ impl Core {
         let knows_seeds =
             !fx.config.expects_seeds || self.overlay.membership.has_learned_seeds() || has_history;
         let has_all_seeds = knows_seeds && !self.overlay.membership.has_missing_seeds(fx);
-        let is_alone =
-            has_all_seeds && open.is_empty() && self.overlay.membership.others().is_empty();
+        let is_alone = has_all_seeds
+            && open.is_empty()
+            && self.overlay.membership.others().is_empty()
+            && fx.now >= self.events.join_point.expects_peers_until;
         // Ephemeral nodes that reach only each other are partitioned from a fleet; they do not start one.
         let is_new_fleet = !fx.config.is_ephemeral
             && self.events.join_point.is_cold_start(open.iter().copied(), has_all_seeds, fx.now);

@@ -45,6 +45,8 @@ pub(crate) struct JoinPoint {
     pub(crate) has_records: bool,
     /// Whether the log showed no sign of an established fleet at startup.
     pub(crate) is_new_node: bool,
+    /// Until this time, a node without peers does not take its own log for the present.
+    pub(crate) expects_peers_until: Time,
 }
 
 impl JoinPoint {

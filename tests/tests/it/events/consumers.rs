@@ -52,6 +52,23 @@ async fn new_host_refuses_consumers_until_synced_and_replays_nothing() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarted_controller_waits_for_former_peers_before_it_places_a_consumer() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(2).await?;
+    eventually(async || Ok(std::fs::metadata(cluster.state(0).join("peers"))?)).await?;
+    cluster.agents[0].stop().await?;
+    cluster.agents[1].stop().await?;
+    cluster.agents[0].start().await?;
+
+    let early = http::send(cluster.api(0)?, "GET", "/v1/events?consumer=game", &[], "").await?;
+    assert_eq!(early.status, 503, "{}", early.json()?);
+
+    // The peer never returns, and the wait ends.
+    eventually(async || cluster.subscribe(0, "game").await).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_declared_restore_replays_nothing_unless_it_keeps_the_cursors() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::with_agents(2).await?;

@@ -36,6 +36,7 @@ use crate::agent::error::StartError;
 use crate::agent::files::Files;
 use crate::agent::games::{self, Games};
 use crate::agent::handle::{AgentHandle, Shared};
+use crate::agent::last_peers::LastPeers;
 use crate::agent::keys::Keys;
 use crate::agent::kill_switch::KillSwitches;
 use crate::agent::peers::Peers;
@@ -152,6 +153,7 @@ pub(in crate::agent) fn launch(
     // Only the last peers can tell a consumer without its cursor where the present is.
     core_config.gossip.expects_seeds |=
         recovered.idle.keys().any(|name| !recovered.cursors.contains_key(name));
+    core_config.gossip.had_peers = !LastPeers::new(store.clone()).read().is_empty();
     let core = cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random());
     let clock = Clock::start();
     let io = Components {
