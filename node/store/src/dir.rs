@@ -4,10 +4,11 @@ use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::error::StoreError;
+use crate::hang::Worker;
 
 /// The file in the state directory with the last key list accepted at run time.
 pub const KEYS_LIST: &str = "keys.list";
@@ -52,10 +53,10 @@ pub struct StateDir {
     /// Keeps the lock; closing the file releases it, also when the process is killed.
     lock: File,
     next_temp_id: AtomicU64,
-    /// Whether a [`StateDir::write_bounded`] has not ended.
-    pub(super) is_writing: AtomicBool,
-    /// Whether a [`StateDir::replace_bounded`] has not ended.
-    pub(super) is_syncing: AtomicBool,
+    /// Runs [`StateDir::write_bounded`].
+    pub(super) writer: Worker,
+    /// Runs [`StateDir::replace_bounded`].
+    pub(super) syncer: Worker,
 }
 
 impl StateDir {
@@ -69,8 +70,8 @@ impl StateDir {
             create_dir(&root.join(name))?;
         }
         check_modes(root)?;
-        let (next_temp_id, is_writing, is_syncing) = Default::default();
-        let dir = StateDir { root: root.to_owned(), lock, next_temp_id, is_writing, is_syncing };
+        let (next_temp_id, writer, syncer) = Default::default();
+        let dir = StateDir { root: root.to_owned(), lock, next_temp_id, writer, syncer };
         dir.clear_temp()?;
         sync_dir(root)?;
         Ok(dir)

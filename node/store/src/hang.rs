@@ -1,7 +1,8 @@
 //! Keeps a disk that does not complete writes from blocking the agent.
 
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use crate::Store;
@@ -13,6 +14,31 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shorter than the time in which peers declare a silent node down.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
+type Job = Box<dyn FnOnce() + Send>;
+
+/// A thread that runs one write at a time. It starts with the first write and then stays, because every
+/// activation waits for it.
+#[derive(Debug, Default)]
+pub(super) struct Worker {
+    is_busy: AtomicBool,
+    jobs: OnceLock<mpsc::Sender<Job>>,
+}
+
+impl Worker {
+    fn submit(&self, job: Job) -> io::Result<()> {
+        let jobs = match self.jobs.get() {
+            Some(jobs) => jobs,
+            None => {
+                let (jobs, queue) = mpsc::channel::<Job>();
+                let thread = std::thread::Builder::new().name("file-writer".to_owned());
+                thread.spawn(move || queue.into_iter().for_each(|job| job()))?;
+                self.jobs.get_or_init(|| jobs)
+            }
+        };
+        jobs.send(job).map_err(|_| io::Error::other("the thread has ended"))
+    }
+}
+
 impl StateDir {
     /// Runs writes without fsync for a caller that must not hang. They continue after a timeout, and later calls
     /// fail at once until they have ended, so that files change in order.
@@ -23,7 +49,7 @@ impl StateDir {
         self: &Arc<StateDir>,
         write: impl FnOnce(&StateDir) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), StoreError> {
-        self.run_bounded(|dir| &dir.is_writing, WRITE_TIMEOUT, write)
+        self.run_bounded(|dir| &dir.writer, WRITE_TIMEOUT, write)
     }
 
     /// Replaces a file of this directory durably, like [`StateDir::write_bounded`]. It does not hold up that
@@ -37,30 +63,30 @@ impl StateDir {
         bytes: Vec<u8>,
     ) -> Result<(), StoreError> {
         let write = move |dir: &StateDir| dir.write_durable(&dir.path(name), &bytes);
-        self.run_bounded(|dir| &dir.is_syncing, SYNC_TIMEOUT, write)
+        self.run_bounded(|dir| &dir.syncer, SYNC_TIMEOUT, write)
     }
 
     fn run_bounded(
         self: &Arc<StateDir>,
-        is_busy: fn(&StateDir) -> &AtomicBool,
+        worker: fn(&StateDir) -> &Worker,
         timeout: Duration,
         write: impl FnOnce(&StateDir) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), StoreError> {
         let hung = || StoreError::Hung { dir: self.root().to_owned() };
-        if is_busy(self).swap(true, Ordering::AcqRel) {
+        if worker(self).is_busy.swap(true, Ordering::AcqRel) {
             return Err(hung());
         }
         let (dir, (done, result)) = (self.clone(), mpsc::channel());
-        let spawned = std::thread::Builder::new().name("file-writer".to_owned()).spawn(move || {
+        let submitted = worker(self).submit(Box::new(move || {
             let result = write(&dir);
-            is_busy(&dir).store(false, Ordering::Release);
+            worker(&dir).is_busy.store(false, Ordering::Release);
             // The caller may reopen the directory as soon as it has the result.
             drop(dir);
             // The caller is gone after a timeout, and repeats the write.
             let _ = done.send(result);
-        });
-        if let Err(error) = spawned {
-            is_busy(self).store(false, Ordering::Release);
+        }));
+        if let Err(error) = submitted {
+            worker(self).is_busy.store(false, Ordering::Release);
             return Err(StoreError::io("start a thread to write to", self.root())(error));
         }
         result.recv_timeout(timeout).unwrap_or_else(|_| Err(hung()))
