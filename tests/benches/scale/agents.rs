@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use crate::common::machine::Cost;
 use crate::events::{self, Events};
+use crate::games::Games;
 use crate::meter::{Meter, TimedOut};
 use crate::operator::{Operator, Timing, live_version};
 use crate::{Options, Phase, START_INTERVAL};
@@ -24,10 +25,13 @@ const GOSSIP_PORT: u16 = 7_000;
 const RELEASE_ROUNDS: usize = 5;
 /// Wait after each command, to include the status gossip that follows it.
 const COOLDOWN: Duration = Duration::from_millis(800);
-const STAGED: &str = "--steps 10%,50%,100% --bake 1s --watch";
+/// Wait after the games start, to exclude their first reports from the next phase.
+const GAMES_START: Duration = Duration::from_secs(12);
+const STAGED: &str = "--steps 10%,50%,100% --bake 2s --watch";
 const PAUSE: Duration = Duration::from_secs(30);
 
 struct Agents {
+    games: Games,
     fleet: Fleet,
     operator: Operator,
     events: Events,
@@ -52,7 +56,13 @@ pub(crate) async fn run(
     fleet.assign_seeds();
     meter.log(format!("logs and sockets are in {}", fleet.path("").display()));
     let operator = Operator::new(&fleet, meter.timeout).await?;
-    let mut agents = Agents { fleet, operator, events: Events::default(), frames: BTreeMap::new() };
+    let mut agents = Agents {
+        games: Games::default(),
+        fleet,
+        operator,
+        events: Events::default(),
+        frames: BTreeMap::new(),
+    };
     for phase in options.phases(size) {
         meter.log(format!("{phase:?}"));
         let result = agents.run(phase, meter).await;
@@ -75,7 +85,10 @@ impl Agents {
             Phase::Join => {
                 let joined = self.join(meter).await;
                 meter.conclude(phase, joined);
-                self.release_once("first release", "", meter).await
+                self.release_once("first release", "", meter).await?;
+                self.games = Games::start(&self.fleet);
+                sleep(GAMES_START).await;
+                Ok(())
             }
             Phase::Release => self.release_and_roll_back(meter).await,
             Phase::Staged => self.release_once("staged rollout", STAGED, meter).await,
@@ -215,7 +228,7 @@ impl Agents {
                 return Err(anyhow!("{} is not running:\n{}", agent.name(), agent.log_tail()));
             }
         }
-        Ok(())
+        self.games.check()
     }
 
     /// Describes the gossip bytes per node since the last call, the largest kinds first.

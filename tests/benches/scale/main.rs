@@ -7,6 +7,7 @@ mod agents;
 #[path = "../common/mod.rs"]
 mod common;
 mod events;
+mod games;
 mod meter;
 mod operator;
 mod serf;
