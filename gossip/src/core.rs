@@ -89,6 +89,9 @@ impl Core {
             }
             Input::Content { digest, bytes } => self.records.transfer.cache.insert(digest, &bytes),
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
+            Input::SetStatusDetails { bytes, recipients } => {
+                self.statuses.set_details(bytes, recipients, fx)
+            }
             Input::ExpediteStatus => self.statuses.expedite(fx),
             Input::Stalled(lag) => fx.pending.health.record_lag(lag, fx.now),
             Input::QueryStatus(node) => {
@@ -204,6 +207,7 @@ impl Core {
                 self.sync.anti_entropy.expire_idle(fx.now, |peer_id| view.contains(peer_id));
                 self.sync.sessions.repairs.expire(fx);
                 self.statuses.table.expire(fx.now);
+                self.statuses.expire_details();
                 let old_view: Vec<_> = self.overlay.view.up().collect();
                 let nearer =
                     self.overlay.view.optimize(self.own.node, self.overlay.membership.others(), fx);
@@ -240,6 +244,7 @@ impl Core {
             }
             Due::Flood(channel) => self.flood_if_missed(&channel, fx),
             Due::Retry => self.records.transfer.retry(&mut self.records.bundles, fx),
+            Due::StatusDetails => self.statuses.send_details(self.overlay.membership.others(), fx),
             Due::Statuses(at) => {
                 if self.statuses.pacing.on_timer(at, fx) {
                     let peers: Vec<_> = self.overlay.view.up().collect();
@@ -402,6 +407,7 @@ impl Core {
                 self.statuses.on_versions(peer, &versions, fx);
             }
             Body::StatusRequest(boot_ids) => self.statuses.on_request(peer, &boot_ids, fx),
+            Body::StatusDetails { all, is_final } => self.statuses.on_details(all, is_final, fx),
             Body::StatusBackup(status) => {
                 self.statuses.keep_backup(peer, status, fx);
                 let peers: Vec<_> = self.overlay.view.up().collect();

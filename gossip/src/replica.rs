@@ -183,6 +183,12 @@ impl Replica {
         self.core.statuses.get(node)
     }
 
+    /// Returns the details of a node's current status and their number, if this node is a recipient. See
+    /// [`Input::SetStatusDetails`].
+    pub fn status_details(&self, node: &NodeId) -> Option<(u64, bytes::Bytes)> {
+        self.core.statuses.details(node)
+    }
+
     /// Returns the last status and the downtime of each down node, including nodes known only through peers.
     /// Entries expire after [`DOWN_RETENTION`](crate::records::status::DOWN_RETENTION).
     pub fn down(&self) -> Vec<(&NodeStatus, Down)> {

@@ -8,6 +8,7 @@
 
 mod backup;
 mod compare;
+mod details;
 mod dissemination;
 mod pacing;
 mod table;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use self::details::DetailsRelay;
 use self::pacing::{Pacing, Update};
 use self::table::Table;
 use crate::interface::effects::Effects;
@@ -69,6 +71,7 @@ pub(crate) struct Statuses {
     comparisons: Budget,
     /// See [`backup`].
     backups: BTreeMap<NodeId, NodeStatus>,
+    details: DetailsRelay,
 }
 
 impl Statuses {
@@ -99,6 +102,7 @@ impl Statuses {
             requested: BTreeMap::new(),
             comparisons: Budget::default(),
             backups: BTreeMap::new(),
+            details: DetailsRelay::default(),
         }
     }
 
@@ -117,11 +121,16 @@ impl Statuses {
 
     /// Queues the update that replaced `old`, and arms the flush timer.
     fn enqueue(&mut self, old: NodeStatus, from: Option<Peer>, fx: &mut Effects<'_>) {
+        let update = match from {
+            _ if self.details.is_recipient(&old.node) => Update::Request,
+            Some(_) => Update::Relayed,
+            None => Update::Own,
+        };
         self.pending.insert(old.node, from);
         if old.seq > 0 {
             self.bases.entry(old.node).or_insert(old);
         }
-        self.schedule(if from.is_some() { Update::Relayed } else { Update::Own }, fx);
+        self.schedule(update, fx);
     }
 
     fn schedule(&mut self, update: Update, fx: &mut Effects<'_>) {

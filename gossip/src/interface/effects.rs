@@ -54,6 +54,8 @@ pub(crate) enum Due {
     Retry,
     /// Send the batched status updates that were due at this time.
     Statuses(Time),
+    /// Send the pending status details.
+    StatusDetails,
 }
 
 /// The write that a ticket tracks.

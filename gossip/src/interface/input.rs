@@ -124,6 +124,9 @@ pub enum Input {
     /// Sets this node's status, which is gossiped to every member: at most
     /// [`crate::records::status::STATUS_BYTES_MAX`] opaque bytes.
     SetStatus(Bytes),
+    /// Sets a more recent form of the status, which only the `recipients` get, on a best-effort basis. It
+    /// lapses when the status changes. Every node must name the same recipients.
+    SetStatusDetails { bytes: Bytes, recipients: Vec<crate::types::id::NodeId> },
     /// The status that was just set confirms a change, so a command may be waiting for it.
     ExpediteStatus,
     /// Requests a member's status from that member, and connects to it if necessary.

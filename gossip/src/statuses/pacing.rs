@@ -30,6 +30,8 @@ pub(super) enum Update {
     /// This node's update, for which a command may be waiting.
     Awaited,
     Relayed,
+    /// An update of a recipient of [details](super::details), which the other nodes may have to answer.
+    Request,
 }
 
 #[derive(Default)]
@@ -62,7 +64,7 @@ impl Pacing {
         let delay = match update {
             // Allow for a rollout's updates to arrive from the deepest branches of the tree.
             _ if is_aggregator => BATCH_DELAY + RELAY_DELAY * 2 * (others + 2).ilog2(),
-            Update::Relayed => RELAY_DELAY,
+            Update::Relayed | Update::Request => RELAY_DELAY,
             Update::Own | Update::Awaited => BATCH_DELAY,
         };
         let deadline = self.deadline.get_or_insert(fx.now.plus(fx.stretch_capped(delay)));
@@ -71,7 +73,9 @@ impl Pacing {
             self.expedited_until = fx.now.plus(EXPEDITE_WINDOW);
         }
         let hop = HOP_DELAY_MIN.max(HOP_DELAY_PER_NODE * u32::try_from(others).unwrap_or(u32::MAX));
-        if update != Update::Own && fx.now < self.expedited_until && hop < RELAY_DELAY {
+        if update == Update::Request && (!is_aggregator || fx.now >= self.expedited_until) {
+            *deadline = fx.now.plus(hop.min(RELAY_DELAY)).min(*deadline);
+        } else if update != Update::Own && fx.now < self.expedited_until && hop < RELAY_DELAY {
             if is_aggregator {
                 let quiet = hop * QUIET_HOPS * self.sends_count.saturating_add(1);
                 self.quiet_at = Some(fx.now.plus(quiet));

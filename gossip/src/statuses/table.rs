@@ -225,7 +225,7 @@ impl Table {
         self.down.get(node).copied().filter(|down| down.is_confirmed)
     }
 
-    fn record_change(&mut self, node: NodeId) {
+    pub(super) fn record_change(&mut self, node: NodeId) {
         if self.changes.len() == CHANGES_MAX {
             self.changes.pop_front();
         }

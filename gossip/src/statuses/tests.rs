@@ -301,3 +301,59 @@ fn golden_range_checksum() {
     sums.add(&status(200));
     assert_eq!(sums.0[50], 0xa02d_f349_b93d_eab9);
 }
+
+/// Sends the pending details of `from`, and returns each frame with its recipient.
+fn send_details(from: &mut Statuses) -> Vec<(u8, Vec<crate::wire::changes::Details>, bool)> {
+    let mut env = TestEnv::new();
+    from.send_details(&alive(&[0, 1, 2, 3]), &mut env.fx(Time::ZERO));
+    let sent = env.out.drain(..).filter_map(|output| match output {
+        Output::Send {
+            to,
+            frame: Frame { body: Body::StatusDetails { all, is_final }, .. },
+            ..
+        } => Some((to.node.0[0], all, is_final)),
+        _ => None,
+    });
+    sent.collect()
+}
+
+#[test]
+fn details_reach_only_the_recipients_and_only_with_their_record() {
+    let (mut env, all) = (TestEnv::new(), alive(&[0, 1, 2, 3]));
+    let fx = &mut env.fx(Time::ZERO);
+    let mut nodes = [0, 1, 2].map(|n| Statuses::new(peer(n), false));
+    for node in &mut nodes {
+        set_members(node, &all, Time::ZERO);
+        node.set("first record".into(), fx);
+        node.set_details("first record".into(), vec![peer(1).node], fx);
+    }
+    let [aggregator, recipient, sender] = &mut nodes;
+    sender.trees.connected(peer(0));
+    sender.trees.on_first_delivery(peer(0).node, peer(0));
+    assert_eq!(send_details(sender), [], "details that equal the record");
+    for node in [&mut *aggregator, &mut *recipient] {
+        node.merge(peer(2), vec![sender.own.clone()], true, &all, fx);
+    }
+
+    sender.set("second record".into(), fx);
+    sender.set_details("second record, 7".into(), vec![peer(1).node], fx);
+    let [(0, early, false)] = &send_details(sender)[..] else { panic!("not sent to the parent") };
+    sender.set_details("second record, 8".into(), vec![peer(1).node], fx);
+    let [(0, late, false)] = &send_details(sender)[..] else { panic!("not sent to the parent") };
+    aggregator.on_details(late.clone(), false, fx);
+    let [(1, relayed, true)] = &send_details(aggregator)[..] else { panic!("not relayed") };
+    recipient.on_details(relayed.clone(), true, fx);
+    recipient.on_details(early.clone(), true, fx);
+    recipient.expire_details();
+    assert_eq!(recipient.details(&peer(2).node), None, "the record has not arrived");
+
+    for node in [&mut *aggregator, &mut *recipient] {
+        node.merge(peer(2), vec![sender.own.clone()], true, &all, fx);
+    }
+    assert_eq!(recipient.details(&peer(2).node), Some((2, "second record, 8".into())));
+    assert_eq!((aggregator.details(&peer(2).node), send_details(recipient)), (None, Vec::new()));
+
+    sender.set("third record".into(), fx);
+    recipient.merge(peer(2), vec![sender.own.clone()], true, &all, fx);
+    assert_eq!(recipient.details(&peer(2).node), None, "the details have lapsed");
+}

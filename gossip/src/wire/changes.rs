@@ -40,6 +40,21 @@ pub struct Change {
     pub patch: Bytes,
 }
 
+/// The details of a node's status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Details {
+    /// A delta against the gossiped status, as if it were the next one.
+    pub change: Change,
+    /// Orders the details of one boot.
+    pub number: u64,
+    /// Number of times that the details have been relayed.
+    pub hops: u8,
+}
+
+impl Element for Details {
+    const NAME: &'static str = "node status details";
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusUpdates {
     #[serde(with = "crate::types::element")]

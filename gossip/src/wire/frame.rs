@@ -30,7 +30,7 @@ use crate::types::address::Address;
 use crate::types::element::{Element, appended, is_default};
 use crate::types::id::{Dot, FleetId, NodeId, Peer};
 use crate::types::signature::Signature;
-use crate::wire::changes::{Packed, StatusUpdates};
+use crate::wire::changes::{Details, Packed, StatusUpdates};
 use crate::wire::join_point::JoinState;
 use crate::wire::part::Part;
 use crate::wire::tree;
@@ -391,12 +391,18 @@ pub enum Body {
     Lamport(u64),
     /// The sender is about to stop, and has sent its last status. Releases before 0.7 skip it.
     Leave,
+    /// Details on their way to the aggregator or, if `is_final`, to a recipient. Releases before 0.7 skip it.
+    StatusDetails {
+        #[serde(with = "crate::types::element")]
+        all: Vec<Details>,
+        is_final: bool,
+    },
 }
 
 /// Maximum number of incarnations in a [`Body::Gaps`], so that it fits a frame. Longer lists are split.
 pub const GAPS_MAX: usize = 512;
 /// Number of frame kinds in this release.
-pub const KINDS: u8 = 47;
+pub const KINDS: u8 = 48;
 /// The metric label of each frame kind, in the order of [`Body`]. The spellings are stable: `pulse` is the
 /// heartbeat, `ask` a request and `tell` a response.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
@@ -447,6 +453,7 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "evicted",
     "lamport",
     "leave",
+    "status_details",
 ];
 /// A keepalive for an idle link. Its kind is reserved, so every decoder skips it.
 pub const KEEPALIVE: [u8; 6] = [2, 0, 0, 0, u8::MAX, 0];

@@ -4,7 +4,7 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use cairn_gossip::changes::{Change, StatusUpdates};
+use cairn_gossip::changes::{Change, Details, StatusUpdates};
 use cairn_gossip::directive::Quarantined;
 use cairn_gossip::event::format1::OldSignedBatch;
 use cairn_gossip::evicted::{EvictedPage, Label};
@@ -331,6 +331,7 @@ fn frames_of_protocols_2_to_4() {
         checksum: [1, 2, 3, 4],
         patch: Bytes::from_static(&[0, 0, 5]),
     };
+    let details = Details { change: change.clone(), number: 9, hops: 3 };
     let updates = StatusUpdates { full: vec![status(1, "one")], changes: vec![change] };
     let (key, signature) = ([0x11; 32], Signature([0x22; 64]));
     let body = Bytes::from_static(b"directive");
@@ -442,7 +443,9 @@ fn frames_of_protocols_2_to_4() {
         Body::EvictedRequest(vec![after]),
         Body::Evicted(vec![evicted]),
         Body::Lamport(1 << 54),
+        // Release 0.7.
         Body::Leave,
+        Body::StatusDetails { all: vec![details], is_final: true },
     ];
     let encoded = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let encoded: Vec<String> = encoded.collect();

@@ -66,6 +66,7 @@ fn report(flags: u16) -> Report {
         refusals: Vec::new(),
         reinstated_keys: Vec::new(),
         overrides: Vec::new(),
+        traffic: Vec::new(),
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -214,6 +215,9 @@ fn status_report_with_game_health() {
         during: Some("night".into()),
     }];
     let bytes = golden("report-overrides.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    report.traffic = vec![("hunt/prod".into(), 7, 414)];
+    let bytes = golden("report-traffic.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

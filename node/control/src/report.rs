@@ -4,6 +4,8 @@
 //! reports above 1 KiB. While one of them is a member, a node with many channels omits some and marks its
 //! report as incomplete.
 
+pub(crate) mod details;
+
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
@@ -117,6 +119,8 @@ pub(crate) struct Report {
     /// The names of the keys that were revoked, and that the key list authorizes again.
     pub(crate) reinstated_keys: Vec<String>,
     pub(crate) overrides: Vec<RunningOverride>,
+    /// Set by the leader: the channel, generation and evaluations of each step that needs a minimum.
+    pub(crate) traffic: Vec<(String, u64, u64)>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -314,6 +318,7 @@ impl Report {
                     || self.usage.pop().is_some()
                     || self.games.pop().is_some()
                     || self.gate_holds.pop().is_some()
+                    || self.traffic.pop().is_some()
                     || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
                     || self.reinstated_keys.pop().is_some()
                     || self.relayed.pop().is_some())
@@ -390,6 +395,7 @@ impl Report {
             &self.refusals,
             &self.reinstated_keys,
             &self.overrides,
+            &self.traffic,
         );
         let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -405,6 +411,7 @@ impl Report {
             self.refusals.is_empty(),
             self.reinstated_keys.is_empty(),
             self.overrides.is_empty(),
+            self.traffic.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -470,7 +477,7 @@ impl Report {
         let servers: Vec<Servers> = take_or_default(rest);
         (report.is_overloaded, report.diverged) = (take_or_default(rest), take_or_default(rest));
         (report.refusals, report.reinstated_keys) = (take_or_default(rest), take_or_default(rest));
-        report.overrides = take_or_default(rest);
+        (report.overrides, report.traffic) = (take_or_default(rest), take_or_default(rest));
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -570,6 +577,7 @@ mod tests {
             refusals: Vec::new(),
             reinstated_keys: Vec::new(),
             overrides: Vec::new(),
+            traffic: Vec::new(),
             zone: "eu-west".to_owned(),
             level: LEVEL,
             truncated: false,

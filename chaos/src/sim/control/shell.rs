@@ -184,7 +184,7 @@ impl Cluster {
         let (key, replaces) = (self.controller_key(slot), !self.has(Bug::CanaryNotReplaced));
         let Some(Node { process, core, now }) = self.node(slot) else { return };
         let overdue = process.barrier.expire(now);
-        let Agenda { mut decisions, to_load, to_store, to_measure } =
+        let Agenda { mut decisions, to_load, to_store, to_measure, .. } =
             process.control.agenda(core, &process.host, now);
         decisions.retain(|decision| {
             (replaces || decision.action != Action::ReplaceCanary)

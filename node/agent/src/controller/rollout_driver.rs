@@ -53,9 +53,13 @@ pub(super) async fn run(agent: AgentHandle, mut stop: oneshot::Receiver<()>) {
             }
             return;
         }
-        let Some((key, Agenda { decisions, to_load, to_store, to_measure })) = agenda else {
+        let Some((key, Agenda { decisions, to_load, to_store, to_measure, next_in })) = agenda
+        else {
             continue;
         };
+        if let Some(next_in) = next_in.filter(|next_in| *next_in < POLL_PERIOD) {
+            polls.reset_after(next_in);
+        }
         for query in to_measure {
             if let Some(gate) = agent.shared.gates.get(&query.gate) {
                 measuring.spawn(measure(gate.clone(), query));

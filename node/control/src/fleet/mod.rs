@@ -34,6 +34,8 @@ pub(crate) struct Member {
     pub(crate) is_ephemeral: bool,
     /// The boot and sequence number of `report`.
     version: Option<(u64, u64)>,
+    /// The number of the details that `report` includes, or 0.
+    details: u64,
 }
 
 impl Member {
@@ -105,7 +107,7 @@ impl Member {
 pub(crate) struct Fleet {
     members: BTreeMap<NodeId, Member>,
     priority: BTreeSet<NodeId>,
-    before_0_5: BTreeSet<NodeId>,
+    before_0_7: BTreeSet<NodeId>,
     /// For each channel, the number of members at each generation.
     generation_counts: BTreeMap<String, BTreeMap<u64, usize>>,
     /// For each channel, the game statistics of earlier boots and departed members. If each match has its own
@@ -125,7 +127,10 @@ impl Fleet {
         let members = members.map(|(node, report, is_ephemeral)| {
             let live = Some((Peer { node, boot: 1 }, report.addr.parse().unwrap()));
             let report = Some(Box::new(report));
-            (node, Member { node, live, down: None, report, is_ephemeral, version: None })
+            (
+                node,
+                Member { node, live, down: None, report, is_ephemeral, version: None, details: 0 },
+            )
         });
         Fleet { members: members.collect(), ..Fleet::default() }
     }
@@ -190,16 +195,21 @@ impl Fleet {
         let version = status.map(|status| (status.boot, status.seq));
         let boot = status.map(|status| status.boot);
         self.retire(replica, known.as_ref().filter(|known| known.boot() != boot));
-        let report = match known {
-            Some(known) if known.version == version => known.report,
-            _ => status.and_then(|status| Report::decode(&status.bytes)).map(Box::new),
+        let decode = |bytes: &[u8]| Report::decode(bytes).map(Box::new);
+        let known = known.filter(|known| known.version == version);
+        let newer = status.and_then(|_| replica.status_details(&node));
+        let newer = newer.filter(|new| known.as_ref().is_none_or(|known| known.details < new.0));
+        let (details, report) = match (newer, known) {
+            (Some((number, bytes)), _) => (number, decode(&bytes)),
+            (None, Some(known)) => (known.details, known.report),
+            (None, None) => (0, status.and_then(|status| decode(&status.bytes))),
         };
         let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
-        let member = Member { node, live, down, report, is_ephemeral, version };
+        let member = Member { node, live, down, report, is_ephemeral, version, details };
         self.failure_changes += u64::from(member.has_failure());
         self.priority.extend(member.is_priority().then_some(node));
-        self.before_0_5.extend(
-            member.report.as_ref().filter(|report| report.level < LEVEL_CONTENT).map(|_| node),
+        self.before_0_7.extend(
+            member.report.as_ref().filter(|report| report.level < LEVEL_SERVERS).map(|_| node),
         );
         for (channel, generation) in member.used_generations() {
             *self
@@ -240,7 +250,7 @@ impl Fleet {
         let member = self.members.remove(node)?;
         self.failure_changes += u64::from(member.has_failure());
         self.priority.remove(node);
-        self.before_0_5.remove(node);
+        self.before_0_7.remove(node);
         for (channel, generation) in member.used_generations() {
             let Some(counts) = self.generation_counts.get_mut(channel) else { continue };
             counts.entry(generation).and_modify(|count| *count -= 1);
@@ -319,26 +329,33 @@ impl Fleet {
             .map(|(member, _)| member)
     }
 
+    /// Returns the active members below a feature level of release 0.7 or earlier.
+    fn below(&self, level: u8) -> impl Iterator<Item = &Member> {
+        let older = self.before_0_7.iter().filter_map(|node| self.members.get(node));
+        older.filter(move |one| {
+            one.live.is_some()
+                && one.report.as_ref().is_some_and(|one| one.level < level && !one.is_leaving)
+        })
+    }
+
     /// Returns the active members that run a release before 0.5.
     pub(crate) fn before_0_5(&self) -> impl Iterator<Item = &Member> {
-        let older = self.before_0_5.iter().filter_map(|node| self.members.get(node));
-        older.filter(|member| member.live.is_some() && !member.is_leaving())
+        self.below(LEVEL_CONTENT)
     }
 
     /// Returns the active members that run a release before 0.6.
     pub(crate) fn before_0_6(&self) -> impl Iterator<Item = &Member> {
-        self.active().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_GAMES))
+        self.below(LEVEL_GAMES)
     }
 
     /// Returns the active members that run a release before 0.7.
     pub(crate) fn before_0_7(&self) -> impl Iterator<Item = &Member> {
-        self.active().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_SERVERS))
+        self.below(LEVEL_SERVERS)
     }
 
     /// Returns the active members that reject values by time and player.
     pub(crate) fn without_targeting(&self) -> impl Iterator<Item = &Member> {
-        self.active()
-            .filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_TARGETING))
+        self.below(LEVEL_TARGETING)
     }
 
     /// Returns the members that may serve a channel and run a release before 0.5.

@@ -3,6 +3,7 @@
 mod findings;
 mod membership;
 mod messages;
+mod reporting;
 mod rollouts;
 mod scans;
 mod status;
@@ -16,13 +17,10 @@ use cairn_core::Agent;
 use cairn_gossip::{ChannelRecord, Epoch, Input, Member, NodeId, Time};
 use cairn_merkle::Digest;
 use cairn_types::health::{Finding, Refusal};
-use cairn_types::status::ChannelStatus;
-use cairn_types::traffic::Usage;
 
 use self::membership::CachedCensus;
 pub use self::storage::Snapshot;
 use crate::defects::Defects;
-use crate::deviation::Deviation;
 use crate::election::{self, Candidacy, Election};
 use crate::findings::{Leaders, Onsets};
 use crate::fleet::{Fleet, Lag, Queries};
@@ -30,21 +28,22 @@ use crate::games::Monitor;
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::recovery::Start;
-use crate::report::{ChannelReport, LEVEL, Report, report_interval};
+use crate::report::Report;
+use crate::report::details::Record;
 use crate::rollout::{Gatekeeper, Leader, MetricGate, Rollouts};
 use crate::startup::Startup;
 use crate::supply::Supply;
 use crate::survey::{Respondents, SurveyRequest, Topic};
-use crate::{channel, durability, epoch};
+use crate::{durability, epoch};
 
 /// The period of [`Control::poll`] outside rollouts. A node at [`Rest`] polls only at the replica's ticks.
 const IDLE_PERIOD: Duration = Duration::from_secs(1);
 /// The period during a rollout: a bad version must not wait long for its gates.
 const ROLLOUT_PERIOD: Duration = Duration::from_millis(200);
+/// The period while a canary waits for its games before it confirms a step.
+const CONFIRMING_PERIOD: Duration = Duration::from_millis(50);
 /// The period while the node joins: reports arrive within milliseconds.
 const JOINING_PERIOD: Duration = Duration::from_millis(50);
-/// Maximum length of a node's name in its report.
-const NAME_CHARS_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRole {
@@ -118,8 +117,8 @@ pub struct Control {
     census: Option<CachedCensus>,
     /// This node's latest report, untruncated.
     own: Report,
-    /// Whether `own` was last encoded for agents before 0.2, and the result.
-    encoded: Option<(bool, Bytes)>,
+    record: Record,
+    encoded: Option<reporting::Encoded>,
     /// The next refresh of the game statistics in `own`.
     games_due: Time,
     monitors: BTreeMap<String, Monitor>,
@@ -171,6 +170,7 @@ impl Control {
             election: Election::new(profile.node, is_controller),
             startup: Startup::new(is_controller, profile.start, profile.expects_hosts, now),
             census: None,
+            record: Record::default(),
             encoded: None,
             profile,
             fleet: Fleet::lazy(),
@@ -295,6 +295,7 @@ impl Control {
         }
         let period = match () {
             () if self.startup.is_joining() => JOINING_PERIOD,
+            () if self.gatekeeper.is_confirming(now) => CONFIRMING_PERIOD,
             () if !self.rollouts.is_empty()
                 || !self.own.rollouts.is_empty()
                 || self.awaits_members(now)
@@ -321,120 +322,6 @@ impl Control {
         effects
     }
 
-    /// Updates the report that this node gossips about itself. The core ignores an unchanged one.
-    pub fn report(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
-        let (replica, facts, selector) = (core.replica(), host.facts(), core.selector());
-        if let Some(rest) = self.rest.take() {
-            self.next_poll = self.next_poll.min(rest.skipped);
-        }
-        for name in replica.channels() {
-            self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
-        }
-        self.observe_durability(replica, host, now);
-        self.startup.recovery.read_clock(facts.time_ms);
-        self.observe_recovery(replica, now);
-        let channels = channel::statuses(core, host, &self.profile.channels);
-        // An agent's neighbours may not hold its new version, and then the search must begin at once.
-        let is_new = |one: &ChannelStatus| {
-            self.own.channel(&one.channel).is_some_and(|known| known.generation < one.generation)
-        };
-        if self.profile.role == NodeRole::Agent && channels.iter().any(is_new) {
-            self.next_poll = self.next_poll.min(now.plus(JOINING_PERIOD));
-        }
-        let rollouts = self.participate(core, host, facts.leaving, now);
-        // A fast timer must not set the rate of reports, so overrides are limited like the list of games.
-        let kills = if facts.kills_unwritten { 0 } else { self.kills.digest() };
-        let was_activated = channels.iter().any(|one| {
-            self.own.channel(&one.channel).map(|known| known.active_generation)
-                != Some(one.active_generation)
-        });
-        let overrides = match now >= self.games_due || was_activated || kills != self.own.kills {
-            true => self.profile.channels.iter().flat_map(|name| host.overrides(name)).collect(),
-            false => self.own.overrides.clone(),
-        };
-        let usage = self.usage(core, host, now);
-        let is_overloaded = self.is_overloaded(replica, now);
-        let census = self.save_census(replica, facts.leaving, now);
-        let deviations = self.profile.channels.iter().filter_map(|name| {
-            let is_canary = rollouts.iter().any(|part| part.included && part.channel == *name);
-            Deviation::of(host, name, is_canary)
-        });
-        let report = Report {
-            deviations: deviations.collect(),
-            secrets: host.secrets(),
-            gate_holds: self.rollouts.gate_holds(),
-            name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
-            channels: channels.into_iter().map(ChannelReport::from).collect(),
-            reachability: self.election.reachability(),
-            api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
-            stored: self.durability.report(),
-            usage,
-            games: self.monitors.iter().filter_map(|(name, one)| one.report(name)).collect(),
-            challenges: self.rollouts.challenges().map(|(of, one)| (of.clone(), one)).collect(),
-            rollouts,
-            kills,
-            overrides,
-            addr: replica.config().addr.to_string(),
-            root: facts.root.clone(),
-            keyless: !facts.has_controller_key,
-            is_leaving: facts.leaving,
-            follows_crash: self.profile.follows_crash,
-            disk_full: facts.cannot_store(),
-            disk_hung: facts.disk_hung,
-            is_overloaded,
-            diverged: findings::diverged(replica),
-            refusals: self.refusals(now),
-            reinstated_keys: facts.reinstated_keys.clone(),
-            zone: selector.zone.unwrap_or_default().to_owned(),
-            level: LEVEL,
-            knows_members: self.supplies_members(now),
-            misses_members: self.startup.discovery.misses_members(self.startup.waited(now)),
-            floor: self.startup.recovery.report(),
-            truncated: false,
-            no_games: !selector.has_games,
-            labels: Some(selector.labels.to_vec()),
-            read_only: self.election.own_read_only().cloned(),
-            relayed: match self.profile.defects.forget_failures.is_on() {
-                false => self.rollouts.failures_to_relay(self.election.watches()),
-                true => Vec::new(),
-            },
-        };
-        let becomes_canary = report.rollouts.iter().filter(|part| part.included).any(|part| {
-            let known = self.own.rollout(&part.channel).map(|known| known.generation);
-            let active = self.own.channel(&part.channel).and_then(|served| served.active_digest);
-            let target = replica.directive(&part.channel).map(|one| one.target.digest);
-            known != Some(part.generation) && active != target
-        });
-        if !report.rollouts.is_empty() {
-            self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));
-        }
-        let is_awaited = !self.startup.is_joining() && confirms_change(&self.own, &report);
-        let mut effects = vec![Effect::Gossip(Input::SetStatus(self.set_report(report)))];
-        effects.extend(is_awaited.then_some(Effect::Gossip(Input::ExpediteStatus)));
-        effects.extend(census);
-        // Sent before the activation: if the version crashes this node, others must know that it was a canary.
-        effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
-        effects
-    }
-
-    /// Returns the usage to report. A newly used trigger is reported immediately, because releases are
-    /// checked against it. The list of games changes too often, and is rate-limited.
-    fn usage(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Usage> {
-        let is_due = now >= self.games_due;
-        if is_due {
-            self.games_due = now.plus(report_interval(core.replica()));
-        }
-        let all = self.profile.channels.iter().map(|name| {
-            let Usage { mut games, triggers, .. } = host.usage(name).unwrap_or_default();
-            if !is_due {
-                let reported = self.own.usage.iter().find(|usage| usage.channel == *name);
-                games = reported.map(|usage| usage.games.clone()).unwrap_or_default();
-            }
-            Usage { channel: name.clone(), games, triggers }
-        });
-        all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
-    }
-
     /// Chooses the nodes to survey about a channel's games. Previews exclude canaries, to compare with the
     /// baseline.
     pub fn respondents(&mut self, core: &Agent, request: &SurveyRequest) -> Respondents {
@@ -446,24 +333,6 @@ impl Control {
             .filter(|one| is_preview && one.rollout.is_some());
         let excluded = staged.map(|directive| directive.target.digest);
         Respondents::choose(&self.fleet, (self.profile.node, &self.own), &request.channel, excluded)
-    }
-
-    /// Replaces this node's report, and returns its encoding.
-    fn set_report(&mut self, mut report: Report) -> Bytes {
-        let is_legacy = self.startup.is_joining() || self.fleet.outdated().next().is_some();
-        if let Some((was_legacy, bytes)) = &self.encoded
-            && *was_legacy == is_legacy
-            && report == self.own
-        {
-            return bytes.clone();
-        }
-        self.own = report.clone();
-        if self.profile.defects.truncate_reports.is_on() {
-            report.channels.truncate(1);
-        }
-        let bytes = Bytes::from(report.encode(is_legacy));
-        self.encoded = Some((is_legacy, bytes.clone()));
-        bytes
     }
 
     /// Returns the names of any members too old to support per-channel events, as of the last poll.
@@ -510,12 +379,4 @@ impl Control {
         self.fleet.refresh(core.replica());
         self.fleet.all().next().is_some() && self.fleet.all().all(|member| member.is_leaving())
     }
-}
-
-/// Returns whether `new` reports an activation, or that a kill switch is in effect or durable.
-fn confirms_change(old: &Report, new: &Report) -> bool {
-    let kills = |one: &Report| (one.kills, one.stored.as_ref().map(|stored| stored.digests.kills));
-    let mut channels = old.channels.iter().zip(&new.channels);
-    kills(old) != kills(new)
-        || channels.any(|(old, new)| old.active_generation < new.active_generation)
 }

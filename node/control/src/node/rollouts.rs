@@ -6,11 +6,12 @@ use cairn_core::Agent;
 use cairn_gossip::Time;
 use cairn_types::liveness::{Server, ServerState};
 
-use super::Control;
 use super::scans::{self, Scan};
+use super::{Control, NodeRole};
 use crate::games::CanaryStep;
 use crate::host::Host;
-use crate::report::Participation;
+use crate::report::details::confirmation_delay;
+use crate::report::{Participation, report_interval};
 use crate::rollout::{
     Action, Agenda, Decision, Evidence, GateContext, Leader, Query, Reading, View,
 };
@@ -84,6 +85,12 @@ impl Control {
         !self.rollouts.is_empty() || self.leader.has_work(core.replica())
     }
 
+    /// Returns whether the leader has a challenge that its report lacks, so that [`Control::report`] is due.
+    pub fn has_new_challenge(&self) -> bool {
+        let is_reported = |nonce| self.own.challenges.iter().any(|one| one.1 == nonce);
+        self.rollouts.challenges().any(|(_, nonce)| !is_reported(nonce))
+    }
+
     /// Like [`Control::decide`], and also returns the evidence to load and store. Until its stored evidence
     /// is loaded, a rollout cannot advance, and rolls back only on a failure that needs no baseline.
     pub fn agenda(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Agenda {
@@ -94,6 +101,7 @@ impl Control {
         if !self.election.is_leader() || !host.facts().has_controller_key {
             return agenda;
         }
+        agenda.next_in = self.rollouts.next_check(core.replica(), now);
         for channel in core.replica().channels() {
             let Some(evidence) = self.evidence(channel) else { continue };
             if let Some(directive) = core.replica().directive(channel) {
@@ -160,6 +168,10 @@ impl Control {
             metric_gates: &self.profile.metric_gates,
             defects: self.profile.defects,
             scan_period: scans::period(self.profile.role, core.replica().others_count()),
+            confirmation_delay: match self.profile.role {
+                NodeRole::Agent => confirmation_delay(report_interval(core.replica())),
+                _ => Duration::ZERO,
+            },
             now,
         };
         self.rollouts.observe(core.replica(), &view);

@@ -55,7 +55,8 @@ impl Challenge {
         self.canaries.contains(node) && !self.passed.contains(node)
     }
 
-    pub(super) fn is_overdue(&self, now: Time) -> bool {
-        now.since(self.issued) > OVERDUE_AFTER
+    /// Returns whether the answers are late, if they take `delay` to reach this node.
+    pub(super) fn is_overdue(&self, delay: Duration, now: Time) -> bool {
+        now.since(self.issued) > OVERDUE_AFTER + delay
     }
 }

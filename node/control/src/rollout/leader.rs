@@ -50,6 +50,8 @@ pub struct Agenda {
     pub to_store: Vec<(String, Evidence)>,
     /// The measurements to start. Each must be completed, at the latest by a timeout.
     pub to_measure: Vec<Query>,
+    /// The time after which a step may be able to end.
+    pub next_in: Option<Duration>,
 }
 
 /// Decides the controller's directives. A decision is repeated until the channel's record changes.

@@ -4,6 +4,7 @@
 //! reports its participation before it activates, so it counts even if the new version crashes it at once.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cairn_core::{Agent, StageFault};
 use cairn_gossip::{Directive, Rollout, Time};
@@ -18,6 +19,8 @@ use crate::report::{LEVEL_GAMES, Participation, report_interval};
 pub(super) const ERROR_GATE: &str = "gate.refused";
 /// A canary with fewer evaluations on the baseline is compared with the other nodes instead.
 const OWN_BASELINE_MIN: u64 = 1_000;
+/// The time within which a healthy game reports progress.
+const PROGRESS_EXPECTED: Duration = Duration::from_secs(2);
 
 pub(crate) struct GateContext<'a> {
     pub(crate) core: &'a Agent,
@@ -50,6 +53,15 @@ struct LocalState {
 pub(crate) struct Gatekeeper(BTreeMap<String, (Identity, LocalState)>);
 
 impl Gatekeeper {
+    /// Returns whether this node is about to confirm a challenge.
+    pub(crate) fn is_confirming(&self, now: Time) -> bool {
+        self.0.values().any(|(_, part)| {
+            part.challenges.iter().any(|(nonce, seen)| {
+                now.since(*seen) < PROGRESS_EXPECTED && !part.reported.confirmed.contains(nonce)
+            })
+        })
+    }
+
     /// Returns this node's participation in a channel's rollout. `own_challenge` is set only on the leader.
     pub(crate) fn check(
         &mut self,

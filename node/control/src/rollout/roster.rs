@@ -38,6 +38,8 @@ pub(crate) struct View<'a> {
     pub(crate) defects: Defects,
     /// The time for which this node may skip observations.
     pub(crate) scan_period: Duration,
+    /// The time that a confirmation takes to reach a node that gets no details.
+    pub(crate) confirmation_delay: Duration,
     pub(crate) now: Time,
 }
 

@@ -28,6 +28,9 @@ use crate::report::{RelayedFailure, name_list};
 const RELAYED_MAX: usize = 64;
 /// Time that a leader has to roll back a stalled step, before the stall is reported.
 const ROLLBACK_MARGIN: Duration = Duration::from_secs(30);
+/// Interval at which the leader checks confirmations. A check costs O(members), so it grows with the fleet.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
 
 /// The running rollouts of all channels, served here or not.
 #[derive(Debug, Default)]
@@ -47,6 +50,8 @@ struct RolloutState {
     detail: String,
     /// Whether the step's canaries have seen the evaluations that the plan requires.
     has_traffic: bool,
+    /// The step's evaluations up to that minimum, if the plan has one.
+    evaluations: Option<u64>,
     /// This node's own challenge while it leads, and otherwise a copy of the leader's.
     challenge: Option<Challenge>,
     is_confirmed: bool,
@@ -159,6 +164,30 @@ impl Rollouts {
         all.collect()
     }
 
+    /// Returns the evaluation counts for the leader's report. Only controllers get those of the canaries in time.
+    pub(crate) fn traffic(&self) -> Vec<(String, u64, u64)> {
+        let led = self.running.iter().filter(|_| self.is_leader);
+        let all = led.filter_map(|(channel, tracked)| {
+            Some((channel.clone(), tracked.roster.evidence.generation, tracked.evaluations?))
+        });
+        all.collect()
+    }
+
+    /// Returns the time after which the leader should observe again, to end a step without delay.
+    pub(crate) fn next_check(&self, replica: &Replica, now: Time) -> Option<Duration> {
+        let interval =
+            CHECK_INTERVAL_MIN.max(CHECK_INTERVAL_PER_MEMBER * replica.others_count() as u32);
+        let next = |(channel, tracked): (&String, &RolloutState)| match &tracked.challenge {
+            Some(challenge) => (!challenge.is_overdue(Duration::ZERO, now)).then_some(interval),
+            None => {
+                let bake_ms = replica.directive(channel)?.rollout.as_ref()?.bake_ms;
+                let left = Duration::from_millis(bake_ms.into()).checked_sub(tracked.step.baked)?;
+                (tracked.health == Health::Healthy).then_some(left.max(interval))
+            }
+        };
+        self.running.iter().filter_map(next).min()
+    }
+
     /// Returns the failures to relay in this node's report. Watchers relay all, since any watcher may become
     /// leader. To limit gossip, other nodes relay only failures that would otherwise be lost.
     pub(crate) fn failures_to_relay(&self, is_watcher: bool) -> Vec<RelayedFailure> {
@@ -254,6 +283,7 @@ impl RolloutState {
             health: Health::Waiting,
             detail: String::new(),
             has_traffic: false,
+            evaluations: None,
             challenge: None,
             is_confirmed: false,
             ending: RolloutAction::RollBack,
@@ -298,7 +328,7 @@ impl RolloutState {
         if let Some(cause) = &self.step.restart_cause {
             self.add_detail(&format!("the bake time restarted after {cause}"));
         }
-        self.count_traffic(rollout);
+        self.count_traffic(directive, rollout, view);
         self.has_traffic |= defects.pass_without_traffic.is_on();
         self.confirm(directive, rollout, view);
         if rollout.limits.ignores_games {
@@ -394,8 +424,14 @@ impl RolloutState {
     }
 
     /// Compares the canaries' evaluations with the plan's minimum. Bake time runs meanwhile.
-    fn count_traffic(&mut self, rollout: &Rollout) {
-        let seen = self.roster.evidence.evaluations(rollout.step);
+    fn count_traffic(&mut self, directive: &Directive, rollout: &Rollout, view: &View<'_>) {
+        let counts = view.fleet.priority_reports().flat_map(|(_, report)| &report.traffic);
+        let leader = counts
+            .filter(|one| one.0 == directive.channel && one.1 == directive.generation)
+            .filter(|_| !view.is_leader)
+            .map(|one| one.2);
+        let seen = leader.fold(self.roster.evidence.evaluations(rollout.step), u64::max);
+        self.evaluations = rollout.limits.evaluations_min.map(|min| seen.min(min.into()));
         let unmet = rollout.limits.evaluations_min.filter(|min| seen < u64::from(*min));
         self.has_traffic = unmet.is_none();
         if let Some(min) = unmet {
@@ -423,7 +459,7 @@ impl RolloutState {
         self.is_confirmed |= pending.is_empty();
         let pending = pending.iter().filter(|one| one.hold.is_none()).map(|one| &one.name);
         let pending: Vec<_> = pending.collect();
-        if !pending.is_empty() && challenge.is_overdue(view.now) {
+        if !pending.is_empty() && challenge.is_overdue(view.confirmation_delay, view.now) {
             self.add_detail(&format!("waiting for confirmation from {}", name_list(&pending)));
         }
     }

@@ -120,6 +120,9 @@ impl EventLoop {
                 drop(reply.send(
                     io.keys.controller().map(|key| (key.clone(), control.agenda(core, io, now))),
                 ));
+                if control.has_new_challenge() {
+                    fx.schedule_report();
+                }
             }
             Request::JoinFleet { fleet, reply } => drop(reply.send(io.peers.join(fleet, fx))),
             Request::ForeignCoordinator(reason) => {

@@ -1,0 +1,197 @@
+//! Builds the report that a node gossips about itself.
+
+use bytes::Bytes;
+use cairn_core::Agent;
+use cairn_gossip::{Input, NodeId, Replica, Time};
+use cairn_types::status::ChannelStatus;
+use cairn_types::traffic::Usage;
+
+use super::{Control, Effect, JOINING_PERIOD, NodeRole, ROLLOUT_PERIOD, findings};
+use crate::channel;
+use crate::deviation::Deviation;
+use crate::host::Host;
+use crate::report::{ChannelReport, LEVEL, Report, report_interval};
+
+/// Maximum length of a node's name in its report.
+const NAME_CHARS_MAX: usize = 64;
+
+/// The encodings of this node's report.
+#[derive(Debug)]
+pub(super) struct Encoded {
+    /// Whether they are for agents before 0.2.
+    is_legacy: bool,
+    record: Bytes,
+    details: Bytes,
+}
+
+impl Control {
+    /// Updates the report that this node gossips about itself. The core ignores an unchanged one.
+    pub fn report(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
+        let (replica, facts, selector) = (core.replica(), host.facts(), core.selector());
+        if let Some(rest) = self.rest.take() {
+            self.next_poll = self.next_poll.min(rest.skipped);
+        }
+        for name in replica.channels() {
+            self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
+        }
+        self.observe_durability(replica, host, now);
+        self.startup.recovery.read_clock(facts.time_ms);
+        self.observe_recovery(replica, now);
+        let channels = channel::statuses(core, host, &self.profile.channels);
+        // An agent's neighbours may not hold its new version, and then the search must begin at once.
+        let is_new = |one: &ChannelStatus| {
+            self.own.channel(&one.channel).is_some_and(|known| known.generation < one.generation)
+        };
+        if self.profile.role == NodeRole::Agent && channels.iter().any(is_new) {
+            self.next_poll = self.next_poll.min(now.plus(JOINING_PERIOD));
+        }
+        let rollouts = self.participate(core, host, facts.leaving, now);
+        // A fast timer must not set the rate of reports, so overrides are limited like the list of games.
+        let kills = if facts.kills_unwritten { 0 } else { self.kills.digest() };
+        let was_activated = channels.iter().any(|one| {
+            self.own.channel(&one.channel).map(|known| known.active_generation)
+                != Some(one.active_generation)
+        });
+        let overrides = match now >= self.games_due || was_activated || kills != self.own.kills {
+            true => self.profile.channels.iter().flat_map(|name| host.overrides(name)).collect(),
+            false => self.own.overrides.clone(),
+        };
+        let traffic = match now >= self.games_due {
+            true => self.rollouts.traffic(),
+            false => self.own.traffic.clone(),
+        };
+        let usage = self.usage(core, host, now);
+        let is_overloaded = self.is_overloaded(replica, now);
+        let census = self.save_census(replica, facts.leaving, now);
+        let deviations = self.profile.channels.iter().filter_map(|name| {
+            let is_canary = rollouts.iter().any(|part| part.included && part.channel == *name);
+            Deviation::of(host, name, is_canary)
+        });
+        let report = Report {
+            deviations: deviations.collect(),
+            secrets: host.secrets(),
+            gate_holds: self.rollouts.gate_holds(),
+            name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
+            channels: channels.into_iter().map(ChannelReport::from).collect(),
+            reachability: self.election.reachability(),
+            api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
+            stored: self.durability.report(),
+            usage,
+            games: self.monitors.iter().filter_map(|(name, one)| one.report(name)).collect(),
+            challenges: self.rollouts.challenges().map(|(of, one)| (of.clone(), one)).collect(),
+            rollouts,
+            kills,
+            overrides,
+            traffic,
+            addr: replica.config().addr.to_string(),
+            root: facts.root.clone(),
+            keyless: !facts.has_controller_key,
+            is_leaving: facts.leaving,
+            follows_crash: self.profile.follows_crash,
+            disk_full: facts.cannot_store(),
+            disk_hung: facts.disk_hung,
+            is_overloaded,
+            diverged: findings::diverged(replica),
+            refusals: self.refusals(now),
+            reinstated_keys: facts.reinstated_keys.clone(),
+            zone: selector.zone.unwrap_or_default().to_owned(),
+            level: LEVEL,
+            knows_members: self.supplies_members(now),
+            misses_members: self.startup.discovery.misses_members(self.startup.waited(now)),
+            floor: self.startup.recovery.report(),
+            truncated: false,
+            no_games: !selector.has_games,
+            labels: Some(selector.labels.to_vec()),
+            read_only: self.election.own_read_only().cloned(),
+            relayed: match self.profile.defects.forget_failures.is_on() {
+                false => self.rollouts.failures_to_relay(self.election.watches()),
+                true => Vec::new(),
+            },
+        };
+        let becomes_canary = report.rollouts.iter().filter(|part| part.included).any(|part| {
+            let known = self.own.rollout(&part.channel).map(|known| known.generation);
+            let active = self.own.channel(&part.channel).and_then(|served| served.active_digest);
+            let target = replica.directive(&part.channel).map(|one| one.target.digest);
+            known != Some(part.generation) && active != target
+        });
+        if !report.rollouts.is_empty() {
+            self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));
+        }
+        let is_awaited = !self.startup.is_joining() && confirms_change(&self.own, &report);
+        let mut effects = self.set_report(report, replica, now);
+        effects.extend(is_awaited.then_some(Effect::Gossip(Input::ExpediteStatus)));
+        effects.extend(census);
+        // Sent before the activation: if the version crashes this node, others must know that it was a canary.
+        effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
+        effects
+    }
+
+    /// Returns the usage to report. A newly used trigger is reported immediately, because releases are
+    /// checked against it. The list of games changes too often, and is rate-limited.
+    fn usage(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Usage> {
+        let is_due = now >= self.games_due;
+        if is_due {
+            self.games_due = now.plus(report_interval(core.replica()));
+        }
+        let all = self.profile.channels.iter().map(|name| {
+            let Usage { mut games, triggers, .. } = host.usage(name).unwrap_or_default();
+            if !is_due {
+                let reported = self.own.usage.iter().find(|usage| usage.channel == *name);
+                games = reported.map(|usage| usage.games.clone()).unwrap_or_default();
+            }
+            Usage { channel: name.clone(), games, triggers }
+        });
+        all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
+    }
+
+    /// Returns the controllers that get the details of reports. Outside rollouts counters change rarely, and
+    /// older agents do not relay details, so there are then none.
+    fn details_recipients(&self, replica: &Replica) -> Vec<NodeId> {
+        let mut directives = replica.channels().filter_map(|name| replica.directive(name));
+        let is_staged = directives.any(|one| one.rollout.is_some());
+        if !is_staged || self.startup.is_joining() || self.fleet.before_0_7().next().is_some() {
+            return Vec::new();
+        }
+        let others = self.fleet.priority_reports().filter(|(member, _)| member.is_controller());
+        let own = (self.profile.role != NodeRole::Agent).then_some(self.profile.node);
+        others.map(|(member, _)| member.node).chain(own).collect()
+    }
+
+    /// Replaces this node's report, and returns the inputs that publish it.
+    fn set_report(&mut self, report: Report, replica: &Replica, now: Time) -> Vec<Effect> {
+        let is_legacy = self.startup.is_joining() || self.fleet.outdated().next().is_some();
+        let is_new = std::mem::replace(&mut self.own, report) != self.own;
+        let recipients = self.details_recipients(replica);
+        let interval = (!recipients.is_empty()).then(|| report_interval(replica));
+        let is_record_new = self.record.update(&self.own, interval, now);
+        let encode = |report: &Report| {
+            let mut report = report.clone();
+            if self.profile.defects.truncate_reports.is_on() {
+                report.channels.truncate(1);
+            }
+            Bytes::from(report.encode(is_legacy))
+        };
+        let known = self.encoded.take().filter(|known| known.is_legacy == is_legacy);
+        let (record, details) = known.map(|known| (known.record, known.details)).unzip();
+        let record =
+            record.filter(|_| !is_record_new).unwrap_or_else(|| encode(self.record.report()));
+        let details = details.filter(|_| !is_new).unwrap_or_else(|| match interval {
+            Some(_) => encode(&self.own),
+            None => record.clone(),
+        });
+        let inputs = [
+            Input::SetStatus(record.clone()),
+            Input::SetStatusDetails { bytes: details.clone(), recipients },
+        ];
+        self.encoded = Some(Encoded { is_legacy, record, details });
+        inputs.map(Effect::Gossip).into()
+    }
+}
+
+/// Returns whether `new` reports an activation, or that a kill switch is in effect or durable.
+fn confirms_change(old: &Report, new: &Report) -> bool {
+    let kills = |one: &Report| (one.kills, one.stored.as_ref().map(|stored| stored.digests.kills));
+    let mut channels = old.channels.iter().zip(&new.channels);
+    kills(old) != kills(new)
+        || channels.any(|(old, new)| old.active_generation < new.active_generation)
+}
