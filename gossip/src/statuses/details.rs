@@ -2,8 +2,8 @@
 //!
 //! Details are a patch against the node's gossiped record. They travel up the aggregator's tree like any
 //! update, but the aggregator sends them only to the recipients, so their cost per node does not grow with
-//! the fleet. Relays keep no state and nothing is retransmitted: the application bounds the effect of a loss
-//! by moving the details into its record.
+//! the fleet. Relays keep no state and nothing is acknowledged: a node repeats its details now and then, and
+//! the application bounds the effect of a loss by moving them into its record.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,11 +16,15 @@ use crate::interface::output::{Class, Output};
 use crate::records::status::NodeStatus;
 use crate::types::id::NodeId;
 use crate::types::member::Member;
+use crate::types::time::Time;
 use crate::wire::changes::{Change, Details, Dictionary};
 use crate::wire::frame::{Body, Frame};
 
 /// Delay for coalescing details at each hop.
 const HOP_DELAY: Duration = Duration::from_millis(10);
+/// Interval at which unchanged details are repeated: a minimum, and a share for each node of the fleet.
+const REPEAT_INTERVAL_MIN: Duration = Duration::from_secs(2);
+const REPEAT_INTERVAL_PER_NODE: Duration = Duration::from_millis(20);
 /// Ends a routing loop while the tree changes.
 const HOPS_MAX: u8 = 32;
 /// Maximum size of a patch. Longer details are not sent.
@@ -34,6 +38,7 @@ pub(super) struct DetailsRelay {
     own: Option<((u64, u64), Bytes)>,
     /// Number of details that this node has sent.
     count: u64,
+    repeat_at: Time,
     recipients: Vec<NodeId>,
     /// The details to send, by boot id.
     pending: BTreeMap<u32, Details>,
@@ -73,7 +78,10 @@ impl Statuses {
         relay.recipients = recipients;
         let own = (self.own.version(), bytes.clone());
         let is_sent = match &relay.own {
-            Some(sent) if sent.0 == own.0 => *sent == own && !has_new_recipient,
+            Some(sent) if sent.0 == own.0 => {
+                let is_due = fx.now >= relay.repeat_at && bytes != self.own.bytes;
+                *sent == own && !has_new_recipient && !is_due
+            }
             _ => bytes == self.own.bytes,
         };
         if is_sent || relay.recipients.is_empty() {
@@ -81,6 +89,8 @@ impl Statuses {
         }
         relay.own = Some(own);
         relay.count += 1;
+        let interval = REPEAT_INTERVAL_PER_NODE * self.table.len() as u32;
+        relay.repeat_at = fx.now.plus(interval.max(REPEAT_INTERVAL_MIN));
         let detailed = NodeStatus { seq: self.own.seq.saturating_add(1), bytes, ..self.own };
         let change = Change::between(&self.own, &detailed, &mut Dictionary::default());
         if change.patch.len() <= PATCH_BYTES_MAX {

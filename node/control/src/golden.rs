@@ -67,6 +67,7 @@ fn report(flags: u16) -> Report {
         reinstated_keys: Vec::new(),
         overrides: Vec::new(),
         traffic: Vec::new(),
+        needs_whole_reports: false,
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -216,7 +217,7 @@ fn status_report_with_game_health() {
     }];
     let bytes = golden("report-overrides.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-    report.traffic = vec![("hunt/prod".into(), 7, 414)];
+    (report.traffic, report.needs_whole_reports) = (vec![("hunt/prod".into(), 7, 414)], true);
     let bytes = golden("report-traffic.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }

@@ -121,6 +121,8 @@ pub(crate) struct Report {
     pub(crate) overrides: Vec<RunningOverride>,
     /// Set by the leader: the channel, generation and evaluations of each step that needs a minimum.
     pub(crate) traffic: Vec<(String, u64, u64)>,
+    /// Set by a controller: nodes must gossip their [`details`] too.
+    pub(crate) needs_whole_reports: bool,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -396,6 +398,7 @@ impl Report {
             &self.reinstated_keys,
             &self.overrides,
             &self.traffic,
+            self.needs_whole_reports,
         );
         let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -412,6 +415,7 @@ impl Report {
             self.reinstated_keys.is_empty(),
             self.overrides.is_empty(),
             self.traffic.is_empty(),
+            !self.needs_whole_reports,
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -478,6 +482,7 @@ impl Report {
         (report.is_overloaded, report.diverged) = (take_or_default(rest), take_or_default(rest));
         (report.refusals, report.reinstated_keys) = (take_or_default(rest), take_or_default(rest));
         (report.overrides, report.traffic) = (take_or_default(rest), take_or_default(rest));
+        report.needs_whole_reports = take_or_default(rest);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -578,6 +583,7 @@ mod tests {
             reinstated_keys: Vec::new(),
             overrides: Vec::new(),
             traffic: Vec::new(),
+            needs_whole_reports: false,
             zone: "eu-west".to_owned(),
             level: LEVEL,
             truncated: false,

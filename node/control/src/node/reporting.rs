@@ -83,6 +83,7 @@ impl Control {
             kills,
             overrides,
             traffic,
+            needs_whole_reports: self.needs_whole_reports(),
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
             keyless: !facts.has_controller_key,
@@ -144,12 +145,19 @@ impl Control {
         all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
     }
 
-    /// Returns the controllers that get the details of reports. Outside rollouts counters change rarely, and
-    /// older agents do not relay details, so there are then none.
+    /// Returns whether this controller asks all nodes to gossip their details. Older agents do not relay them, and
+    /// after a canary's incident every node needs the counters to reach the leader's verdict.
+    fn needs_whole_reports(&self) -> bool {
+        self.profile.role != NodeRole::Agent
+            && !self.rollouts.is_empty()
+            && (self.rollouts.has_incident() || self.fleet.before_0_7().next().is_some())
+    }
+
+    /// Returns the controllers that get the details of reports. Outside rollouts counters change rarely, so there
+    /// are then none.
     fn details_recipients(&self, replica: &Replica) -> Vec<NodeId> {
         let mut directives = replica.channels().filter_map(|name| replica.directive(name));
-        let is_staged = directives.any(|one| one.rollout.is_some());
-        if !is_staged || self.startup.is_joining() || self.fleet.before_0_7().next().is_some() {
+        if directives.all(|one| one.rollout.is_none()) {
             return Vec::new();
         }
         let others = self.fleet.priority_reports().filter(|(member, _)| member.is_controller());
@@ -162,7 +170,12 @@ impl Control {
         let is_legacy = self.startup.is_joining() || self.fleet.outdated().next().is_some();
         let is_new = std::mem::replace(&mut self.own, report) != self.own;
         let recipients = self.details_recipients(replica);
-        let interval = (!recipients.is_empty()).then(|| report_interval(replica));
+        let is_whole = recipients.is_empty()
+            || is_legacy
+            || self.own.needs_whole_reports
+            || self.fleet.before_0_7().next().is_some()
+            || self.fleet.priority_reports().any(|(_, report)| report.needs_whole_reports);
+        let interval = (!is_whole).then(|| report_interval(replica));
         let is_record_new = self.record.update(&self.own, interval, now);
         let encode = |report: &Report| {
             let mut report = report.clone();

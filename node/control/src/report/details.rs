@@ -1,16 +1,16 @@
 //! Keeps a report's counters out of the record that every node receives.
 //!
-//! Counters and confirmations change all the time during a rollout, and only controllers decide by them. They
-//! go to the controllers as [details](cairn_gossip::Input::SetStatusDetails), and the gossiped record keeps
-//! their earlier values. It takes over the current ones with every incident, so no failure depends on details,
-//! and after a delay, so a loss only postpones a step.
+//! Game time, evaluations and confirmations change all the time during a rollout, and only controllers decide
+//! by them. They go to the controllers as [details](cairn_gossip::Input::SetStatusDetails), and the gossiped
+//! record keeps their earlier values, which are lower bounds. It takes over the current ones with every
+//! incident, so no failure depends on details, and after a delay, so a loss only postpones a step.
 
 use std::time::Duration;
 
 use cairn_gossip::Time;
 
 use super::{Participation, Report};
-use crate::games::{History, Measurements, Tally};
+use crate::games::{Measurements, Tally};
 
 /// Number of reporting intervals for which the record's counters may be outdated.
 const COUNTER_INTERVALS: u32 = 10;
@@ -45,8 +45,10 @@ impl Record {
         now: Time,
     ) -> bool {
         let mut record = current.clone();
-        if let Some(interval) = interval.filter(|_| !has_incident(current, &self.report)) {
-            keep_details(&mut record, &self.report);
+        if let Some(interval) = interval
+            && let Some(without_details) = without_details(current, &self.report)
+        {
+            record = without_details;
             let mut parts = current.rollouts.iter().zip(&record.rollouts);
             let is_unconfirmed = parts.any(|(new, old)| {
                 new.measured.confirmed.iter().any(|one| !old.measured.confirmed.contains(one))
@@ -70,51 +72,43 @@ impl Record {
     }
 }
 
-/// Returns whether `new` has a fact that is judged together with the counters, and that `old` lacks.
-fn has_incident(new: &Report, old: &Report) -> bool {
-    let incidents = |history: &History| -> Tally { history.0.iter().map(|one| one.1).sum() };
-    let in_history = new.games.iter().any(|one| {
-        let known = old.games.iter().find(|known| known.channel == one.channel);
-        let known = known.map(|known| incidents(&known.history)).unwrap_or_default();
-        incidents(&one.history).has_other_incidents(known)
-    });
+/// Returns `new` with the details of `old`. `None` if it has an incident, which is judged together with them.
+fn without_details(new: &Report, old: &Report) -> Option<Report> {
+    let lower_bound = |old: Tally, new: Tally| {
+        (old.game_ms <= new.game_ms && Tally { game_ms: new.game_ms, ..old } == new).then_some(old)
+    };
+    let mut record = Some(new).filter(|new| !new.is_leaving)?.clone();
+    for health in &mut record.games {
+        let known = old.games.iter().find(|known| known.channel == health.channel);
+        let known = known.map(|known| known.history.clone()).unwrap_or_default();
+        for (version, tally) in &health.history.0 {
+            lower_bound(known.of(*version), *tally)?;
+        }
+        health.history = known;
+    }
     let none = Measurements::default();
-    let in_rollouts = new.rollouts.iter().any(|Participation { channel, measured, .. }| {
-        let known = old.rollout(channel).map_or(&none, |known| &known.measured);
-        measured.canary.has_other_incidents(known.canary)
-            || measured.baseline.has_other_incidents(known.baseline)
-            || measured.probe_error != known.probe_error
-            || measured.errors != known.errors
-    });
-    new.is_leaving || in_history || in_rollouts
+    for part in &mut record.rollouts {
+        let known = old.rollout(&part.channel);
+        let Measurements { canary, baseline, confirmed, .. } =
+            known.map_or(&none, |known| &known.measured);
+        let has_lost_servers = part.measured.canary.game_ms > 0 && !part.servers.is_up;
+        if has_lost_servers || part.has_incident() {
+            return None;
+        }
+        let in_step = known.filter(|known| known.step == part.step);
+        part.evaluations = in_step.map_or(0, |known| known.evaluations.min(part.evaluations));
+        part.measured.canary = lower_bound(*canary, part.measured.canary)?;
+        part.measured.baseline = lower_bound(*baseline, part.measured.baseline)?;
+        part.measured.confirmed.retain(|nonce| confirmed.contains(nonce));
+    }
+    Some(record)
 }
 
-/// Replaces the details in `new` with those of `old`.
-fn keep_details(new: &mut Report, old: &Report) {
-    for health in &mut new.games {
-        let known = old.games.iter().find(|known| known.channel == health.channel);
-        health.history = known.map(|known| known.history.clone()).unwrap_or_default();
-    }
-    for part in &mut new.rollouts {
-        // A node that has not seen the end of a rollout must not carry its counters into the next one.
-        let known = old.rollout(&part.channel).filter(|known| known.generation == part.generation);
-        part.evaluations = known.map_or(0, |known| known.evaluations);
-        let known = known.map(|known| known.measured.clone());
-        let measured = &mut part.measured;
-        let is_eventful = |tally: Tally| tally.has_other_incidents(Tally::default());
-        let Measurements { canary, baseline, baseline_errors, confirmed, .. } = known
-            .unwrap_or_else(|| Measurements {
-                canary: Some(measured.canary).filter(|one| is_eventful(*one)).unwrap_or_default(),
-                baseline: Some(measured.baseline)
-                    .filter(|one| is_eventful(*one))
-                    .unwrap_or_default(),
-                ..Measurements::default()
-            });
-        (measured.canary, measured.baseline, measured.confirmed) = (canary, baseline, confirmed);
-        // A baseline with errors excuses those of a canary, so it must not be lost.
-        if measured.baseline_errors.triggers.is_empty() {
-            measured.baseline_errors = baseline_errors;
-        }
+impl Participation {
+    /// Returns whether something has happened on the new version that gates compare with the baseline.
+    pub(crate) fn has_incident(&self) -> bool {
+        let Measurements { canary, probe_error, errors, .. } = &self.measured;
+        canary.has_other_incidents(Tally::default()) || probe_error.is_some() || errors.is_some()
     }
 }
 
@@ -140,7 +134,7 @@ mod tests {
                 confirmed: confirmed.to_vec(),
                 ..Measurements::default()
             },
-            servers: Servers::default(),
+            servers: Servers { is_up: true, ..Servers::default() },
         };
         Report { rollouts: vec![part], ..Report::default() }
     }
@@ -155,7 +149,7 @@ mod tests {
     #[test]
     fn counters_change_the_record_rarely_and_incidents_at_once() {
         assert_eq!(changes(INTERVAL, |at| report(1, at, 0, &[])), [0, 11]);
-        assert_eq!(changes(INTERVAL, |at| report(1, at, (at >= 7).into(), &[])), [0, 7]);
+        assert_eq!(changes(INTERVAL, |at| report(1, at, (at >= 13).into(), &[])), [0, 11, 13, 14]);
         assert_eq!(changes(None, |at| report(1, at, 0, &[])).len(), 15);
     }
 
@@ -168,11 +162,12 @@ mod tests {
     }
 
     #[test]
-    fn incidents_stay_in_the_record_of_the_next_step() {
+    fn counters_of_the_record_are_lower_bounds_across_steps_and_rollouts() {
         let mut record = Record::default();
-        for generation in [1, 2] {
-            record.update(&report(generation, 5_000, 1, &[]), INTERVAL, Time::ZERO);
-            assert_eq!(record.report(), &report(generation, 5_000, 1, &[]));
+        record.update(&report(1, 5_000, 0, &[]), None, Time::ZERO);
+        for (generation, game_ms, expected) in [(2, 9_000, 5_000), (7, 100, 100)] {
+            record.update(&report(generation, game_ms, 0, &[]), INTERVAL, Time::ZERO);
+            assert_eq!(record.report(), &report(generation, expected, 0, &[]));
         }
     }
 }

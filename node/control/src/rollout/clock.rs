@@ -31,7 +31,7 @@ pub(super) struct StepClock {
     /// Set once all canaries have been active together, so that a slow one also gets the full bake time.
     has_started: bool,
     /// Whether a canary served at the last observation.
-    is_baking: bool,
+    pub(super) is_baking: bool,
     pub(super) baked: Duration,
     /// Time in which the step neither baked nor was paused.
     pub(super) waited: Duration,

@@ -174,7 +174,8 @@ impl GameGates {
         for one in witnesses {
             let Measurements { canary, baseline, state, .. } = one.measured;
             let known = earlier.remove(&one.id).unwrap_or_default();
-            let boot = self.boots.entry(one.id).or_insert(Boot { baseline: *baseline, ..known });
+            let baseline = known.baseline.merge_max(*baseline);
+            let boot = self.boots.entry(one.id).or_insert(Boot { baseline, ..known });
             boot.empty_since = (one.servers.count == 0).then(|| boot.empty_since.unwrap_or(now));
             let since = one.is_canary.then(|| *boot.canary_since.get_or_insert(now));
             let has_ended = one.is_leaving && *state == GameState::Missing && canary.exits > 0;

@@ -66,6 +66,8 @@ pub(super) struct Roster {
     restarts: Restarts,
     pub(super) games: GameGates,
     pub(super) nodes: Vec<Participant>,
+    /// Whether some canary has had an incident.
+    pub(super) has_incident: bool,
 }
 
 impl Roster {
@@ -84,6 +86,7 @@ impl Roster {
             restarts: Restarts::default(),
             games: GameGates::default(),
             nodes: Vec::new(),
+            has_incident: false,
         }
     }
 
@@ -154,6 +157,7 @@ impl Roster {
         let (mut crashed, mut troubled) = (None, None);
         for (id, report) in view.reports() {
             let Some(part) = self.canary(directive, report) else { continue };
+            self.has_incident |= part.has_incident();
             let is_restart = !self.evidence.boots.contains_key(&id)
                 && self.evidence.boots_of(id.0).next().is_some();
             if is_restart && report.follows_crash && part.added_by == part.step {

@@ -97,6 +97,10 @@ impl Rollouts {
         }
     }
 
+    pub(crate) fn has_incident(&self) -> bool {
+        self.running.values().any(|tracked| tracked.roster.has_incident)
+    }
+
     pub(crate) fn evidence(&self, channel: &str) -> Option<&Evidence> {
         Some(&self.running.get(channel)?.roster.evidence)
     }
@@ -182,7 +186,7 @@ impl Rollouts {
             None => {
                 let bake_ms = replica.directive(channel)?.rollout.as_ref()?.bake_ms;
                 let left = Duration::from_millis(bake_ms.into()).checked_sub(tracked.step.baked)?;
-                (tracked.health == Health::Healthy).then_some(left.max(interval))
+                (tracked.step.is_baking && !left.is_zero()).then_some(left.max(interval))
             }
         };
         self.running.iter().filter_map(next).min()
