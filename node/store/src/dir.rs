@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::error::StoreError;
-use crate::hang::Worker;
+use crate::worker::Worker;
 
 /// The file in the state directory with the last key list accepted at run time.
 pub const KEYS_LIST: &str = "keys.list";

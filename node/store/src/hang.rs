@@ -1,43 +1,18 @@
 //! Keeps a disk that does not complete writes from blocking the agent.
 
-use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use crate::Store;
 use crate::dir::StateDir;
 use crate::error::StoreError;
+use crate::worker::Worker;
 
 /// Far longer than a write to the page cache takes.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shorter than the time in which peers declare a silent node down.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
-
-type Job = Box<dyn FnOnce() + Send>;
-
-/// A thread that runs one write at a time. It starts with the first write and then stays, because every
-/// activation waits for it.
-#[derive(Debug, Default)]
-pub(super) struct Worker {
-    is_busy: AtomicBool,
-    jobs: OnceLock<mpsc::Sender<Job>>,
-}
-
-impl Worker {
-    fn submit(&self, job: Job) -> io::Result<()> {
-        let jobs = match self.jobs.get() {
-            Some(jobs) => jobs,
-            None => {
-                let (jobs, queue) = mpsc::channel::<Job>();
-                let thread = std::thread::Builder::new().name("file-writer".to_owned());
-                thread.spawn(move || queue.into_iter().for_each(|job| job()))?;
-                self.jobs.get_or_init(|| jobs)
-            }
-        };
-        jobs.send(job).map_err(|_| io::Error::other("the thread has ended"))
-    }
-}
 
 impl StateDir {
     /// Runs writes without fsync for a caller that must not hang. They continue after a timeout, and later calls

@@ -33,6 +33,7 @@ mod spool;
 mod swap;
 #[cfg(test)]
 mod tests;
+mod worker;
 mod write;
 mod writer;
 
