@@ -44,6 +44,10 @@ impl Record {
         interval: Option<Duration>,
         now: Time,
     ) -> bool {
+        if *current == self.report {
+            (self.outdated_since, self.unconfirmed_since) = (None, None);
+            return false;
+        }
         let mut record = current.clone();
         if let Some(interval) = interval
             && let Some(without_details) = without_details(current, &self.report)
