@@ -28,7 +28,7 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 const RECOVERY_SIZE: usize = 200;
 
 /// The rows for `docs/benchmarks.md`, with their budgets.
-const DOC_ROWS: [(&str, &str); 16] = [
+const DOC_ROWS: [(&str, &str); 17] = [
     ("join, time", ""),
     ("join, CPU per node", ""),
     ("first release, command", ""),
@@ -37,6 +37,7 @@ const DOC_ROWS: [(&str, &str); 16] = [
     ("rollback, live everywhere", ""),
     ("rollback, command", ""),
     ("staged rollout, command", ""),
+    ("staged rollout, traffic per node", ""),
     ("events, time", ""),
     ("rest, CPU per node", ""),
     ("rest, traffic per node", "2 KB/s"),
