@@ -104,7 +104,8 @@ impl<'a> Monitor<'a> {
             self.report_missing(problem.kind.code(), problem, status);
         } else if let Some(host) = host.filter(|_| problem.kind == Kind::GameDown) {
             let view = doctor(host).await?;
-            if !view.has_failed {
+            // Like `status --check` without `--strict`, `doctor` only warns of a game that is gone.
+            if !view.has_failed && !words(&view.text).contains(&host.name()) {
                 self.report_missing("C11.doctor", problem, &view);
             }
         }
@@ -171,11 +172,12 @@ async fn doctor(host: &Host) -> Result<View> {
     let output = doctor.run(&[host.path("cairn.toml")]).await?;
     let report = output.try_json().unwrap_or_default();
     let failed = items(&report["checks"]).iter().filter(|check| check["result"] != "ok");
+    let warnings = items(&report["warnings"]).iter().filter(|one| one["code"] == "game_gone");
     Ok(View {
         title: format!("`doctor` at host {}", host.number),
         has_failed: has_failed(&output)?,
         output: output.to_string(),
-        text: Vec::from_iter(failed.map(Value::to_string)).join("; "),
+        text: Vec::from_iter(failed.chain(warnings).map(Value::to_string)).join("; "),
     })
 }
 
