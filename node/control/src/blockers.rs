@@ -108,8 +108,9 @@ pub(crate) fn content(replica: &Replica, supply: &Supply, channel: &str) -> Opti
     );
     let cause =
         format!("{} {role}, is missing: no reachable node supplies it", content_of(version));
-    let fix =
-        format!("publish it again from the same source: `cairn publish DIR --version {version}`");
+    let fix = format!(
+        "publish it again from the same source: `cairn publish DIR --version {version}`, with any --revision that `cairn history` shows"
+    );
     Some(on_channel(channel, BlockerKind::ContentMissing, &cause, &fix))
 }
 

@@ -97,8 +97,8 @@ pub struct Args {
     cluster_key: Option<PathBuf>,
     #[command(flatten)]
     pki: Pki,
-    /// Listen address for the API; port 0 picks a free port. Remote requests require TLS and a token from
-    /// `cairn token`
+    /// Listen address for the API; port 0 picks a free port. Remote requests require TLS, and a key or a token
+    /// from `cairn token`
     #[arg(long, env = "CAIRN_API", value_name = "ADDR",
           default_value_t = SocketAddr::from((Ipv4Addr::LOCALHOST, API_PORT)))]
     pub(super) api: SocketAddr,

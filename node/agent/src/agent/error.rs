@@ -405,9 +405,9 @@ impl ProposeError {
             ProposeError::UnknownGate(_) => {
                 Some("define [gates.NAME] in the settings of every controller, and restart them")
             }
-            ProposeError::NoContent(_) => {
-                Some("publish it again from the same source, with the same --version")
-            }
+            ProposeError::NoContent(_) => Some(
+                "publish it again from the same source, with the same --version and --revision",
+            ),
             ProposeError::NoCoordinator(error) => Some(error.hint()),
             ProposeError::InUse(_) => Some("remove the channel from these agents' --channel first"),
             ProposeError::Unreachable { .. } | ProposeError::ReadOnly { .. } => Some(
