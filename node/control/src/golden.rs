@@ -11,7 +11,9 @@ use cairn_types::status::Rejection;
 use cairn_types::traffic::{Games, Usage};
 
 use crate::archive::digests::{StateDigests, combine};
-use crate::games::{Adoption, GameHealth, GameState, History, Hold, Measurements, Servers, Tally};
+use crate::games::{
+    Adoption, GameHealth, GameState, History, Hold, LastRun, Measurements, Servers, Tally,
+};
 use crate::kill::{Kill, Record, Register};
 use crate::report::{
     ChannelReport, Floor, Participation, Reachability, RelayedFailure, Report, StorageReport,
@@ -68,6 +70,9 @@ fn report(flags: u16) -> Report {
         overrides: Vec::new(),
         traffic: Vec::new(),
         needs_whole_reports: false,
+        is_embedded: false,
+        last_runs: Vec::new(),
+        pod_loops: Vec::new(),
         deviations: Vec::new(),
         secrets: Vec::new(),
         gate_holds: Vec::new(),
@@ -219,6 +224,12 @@ fn status_report_with_game_health() {
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     (report.traffic, report.needs_whole_reports) = (vec![("hunt/prod".into(), 7, 414)], true);
     let bytes = golden("report-traffic.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    report.is_embedded = true;
+    report.last_runs =
+        vec![LastRun { channel: "hunt/prod".into(), run_ms: 415, ended: Some("world".into()) }];
+    report.pod_loops = vec![("hunt/beta".into(), "lobby".into())];
+    let bytes = golden("report-pods.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

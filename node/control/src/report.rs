@@ -5,6 +5,8 @@
 //! report as incomplete.
 
 pub(crate) mod details;
+#[cfg(test)]
+mod tests;
 
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_gossip::{NodeId, Replica};
@@ -23,7 +25,7 @@ use std::time::Duration;
 
 use crate::archive::digests::StateDigests;
 use crate::deviation::Deviation;
-use crate::games::{GameHealth, Measurements, Servers};
+use crate::games::{GameHealth, LastRun, Measurements, Servers};
 
 const FORMAT: u8 = 1;
 /// The feature level of release 0.2: directive format 4, scoped keys and long reports.
@@ -123,6 +125,12 @@ pub(crate) struct Report {
     pub(crate) traffic: Vec<(String, u64, u64)>,
     /// Set by a controller: nodes must gossip their [`details`] too.
     pub(crate) needs_whole_reports: bool,
+    /// The node is a controller with an embedded coordinator, of which a fleet has one.
+    pub(crate) is_embedded: bool,
+    /// Set by a sidecar that is stopping.
+    pub(crate) last_runs: Vec<LastRun>,
+    /// Set by a controller: the channel and server of each crash loop that spans pods.
+    pub(crate) pod_loops: Vec<(String, String)>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -319,6 +327,8 @@ impl Report {
                     || self.refusals.pop().is_some()
                     || self.usage.pop().is_some()
                     || self.games.pop().is_some()
+                    || self.last_runs.pop().is_some()
+                    || self.pod_loops.pop().is_some()
                     || self.gate_holds.pop().is_some()
                     || self.traffic.pop().is_some()
                     || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
@@ -344,6 +354,7 @@ impl Report {
         others.extend(
             self.games.iter_mut().flat_map(|one| one.problem.iter_mut().chain(&mut one.warning)),
         );
+        others.extend(self.last_runs.iter_mut().filter_map(|one| one.ended.as_mut()));
         let mut failed = Vec::new();
         for part in &mut self.rollouts {
             others.extend(part.servers.holds.values_mut());
@@ -399,6 +410,9 @@ impl Report {
             &self.overrides,
             &self.traffic,
             self.needs_whole_reports,
+            self.is_embedded,
+            &self.last_runs,
+            &self.pod_loops,
         );
         let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -416,6 +430,9 @@ impl Report {
             self.overrides.is_empty(),
             self.traffic.is_empty(),
             !self.needs_whole_reports,
+            !self.is_embedded,
+            self.last_runs.is_empty(),
+            self.pod_loops.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -483,6 +500,8 @@ impl Report {
         (report.refusals, report.reinstated_keys) = (take_or_default(rest), take_or_default(rest));
         (report.overrides, report.traffic) = (take_or_default(rest), take_or_default(rest));
         report.needs_whole_reports = take_or_default(rest);
+        report.is_embedded = take_or_default(rest);
+        (report.last_runs, report.pod_loops) = (take_or_default(rest), take_or_default(rest));
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -511,148 +530,5 @@ pub fn name_list(nodes: &[impl AsRef<str>]) -> String {
     match nodes.len().saturating_sub(NAMED_MAX) {
         0 => listed.join(", "),
         more => format!("{} and {more} more", listed.join(", ")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Builds a report in which every channel is in a rollout, and the last one fails.
-    fn report(channels_count: usize, name_bytes: usize) -> Report {
-        let names = (0..channels_count).map(|index| format!("h/{index:0>name_bytes$}"));
-        let served = |channel| ChannelReport {
-            channel,
-            generation: 7,
-            active_generation: 7,
-            active_digest: Some(Digest::of(b"live")),
-            rejected: None,
-        };
-        let rollout = |channel| Participation {
-            channel,
-            generation: 7,
-            included: true,
-            failed: None,
-            added_by: Some(1),
-            step: Some(2),
-            evaluations: 300,
-            measured: Measurements::default(),
-            servers: Servers::default(),
-        };
-        let mut rollouts: Vec<_> = names.clone().map(rollout).collect();
-        rollouts[channels_count - 1].failed =
-            Some(Rejection { code: "gate.slow".to_owned(), reason: "slow".to_owned() });
-        Report {
-            name: "game-1".to_owned(),
-            api: None,
-            stored: None,
-            games: Vec::new(),
-            challenges: Vec::new(),
-            gate_holds: Vec::new(),
-            floor: Floor::Unknown,
-            knows_members: true,
-            misses_members: true,
-            secrets: vec!["7c1e09b2f4a8".to_owned()],
-            deviations: vec![crate::deviation::tests::deviation(
-                &rollouts[channels_count - 1].channel,
-            )],
-            usage: vec![Usage {
-                channel: "h/p".to_owned(),
-                games: Vec::new(),
-                triggers: vec!["kill".to_owned()],
-            }],
-            channels: names.map(served).collect(),
-            reachability: Some(Reachability {
-                reaches: true,
-                is_leader: true,
-                failures: 3,
-                keyless: false,
-            }),
-            rollouts,
-            kills: 7,
-            addr: "game-1:7601".to_owned(),
-            root: "r".repeat(32),
-            keyless: true,
-            is_leaving: true,
-            follows_crash: true,
-            disk_full: true,
-            disk_hung: true,
-            is_overloaded: true,
-            diverged: Vec::new(),
-            refusals: Vec::new(),
-            reinstated_keys: Vec::new(),
-            overrides: Vec::new(),
-            traffic: Vec::new(),
-            needs_whole_reports: false,
-            zone: "eu-west".to_owned(),
-            level: LEVEL,
-            truncated: false,
-            no_games: true,
-            labels: Some(vec!["canary".to_owned()]),
-            read_only: Some("no space".to_owned()),
-            relayed: vec![RelayedFailure {
-                channel: "h/p".to_owned(),
-                generation: 7,
-                salt: 3,
-                node: NodeId([1; 16]),
-                name: "game-2".to_owned(),
-                reason: "slow".to_owned(),
-            }],
-        }
-    }
-
-    #[test]
-    fn reports_of_earlier_and_later_releases_decode() {
-        let report = report(2, 8);
-        let bytes = report.clone().encode(true);
-        assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-        assert_eq!(Report::decode(&[&bytes[..], b"later"].concat()).as_ref(), Some(&report));
-        let Report { name, channels, .. } = report;
-        let first = postcard::to_extend(&(&name, &channels), vec![FORMAT]).unwrap();
-        assert_eq!(Report::decode(&first), Some(Report { name, channels, ..Report::default() }));
-        assert_eq!(Report::decode(&[FORMAT + 1]), None);
-    }
-
-    #[test]
-    fn only_older_agents_see_a_placeholder_for_no_channels() {
-        let report = Report { level: LEVEL, ..Report::default() };
-        let bytes = report.clone().encode(false);
-        let (_, older): (String, Vec<ChannelReport>) = postcard::from_bytes(&bytes[1..]).unwrap();
-        assert_eq!(
-            (older, Report::decode(&bytes)),
-            (vec![ChannelReport::idle(NO_CHANNEL)], Some(report))
-        );
-    }
-
-    #[test]
-    fn all_channels_fit_even_with_the_longest_names_and_reasons() {
-        let mut report = report(64, 254);
-        let long = Rejection { code: CHECK_CODE.to_owned(), reason: "界".repeat(500) };
-        report.channels.iter_mut().for_each(|served| served.rejected = Some(long.clone()));
-        report.rollouts.iter_mut().for_each(|rollout| rollout.failed = Some(long.clone()));
-        let decoded = Report::decode(&report.encode(false)).unwrap();
-        assert_eq!(
-            (decoded.channels.len(), decoded.rollouts.len(), decoded.truncated),
-            (64, 64, false)
-        );
-    }
-
-    #[test]
-    fn legacy_report_keeps_failures_and_is_marked_truncated() {
-        let bytes = report(64, 8).encode(true);
-        assert!(bytes.len() <= LEGACY_STATUS_BYTES_MAX);
-        let decoded = Report::decode(&bytes).unwrap();
-        assert!(decoded.truncated && decoded.may_serve("h/00000040"));
-        assert!(decoded.rollout("h/00000063").unwrap().failed.is_some());
-        assert!(decoded.deviations[0].is_pinned_canary);
-    }
-
-    #[test]
-    fn a_nearly_full_report_of_an_older_agent_may_be_truncated() {
-        let older = |count| {
-            let Report { name, channels, .. } = report(count, 8);
-            Report::decode(&postcard::to_extend(&(name, channels), vec![FORMAT]).unwrap()).unwrap()
-        };
-        assert!(!older(10).truncated && older(21).truncated);
     }
 }

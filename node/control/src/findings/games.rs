@@ -1,5 +1,7 @@
 //! The findings about games and their files.
 
+use std::collections::BTreeMap;
+
 use cairn_bundle::value::instant_text;
 use cairn_gossip::Directive;
 use cairn_types::health::{Code, Finding};
@@ -9,18 +11,32 @@ use crate::games::Trouble;
 use crate::report::{Report, name_list};
 
 pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
+    let last_change = |channel: &str| {
+        inputs
+            .records
+            .get(channel)
+            .and_then(|chain| chain.first())
+            .map(describe)
+            .unwrap_or_default()
+    };
     let of_node = |report: &Report| {
         let troubles = troubles(report).map(|(channel, code, text, fix)| {
-            let change = inputs.records.get(channel).and_then(|chain| chain.first());
-            let change = change.map(describe).unwrap_or_default();
             let message = format!("{} on {channel}: {text}", report.name);
-            let fix = format!("{fix}{change}{}", overrides(report, channel));
+            let fix = format!("{fix}{}{}", last_change(channel), overrides(report, channel));
             Finding::new(code, message, fix).on_channel(channel)
         });
         let all = troubles.chain(deviations(report)).chain(failed_gates(report));
         all.map(|one| one.on_node(&report.name)).collect::<Vec<_>>()
     };
-    inputs.reports.iter().flat_map(|(_, report)| of_node(report)).collect()
+    // Every controller reports the same loops.
+    let loops = inputs.reports.iter().flat_map(|(_, report)| report.pod_loops.iter().cloned());
+    let loops = BTreeMap::from_iter(loops).into_iter().map(|(channel, server)| {
+        let message =
+            format!("successive pods on {channel}: {}: {server}", Trouble::CrashLoop.text());
+        let fix = format!("read the log of a pod that has ended{}", last_change(&channel));
+        Finding::new(Code::CrashLoop, message, fix).on_channel(&channel)
+    });
+    loops.chain(inputs.reports.iter().flat_map(|(_, report)| of_node(report))).collect()
 }
 
 /// Returns the channel, code, description and fix of each trouble of a node's games.

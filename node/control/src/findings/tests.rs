@@ -76,6 +76,16 @@ fn the_most_severe_finding_is_first() {
 }
 
 #[test]
+fn a_loop_of_pods_is_one_finding_however_many_controllers_report_it() {
+    let mut fleet = Fleet::new();
+    for report in &mut fleet.reports[..2] {
+        report.pod_loops = vec![("h/p".into(), "world".into())];
+    }
+    let expected = "crash_loop: successive pods on h/p: a game is in a crash loop: world";
+    assert_eq!(fleet.lines(), [expected]);
+}
+
+#[test]
 fn members_with_one_name_differ_by_address_and_are_down_since_they_went_down() {
     let mut fleet = Fleet::new();
     let member = |addr: &str, state| MemberStatus {

@@ -94,11 +94,14 @@ pub(crate) fn disk_detail(is_hung: bool) -> &'static str {
 pub(crate) struct LiveNodes {
     names: BTreeSet<String>,
     addrs: BTreeSet<String>,
+    has_embedded: bool,
 }
 
 impl LiveNodes {
     pub(crate) fn of(fleet: &Fleet, own: &Report) -> LiveNodes {
-        let mut live_nodes = LiveNodes::default();
+        let mut others = fleet.priority_reports();
+        let has_embedded = own.is_embedded || others.any(|(_, report)| report.is_embedded);
+        let mut live_nodes = LiveNodes { has_embedded, ..LiveNodes::default() };
         live_nodes.add(&own.name, own.addr.clone());
         for member in fleet.active() {
             let addr = member.live.as_ref().map(|(_, addr)| addr.to_string()).unwrap_or_default();
@@ -119,9 +122,12 @@ impl LiveNodes {
     }
 
     /// Returns whether a live node with a new state directory has the address of `gone`. Hosts from one image
-    /// share their name, so a matching name counts only if `gone` was stopped gracefully.
+    /// share their name, so a matching name counts only if `gone` was stopped gracefully. A fleet has one
+    /// embedded controller, wherever it runs.
     fn has_successor(&self, gone: &Report) -> bool {
-        self.addrs.contains(&gone.addr) || gone.is_leaving && self.names.contains(&gone.name)
+        self.addrs.contains(&gone.addr)
+            || gone.is_leaving && self.names.contains(&gone.name)
+            || gone.is_embedded && self.has_embedded
     }
 }
 
@@ -201,6 +207,16 @@ mod tests {
         assert!(
             !live_nodes.has_successor(&Report { is_leaving: true, ..report_of("other", "vm:3") })
         );
+    }
+
+    #[test]
+    fn lost_embedded_controller_is_replaced_by_one_at_any_address() {
+        let embedded = |addr| Report { is_embedded: true, ..report_of("ctl", addr) };
+        let is_replaced =
+            |gone: &Report, own: &Report| LiveNodes::of(&Fleet::default(), own).has_successor(gone);
+        assert!(is_replaced(&embedded("a:1"), &embedded("b:1")));
+        assert!(!is_replaced(&embedded("a:1"), &report_of("ctl", "b:1")));
+        assert!(!is_replaced(&report_of("ctl", "a:1"), &embedded("b:1")));
     }
 
     #[test]

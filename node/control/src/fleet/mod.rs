@@ -12,7 +12,7 @@ use cairn_merkle::Digest;
 
 pub(crate) use self::lag::Lag;
 pub(crate) use self::queries::Queries;
-use crate::games::{History, Tally};
+use crate::games::{History, LastRun, Tally};
 use crate::report::{
     LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, LEVEL_TARGETING, Report,
 };
@@ -113,6 +113,8 @@ pub(crate) struct Fleet {
     /// For each channel, the game statistics of earlier boots and departed members. If each match has its own
     /// agent, only these show how matches end.
     departed: BTreeMap<String, History>,
+    /// The runs of the sidecars that have stopped since [`Fleet::take_last_runs`].
+    last_runs: Vec<LastRun>,
     /// Number of the replica's changes that have been applied.
     changes_count: u64,
     failure_changes: u64,
@@ -195,6 +197,7 @@ impl Fleet {
         let version = status.map(|status| (status.boot, status.seq));
         let boot = status.map(|status| status.boot);
         self.retire(replica, known.as_ref().filter(|known| known.boot() != boot));
+        let was_leaving = known.as_ref().is_some_and(Member::is_leaving);
         let decode = |bytes: &[u8]| Report::decode(bytes).map(Box::new);
         let known = known.filter(|known| known.version == version);
         let newer = status.and_then(|_| replica.status_details(&node));
@@ -204,6 +207,8 @@ impl Fleet {
             (None, Some(known)) => (known.details, known.report),
             (None, None) => (0, status.and_then(|status| decode(&status.bytes))),
         };
+        let stopped = report.iter().filter(|_| !was_leaving).flat_map(|one| &one.last_runs);
+        self.last_runs.extend(stopped.cloned());
         let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
         let member = Member { node, live, down, report, is_ephemeral, version, details };
         self.failure_changes += u64::from(member.has_failure());
@@ -238,6 +243,10 @@ impl Fleet {
     /// Returns the game statistics of earlier boots and departed members on a version.
     pub(crate) fn departed(&self, channel: &str, version: Digest) -> Tally {
         self.departed.get(channel).map(|history| history.of(version)).unwrap_or_default()
+    }
+
+    pub(crate) fn take_last_runs(&mut self) -> Vec<LastRun> {
+        std::mem::take(&mut self.last_runs)
     }
 
     /// Returns the leader's challenge to the canaries of a channel. During a failover there may be several.

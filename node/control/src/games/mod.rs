@@ -1,6 +1,7 @@
 //! The health of servers: each node measures its own, and rollouts compare canaries with the baseline.
 
 mod monitor;
+mod pods;
 mod slot;
 mod tally;
 
@@ -13,6 +14,7 @@ use cairn_types::liveness::{Lag, Liveness, Server};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::monitor::{CanaryStep, Monitor, Observation};
+pub(crate) use self::pods::{LastRun, Pods};
 pub(crate) use self::tally::Tally;
 
 /// A run is short below this length, whatever the bake time.

@@ -9,7 +9,7 @@ use cairn_types::liveness::{Liveness, Server, ServerState};
 
 use super::slot::{SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
 use super::tally::START_MS;
-use super::{Adoption, GameHealth, History, Hold, SHORT_MAX, Servers, Tally, Trouble};
+use super::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
 
 /// Time for which the jobs of a program are remembered.
 const JOBS_TTL: Duration = Duration::from_secs(3_600);
@@ -53,6 +53,10 @@ pub(crate) struct Monitor {
     busy_error: Option<String>,
     history: History,
     reported: History,
+    /// The longest run of any process, once there has been one.
+    longest_run: Option<Duration>,
+    /// The last process that ended without an orderly exit.
+    last_ended: Option<String>,
 }
 
 impl Monitor {
@@ -87,6 +91,10 @@ impl Monitor {
         let exits = self.slots.iter_mut().map(|slot| std::mem::take(&mut slot.outage_exits)).sum();
         if let Some(version) = version.filter(|_| delta != Tally::default() || exits > 0) {
             self.history.add(version, delta, Tally { exits, ..Tally::default() });
+        }
+        self.longest_run = liveness.servers.iter().map(|one| one.age).max().max(self.longest_run);
+        if let Some(ended) = liveness.servers.iter().rfind(|one| one.state == ServerState::Ended) {
+            self.last_ended = Some(ended.name.clone());
         }
         self.signal.clone_from(&liveness.signal);
         self.busy_error.clone_from(&liveness.busy_error);
@@ -257,6 +265,12 @@ impl Monitor {
         if let Some(version) = self.version.filter(|_| is_leaving && exits > 0) {
             self.reported.add(version, Tally::default(), Tally { exits, ..Tally::default() });
         }
+    }
+
+    /// Returns the channel's entry in a sidecar's last report, if it has had a server.
+    pub(crate) fn last_run(&self, channel: &str) -> Option<LastRun> {
+        let run_ms = self.longest_run?.as_millis() as u64;
+        Some(LastRun { channel: channel.to_owned(), run_ms, ended: self.last_ended.clone() })
     }
 
     /// Returns the channel's entry in this node's report, unless there is nothing to report.

@@ -117,6 +117,21 @@ impl Control {
         status.set_findings(all);
     }
 
+    /// Records the sidecars that have stopped. Only controllers keep that, and report the loops to all.
+    pub(super) fn observe_pods(&mut self, replica: &Replica, now: Time) {
+        for last in self.fleet.take_last_runs() {
+            if self.profile.role != NodeRole::Agent && replica.channel(&last.channel).is_some() {
+                self.pods.entry(last.channel.clone()).or_default().record(&last, now);
+            }
+        }
+    }
+
+    pub(super) fn pod_loops(&self, now: Time) -> Vec<(String, String)> {
+        let all = self.pods.iter();
+        all.filter_map(|(name, pods)| Some((name.clone(), pods.crash_loop(now)?.to_owned())))
+            .collect()
+    }
+
     /// Counts the leaders. Every node does, because a second one is a finding only once it has lasted.
     pub(super) fn observe_leaders(&mut self, replica: &Replica, now: Time) {
         let others = self.fleet.priority_reports().filter(|(member, _)| {

@@ -24,7 +24,7 @@ use crate::defects::Defects;
 use crate::election::{self, Candidacy, Election};
 use crate::findings::{Leaders, Onsets};
 use crate::fleet::{Fleet, Lag, Queries};
-use crate::games::Monitor;
+use crate::games::{Monitor, Pods};
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::recovery::Start;
@@ -122,6 +122,8 @@ pub struct Control {
     /// The next refresh of the game statistics in `own`.
     games_due: Time,
     monitors: BTreeMap<String, Monitor>,
+    /// A controller's record of each channel's sidecars.
+    pods: BTreeMap<String, Pods>,
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
     last_scan: scans::Scan,
@@ -176,6 +178,7 @@ impl Control {
             fleet: Fleet::lazy(),
             own: Report::default(),
             monitors: BTreeMap::new(),
+            pods: BTreeMap::new(),
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
             last_scan: scans::Scan::default(),
@@ -253,6 +256,7 @@ impl Control {
             effects.push(Effect::Candidacy(candidacy));
         }
         self.update_discovery(replica, now);
+        self.observe_pods(replica, now);
         self.phase(replica, false, now);
         effects.extend(self.report(core, host, now));
         if let Some(hosts) = replica

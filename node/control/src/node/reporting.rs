@@ -67,7 +67,12 @@ impl Control {
             let is_canary = rollouts.iter().any(|part| part.included && part.channel == *name);
             Deviation::of(host, name, is_canary)
         });
+        let stopped =
+            self.monitors.iter().filter(|_| facts.leaving && replica.config().is_ephemeral);
         let report = Report {
+            last_runs: stopped.filter_map(|(name, one)| one.last_run(name)).collect(),
+            pod_loops: self.pod_loops(now),
+            is_embedded: self.profile.role == NodeRole::Embedded,
             deviations: deviations.collect(),
             secrets: host.secrets(),
             gate_holds: self.rollouts.gate_holds(),

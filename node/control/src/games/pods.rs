@@ -1,0 +1,159 @@
+//! Crash loops that no node sees, because each ending takes the pod and its sidecar with it.
+//!
+//! A sidecar's last report says how long its servers ran. Controllers follow these reports from pod to pod.
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+use serde::{Deserialize, Serialize};
+
+use super::tally::START_MS;
+use super::{SHORT_MAX, Tally};
+
+/// The successive generations of pods that make a loop. One deploy or scale-in ends only one.
+const GENERATIONS_MIN: u32 = 3;
+/// A pod that ends later than this after the last early ending begins another streak.
+const GAP_MAX: Duration = Duration::from_secs(120);
+/// The time by which reports may overtake each other.
+const REPORT_SKEW: Duration = Duration::from_secs(1);
+/// A loop is over once three of its periods have passed without an ending, but not before this time.
+const QUIET_MIN: Duration = Duration::from_secs(20);
+
+/// The servers of one channel in a pod that is stopping.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LastRun {
+    pub(crate) channel: String,
+    /// The longest run of any server.
+    pub(crate) run_ms: u64,
+    /// The last server that ended without an orderly exit.
+    pub(crate) ended: Option<String>,
+}
+
+/// The endings of one channel's pods.
+#[derive(Debug, Default)]
+pub(crate) struct Pods {
+    /// The runs that were not early.
+    record: Tally,
+    streak: Option<Streak>,
+}
+
+/// Early endings, since the first of which no new pod is known to have stayed up.
+#[derive(Debug)]
+struct Streak {
+    server: String,
+    runs: Tally,
+    generations: u32,
+    first_at: Time,
+    last_at: Time,
+    /// The first ending of the latest generation, and the time since that of the one before.
+    generation_at: Time,
+    period: Duration,
+}
+
+impl Pods {
+    /// Records a pod that has just stopped.
+    pub(crate) fn record(&mut self, last: &LastRun, now: Time) {
+        let length = Duration::from_millis(last.run_ms);
+        let started_after = |at: Time| now.since(at) > length.saturating_add(REPORT_SKEW);
+        let run =
+            Tally { game_ms: last.run_ms, exits: last.ended.is_some().into(), ..Tally::default() };
+        self.streak.take_if(|streak| now.since(streak.last_at) > GAP_MAX);
+        if length >= self.early_limit() {
+            self.record = self.record + run;
+            self.streak.take_if(|streak| started_after(streak.first_at));
+            return;
+        }
+        let Some(server) = &last.ended else { return };
+        let streak = self.streak.get_or_insert_with(|| Streak {
+            server: String::new(),
+            runs: Tally::default(),
+            generations: 1,
+            first_at: now,
+            last_at: now,
+            generation_at: now,
+            period: Duration::ZERO,
+        });
+        if started_after(streak.generation_at) {
+            streak.generations = streak.generations.saturating_add(1);
+            streak.period = now.since(std::mem::replace(&mut streak.generation_at, now));
+        }
+        streak.server.clone_from(server);
+        streak.runs = streak.runs + run;
+        streak.last_at = now;
+    }
+
+    /// Returns the server that is in a crash loop.
+    pub(crate) fn crash_loop(&self, now: Time) -> Option<&str> {
+        let streak = self.streak.as_ref().filter(|one| one.generations >= GENERATIONS_MIN)?;
+        let is_current =
+            now.since(streak.last_at) < (streak.period * 3).clamp(QUIET_MIN, SHORT_MAX);
+        let fails_to_start = streak.runs.game_ms / streak.runs.exits < START_MS;
+        let is_abnormal = fails_to_start || self.record.shows_loop(1, streak.runs, streak.runs, 1);
+        (is_current && is_abnormal).then_some(&streak.server)
+    }
+
+    /// Returns the length below which a run has ended early.
+    fn early_limit(&self) -> Duration {
+        let usual_ms = self.record.game_ms / self.record.exits.saturating_add(1);
+        Duration::from_millis((usual_ms / 3 * 2).max(START_MS)).min(SHORT_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Stops a pod at each (second, run in seconds), without an orderly exit. Returns the seconds with a loop.
+    fn looping(endings: impl IntoIterator<Item = (u64, u64)>) -> Vec<u64> {
+        let (endings, mut pods) = (Vec::from_iter(endings), Pods::default());
+        let has_loop = |second: &u64| {
+            let now = Time::from_millis(second * 1_000);
+            for (_, run) in endings.iter().filter(|(at, _)| at == second) {
+                let ended = Some("world".to_owned());
+                pods.record(&LastRun { channel: "h/p".into(), run_ms: run * 1_000, ended }, now);
+            }
+            pods.crash_loop(now).is_some()
+        };
+        (0..2_000).filter(has_loop).collect()
+    }
+
+    /// Returns `count` successive pods that run for `run` seconds, the first of which ends at `first`.
+    fn series(first: u64, run: u64, count: u64) -> impl Iterator<Item = (u64, u64)> {
+        (0..count).map(move |index| (first + index * (run + 2), run))
+    }
+
+    #[test]
+    fn the_third_generation_that_fails_to_start_is_a_loop_until_pods_stay_up() {
+        let after_matches = series(20, 20, 9).chain(series(300, 4, 10));
+        assert_eq!(looping(after_matches), Vec::from_iter(312..374));
+        assert_eq!(looping(series(0, 0, 3)), Vec::from_iter(4..24));
+    }
+
+    #[test]
+    fn older_pods_that_finish_their_matches_do_not_end_the_loop_and_a_new_one_does() {
+        assert_eq!(looping(series(300, 4, 3).chain([(313, 200)])), Vec::from_iter(312..332));
+        assert_eq!(looping(series(300, 4, 3).chain([(325, 12)])), Vec::from_iter(312..325));
+    }
+
+    #[test]
+    fn longer_runs_are_a_loop_only_by_comparison() {
+        assert_eq!(looping(series(100, 30, 50)), []);
+        assert_eq!(looping([(60, 86_400)].into_iter().chain(series(100, 30, 3)))[0], 164);
+    }
+
+    #[test]
+    fn deploys_and_occasional_scale_ins_are_no_loop() {
+        let two_deploys = (0..40).map(|pod| (100 + pod / 20 * 9 + pod % 3, 6));
+        assert_eq!(looping(two_deploys), []);
+        assert_eq!(looping((0..10).map(|index| (index * 150, 3))), []);
+        assert_eq!(looping(series(20, 20, 40).chain((1..20).map(|index| (index * 40, 3)))), []);
+    }
+
+    #[test]
+    fn orderly_exits_are_no_loop() {
+        let (mut pods, last) =
+            (Pods::default(), LastRun { channel: "h/p".into(), run_ms: 1_000, ended: None });
+        (0..9).for_each(|index| pods.record(&last, Time::from_millis(index * 3_000)));
+        assert_eq!(pods.crash_loop(Time::from_millis(25_000)), None);
+    }
+}
