@@ -118,11 +118,12 @@ impl<'a> Operator<'a> {
         }
         let needs_revoked_key = by != Author::Operator;
         let intent = Intent::Release { version, staged: staged.clone(), needs_revoked_key };
-        self.begin(intent, shell.host);
+        let index = self.begin(intent, shell.host);
         let keys = if by == Author::Revoked { COLLEAGUE } else { KEYS };
         if by != Author::Leftover {
             let published = self.publish(Shell { keys, ..plain }, version).await?;
             if published.code() != Some(exit::OK) {
+                self.fleet.site.journal.lock().commands[index].is_unpublished = true;
                 self.end(&published).await;
                 return Ok(());
             }

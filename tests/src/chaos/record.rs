@@ -119,6 +119,8 @@ pub(super) struct Command {
     /// [`Duration::MAX`] while it runs.
     pub(super) ended: Duration,
     pub(super) exit: Option<i32>,
+    /// Whether a release ended at `publish`, so that no rollout began.
+    pub(super) is_unpublished: bool,
     /// The value of the version that the output names.
     pub(super) named: Option<u32>,
     /// The nodes that the output lists as exceptions.
@@ -189,8 +191,20 @@ impl GameRun {
 impl Command {
     /// Creates a command that is running.
     pub(super) fn new(intent: Intent, host: u8, began: Duration) -> Command {
-        let (exit, named, exceptions, step, output) = Default::default();
-        Command { intent, host, began, ended: Duration::MAX, exit, named, exceptions, step, output }
+        let (exit, is_unpublished, named, exceptions, step, output) = Default::default();
+        let ended = Duration::MAX;
+        Command {
+            intent,
+            host,
+            began,
+            ended,
+            exit,
+            is_unpublished,
+            named,
+            exceptions,
+            step,
+            output,
+        }
     }
 }
 

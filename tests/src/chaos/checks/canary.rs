@@ -95,7 +95,7 @@ impl Rollout<'_> {
         match self.command.exit {
             Some(exit::OK) => Verdict::Completed,
             Some(exit::ROLLED_BACK) => Verdict::RolledBack,
-            Some(exit::TIMEOUT) => Verdict::Held,
+            Some(exit::TIMEOUT) if !self.command.is_unpublished => Verdict::Held,
             _ => Verdict::Other,
         }
     }

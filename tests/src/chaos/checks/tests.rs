@@ -139,10 +139,17 @@ fn decisions_last_and_a_rollback_skips_no_version() {
 fn rollouts_are_judged_by_the_harm_that_games_recorded() {
     use {Truth::*, Verdict::*};
     let fails = || fleet().stage(NEW, 4, 1);
+    let unpublished = || {
+        let mut record = fleet().stage(NEW, 5, 0);
+        record.commands[0].is_unpublished = true;
+        record
+    };
     for (record, result, expected) in [
         (fleet().stage(NEW, 0, 2), (Harmless, Completed), ""),
         (fails(), (Harmless, RolledBack), "C9.false_rollback"),
         (fleet().stage(NEW, 5, 1), (Harmless, Held), "C9.false_hold"),
+        (unpublished(), (Harmless, Other), "requests"),
+        (unpublished().fault("hang_disk", 0, 90, 200), (Harmless, Other), ""),
         (fails().fault("deploy", 1, 105, 110), (Harmless, RolledBack), "C9.false_rollback"),
         (fails().fault("isolate", 2, 105, 125), (Harmless, RolledBack), "C9.false_rollback"),
         (fails().fault("isolate", 1, 105, 125), (LostCanary, RolledBack), ""),

@@ -219,7 +219,7 @@ impl Draw {
         let is_supported = match action {
             "busy" | "edit" => self.has_files,
             "move" => layout.deployment == Deployment::Embedded,
-            "upgrade" => self.has_previous,
+            "upgrade" => self.has_previous && self.steps.is_empty() && others.is_empty(),
             _ => target != Target::Etcd || layout.has_etcd(),
         };
         // A host that is cut off may have the only copy of a decision or an event.
@@ -236,10 +236,16 @@ impl Draw {
         }
         let duration = self.pick(durations);
         let duration = self.rng.random_range(duration).max(1);
-        let offset = match self.chance(55) {
+        let mut offset = match self.chance(55) {
             true => self.rng.random_range(0..=bake * 3 / 2).cast_signed(),
             false => -self.rng.random_range(1..=(duration + 30).min(55)).cast_signed(),
         };
+        // The previous release has known faults, so it sees only the start of a command.
+        if action == "upgrade" {
+            offset = offset.min(2);
+        }
+        let upgrade = others.iter().find(|other| other.action == "upgrade");
+        offset = upgrade.map_or(offset, |upgrade| offset.max(upgrade.offset + 1));
         Some(Disturbance { action, hosts, offset, duration })
     }
 
