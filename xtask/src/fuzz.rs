@@ -1,4 +1,4 @@
-//! `fuzz`: the targets of `ruleset/src/fuzz` under libFuzzer, on the stable toolchain.
+//! `fuzz`: the targets of `tests/fuzz` under libFuzzer, on the stable toolchain.
 //!
 //! libFuzzer's coverage instrumentation comes from a pass of the stable code generator, so no
 //! nightly compiler and no sanitizer is needed: the code under test has no `unsafe`, and a fuzzer
@@ -21,7 +21,7 @@ pub(crate) struct Target {
     trace_compares: bool,
 }
 
-pub(crate) static TARGETS: [Target; 5] = [
+pub(crate) static TARGETS: [Target; 8] = [
     Target {
         name: "lexer",
         dictionary: "hcl",
@@ -57,6 +57,27 @@ pub(crate) static TARGETS: [Target; 5] = [
         len_bytes_max: 2_048,
         trace_compares: true,
     },
+    Target {
+        name: "template",
+        dictionary: "template",
+        corpora: &["template"],
+        len_bytes_max: 512,
+        trace_compares: false,
+    },
+    Target {
+        name: "join",
+        dictionary: "records",
+        corpora: &["join"],
+        len_bytes_max: 2_048,
+        trace_compares: false,
+    },
+    Target {
+        name: "wal",
+        dictionary: "records",
+        corpora: &["wal"],
+        len_bytes_max: 64,
+        trace_compares: false,
+    },
 ];
 
 /// RSS limit, including the fuzzer itself. Exceeding it counts as a failure.
@@ -70,7 +91,7 @@ pub(crate) const USAGE: &str = "\
 Usage: cargo xtask fuzz TARGET [--runs N] [--planted]
        cargo xtask fuzz seeds
 
-  TARGET       lexer, parser, compiler, loader or decoder
+  TARGET       lexer, parser, compiler, loader, decoder, template, join or wal
   --runs N     stop after N inputs (default: 10000000)
   --planted    enable this target's seeded defect; the run must find it
   seeds        regenerate tests/fuzz/corpus from the documentation, the examples and what they compile to

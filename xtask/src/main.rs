@@ -78,7 +78,7 @@ Usage: cargo xtask <command>
                   their checksums in target/assets; needs root
   version X.Y.Z   set the release number of the crates, packages, charts and docs
   golden          write the golden corpus of the current bundle format; see sdk/tests/golden
-  fuzz TARGET     run a fuzz target: lexer, parser, compiler, loader, decoder; see docs/fuzz.md
+  fuzz TARGET     run a fuzz target; docs/fuzz.md lists them
 ";
 
 fn main() -> ExitCode {

@@ -52,6 +52,8 @@ use journal::Journal;
 use swap::SwapFile;
 
 pub use crate::journal::retained::DeadLetterKey;
+#[cfg(fuzzing)]
+pub use crate::journal::wal::fuzz::fuzz_wal;
 pub use content::OpenEnvelope;
 pub use dir::{KEYS_LIST, StateDir};
 pub use dir::{check_modes, create_dir, is_locked, sync_dir, write_file};
@@ -244,7 +246,7 @@ impl Store {
 
     /// Deletes a dead-lettered batch. Blocks until durable.
     pub fn remove_dead_letter(&self, key: DeadLetterKey) -> Result<(), StoreError> {
-        self.inner.journal.remove_dead_letter(key)
+        self.journal_with_space()?.remove_dead_letter(key)
     }
 
     /// Returns the directives received for a channel, newest first; at most 1,000.
@@ -258,7 +260,7 @@ impl Store {
         channel: &str,
         directives: &[SignedDirective],
     ) -> Result<(), StoreError> {
-        self.inner.journal.commit(|tx| tx.restore_history(channel, directives))
+        self.journal_with_space()?.commit(|tx| tx.restore_history(channel, directives))
     }
 
     /// Returns the heads of the bundles that are kept here.
@@ -278,7 +280,13 @@ impl Store {
 
     /// Records versions learned from another source. Blocks until durable.
     pub fn insert_versions(&self, heads: &[BundleHead]) -> Result<(), StoreError> {
-        self.inner.journal.insert_versions(heads)
+        self.journal_with_space()?.insert_versions(heads)
+    }
+
+    /// Returns the journal for a write that bypasses the [`Writer`]. After a commit that runs out of space the
+    /// database refuses all others, which would stop the agent.
+    fn journal_with_space(&self) -> Result<&Journal, StoreError> {
+        self.check_record_space().map(|()| &self.inner.journal)
     }
 
     /// Reads an envelope; `None` if it is not stored.

@@ -99,6 +99,8 @@ impl JoinString {
         }
         let bytes = URL_SAFE_NO_PAD.decode(encoded).map_err(|_| JoinStringError::Checksum)?;
         let bytes = Zeroizing::new(bytes);
+        #[cfg(cairn_planted = "join")]
+        let _ = &bytes[..CHECKSUM_BYTES];
         match bytes.split_last_chunk::<CHECKSUM_BYTES>() {
             Some((record, sum)) if checksum(record) == *sum => {
                 JoinString::from_record(record).ok_or(JoinStringError::Content)
@@ -126,6 +128,18 @@ fn checksum(record: &[u8]) -> [u8; CHECKSUM_BYTES] {
     std::array::from_fn(|at| digest.as_bytes()[at])
 }
 
+/// The fuzz target. Reads `data` as text, and as a record with a valid checksum. Whatever is accepted must
+/// survive encoding.
+#[cfg(any(test, fuzzing))]
+pub fn fuzz(data: &[u8]) {
+    let encode = |join: &JoinString| join.encode().ok();
+    let from_text = JoinString::decode(&String::from_utf8_lossy(data)).ok();
+    for join in from_text.into_iter().chain(JoinString::from_record(data)) {
+        let again = encode(&join).and_then(|text| JoinString::decode(&text).ok());
+        assert!(again.is_some_and(|again| encode(&again) == encode(&join)));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -145,6 +159,14 @@ mod tests {
             assert_eq!(join.seeds, ["controller-1.example:7601".parse::<Address>().unwrap()]);
             assert_eq!(join.channels, ["hunt/prod"]);
             assert_eq!(*join.encode().unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn corpus_inputs_pass_the_fuzz_target() {
+        let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fuzz/corpus/join");
+        for entry in std::fs::read_dir(corpus).unwrap() {
+            fuzz(&std::fs::read(entry.unwrap().path()).unwrap());
         }
     }
 

@@ -13,6 +13,7 @@ mod exact;
 mod image;
 mod loader;
 pub mod mutate;
+mod template;
 
 /// A fuzz target.
 pub struct Target {
@@ -25,12 +26,13 @@ pub struct Target {
 }
 
 /// Every target.
-pub const TARGETS: [Target; 5] = [
+pub const TARGETS: [Target; 6] = [
     Target { name: "lexer", corpora: &["source", "lexer"], run: lexer },
     Target { name: "parser", corpora: &["source", "parser"], run: parser },
     Target { name: "compiler", corpora: &["source", "compiler"], run: compiler },
     Target { name: "loader", corpora: &["loader"], run: loader },
     Target { name: "decoder", corpora: &["decoder"], run: decoder },
+    Target { name: "template", corpora: &["template"], run: template },
 ];
 
 /// Fuzzes the lexer.
@@ -56,6 +58,11 @@ pub fn loader(data: &[u8]) {
 /// Fuzzes the decoders of files and peer messages. The first byte selects the format.
 pub fn decoder(data: &[u8]) {
     decoder::run(data);
+}
+
+/// Fuzzes the parsing and rendering of templates.
+pub fn template(data: &[u8]) {
+    template::run(data);
 }
 
 #[cfg(test)]

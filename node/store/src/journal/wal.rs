@@ -16,6 +16,9 @@
 //! Records with another salt are obsolete. While the WAL is active, the directory has a [format](meta::FORMAT)
 //! that older releases refuse, because they would lose its rows.
 
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzz;
+
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -145,8 +148,7 @@ impl<'a> Wal<'a> {
         let (Some(file), Some((salt, offset))) = (&self.file, &mut self.active) else {
             return Ok(false);
         };
-        let body = encode_row("wal", "", &rows)?;
-        let record = [&salt[..], &(body.len() as u32).to_le_bytes(), &body].concat();
+        let record = encode(&rows, salt)?;
         if *offset + record.len() > FILE_BYTES {
             return Ok(false);
         }
@@ -207,6 +209,11 @@ fn write_blocks(file: &File, offset: usize, bytes: &[u8]) -> io::Result<usize> {
     Ok(length)
 }
 
+fn encode(rows: &[Row], salt: &Salt) -> Result<Vec<u8>, StoreError> {
+    let body = encode_row("wal", "", &rows)?;
+    Ok([&salt[..], &(body.len() as u32).to_le_bytes(), &body].concat())
+}
+
 /// Decodes the records with `salt`. The last one may be torn, in which case it was never acknowledged.
 /// Any other corrupt record is skipped, and recovery truncates the event log at the gap that it leaves.
 /// Also returns the number of rows before the last such loss.
@@ -214,6 +221,10 @@ fn decode(file: &[u8], salt: &Salt) -> (Vec<Row>, Option<usize>) {
     let (mut rows, mut next, mut loss) = (Vec::new(), 0, None);
     for offset in (0..file.len()).step_by(BLOCK_BYTES) {
         let Some(record) = file[offset..].strip_prefix(salt) else { continue };
+        #[cfg(cairn_planted = "wal")]
+        {
+            next = offset;
+        }
         if offset != next {
             tracing::error!(offset = next, "corrupt record of the write-ahead log skipped");
             loss = Some(rows.len());
