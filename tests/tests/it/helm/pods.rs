@@ -1,4 +1,5 @@
-//! Follows `docs/kubernetes.md` word for word on real pods, with one game on a DaemonSet agent and one with a sidecar.
+//! Follows `docs/kubernetes.md` and its reference word for word on real pods, with one game on a DaemonSet agent and
+//! one with a sidecar.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -9,7 +10,10 @@ use serde_json::json;
 
 use super::nodes::KubeCluster;
 
-const PAGE: &str = include_str!("../../../../docs/kubernetes.md");
+const PAGE: &str = concat!(
+    include_str!("../../../../docs/kubernetes.md"),
+    include_str!("../../../../docs/kubernetes-reference.md"),
+);
 
 /// The games' pods, as arguments of kubectl.
 const SIDECAR: &str = "deployment/lobby --namespace games";
