@@ -1,4 +1,4 @@
-//! Tests of `cairn import`: runs the examples of `docs/import.md` and checks the resulting drops.
+//! Tests of `cairn import`: runs the examples of `docs/import*.md` and checks the resulting drops.
 
 use std::fs;
 use std::io::Write as _;
@@ -12,7 +12,10 @@ use zip::write::SimpleFileOptions;
 
 use crate::cairn;
 
-const DOC: &str = include_str!("../../../docs/import.md");
+const DOC: &str = concat!(
+    include_str!("../../../docs/import.md"),
+    include_str!("../../../docs/import-reference.md")
+);
 const CRYPT: &str = include_str!("../../../examples/import/crypt.json");
 
 fn doc_block(mark: &str) -> &'static str {
