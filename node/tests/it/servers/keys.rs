@@ -402,6 +402,7 @@ fn every_command_of_the_manual_works() {
     let (mut agent, mut added) = (None, String::new());
     let manual = concat!(
         include_str!("../../../../docs/install.md"),
+        include_str!("../../../../docs/security-reference.md"),
         include_str!("../../../../docs/security.md"),
     );
     for command in manual.lines().filter_map(|line| line.strip_prefix("$ ")) {

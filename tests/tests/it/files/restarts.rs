@@ -76,7 +76,7 @@ async fn hook_learns_that_a_rollback_only_undoes_a_postponed_version() -> Result
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_recipe_for_busy_servers_waits_for_players_but_not_for_a_dead_server() -> Result<()> {
     let _slot = slot::take();
-    let page = include_str!("../../../../docs/files-on-servers.md");
+    let page = include_str!("../../../../docs/files-on-servers-reference.md");
     let recipe = page.split("```").find(|block| block.starts_with("toml\nbusy_exit_code"));
     let settings = recipe.context("no recipe")?["toml".len()..]
         .replace("on_activate", "reload")
