@@ -184,7 +184,10 @@ fn each_fault_fires_only_its_alerts_once() -> Result<()> {
 #[test]
 fn every_alert_has_a_case_a_severity_an_action_and_documentation() -> Result<()> {
     let rules = std::fs::read_to_string(monitoring_file("alerts.yaml"))?;
-    let page = std::fs::read_to_string(monitoring_file("../../../docs/monitoring.md"))?;
+    let page = concat!(
+        include_str!("../../../../docs/monitoring.md"),
+        include_str!("../../../../docs/monitoring-reference.md")
+    );
     let mut alerts = BTreeSet::new();
     for rule in rules.split("- alert: Cairn").skip(1) {
         let name = rule.lines().next().unwrap_or_default();
@@ -192,7 +195,7 @@ fn every_alert_has_a_case_a_severity_an_action_and_documentation() -> Result<()>
             .into_iter()
             .find(|one| rule.contains(&format!("severity: {one}")));
         let row = format!("| `Cairn{name}` | {} |", severity.unwrap_or("no severity"));
-        assert!(page.contains(&row), "docs/monitoring.md lacks {row}");
+        assert!(page.contains(&row), "docs/monitoring-reference.md lacks {row}");
         assert!(rule.contains("summary: ") && rule.contains("description: "), "{rule}");
         alerts.insert(name);
     }
