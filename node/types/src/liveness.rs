@@ -26,9 +26,9 @@ pub struct Server {
     pub name: String,
     pub is_probed: bool,
     pub state: ServerState,
-    /// The length of the run so far.
+    /// The length of the run so far. That of a probed server ends at its last success.
     pub age: Duration,
-    /// The time since the last progress; zero while a game is declared idle.
+    /// The time since the last progress, up to the end of the run; zero while a game is declared idle.
     pub quiet_for: Duration,
     /// The last error of a probe that keeps failing.
     pub error: Option<String>,
@@ -56,6 +56,12 @@ impl Server {
     #[must_use]
     pub fn is_running(&self) -> bool {
         !matches!(self.state, ServerState::Closed | ServerState::Ended)
+    }
+
+    /// Returns the length of the run up to its last progress.
+    #[must_use]
+    pub fn worked_for(&self) -> Duration {
+        if self.is_probed { self.age } else { self.age.saturating_sub(self.quiet_for) }
     }
 }
 

@@ -7,7 +7,7 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Liveness, Server, ServerState};
 
-use super::slot::{SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
+use super::slot::{RESTART_MAX, SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
 use super::tally::START_MS;
 use super::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
 
@@ -88,6 +88,7 @@ impl Monitor {
             }
         }
         delta = delta + self.update_slots(&liveness.servers, is_new_step, now);
+        self.share_records();
         let exits = self.slots.iter_mut().map(|slot| std::mem::take(&mut slot.outage_exits)).sum();
         if let Some(version) = version.filter(|_| delta != Tally::default() || exits > 0) {
             self.history.add(version, delta, Tally { exits, ..Tally::default() });
@@ -165,11 +166,23 @@ impl Monitor {
         incidents
     }
 
+    fn share_records(&mut self) {
+        let mut totals = BTreeMap::<String, Tally>::new();
+        for slot in &self.slots {
+            let total = totals.entry(slot.server.name.clone()).or_default();
+            *total = *total + slot.finished();
+        }
+        for slot in &mut self.slots {
+            slot.siblings = totals[&slot.server.name].without(slot.finished());
+        }
+    }
+
     /// Finds the slot of a process that has none, unless it is an extra, short one.
     fn assign(&mut self, server: &Server, is_new_step: bool, now: Time) -> Option<usize> {
-        let Server { name, age, is_probed, .. } = server;
-        let job = self.jobs.get(name).map(|(run, _)| (*run * 2).clamp(STEADY_MIN, SHORT_MAX));
-        if !is_probed && job.is_some_and(|limit| *age < limit) {
+        let Server { name, is_probed, .. } = server;
+        // A process that hangs may be a server. Once it has been killed, only its work shows what it was.
+        let age = &if server.is_running() { server.age } else { server.worked_for() };
+        if !is_probed && self.job_limit(name).is_some_and(|limit| *age < limit) {
             return None;
         }
         let up = self.slots.iter().filter(|slot| slot.server.is_running() || slot.server.is_probed);
@@ -179,12 +192,19 @@ impl Monitor {
             *is_probed || *age >= limit || (is_steady && *age * 2 >= eldest)
         });
         let vacancy = |status, is_allowed: bool, may_rename: bool| {
-            let fits = |slot: &Slot| {
+            let fits = |(_, slot): &(usize, &Slot)| {
                 slot.status == status
                     && !slot.server.is_probed
                     && (may_rename || slot.server.name == *name)
             };
-            self.slots.iter().position(fits).filter(|_| is_allowed && !is_probed)
+            let best = self
+                .slots
+                .iter()
+                .enumerate()
+                .rev()
+                .filter(fits)
+                .max_by_key(|(_, one)| one.claim(now));
+            best.map(|(index, _)| index).filter(|_| is_allowed && !is_probed)
         };
         let found = (vacancy(Status::Missing, true, false))
             .or_else(|| vacancy(Status::Free, is_steady || is_server, false))
@@ -208,8 +228,20 @@ impl Monitor {
         let has_room = self.jobs.len() < ENTRIES_MAX;
         if is_job && has_room && self.slots.iter().any(|slot| slot.status == Status::Up) {
             let (run, at) = self.jobs.entry(server.name.clone()).or_default();
-            (*run, *at) = (server.age.max(*run), now);
+            (*run, *at) = (server.worked_for().max(*run), now);
         }
+        // An earlier run may have got a slot, to which no job returns.
+        if let Some(limit) = self.job_limit(&server.name).filter(|_| is_job && self.step.is_none())
+        {
+            self.slots.retain(|Slot { status, server: last, .. }| {
+                *status != Status::Missing || last.name != server.name || last.worked_for() >= limit
+            });
+        }
+    }
+
+    /// Returns the length below which a run of a program with jobs is one of them.
+    fn job_limit(&self, name: &str) -> Option<Duration> {
+        self.jobs.get(name).map(|(run, _)| (*run * 2).clamp(STEADY_MIN, SHORT_MAX))
     }
 
     fn summary(&self, now: Time) -> Observation {
@@ -284,12 +316,15 @@ impl Monitor {
             .or_else(|| looping.map(|slot| detailed(Trouble::CrashLoop, &slot.server.name)));
         let is_hung =
             |slot: &&Slot| slot.status == Status::Hung && slot.server.quiet_for >= SILENCE_TIMEOUT;
-        // A match needs no replacement while others run, or for a while. Two deploys make no server a match.
+        // A match needs no replacement while others run, or for a while if they start on demand. Two deploys
+        // make no server a match.
         let is_between_matches = |gone: &Slot| {
             let mut alike = slots().filter(|one| one.server.name == gone.server.name);
             let routine = alike.clone().filter(|one| one.runs().is_routine(2));
             routine.filter_map(Slot::match_length).max().is_some_and(|length| {
-                alike.any(|one| one.server.is_running() || one.vacancy(now) < length * 4)
+                let is_supervised = alike.clone().any(Slot::is_supervised);
+                let pause = if is_supervised { RESTART_MAX } else { length * 4 };
+                alike.any(|one| one.server.is_running() || one.vacancy(now) < pause)
             })
         };
         let gone = slots().find(|slot| slot.is_gone(now) && !is_between_matches(slot));
@@ -308,5 +343,7 @@ impl Monitor {
     }
 }
 
+#[cfg(test)]
+mod search;
 #[cfg(test)]
 mod tests;

@@ -58,7 +58,7 @@ impl Pods {
         let run =
             Tally { game_ms: last.run_ms, exits: last.ended.is_some().into(), ..Tally::default() };
         self.streak.take_if(|streak| now.since(streak.last_at) > GAP_MAX);
-        if length >= self.early_limit() {
+        if length >= Duration::from_millis(self.record.early_ms(1)).min(SHORT_MAX) {
             self.record = self.record + run;
             self.streak.take_if(|streak| started_after(streak.first_at));
             return;
@@ -90,12 +90,6 @@ impl Pods {
         let fails_to_start = streak.runs.game_ms / streak.runs.exits < START_MS;
         let is_abnormal = fails_to_start || self.record.shows_loop(1, streak.runs, streak.runs, 1);
         (is_current && is_abnormal).then_some(&streak.server)
-    }
-
-    /// Returns the length below which a run has ended early.
-    fn early_limit(&self) -> Duration {
-        let usual_ms = self.record.game_ms / self.record.exits.saturating_add(1);
-        Duration::from_millis((usual_ms / 3 * 2).max(START_MS)).min(SHORT_MAX)
     }
 }
 
@@ -137,16 +131,16 @@ mod tests {
 
     #[test]
     fn longer_runs_are_a_loop_only_by_comparison() {
-        assert_eq!(looping(series(100, 30, 50)), []);
+        assert_eq!(looping(series(100, 30, 50)), [0; 0]);
         assert_eq!(looping([(60, 86_400)].into_iter().chain(series(100, 30, 3)))[0], 164);
     }
 
     #[test]
     fn deploys_and_occasional_scale_ins_are_no_loop() {
         let two_deploys = (0..40).map(|pod| (100 + pod / 20 * 9 + pod % 3, 6));
-        assert_eq!(looping(two_deploys), []);
-        assert_eq!(looping((0..10).map(|index| (index * 150, 3))), []);
-        assert_eq!(looping(series(20, 20, 40).chain((1..20).map(|index| (index * 40, 3)))), []);
+        assert_eq!(looping(two_deploys), [0; 0]);
+        assert_eq!(looping((0..10).map(|index| (index * 150, 3))), [0; 0]);
+        assert_eq!(looping(series(20, 20, 40).chain((1..20).map(|index| (index * 40, 3)))), [0; 0]);
     }
 
     #[test]

@@ -13,10 +13,18 @@ use super::{Hold, Tally, early_limit};
 pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A process of this age can be a server.
 pub(super) const STEADY_MIN: Duration = Duration::from_secs(2);
+/// The time within which a server restarts.
+pub(super) const RESTART_MAX: Duration = Duration::from_secs(30);
 /// The vacancy that is a finding: longer than a restart, and recent enough to be news.
-const REPORTED_VACANCY: Range<Duration> = Duration::from_secs(30)..Duration::from_secs(24 * 3_600);
+const REPORTED_VACANCY: Range<Duration> = RESTART_MAX..Duration::from_secs(24 * 3_600);
 /// The lone failed probes that a streak ignores. More of them are restarts between two probes.
 const BLIPS_MAX: u64 = 2;
+/// So many replacements that fail to start are a crash loop, however short the usual runs are.
+const FAILED_STARTS_MAX: u64 = 6;
+/// A supervisor replaces a process within this time.
+const PROMPT_MAX: Duration = Duration::from_secs(5);
+/// The replacements after which an opposite habit has taken over.
+const PROMPTNESS_MAX: i8 = 8;
 /// A vacant slot is not waiting for a restart after this time: twice the longest backoff of Kubernetes.
 const VACANCY_MAX: Duration = Duration::from_secs(600);
 
@@ -59,6 +67,10 @@ pub(super) struct Slot {
     was_looping: bool,
     /// The runs before the streak, without crash loops.
     record: Tally,
+    /// The runs of `record` that got past their start and ended with an orderly exit.
+    orderly: u64,
+    /// The [finished runs](Slot::finished) of the program's other slots, which show what is usual too.
+    pub(super) siblings: Tally,
     /// The replacements that have ended early in succession. `None` once one has stayed up.
     streak: Option<Tally>,
     /// The streak's endings that were only one failed probe.
@@ -71,6 +83,8 @@ pub(super) struct Slot {
     baking_since: Time,
     is_baking_again: bool,
     has_started: bool,
+    /// The replacements that followed at once, less those that did not.
+    promptness: i8,
 }
 
 impl Slot {
@@ -129,18 +143,28 @@ impl Slot {
             self.is_baking_again &= !is_baked;
         }
         self.blips += u64::from(server.follows_blip && server.id != self.server.id);
+        if server.id != self.server.id && self.status == Status::Missing {
+            let step = if self.vacancy(now) <= PROMPT_MAX { 1 } else { -1 };
+            self.promptness = (self.promptness + step).clamp(-PROMPTNESS_MAX, PROMPTNESS_MAX);
+        }
         self.since = if is_change { now } else { self.since };
         (self.status, self.server) = (status, server.clone());
-        self.has_started |= run_of(server, 0).game_ms >= START_MS;
+        let run = self.run();
+        self.has_started |= run.game_ms >= START_MS;
         let is_short = server.age < early_limit(bake);
         let has_stayed_up = server.is_running() && (!is_short || self.has_outlived_loop());
+        // Matches never stay up for long, so one of the usual length ends a streak. On a canary, the leader
+        // knows better what is usual.
+        let is_usual = run.game_ms >= self.baseline().early_ms(2)
+            && (bake.is_zero() || self.crash_loop().is_some());
         match &mut self.streak {
-            Some(streak) if enters(Status::Missing) && is_short => {
-                *streak = *streak + run_of(server, 1)
+            Some(streak) if enters(Status::Missing) && is_short && !is_usual => {
+                *streak = *streak + Tally { exits: 1, ..run }
             }
             _ if enters(Status::Missing) || enters(Status::Free) => {
                 self.end_streak();
-                self.record = self.record + run_of(server, 0);
+                self.record = self.record + run;
+                self.orderly += u64::from(enters(Status::Free) && run.game_ms >= START_MS);
                 self.streak = enters(Status::Missing).then(Tally::default);
             }
             _ if has_stayed_up => self.end_streak(),
@@ -170,14 +194,43 @@ impl Slot {
         }
     }
 
+    /// Returns the length of the latest run.
+    fn run(&self) -> Tally {
+        Tally { game_ms: self.server.worked_for().as_millis() as u64, ..Tally::default() }
+    }
+
+    /// Orders the vacant slots for a new process: first those that have just ended, then the longer run.
+    pub(super) fn claim(&self, now: Time) -> (bool, Duration) {
+        (self.vacancy(now) <= PROMPT_MAX, self.server.worked_for())
+    }
+
+    /// Returns whether the slot's processes are usually replaced at once, so that a pause is not normal.
+    pub(super) fn is_supervised(&self) -> bool {
+        self.promptness > 0
+    }
+
+    /// Returns the record, with every ending as an exit.
+    pub(super) fn finished(&self) -> Tally {
+        self.record + Tally { exits: self.orderly, ..Tally::default() }
+    }
+
+    fn baseline(&self) -> Tally {
+        self.record + self.siblings
+    }
+
     fn crash_loop(&self) -> Option<Tally> {
+        let streak = self.streak()?;
+        let fails_to_start = streak.game_ms / streak.exits < START_MS;
+        // A probe misses most restarts that are quicker than its interval, so the record lacks them.
+        let is_comparable = fails_to_start || self.blips * 2 < streak.exits;
         // The record may be one long match, so it counts as that of two servers.
-        self.streak().filter(|streak| self.record.shows_loop(2, *streak, *streak, 1))
+        let is_abnormal = is_comparable && self.baseline().shows_loop(2, streak, streak, 1);
+        (is_abnormal || (fails_to_start && streak.exits >= FAILED_STARTS_MAX)).then_some(streak)
     }
 
     fn has_outlived_loop(&self) -> bool {
         let needed = |streak: Tally| START_MS.max(streak.game_ms / streak.exits * 8);
-        self.crash_loop().is_some_and(|streak| run_of(&self.server, 0).game_ms >= needed(streak))
+        self.crash_loop().is_some_and(|streak| self.run().game_ms >= needed(streak))
     }
 
     fn end_streak(&mut self) {
@@ -216,7 +269,7 @@ impl Slot {
     }
 
     pub(super) fn has_failed_to_start(&self) -> bool {
-        self.status == Status::Missing && run_of(&self.server, 0).game_ms < START_MS
+        self.status == Status::Missing && self.run().game_ms < START_MS
     }
 
     pub(super) fn is_abandoned(&self, now: Time) -> bool {
@@ -240,7 +293,7 @@ impl Slot {
 
     /// Returns the slot's runs, without crash loops that are over.
     pub(super) fn runs(&self) -> Tally {
-        let current = self.server.is_running().then(|| run_of(&self.server, 0));
+        let current = self.server.is_running().then(|| self.run());
         self.record + self.streak.unwrap_or_default() + current.unwrap_or_default()
     }
 
@@ -266,8 +319,4 @@ impl Slot {
             _ => self.is_baking_again.then_some(Hold::Baking),
         }
     }
-}
-
-fn run_of(server: &Server, exits: u64) -> Tally {
-    Tally { game_ms: server.age.as_millis() as u64, exits, ..Tally::default() }
 }

@@ -82,11 +82,16 @@ impl Tally {
         self.exits >= 2 * servers.max(1) && self.game_ms / self.exits < MATCH_MS_MAX
     }
 
+    /// Returns the length below which a run ends early, by this baseline of so many `servers`.
+    pub(super) fn early_ms(self, servers: u64) -> u64 {
+        let usual_ms = self.game_ms / self.exits.saturating_add(servers).max(1);
+        START_MS.max(usual_ms / 3 * 2)
+    }
+
     /// Returns whether a `streak` of early endings is a crash loop, by this baseline of so many `servers`.
     /// `total` has the streak's surroundings, and is one of so many `trials`.
     pub(crate) fn shows_loop(self, servers: u64, streak: Tally, total: Tally, trials: u64) -> bool {
-        let usual_ms = self.game_ms / self.exits.saturating_add(servers).max(1);
-        let is_early = streak.game_ms / streak.exits.max(1) < START_MS.max(usual_ms / 3 * 2);
+        let is_early = streak.game_ms / streak.exits.max(1) < self.early_ms(servers);
         // One more ending than was seen allows for a small sample.
         let mean = self.scaled(self.exits.saturating_add(self.exits.min(1)), total);
         let count = total.exits as f64;

@@ -38,9 +38,10 @@ struct Run {
 }
 
 impl Run {
-    fn server(&self, state: ServerState, now: Instant) -> Server {
+    fn server(&self, state: ServerState, progressed_at: Instant, now: Instant) -> Server {
         let (name, age) = (self.program.clone(), now.duration_since(self.started));
-        Server { id: self.id, name, state, age, ..Server::default() }
+        let quiet_for = now.duration_since(progressed_at);
+        Server { id: self.id, name, state, age, quiet_for, ..Server::default() }
     }
 }
 
@@ -77,7 +78,7 @@ impl LivenessTracker {
             Activity::Closed => {
                 self.readers.remove(&connection);
                 if self.readers.values().all(|other| other.process != process) {
-                    self.end(process, ServerState::Closed, now);
+                    self.end(process, ServerState::Closed, now, now);
                 }
             }
         }
@@ -86,13 +87,16 @@ impl LivenessTracker {
     pub(super) fn disconnect(&mut self, connection: u64, now: Instant) {
         self.pins.remove(&connection);
         let Some(gone) = self.readers.remove(&connection) else { return };
-        self.end(gone.process, ServerState::Ended, now);
+        let readers = self.readers.values().filter(|reader| reader.process == gone.process);
+        let progress = readers.chain([&gone]).filter_map(|reader| reader.progressed_at).max();
+        self.end(gone.process, ServerState::Ended, progress.unwrap_or(now), now);
         let others = self.readers.values_mut().filter(|reader| reader.process == gone.process);
         others.for_each(|reader| reader.orphaned_at = Some(now));
     }
 
-    fn end(&mut self, process: Process, state: ServerState, now: Instant) {
-        self.ended.extend(self.runs.remove(&process).map(|run| (now, run.server(state, now))));
+    fn end(&mut self, process: Process, state: ServerState, progressed_at: Instant, now: Instant) {
+        let server = self.runs.remove(&process).map(|run| run.server(state, progressed_at, now));
+        self.ended.extend(server.map(|server| (now, server)));
         self.ended.drain(..self.ended.len().saturating_sub(ENDED_MAX));
     }
 
@@ -142,10 +146,7 @@ impl LivenessTracker {
         let ended = self.ended.iter().filter(|(at, _)| now.duration_since(*at) < ENDED_TTL);
         let running = self.runs.iter().map(|(process, run)| {
             let progressed_at = progress.get(process).copied().flatten().unwrap_or(now);
-            Server {
-                quiet_for: now.duration_since(progressed_at),
-                ..run.server(ServerState::Up, now)
-            }
+            run.server(ServerState::Up, progressed_at, now)
         });
         let mut running: Vec<Server> = running.collect();
         running.sort_unstable_by_key(|server| server.id);

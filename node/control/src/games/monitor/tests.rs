@@ -255,12 +255,25 @@ fn a_game_that_is_not_back_is_reported_until_it_is_or_for_a_day() {
 fn a_pause_between_matches_and_a_script_are_no_findings() {
     for (runs, seconds) in [(6, 20), (1, 1)] {
         let mut node = Node::with(&[]);
-        (0..runs).for_each(|_| node.run_and_end("game", seconds));
+        for _ in 0..runs {
+            node.run(10);
+            node.run_and_end("game", seconds);
+        }
         node.run(70);
         assert_eq!(node.troubles(), []);
         node.run(30);
         assert_eq!(node.troubles().is_empty(), runs == 1);
     }
+}
+
+#[test]
+fn matches_that_have_followed_each_other_at_once_are_gone_like_a_server() {
+    let mut node = Node::with(&[]);
+    (0..6).for_each(|_| node.run_and_end("game", 20));
+    node.run(29);
+    assert_eq!(node.troubles(), []);
+    node.run(1);
+    assert_eq!(node.troubles(), [Trouble::Gone]);
 }
 
 #[test]
