@@ -5,12 +5,14 @@ use std::time::Duration;
 use cairn_harness::exit;
 
 use super::success::intended_value;
-use crate::chaos::game::{Game, Source};
-use crate::chaos::record::{Command, Fault, HEALTH_GRACE, Intent, Record};
+use crate::chaos::game::{Game, Harm, Kind as GameKind, Source};
+use crate::chaos::record::{Command, Fault, HEALTH_GRACE, Intent, Outage, Record};
 use crate::chaos::scenario::Action;
 
 /// The time within which a problem must become a finding.
 const DEADLINE: Duration = Duration::from_secs(60);
+/// Cairn takes a process for a server after 10 s, of which it may miss some.
+const JOB_MAX: Duration = Duration::from_secs(12);
 /// The time within which a finding must end. A crash loop ends after a minute of game time.
 pub(in crate::chaos) const HEALING: Duration = Duration::from_secs(90);
 
@@ -64,11 +66,7 @@ pub(in crate::chaos) fn due(record: &Record, now: Duration) -> Vec<Problem> {
             true => last_unreachable(record, place.host),
             false => last_absence(record, place.host),
         };
-        // A new agent does not know of an SDK game that ended before it started.
-        let is_observed = outage.game.reads == Source::Files
-            || restarted < outage.from
-            || record.games.iter().any(|run| run.place == place && run.started > restarted);
-        if is_observed {
+        if outage.game.reads == Source::Files || is_observable(record, outage, restarted, now) {
             let (since, text) = (outage.from.max(restarted), format!("{place} is down"));
             add(Kind::GameDown, Some(place.host), since, grace(outage.game), text);
         }
@@ -118,6 +116,30 @@ pub(in crate::chaos) fn has_healed(record: &Record, now: Duration) -> bool {
             && command.exit.is_none_or(|exit| exit == exit::OK)
     };
     record.is_calm(since, now) && last_change.is_none_or(is_sound)
+}
+
+/// Whether an agent that has run since `restarted` can know of the outage of a game with the SDK.
+fn is_observable(record: &Record, outage: &Outage, restarted: Duration, now: Duration) -> bool {
+    let place = outage.place;
+    let runs = || record.games.iter().filter(|run| run.place == place);
+    let outages = record.outages();
+    let is_down = |place| outages.iter().any(|one| one.place == place && one.to == Duration::MAX);
+    let mut healthy =
+        record.games.iter().filter(|run| run.place.host == place.host && !is_down(run.place));
+    let is_seen = restarted < outage.from || runs().any(|run| run.started > restarted);
+    let is_hung =
+        runs().any(|run| run.ended.is_none() && matches!(run.harmed, Some((_, Harm::Hang))));
+    let has_started = runs().any(|run| {
+        let began = run.uses.first().map_or(Duration::MAX, |(at, _)| restarted.max(*at));
+        run.played_until().min(now).saturating_sub(began) > JOB_MAX
+    });
+    // Beside other games, a process that has never run for long may be a job.
+    let may_be_job = !has_started && healthy.clone().next().is_some();
+    // All games are one executable, and one process fewer of a program with matches may be a quiet hour.
+    let may_be_match =
+        healthy.any(|run| run.game.reads == Source::Sdk && run.game.kind == GameKind::Match);
+    let ends_pod = record.layout.is_pod(place.host) && place.game == 0;
+    is_seen && (is_hung || ends_pod || !(may_be_job || may_be_match))
 }
 
 fn grace(game: Game) -> Duration {

@@ -182,6 +182,11 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
     let dead = || fleet().uses(1, 10, BAD).crash(1, 10);
     let looping = || dead().start(1, 30, BAD).crash(1, 31).start(1, 60, BAD).crash(1, 61);
     let stale = || fleet().uses(1, 101, NEW).release(5, &[]);
+    let beside = |record: Record, kind: &str| {
+        record.start(1, 0, OLD).game(1, |run| {
+            (run.place.game, run.game.kind) = (1, serde_json::from_value(kind.into()).unwrap());
+        })
+    };
     for (record, now, expected) in [
         (fleet(), 500, None),
         (dead(), 69, None),
@@ -189,6 +194,9 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
         (looping(), 70, Some(Kind::GameDown)),
         (looping().start(1, 65, OLD), 70, None),
         (dead().fault("upgrade", 1, 20, 21), 200, None),
+        (beside(dead(), "server"), 70, None),
+        (beside(fleet().crash(1, 20), "server"), 80, Some(Kind::GameDown)),
+        (beside(fleet().crash(1, 20), "match"), 80, None),
         (fleet().uses(1, 10, Version::EDITED), 70, Some(Kind::WrongVersion)),
         (stale(), 189, None),
         (stale(), 190, Some(Kind::WrongVersion)),
