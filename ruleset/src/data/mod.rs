@@ -1,7 +1,7 @@
 //! The compiler's inputs besides rule sources: plain files and data tables.
 //!
 //! A table source becomes a [`Grid`] of untyped cells, and [`read_tables`] gives them their declared types.
-//! A cell with two possible meanings is an error, and a cell that is not served is a warning. `docs/data.md`
+//! A cell with two possible meanings is an error, and a cell that is not served is a warning. `docs/reference.md`
 //! lists the accepted shapes and spellings.
 
 pub(crate) mod amount;

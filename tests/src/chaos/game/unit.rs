@@ -27,7 +27,7 @@ const FIRST_PORT: u16 = 8_100;
 const RESTART: &str = "restart";
 /// Exists while the server answers that it has players.
 const HAS_PLAYERS: &str = "has-players";
-/// The recipe for busy servers in `docs/files-on-servers.md`.
+/// The recipe for busy servers in `docs/files-on-servers-reference.md`.
 const HOOK: &str = r#"#!/bin/sh
 cd "$(dirname "$0")"
 test "$CAIRN_ROLLBACK$CAIRN_SAME_AS_LOADED" = 10 || ! test -e has-players || exit 75
