@@ -71,6 +71,11 @@ pub(crate) fn coordinator(
         blocker(BlockerKind::CoordinatorReadOnly, cause, BREAK_GLASS)
     });
     let keyless = ((!status.moves_releases || is_losing_key) && !election.has_no_controller()).then(|| {
+        if is_losing_key {
+            let cause = "no controller with a valid controller.key answers, so staged rollouts neither advance nor roll back";
+            let fix = format!("restart the controllers, or check the network; {BREAK_GLASS}");
+            return blocker(BlockerKind::NoControllerKey, cause.to_owned(), fix);
+        }
         let cause = "no live agent has a valid controller.key, so staged rollouts neither advance nor roll back";
         let fix = "put a key with the role `controller` into the controllers' trust directories as controller.key; they load it within seconds";
         blocker(BlockerKind::NoControllerKey, cause.to_owned(), fix)
