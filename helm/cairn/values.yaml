@@ -75,7 +75,7 @@ controllers:
     size: 4Gi
     # Defaults to the cluster's default storage class.
     storageClass: ""
-  # The Service NAME-api, for `cairn publish` and other commands. Clients need TLS and a token.
+  # The Service NAME-api, for `cairn publish` and other commands. Clients need TLS, and a key or a token.
   service:
     type: ClusterIP
     annotations: {}

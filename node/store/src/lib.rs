@@ -52,7 +52,7 @@ use journal::Journal;
 use swap::SwapFile;
 
 pub use crate::journal::retained::DeadLetterKey;
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 pub use crate::journal::wal::fuzz::fuzz_wal;
 pub use content::OpenEnvelope;
 pub use dir::{KEYS_LIST, StateDir};

@@ -316,12 +316,13 @@ impl Coordination {
         });
     }
 
-    /// Stores the versions from the watch, in case the coordinator loses them.
+    /// Stores the versions from the watch, in case the coordinator loses them. On a full disk they wait for the
+    /// next call.
     fn store_versions(&mut self, fx: &mut Effects) {
-        let received = std::mem::take(&mut self.versions);
-        if received.is_empty() {
+        if self.versions.is_empty() || self.store.check_record_space().is_err() {
             return;
         }
+        let received = std::mem::take(&mut self.versions);
         let (store, verifier) = (self.store.clone(), self.verifier.accepting_revoked());
         // This task writes, so it belongs in the set that shutdown waits for.
         fx.tasks().spawn_blocking(move || {

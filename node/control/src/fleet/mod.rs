@@ -5,6 +5,7 @@ pub(crate) mod members;
 mod queries;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use cairn_gossip::status::Down;
 use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
@@ -63,6 +64,14 @@ impl Member {
     /// Returns the version that the member serves on a channel.
     pub(crate) fn active_digest(&self, channel: &str) -> Option<Digest> {
         self.report.as_ref()?.channel(channel)?.active_digest
+    }
+
+    /// Returns the longest time for which the member reports that its servers were up on one version.
+    pub(crate) fn game_time(&self, channel: &str) -> Duration {
+        let games = self.report.iter().flat_map(|report| &report.games);
+        let tallies = games.filter(|one| one.channel == channel).flat_map(|one| &one.history.0);
+        let longest = tallies.map(|(_, one)| one.game_ms.saturating_sub(one.silent_ms)).max();
+        Duration::from_millis(longest.unwrap_or(0))
     }
 
     /// Returns the input that queries the member for a version, if the member is live.

@@ -230,11 +230,14 @@ impl Monitor {
             let (run, at) = self.jobs.entry(server.name.clone()).or_default();
             (*run, *at) = (server.worked_for().max(*run), now);
         }
-        // An earlier run may have got a slot, to which no job returns.
+        // An earlier job, or a match that is as short as one, may have got a slot. No job returns to that.
         if let Some(limit) = self.job_limit(&server.name).filter(|_| is_job && self.step.is_none())
         {
-            self.slots.retain(|Slot { status, server: last, .. }| {
-                *status != Status::Missing || last.name != server.name || last.worked_for() >= limit
+            self.slots.retain(|slot| {
+                let last = &slot.server;
+                let was_match = slot.status == Status::Missing && !slot.has_failed_to_start();
+                let is_alike = last.name == server.name && last.worked_for() < limit;
+                !(is_alike && (slot.may_be_job() || was_match))
             });
         }
     }

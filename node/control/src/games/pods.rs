@@ -2,9 +2,10 @@
 //!
 //! A sidecar's last report says how long its servers ran. Controllers follow these reports from pod to pod.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_gossip::Time;
+use cairn_gossip::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::tally::START_MS;
@@ -48,6 +49,8 @@ struct Streak {
     /// The first ending of the latest generation, and the time since that of the one before.
     generation_at: Time,
     period: Duration,
+    /// The nodes that ran before it. They may survive a version that new pods cannot start on.
+    older: Option<BTreeSet<NodeId>>,
 }
 
 impl Pods {
@@ -57,7 +60,6 @@ impl Pods {
         let started_after = |at: Time| now.since(at) > length.saturating_add(REPORT_SKEW);
         let run =
             Tally { game_ms: last.run_ms, exits: last.ended.is_some().into(), ..Tally::default() };
-        self.streak.take_if(|streak| now.since(streak.last_at) > GAP_MAX);
         if length >= Duration::from_millis(self.record.early_ms(1)).min(SHORT_MAX) {
             self.record = self.record + run;
             self.streak.take_if(|streak| started_after(streak.first_at));
@@ -72,6 +74,7 @@ impl Pods {
             last_at: now,
             generation_at: now,
             period: Duration::ZERO,
+            older: None,
         });
         if started_after(streak.generation_at) {
             streak.generations = streak.generations.saturating_add(1);
@@ -80,6 +83,21 @@ impl Pods {
         streak.server.clone_from(server);
         streak.runs = streak.runs + run;
         streak.last_at = now;
+    }
+
+    /// Ends the streak once a newer pod has stayed up: an autoscaler may remove the youngest again and again.
+    /// `live` has each sidecar of the channel, with the game time that it reports.
+    pub(crate) fn observe(
+        &mut self,
+        mut live: impl Iterator<Item = (NodeId, Duration)>,
+        now: Time,
+    ) {
+        self.streak.take_if(|streak| {
+            let older =
+                streak.older.get_or_insert_with(|| live.by_ref().map(|(node, _)| node).collect());
+            now.since(streak.last_at) > GAP_MAX
+                || live.any(|(node, played)| played >= SHORT_MAX && !older.contains(&node))
+        });
     }
 
     /// Returns the server that is in a crash loop.
@@ -99,6 +117,11 @@ mod tests {
 
     /// Stops a pod at each (second, run in seconds), without an orderly exit. Returns the seconds with a loop.
     fn looping(endings: impl IntoIterator<Item = (u64, u64)>) -> Vec<u64> {
+        looping_beside(endings, u64::MAX)
+    }
+
+    /// Adds a pod that starts at this second, and stays up.
+    fn looping_beside(endings: impl IntoIterator<Item = (u64, u64)>, start: u64) -> Vec<u64> {
         let (endings, mut pods) = (Vec::from_iter(endings), Pods::default());
         let has_loop = |second: &u64| {
             let now = Time::from_millis(second * 1_000);
@@ -106,6 +129,8 @@ mod tests {
                 let ended = Some("world".to_owned());
                 pods.record(&LastRun { channel: "h/p".into(), run_ms: run * 1_000, ended }, now);
             }
+            let played = second.checked_sub(start).map(Duration::from_secs);
+            pods.observe(played.map(|played| (NodeId([1; 16]), played)).into_iter(), now);
             pods.crash_loop(now).is_some()
         };
         (0..2_000).filter(has_loop).collect()
@@ -127,6 +152,13 @@ mod tests {
     fn older_pods_that_finish_their_matches_do_not_end_the_loop_and_a_new_one_does() {
         assert_eq!(looping(series(300, 4, 3).chain([(313, 200)])), Vec::from_iter(312..332));
         assert_eq!(looping(series(300, 4, 3).chain([(325, 12)])), Vec::from_iter(312..325));
+    }
+
+    #[test]
+    fn a_newer_pod_that_stays_up_shows_that_others_are_scaled_in() {
+        let endings = [(100, 3), (140, 3), (180, 3)];
+        assert_eq!(looping_beside(endings, 105), [0; 0]);
+        assert_eq!(looping_beside(endings, 0), Vec::from_iter(180..240));
     }
 
     #[test]

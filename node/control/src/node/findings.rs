@@ -124,6 +124,10 @@ impl Control {
                 self.pods.entry(last.channel.clone()).or_default().record(&last, now);
             }
         }
+        for (channel, pods) in &mut self.pods {
+            let sidecars = self.fleet.serving(channel).filter(|member| member.is_ephemeral);
+            pods.observe(sidecars.map(|member| (member.node, member.game_time(channel))), now);
+        }
     }
 
     pub(super) fn pod_loops(&self, now: Time) -> Vec<(String, String)> {

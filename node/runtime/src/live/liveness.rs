@@ -192,7 +192,8 @@ mod tests {
         }
         let servers = tracker.snapshot(now).servers;
         let count = |state| servers.iter().filter(|one| one.state == state).count();
-        let quiet_for = servers.iter().map(|one| one.quiet_for).max().unwrap_or_default();
+        let quiet_for = servers.iter().filter(|one| one.is_running()).map(|one| one.quiet_for);
+        let quiet_for = quiet_for.max().unwrap_or_default();
         (count(ServerState::Up), quiet_for.as_secs(), count(ServerState::Ended))
     }
 
@@ -203,6 +204,15 @@ mod tests {
             (2, 3, 0)
         );
         assert_eq!(play(&[(1, 1, Some(Quiet)), (2, 1, Some(Active))]), (1, 1, 0));
+    }
+
+    #[test]
+    fn a_run_that_hangs_has_worked_until_its_last_progress() {
+        let (mut tracker, start) = (LivenessTracker::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        [0, 3].into_iter().for_each(|second| tracker.report(1, (None, "game"), Active, at(second)));
+        tracker.disconnect(1, at(20));
+        assert_eq!(tracker.snapshot(at(21)).servers[0].worked_for(), Duration::from_secs(3));
     }
 
     #[test]

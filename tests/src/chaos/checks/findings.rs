@@ -13,6 +13,8 @@ use crate::chaos::scenario::Action;
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Cairn takes a process for a server after 10 s, of which it may miss some.
 const JOB_MAX: Duration = Duration::from_secs(12);
+/// Beside nothing but jobs, it does so after 2 s.
+const LONE_JOB_MAX: Duration = Duration::from_secs(4);
 /// The time within which a finding must end. A crash loop ends after a minute of game time.
 pub(in crate::chaos) const HEALING: Duration = Duration::from_secs(90);
 
@@ -129,9 +131,11 @@ fn is_observable(record: &Record, outage: &Outage, restarted: Duration, now: Dur
     let is_seen = restarted < outage.from || runs().any(|run| run.started > restarted);
     let is_hung =
         runs().any(|run| run.ended.is_none() && matches!(run.harmed, Some((_, Harm::Hang))));
+    let has_server = healthy.clone().any(|run| run.game.kind != GameKind::Job);
+    let job_max = if has_server { JOB_MAX } else { LONE_JOB_MAX };
     let has_started = runs().any(|run| {
         let began = run.uses.first().map_or(Duration::MAX, |(at, _)| restarted.max(*at));
-        run.played_until().min(now).saturating_sub(began) > JOB_MAX
+        run.played_until().min(now).saturating_sub(began) > job_max
     });
     // Beside other games, a process that has never run for long may be a job.
     let may_be_job = !has_started && healthy.clone().next().is_some();
