@@ -104,7 +104,7 @@ impl<'a> Monitor<'a> {
             self.report_missing(problem.kind.code(), problem, status);
         } else if let Some(host) = host.filter(|_| problem.kind == Kind::GameDown) {
             let view = doctor(host).await?;
-            // Like `status --check` without `--strict`, `doctor` only warns of a game that is gone.
+            // Like `status --check` without `--strict`, `doctor` only warns of a game that is gone or hung.
             if !view.has_failed && !words(&view.text).contains(&host.name()) {
                 self.report_missing("C11.doctor", problem, &view);
             }
@@ -172,7 +172,8 @@ async fn doctor(host: &Host) -> Result<View> {
     let output = doctor.run(&[host.path("cairn.toml")]).await?;
     let report = output.try_json().unwrap_or_default();
     let failed = items(&report["checks"]).iter().filter(|check| check["result"] != "ok");
-    let warnings = items(&report["warnings"]).iter().filter(|one| one["code"] == "game_gone");
+    let is_down = |one: &&Value| one["code"] == "game_gone" || one["code"] == "game_hung";
+    let warnings = items(&report["warnings"]).iter().filter(is_down);
     Ok(View {
         title: format!("`doctor` at host {}", host.number),
         has_failed: has_failed(&output)?,

@@ -180,7 +180,8 @@ impl GameRun {
     /// Returns the time at which this run ended an earlier run's outage.
     fn recovered_from(&self, outage: &Outage) -> Option<Duration> {
         let recovers = |version: Version| {
-            outage.cause.is_none() || version.harm.is_none() || version.after >= STEADY
+            // If another version harms the game too, that is another outage.
+            outage.cause != Some(version.value) || version.after >= STEADY
         };
         let used = self.uses.iter().find(|(_, what)| recovers(what.version));
         let finished = self.ended.filter(|(_, ending)| *ending == Ending::Finished);

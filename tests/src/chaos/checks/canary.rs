@@ -7,7 +7,7 @@ use cairn_harness::exit;
 
 use crate::chaos::game::Version;
 use crate::chaos::outcome::Finding;
-use crate::chaos::record::{Command, Intent, Record};
+use crate::chaos::record::{Command, GameRun, Intent, Record};
 use crate::chaos::scenario::{Action, CANARY_STEP, StagedOptions};
 
 /// Harm that shows this shortly before the end of the bake time may be seen after it.
@@ -85,7 +85,9 @@ impl Rollout<'_> {
             (Truth::Harmless, Verdict::Held) => {
                 ("C9.false_hold", "stalled, although it is harmless")
             }
-            (_, Verdict::Other) if is_calm => ("requests", "failed without a fault"),
+            (_, Verdict::Other) if is_calm && !self.may_lack_canaries() => {
+                ("requests", "failed without a fault")
+            }
             _ => return None,
         };
         Some(Finding::new(code, format!("{command} {problem}: {}", command.output)))
@@ -131,6 +133,21 @@ impl Rollout<'_> {
         } else {
             Truth::LateHarm
         }
+    }
+
+    /// Whether the command may have been refused because every labelled pod was being replaced.
+    fn may_lack_canaries(&self) -> bool {
+        let Rollout { record, command, .. } = self;
+        let is_steady = |run: &GameRun| {
+            let plays = run.uses.first().is_some_and(|(at, _)| *at + REPORT_DELAY <= command.began);
+            record.layout.is_canary(run.place.host)
+                && run.place.game == 0
+                && (!record.layout.is_pod(run.place.host)
+                    || plays && run.played_until() > command.ended)
+        };
+        command.exit == Some(exit::USAGE)
+            && self.starts_with_label()
+            && !record.games.iter().any(is_steady)
     }
 
     fn first_use(&self) -> Option<Duration> {

@@ -15,6 +15,8 @@ const DEADLINE: Duration = Duration::from_secs(60);
 const JOB_MAX: Duration = Duration::from_secs(12);
 /// Beside nothing but jobs, it does so after 2 s.
 const LONE_JOB_MAX: Duration = Duration::from_secs(4);
+/// The time in which a timer is retried, its event is delivered, and the monitor looks again.
+const TIMER_RESUMPTION: Duration = Duration::from_secs(15);
 /// The time within which a finding must end. A crash loop ends after a minute of game time.
 pub(in crate::chaos) const HEALING: Duration = Duration::from_secs(90);
 
@@ -102,7 +104,10 @@ pub(in crate::chaos) fn due(record: &Record, now: Duration) -> Vec<Problem> {
     let listening_since =
         agents.map(|host| last_unreachable(record, host)).min().unwrap_or_default();
     let since = record.last_firing.max(listening_since);
-    add(Kind::Timer, None, since, Duration::ZERO, "no timer has fired".to_owned());
+    // A finding ends with its cause, and the next timer fires a little later.
+    if !record.faults.iter().any(|fault| fault.to <= now && now - fault.to < TIMER_RESUMPTION) {
+        add(Kind::Timer, None, since, Duration::ZERO, "no timer has fired".to_owned());
+    }
     problems
 }
 

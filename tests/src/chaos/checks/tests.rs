@@ -139,6 +139,12 @@ fn decisions_last_and_a_rollback_skips_no_version() {
 fn rollouts_are_judged_by_the_harm_that_games_recorded() {
     use {Truth::*, Verdict::*};
     let fails = || fleet().stage(NEW, 4, 1);
+    let refused_among_pods = |canary_ends| {
+        let ended = Some((s(canary_ends), Ending::Finished));
+        let mut record = fleet().stage(NEW, 2, 0).game(1, |run| run.ended = ended);
+        record.layout.deployment = Deployment::Sidecars;
+        record
+    };
     let unpublished = || {
         let mut record = fleet().stage(NEW, 5, 0);
         record.commands[0].is_unpublished = true;
@@ -148,6 +154,8 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         (fleet().stage(NEW, 0, 2), (Harmless, Completed), ""),
         (fails(), (Harmless, RolledBack), "C9.false_rollback"),
         (fleet().stage(NEW, 5, 1), (Harmless, Held), "C9.false_hold"),
+        (refused_among_pods(200), (Harmless, Other), "requests"),
+        (refused_among_pods(100), (Harmless, Other), ""),
         (unpublished(), (Harmless, Other), "requests"),
         (unpublished().fault("hang_disk", 0, 90, 200), (Harmless, Other), ""),
         (fails().fault("deploy", 1, 105, 110), (Harmless, RolledBack), "C9.false_rollback"),
@@ -193,6 +201,12 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
         (dead(), 70, Some(Kind::GameDown)),
         (looping(), 70, Some(Kind::GameDown)),
         (looping().start(1, 65, OLD), 70, None),
+        (looping().start(1, 65, Version { value: 2, ..BAD }).crash(1, 69), 70, None),
+        (
+            looping().start(1, 65, Version { value: 2, ..BAD }).crash(1, 69),
+            129,
+            Some(Kind::GameDown),
+        ),
         (dead().fault("upgrade", 1, 20, 21), 200, None),
         (beside(dead(), "server"), 70, None),
         (beside(fleet().crash(1, 20), "server"), 80, Some(Kind::GameDown)),
@@ -204,6 +218,8 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
         (fleet().fault("hang_disk", 0, 10, 100), 70, Some(Kind::Host)),
         (fleet().fault("hang_disk", 0, 10, 100), 101, None),
         (Record { last_firing: s(10), ..fleet() }, 70, Some(Kind::Timer)),
+        (Record { last_firing: s(10), ..fleet() }.fault("fill", 0, 10, 79), 80, None),
+        (Record { last_firing: s(10), ..fleet() }.fault("fill", 0, 10, 79), 94, Some(Kind::Timer)),
         (Record { last_firing: s(10), ..fleet() }.fault("mute", 0, 10, 100), 70, None),
     ] {
         let due = Vec::from_iter(findings::due(&record, s(now)).iter().map(|problem| problem.kind));
