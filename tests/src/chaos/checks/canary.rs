@@ -1,11 +1,13 @@
 //! C9: a harmful version stays on its canaries, and a harmless one completes.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
 use cairn_harness::exit;
 
-use crate::chaos::game::Version;
+use crate::chaos::game::unit::MATCH_MIN;
+use crate::chaos::game::{Kind, Source, Version};
 use crate::chaos::outcome::Finding;
 use crate::chaos::record::{Command, GameRun, Intent, Record};
 use crate::chaos::scenario::{Action, CANARY_STEP, StagedOptions};
@@ -82,7 +84,7 @@ impl Rollout<'_> {
             (Truth::Harmless, Verdict::RolledBack) => {
                 ("C9.false_rollback", "was rolled back, although it is harmless")
             }
-            (Truth::Harmless, Verdict::Held) => {
+            (Truth::Harmless, Verdict::Held) if !self.lacks_baseline() => {
                 ("C9.false_hold", "stalled, although it is harmless")
             }
             (_, Verdict::Other) if is_calm && !self.may_lack_canaries() => {
@@ -148,6 +150,27 @@ impl Rollout<'_> {
         command.exit == Some(exit::USAGE)
             && self.starts_with_label()
             && !record.games.iter().any(is_steady)
+    }
+
+    /// Whether matches end within the bake time as crashes would, and too few have ended on the baseline to show
+    /// that this is normal. The result is then unknown, which must hold the step.
+    fn lacks_baseline(&self) -> bool {
+        let Rollout { record, command, version, staged } = self;
+        let servers = record.games.iter().filter(|run| run.game.kind != Kind::Job);
+        let matches = servers.clone().filter(|GameRun { game, .. }| {
+            game.kind == Kind::Match && (!game.closes || game.reads == Source::Files)
+        });
+        let baseline = record.games.iter().filter_map(|run| run.last_use(command.began));
+        let baseline = baseline.max_by_key(|(since, _)| *since).map(|(_, what)| what.version);
+        let endings = matches.clone().filter(|run| {
+            let last = run.uses.last().map(|(_, what)| what.version);
+            run.played_until() + staged.bake < command.ended
+                && last == baseline
+                && last != Some(*version)
+        });
+        let places = BTreeSet::from_iter(servers.map(|run| run.place));
+        let is_known = endings.count() >= 2 * places.len();
+        matches.count() > 0 && staged.bake >= MATCH_MIN && !is_known
     }
 
     fn first_use(&self) -> Option<Duration> {

@@ -145,6 +145,20 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         record.layout.deployment = Deployment::Sidecars;
         record
     };
+    let held_after_matches = |count: u64| {
+        let game = serde_json::from_str(r#"{"reads": "sdk", "kind": "match", "closes": false}"#);
+        let (game, mut record): (Game, _) = (game.unwrap(), fleet());
+        for start in (0..count).map(|index| index * 20) {
+            let ended = Some((s(start + 20), Ending::Finished));
+            record =
+                record.start(2, start, OLD).game(2, |run| (run.game, run.ended) = (game, ended));
+        }
+        record = record.stage(NEW, 5, 1);
+        if let Intent::Release { staged: Some(staged), .. } = &mut record.commands[0].intent {
+            staged.bake = s(20);
+        }
+        record
+    };
     let unpublished = || {
         let mut record = fleet().stage(NEW, 5, 0);
         record.commands[0].is_unpublished = true;
@@ -156,6 +170,8 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         (fleet().stage(NEW, 5, 1), (Harmless, Held), "C9.false_hold"),
         (refused_among_pods(200), (Harmless, Other), "requests"),
         (refused_among_pods(100), (Harmless, Other), ""),
+        (held_after_matches(3), (Harmless, Held), ""),
+        (held_after_matches(4), (Harmless, Held), "C9.false_hold"),
         (unpublished(), (Harmless, Other), "requests"),
         (unpublished().fault("hang_disk", 0, 90, 200), (Harmless, Other), ""),
         (fails().fault("deploy", 1, 105, 110), (Harmless, RolledBack), "C9.false_rollback"),
