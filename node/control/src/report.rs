@@ -129,7 +129,7 @@ pub(crate) struct Report {
     pub(crate) is_embedded: bool,
     /// Set by a sidecar that is stopping.
     pub(crate) last_runs: Vec<LastRun>,
-    /// Set by a controller: the channel and server of each crash loop that spans pods.
+    /// Set by a controller: the channel and last server of each crash loop that spans pods.
     pub(crate) pod_loops: Vec<(String, String)>,
 }
 

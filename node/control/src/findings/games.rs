@@ -32,8 +32,8 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     let loops = inputs.reports.iter().flat_map(|(_, report)| report.pod_loops.iter().cloned());
     let loops = BTreeMap::from_iter(loops).into_iter().map(|(channel, server)| {
         let message =
-            format!("successive pods on {channel}: {}: {server}", Trouble::CrashLoop.text());
-        let fix = format!("read the log of a pod that has ended{}", last_change(&channel));
+            format!("pods on {channel} are in a crash loop; the last to end early was {server}");
+        let fix = format!("read that pod's log{}", last_change(&channel));
         Finding::new(Code::CrashLoop, message, fix).on_channel(&channel)
     });
     loops.chain(inputs.reports.iter().flat_map(|(_, report)| of_node(report))).collect()

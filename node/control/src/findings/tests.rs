@@ -79,9 +79,10 @@ fn the_most_severe_finding_is_first() {
 fn a_loop_of_pods_is_one_finding_however_many_controllers_report_it() {
     let mut fleet = Fleet::new();
     for report in &mut fleet.reports[..2] {
-        report.pod_loops = vec![("h/p".into(), "world".into())];
+        report.pod_loops = vec![("h/p".into(), "world of n7".into())];
     }
-    let expected = "crash_loop: successive pods on h/p: a game is in a crash loop: world";
+    let expected =
+        "crash_loop: pods on h/p are in a crash loop; the last to end early was world of n7";
     assert_eq!(fleet.lines(), [expected]);
 }
 

@@ -122,8 +122,8 @@ pub(crate) struct Fleet {
     /// For each channel, the game statistics of earlier boots and departed members. If each match has its own
     /// agent, only these show how matches end.
     departed: BTreeMap<String, History>,
-    /// The runs of the sidecars that have stopped since [`Fleet::take_last_runs`].
-    last_runs: Vec<LastRun>,
+    /// The names and runs of the sidecars that have stopped since [`Fleet::take_last_runs`].
+    last_runs: Vec<(String, LastRun)>,
     /// Number of the replica's changes that have been applied.
     changes_count: u64,
     failure_changes: u64,
@@ -216,8 +216,9 @@ impl Fleet {
             (None, Some(known)) => (known.details, known.report),
             (None, None) => (0, status.and_then(|status| decode(&status.bytes))),
         };
-        let stopped = report.iter().filter(|_| !was_leaving).flat_map(|one| &one.last_runs);
-        self.last_runs.extend(stopped.cloned());
+        if let Some(Report { name, last_runs, .. }) = report.as_deref().filter(|_| !was_leaving) {
+            self.last_runs.extend(last_runs.iter().map(|run| (name.clone(), run.clone())));
+        }
         let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
         let member = Member { node, live, down, report, is_ephemeral, version, details };
         self.failure_changes += u64::from(member.has_failure());
@@ -254,7 +255,7 @@ impl Fleet {
         self.departed.get(channel).map(|history| history.of(version)).unwrap_or_default()
     }
 
-    pub(crate) fn take_last_runs(&mut self) -> Vec<LastRun> {
+    pub(crate) fn take_last_runs(&mut self) -> Vec<(String, LastRun)> {
         std::mem::take(&mut self.last_runs)
     }
 

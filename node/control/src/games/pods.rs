@@ -41,6 +41,7 @@ pub(crate) struct Pods {
 /// Early endings, since the first of which no new pod is known to have stayed up.
 #[derive(Debug)]
 struct Streak {
+    /// The server and the pod of the last ending.
     server: String,
     runs: Tally,
     generations: u32,
@@ -55,7 +56,7 @@ struct Streak {
 
 impl Pods {
     /// Records a pod that has just stopped.
-    pub(crate) fn record(&mut self, last: &LastRun, now: Time) {
+    pub(crate) fn record(&mut self, pod: &str, last: &LastRun, now: Time) {
         let length = Duration::from_millis(last.run_ms);
         let started_after = |at: Time| now.since(at) > length.saturating_add(REPORT_SKEW);
         let run =
@@ -80,7 +81,7 @@ impl Pods {
             streak.generations = streak.generations.saturating_add(1);
             streak.period = now.since(std::mem::replace(&mut streak.generation_at, now));
         }
-        streak.server.clone_from(server);
+        streak.server = format!("{server} of {pod}");
         streak.runs = streak.runs + run;
         streak.last_at = now;
     }
@@ -100,7 +101,7 @@ impl Pods {
         });
     }
 
-    /// Returns the server that is in a crash loop.
+    /// Returns the last server that ended in a crash loop.
     pub(crate) fn crash_loop(&self, now: Time) -> Option<&str> {
         let streak = self.streak.as_ref().filter(|one| one.generations >= GENERATIONS_MIN)?;
         let is_current =
@@ -127,7 +128,11 @@ mod tests {
             let now = Time::from_millis(second * 1_000);
             for (_, run) in endings.iter().filter(|(at, _)| at == second) {
                 let ended = Some("world".to_owned());
-                pods.record(&LastRun { channel: "h/p".into(), run_ms: run * 1_000, ended }, now);
+                pods.record(
+                    "pod",
+                    &LastRun { channel: "h/p".into(), run_ms: run * 1_000, ended },
+                    now,
+                );
             }
             let played = second.checked_sub(start).map(Duration::from_secs);
             pods.observe(played.map(|played| (NodeId([1; 16]), played)).into_iter(), now);
@@ -179,7 +184,7 @@ mod tests {
     fn orderly_exits_are_no_loop() {
         let (mut pods, last) =
             (Pods::default(), LastRun { channel: "h/p".into(), run_ms: 1_000, ended: None });
-        (0..9).for_each(|index| pods.record(&last, Time::from_millis(index * 3_000)));
+        (0..9).for_each(|index| pods.record("pod", &last, Time::from_millis(index * 3_000)));
         assert_eq!(pods.crash_loop(Time::from_millis(25_000)), None);
     }
 }

@@ -119,9 +119,9 @@ impl Control {
 
     /// Records the sidecars that have stopped. Only controllers keep that, and report the loops to all.
     pub(super) fn observe_pods(&mut self, replica: &Replica, now: Time) {
-        for last in self.fleet.take_last_runs() {
+        for (pod, last) in self.fleet.take_last_runs() {
             if self.profile.role != NodeRole::Agent && replica.channel(&last.channel).is_some() {
-                self.pods.entry(last.channel.clone()).or_default().record(&last, now);
+                self.pods.entry(last.channel.clone()).or_default().record(&pod, &last, now);
             }
         }
         for (channel, pods) in &mut self.pods {
