@@ -126,8 +126,10 @@ impl LiveNodes {
     /// embedded controller, wherever it runs.
     fn has_successor(&self, gone: &Report) -> bool {
         self.addrs.contains(&gone.addr)
-            || gone.is_leaving && self.names.contains(&gone.name)
-            || gone.is_embedded && self.has_embedded
+            || match gone.is_leaving {
+                true => self.names.contains(&gone.name),
+                false => gone.is_embedded && self.has_embedded,
+            }
     }
 }
 

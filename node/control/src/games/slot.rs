@@ -67,8 +67,8 @@ pub(super) struct Slot {
     was_looping: bool,
     /// The runs before the streak, without crash loops.
     record: Tally,
-    /// The runs of `record` that got past their start and ended with an orderly exit.
-    orderly: u64,
+    /// The runs of `record` that got past their start, however they ended.
+    finished_count: u64,
     /// The [finished runs](Slot::finished) of the program's other slots, which show what is usual too.
     pub(super) siblings: Tally,
     /// The replacements that have ended early in succession. `None` once one has stayed up.
@@ -164,7 +164,7 @@ impl Slot {
             _ if enters(Status::Missing) || enters(Status::Free) => {
                 self.end_streak();
                 self.record = self.record + run;
-                self.orderly += u64::from(enters(Status::Free) && run.game_ms >= START_MS);
+                self.finished_count += u64::from(run.game_ms >= START_MS);
                 self.streak = enters(Status::Missing).then(Tally::default);
             }
             _ if has_stayed_up => self.end_streak(),
@@ -211,11 +211,13 @@ impl Slot {
 
     /// Returns the record, with every ending as an exit.
     pub(super) fn finished(&self) -> Tally {
-        self.record + Tally { exits: self.orderly, ..Tally::default() }
+        Tally { exits: self.finished_count.max(self.record.exits), ..self.record }
     }
 
+    /// Returns the program's usual runs. The ending that began the streak may be part of a loop.
     fn baseline(&self) -> Tally {
-        self.record + self.siblings
+        let earlier = self.finished_count.saturating_sub(self.streak.is_some().into());
+        Tally { exits: earlier.max(self.record.exits), ..self.record } + self.siblings
     }
 
     fn crash_loop(&self) -> Option<Tally> {
@@ -238,7 +240,10 @@ impl Slot {
             && (self.crash_loop().is_some() || !self.record.is_routine(1));
         match self.streak.take() {
             Some(streak) if is_outage => self.outage_exits += streak.exits + 1,
-            Some(streak) => self.record = self.record + Tally { exits: streak.exits + 1, ..streak },
+            Some(streak) => {
+                self.record = self.record + Tally { exits: streak.exits + 1, ..streak };
+                self.finished_count += streak.exits;
+            }
             None => {}
         }
         (self.is_inherited, self.blips) = (false, 0);

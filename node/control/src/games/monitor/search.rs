@@ -47,6 +47,8 @@ enum Harm {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
     Release(Harm),
+    /// The rollout of a harmless version, which is quarantined when it is rolled back.
+    Canary,
     Rollback,
     StopGames,
     StartGames,
@@ -93,6 +95,8 @@ struct Host {
     runs_count: u64,
     version: u8,
     harm: Option<Harm>,
+    step: Option<CanaryStep>,
+    quarantined: Option<Digest>,
     now: u64,
     disturbed_at: u64,
     agent_since: u64,
@@ -150,7 +154,14 @@ impl Host {
         self.disturbed_at = now;
         match step {
             Step::Release(harm) => (self.version, self.harm) = (self.version + 1, Some(harm)),
-            Step::Rollback => (self.version, self.harm) = (self.version - 1, None),
+            Step::Canary => {
+                self.step = Some(CanaryStep { index: 0, bake: time(12 * SECOND) });
+                return self.apply(Step::Release(Harm::None));
+            }
+            Step::Rollback => {
+                self.quarantined = self.step.take().map(|_| Digest([self.version; 32]));
+                (self.version, self.harm) = (self.version - 1, None);
+            }
             Step::RestartAgent => {
                 (self.monitor, self.ended, self.agent_since) = (Monitor::default(), vec![], now);
             }
@@ -174,6 +185,7 @@ impl Host {
                     game.down_since.get_or_insert(now);
                     self.end(index, ServerState::Ended, None);
                 }
+                Step::Canary => {}
                 Step::StartGames => game.start_at = Some(now + 1),
                 Step::RestartAgent => {
                     let tolerance = Tolerance { grace: time(GRACE), threshold: None };
@@ -251,7 +263,8 @@ impl Host {
             servers.push(probe.server(version, now));
         }
         let liveness = Liveness { servers, ..Liveness::default() };
-        self.monitor.observe(&liveness, Some(version), None, |_| false, now);
+        let is_quarantined = |digest| self.quarantined == Some(digest);
+        self.monitor.observe(&liveness, Some(version), self.step, is_quarantined, now);
         self.monitor.report("h/p").and_then(|health| health.problem.or(health.warning))
     }
 
@@ -290,11 +303,12 @@ fn draw_steps(rng: &mut Rng) -> Vec<(u64, Step)> {
     for _ in 0..rng.pick(&[0, 1, 1, 1, 2, 2, 3]) {
         at += rng.pick(&[5, 8, 30, 100, 300]) * SECOND + rng.below(5 * SECOND);
         let delay = rng.pick(&[0, 0, 4 * SECOND]);
-        let (begin, length, end) = match rng.below(6) {
+        let (begin, length, end) = match rng.below(8) {
             0 | 1 => (Step::StopGames, rng.pick(&[1, 3, 20, 75, 110]), Step::StartGames),
             2 => (Step::Release(Harm::CrashAfter(delay)), rng.pick(&[20, 110]), Step::Rollback),
             3 => (Step::Release(Harm::HangAfter(delay)), rng.pick(&[20, 110]), Step::Rollback),
             4 => (Step::Release(Harm::None), 5, Step::Rollback),
+            5 | 6 => (Step::Canary, rng.pick(&[20, 40, 60]), Step::Rollback),
             _ => (Step::RestartAgent, 0, Step::RestartAgent),
         };
         steps.extend([(at, begin), (at + length * SECOND, end)]);

@@ -277,6 +277,23 @@ fn matches_that_have_followed_each_other_at_once_are_gone_like_a_server() {
 }
 
 #[test]
+fn matches_are_no_loop_after_a_quarantine_has_discarded_their_endings() {
+    let mut node = Node::with(&[]);
+    node.serve(NEW);
+    let mut running = ["game"; 2].map(|name| node.start(name));
+    for round in 0..10 {
+        node.run(20);
+        running.iter().for_each(|id| node.end(*id, ServerState::Ended));
+        running = ["game"; 2].map(|name| node.start(name));
+        if round == 1 {
+            node.run(1);
+            node.serve(OLD);
+        }
+        assert_eq!(node.troubles(), [], "{round}");
+    }
+}
+
+#[test]
 fn lone_failed_probes_are_a_streak_only_if_they_go_on() {
     let mut node = Node::with(&["game"]);
     node.serve(NEW);
