@@ -16,6 +16,9 @@ import (
 // sdk is this package's name in `cairn status`.
 const sdk = "go 0.7.0"
 
+// programRunesMax is the length to which the agent truncates a program's name.
+const programRunesMax = 64
+
 // processID groups the connections of this process. Without randomness, Open fails before it is used.
 var processID, _ = newGameID()
 
@@ -31,7 +34,12 @@ type signal struct {
 func identify(header http.Header) {
 	header.Set("Cairn-SDK", sdk)
 	header.Set("Cairn-Process", processID)
-	if len(os.Args) > 0 {
+	if name := []rune(os.Getenv("CAIRN_PROGRAM")); len(name) > 0 {
+		if len(name) > programRunesMax {
+			name = name[:programRunesMax]
+		}
+		header.Set("Cairn-Program", url.PathEscape(string(name)))
+	} else if len(os.Args) > 0 {
 		header.Set("Cairn-Program", url.PathEscape(filepath.Base(os.Args[0])))
 	}
 }

@@ -64,7 +64,7 @@
 //! what dropped, with a sample of the inputs. Rollout gates, metrics and `cairn preview` use these reports.
 //! Counting needs no allocation, lock or system call; [`Evaluator::eval_raw`] is not counted.
 //! [`Reader::signal`] fails a canary for the game's own reasons. The environment variable `CAIRN_REPORT` is
-//! `all` (the default), `counts` or `off`.
+//! `all` (the default), `counts` or `off`. `CAIRN_PROGRAM` replaces the executable's name in reports.
 //!
 //! # Zones and shards
 //! A rule set can override a parameter by zone and shard. [`Reader::open_at`] and

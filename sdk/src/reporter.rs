@@ -65,16 +65,22 @@ fn ids() -> (u64, u64) {
     (RandomState::new().hash_one(process), RANDOM.hash_one(process))
 }
 
+/// The name by which the agent tells this program from others. Scripts share their interpreter's executable.
+fn program() -> String {
+    let named = std::env::var_os("CAIRN_PROGRAM").filter(|name| !name.is_empty());
+    let name = named.or_else(|| Some(std::env::current_exe().ok()?.file_name()?.to_owned()));
+    name.unwrap_or_default().to_string_lossy().chars().take(TEXT_CHARS_MAX).collect()
+}
+
 impl Reporter {
     pub(crate) fn new(dir: &Path, channel: &str) -> Reporter {
-        let executable = std::env::current_exe().unwrap_or_default();
         let setting = std::env::var("CAIRN_REPORT").unwrap_or_default();
         let (reader, process) = ids();
         let game = Game {
             channel: channel.to_owned(),
             reader,
             process,
-            program: executable.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            program: program(),
             sdk: format!("{} {}", SDK.get().unwrap_or(&"rust"), env!("CARGO_PKG_VERSION")),
             ..Game::default()
         };

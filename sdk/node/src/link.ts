@@ -191,7 +191,7 @@ function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Socket;
     "cairn-schedules": "1",
     "cairn-sdk": SDK,
     "cairn-process": PROCESS,
-    "cairn-program": encodeURIComponent(basename(process.argv[1] ?? "node")),
+    "cairn-program": encodeURIComponent(program()),
   };
   return new Promise((resolve, reject) => {
     const request = begin(options, "GET", `/v1/socket?${query.toString()}`, headers, timeoutMs);
@@ -263,4 +263,10 @@ function refuse(response: http.IncomingMessage, reject: (error: Error) => void):
     const isProblem = response.headers["content-type"] === "application/problem+json";
     reject(new Problem(isProblem ? (JSON.parse(text) as object) : { detail }));
   });
+}
+
+/** The name by which the agent tells this program from others. The agent keeps its first 64 characters. */
+function program(): string {
+  const name = Array.from(process.env["CAIRN_PROGRAM"] ?? "").slice(0, 64);
+  return name.length > 0 ? name.join("") : basename(process.argv[1] ?? "node");
 }

@@ -45,7 +45,7 @@ pub struct Game {
     pub reader: u64,
     /// A random id for the process. PIDs are not unique across containers.
     pub process: u64,
-    /// The file name of the executable.
+    /// `CAIRN_PROGRAM`, or the file name of the executable.
     pub program: String,
     /// The SDK and its release, such as `rust 0.5.0`.
     pub sdk: String,

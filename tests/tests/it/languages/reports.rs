@@ -11,9 +11,10 @@ use super::{Project, cases};
 use crate::BINARY;
 use crate::control::fixture::eventually;
 
-pub(super) fn check(project: &Project, driver: Command) -> Result<()> {
+pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
     let (api, channel) = (start_canary(project, "10m")?, project.ready_field("/channel")?);
 
+    driver.env("CAIRN_PROGRAM", "lobby é".repeat(1_000));
     let mut game = Dialogue::start(project, driver)?;
     ensure!(
         game.send("eval login now=1795208399999 seed=2 player=14 rate.logins=5")?
@@ -35,6 +36,7 @@ pub(super) fn check(project: &Project, driver: Command) -> Result<()> {
         let games = &get("/v1/status").await?["usage"][0]["games"];
         let sdk = games[0]["sdk"].as_str().unwrap_or_default();
         ensure!(games[0]["count"] == 1 && sdk.ends_with(env!("CARGO_PKG_VERSION")), "{games}");
+        ensure!(games[0]["program"] == "lobby é".repeat(9) + "l", "{games}");
         Ok(())
     }))?;
 
