@@ -6,7 +6,7 @@ use cairn_harness::exit;
 
 use super::success::intended_value;
 use crate::chaos::game::{Game, Harm, Kind as GameKind, Source};
-use crate::chaos::record::{Command, Fault, HEALTH_GRACE, Intent, Outage, Record};
+use crate::chaos::record::{Command, Fault, GameRun, HEALTH_GRACE, Intent, Outage, Record};
 use crate::chaos::scenario::Action;
 
 /// The time within which a problem must become a finding.
@@ -144,9 +144,12 @@ fn is_observable(record: &Record, outage: &Outage, restarted: Duration, now: Dur
     });
     // Beside other games, a process that has never run for long may be a job.
     let may_be_job = !has_started && healthy.clone().next().is_some();
-    // All games are one executable, and one process fewer of a program with matches may be a quiet hour.
-    let may_be_match =
-        healthy.any(|run| run.game.reads == Source::Sdk && run.game.kind == GameKind::Match);
+    // Games without a name are one program, and one process fewer of a program with matches may be a quiet hour.
+    let may_be_match = healthy.any(|GameRun { game, .. }| {
+        game.reads == Source::Sdk
+            && game.kind == GameKind::Match
+            && !(game.named || outage.game.named)
+    });
     let ends_pod = record.layout.is_pod(place.host) && place.game == 0;
     is_seen && (is_hung || ends_pod || !(may_be_job || may_be_match))
 }

@@ -227,6 +227,11 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
         (beside(dead(), "server"), 70, None),
         (beside(fleet().crash(1, 20), "server"), 80, Some(Kind::GameDown)),
         (beside(fleet().crash(1, 20), "match"), 80, None),
+        (
+            beside(fleet().crash(1, 20), "match").game(1, |run| run.game.named = true),
+            80,
+            Some(Kind::GameDown),
+        ),
         (fleet().uses(1, 10, Version::EDITED), 70, Some(Kind::WrongVersion)),
         (stale(), 189, None),
         (stale(), 190, Some(Kind::WrongVersion)),

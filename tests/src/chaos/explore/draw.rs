@@ -86,7 +86,7 @@ pub(super) fn draw(seed: u64, has_previous: bool) -> String {
     let (has_files, has_revoked, steps) = Default::default();
     let mut draw =
         Draw { rng, layout, has_files, has_previous, is_undisturbed, has_revoked, steps };
-    let games = draw.games();
+    let games = draw.games(seed.is_multiple_of(2));
     draw.episode(2);
     if draw.end() < SHORT_S {
         draw.episode(draw.end() + 5);
@@ -106,7 +106,7 @@ pub(super) fn draw(seed: u64, has_previous: bool) -> String {
 }
 
 impl Draw {
-    fn games(&mut self) -> String {
+    fn games(&mut self, are_named: bool) -> String {
         let (is_pod, mut text) = (self.layout.deployment == Deployment::Sidecars, String::new());
         for index in 0..self.pick(&[1, 1, 2, 2, 3]) {
             let is_job = index > 0 && self.chance(35);
@@ -122,6 +122,7 @@ impl Draw {
                 "server"
             };
             let _ = write!(text, "\n[[game]]\nreads = \"{reads}\"\nkind = \"{kind}\"\n");
+            text += if are_named && !reads_files { "named = true\n" } else { "" };
             let ends = kind != "server" || is_pod && index > 0;
             for (line, percent) in [
                 ("closes = false\n", if ends && !self.is_undisturbed { 35 } else { 0 }),

@@ -25,6 +25,9 @@ pub struct Game {
     /// Whether it survives harmful versions, as a lobby might.
     #[serde(default)]
     pub immune: bool,
+    /// Whether it has its own `CAIRN_PROGRAM`. All games are one executable, as scripts are.
+    #[serde(default)]
+    pub named: bool,
 }
 
 fn yes() -> bool {

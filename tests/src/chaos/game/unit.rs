@@ -70,9 +70,10 @@ impl Unit {
             }
         };
         let port = FIRST_PORT + u16::from(place.game);
+        let program = if game.named { format!("game-{}", place.game + 1) } else { String::new() };
         Ok(Unit {
             launch: Launch { game, path, port, lasts: None },
-            command: enter.arg(std::env::current_exe()?).arg("game"),
+            command: enter.arg(std::env::current_exe()?).arg("game").env("CAIRN_PROGRAM", program),
             directory,
             place,
             journal,
