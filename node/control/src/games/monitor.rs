@@ -108,6 +108,9 @@ impl Monitor {
             true => other.is_probed && one.name == other.name,
             false => !other.is_probed && one.id == other.id,
         };
+        // The slots are updated one by one, so only the snapshot shows which processes have ended together.
+        let survives =
+            |slot: &Slot| servers.iter().any(|one| one.is_running() && is_same(one, &slot.server));
         self.jobs.retain(|_, (_, at)| now.since(*at) < JOBS_TTL);
         for server in servers
             .iter()
@@ -116,12 +119,13 @@ impl Monitor {
         {
             let known = self.slots.iter().position(|slot| is_same(&slot.server, server));
             let Some(index) = known.or_else(|| self.assign(server, is_new_step, now)) else {
-                self.note_job(server, now);
+                self.note_job(server, survives, now);
                 continue;
             };
             let new = self.slots[index].update(server, bake.unwrap_or_default(), now);
             // A job that starts before the servers, or with them, looks like one.
-            let is_beside = |slot: &Slot| slot.is_up() && slot.server.age > server.age;
+            let is_beside =
+                |slot: &Slot| slot.is_up() && slot.server.age > server.age && survives(slot);
             if bake.is_none() && self.slots[index].may_be_job() && self.slots.iter().any(is_beside)
             {
                 let exits = self.slots.remove(index).runs().exits;
@@ -132,7 +136,7 @@ impl Monitor {
                         Tally { exits, ..Tally::default() },
                     );
                 }
-                self.note_job(server, now);
+                self.note_job(server, survives, now);
                 continue;
             }
             incidents = incidents + new;
@@ -206,9 +210,12 @@ impl Monitor {
                 .max_by_key(|(_, one)| one.claim(now));
             best.map(|(index, _)| index).filter(|_| is_allowed && !is_probed)
         };
+        // After an orderly exit, the next match may crash as it starts. Beside its own program it may be a job.
+        let has_crashed = server.state == ServerState::Ended
+            && !self.slots.iter().any(|slot| slot.server.is_running() && slot.server.name == *name);
         let found = (vacancy(Status::Missing, true, false))
-            .or_else(|| vacancy(Status::Free, is_steady || is_server, false))
-            .or_else(|| vacancy(Status::Missing, is_server, true));
+            .or_else(|| vacancy(Status::Free, is_steady || is_server || has_crashed, false))
+            .or_else(|| vacancy(Status::Missing, is_server && !self.jobs.contains_key(name), true));
         found.or_else(|| {
             (is_server && self.slots.len() < ENTRIES_MAX).then(|| {
                 let mut slot = Slot::new(!is_new_step, now);
@@ -222,11 +229,14 @@ impl Monitor {
     }
 
     /// Remembers a short process that has ended, so that the next one is not taken for a replacement.
-    fn note_job(&mut self, server: &Server, now: Time) {
+    fn note_job(&mut self, server: &Server, survives: impl Fn(&Slot) -> bool, now: Time) {
         let is_job = server.state == ServerState::Ended
             || (server.state == ServerState::Closed && server.age < STEADY_MIN);
         let has_room = self.jobs.len() < ENTRIES_MAX;
-        if is_job && has_room && self.slots.iter().any(|slot| slot.status == Status::Up) {
+        if is_job
+            && has_room
+            && self.slots.iter().any(|slot| slot.status == Status::Up && survives(slot))
+        {
             let (run, at) = self.jobs.entry(server.name.clone()).or_default();
             (*run, *at) = (server.worked_for().max(*run), now);
         }

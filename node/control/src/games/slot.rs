@@ -152,13 +152,15 @@ impl Slot {
         let run = self.run();
         self.has_started |= run.game_ms >= START_MS;
         let is_short = server.age < early_limit(bake);
-        let has_stayed_up = server.is_running() && (!is_short || self.has_outlived_loop());
+        let has_stayed_up = server.is_running() && (!is_short || self.has_outlived_loop(8));
         // Matches never stay up for long, so one of the usual length ends a streak. On a canary, the leader
         // knows better what is usual.
         let is_usual = run.game_ms >= self.baseline().early_ms(2)
             && (bake.is_zero() || self.crash_loop().is_some());
+        // A loop with much longer runs would be the new version's own.
+        let is_unlike = self.is_inherited && bake.is_zero() && self.has_outlived_loop(2);
         match &mut self.streak {
-            Some(streak) if enters(Status::Missing) && is_short && !is_usual => {
+            Some(streak) if enters(Status::Missing) && is_short && !is_usual && !is_unlike => {
                 *streak = *streak + Tally { exits: 1, ..run }
             }
             _ if enters(Status::Missing) || enters(Status::Free) => {
@@ -230,8 +232,9 @@ impl Slot {
         (is_abnormal || (fails_to_start && streak.exits >= FAILED_STARTS_MAX)).then_some(streak)
     }
 
-    fn has_outlived_loop(&self) -> bool {
-        let needed = |streak: Tally| START_MS.max(streak.game_ms / streak.exits * 8);
+    /// Returns whether the latest run is past its start, and `factor` times as long as those of the crash loop.
+    fn has_outlived_loop(&self, factor: u64) -> bool {
+        let needed = |streak: Tally| START_MS.max(streak.game_ms / streak.exits * factor);
         self.crash_loop().is_some_and(|streak| self.run().game_ms >= needed(streak))
     }
 

@@ -85,6 +85,8 @@ struct Game {
     is_known: bool,
     /// Whether this agent has seen it run for longer than a job.
     is_steady: bool,
+    /// Whether its last process has ended with an orderly exit.
+    has_closed: bool,
 }
 
 #[derive(Default)]
@@ -130,6 +132,7 @@ impl Game {
             down_since: None,
             is_known: false,
             is_steady: false,
+            has_closed: false,
         }
     }
 
@@ -183,6 +186,8 @@ impl Host {
                 }
                 Step::StopGames => {
                     game.down_since.get_or_insert(now);
+                    // A series of matches that ends with an orderly exit is not missing.
+                    game.is_known &= game.spec.has_probe || !game.has_closed;
                     self.end(index, ServerState::Ended, None);
                 }
                 Step::Canary => {}
@@ -209,7 +214,7 @@ impl Host {
                 Kind::Job => 0,
             };
             let (id, ends_at) = (self.runs_count, now + lasts);
-            game.is_known = true;
+            (game.is_known, game.has_closed) = (true, false);
             game.process = Some(Process {
                 id,
                 seen_at: now,
@@ -241,6 +246,7 @@ impl Host {
             _ => {}
         }
         if now >= process.ends_at {
+            game.has_closed = game.spec.closes;
             let state = if game.spec.closes { ServerState::Closed } else { ServerState::Ended };
             self.end(index, state, Some(pause));
         }
@@ -344,4 +350,11 @@ fn run(seed: u64) -> Result<(), String> {
 fn games_that_are_down_are_findings_and_a_host_that_has_healed_has_none() {
     let failures = Vec::from_iter((0..500).filter_map(|seed| run(seed).err()));
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn matches_end_a_loop_after_a_rollback_and_a_hung_job_takes_no_slot() {
+    for seed in [17_415, 25_933, 51_751] {
+        assert_eq!(run(seed), Ok(()));
+    }
 }

@@ -334,3 +334,38 @@ fn a_crash_loop_outlasts_its_rollback_until_the_game_is_back() {
     node.run(1);
     assert_eq!(node.troubles(), []);
 }
+
+#[test]
+fn matches_that_crash_at_their_start_after_an_orderly_exit_are_no_jobs() {
+    for version in [OLD, NEW] {
+        let mut node = Node::with(&["lobby", "match"]);
+        node.serve(version);
+        node.end(1, ServerState::Closed);
+        (0..4).for_each(|_| node.run_and_end("match", 1));
+        assert_eq!(node.troubles(), [Trouble::CrashLoop]);
+        assert_eq!(node.streak(), if version == NEW { 3 } else { 0 });
+    }
+}
+
+#[test]
+fn young_servers_that_crash_together_are_no_jobs_of_each_other() {
+    let mut node = Node::with(&[]);
+    node.start("game");
+    node.run(2);
+    node.start("game");
+    node.run(5);
+    (0..2).for_each(|id| node.end(id, ServerState::Ended));
+    // The younger one is reported first.
+    node.servers.reverse();
+    (0..9).for_each(|_| node.run_and_end("game", 1));
+    assert_eq!(node.troubles(), [Trouble::CrashLoop]);
+}
+
+#[test]
+fn jobs_do_not_take_the_slot_of_a_retired_server_of_their_program() {
+    let mut node = Node::with(&["python3", "python3"]);
+    node.serve(NEW);
+    node.end(1, ServerState::Closed);
+    (0..9).for_each(|_| node.run_and_end("python3", 1));
+    assert_eq!((node.troubles(), node.holds()), (vec![], vec![]));
+}
