@@ -29,7 +29,8 @@ use super::versions;
 use super::watcher::Watcher;
 use crate::telemetry::{release_context, set_remote_parent, traceparent};
 
-/// Maximum number of watched version records that are stored in one batch.
+/// Maximum number of watched version records that are stored in one batch, or that wait for disk space. Further
+/// ones replace the oldest, which the next resynchronization delivers again.
 const VERSIONS_GROUP_MAX: usize = 1_024;
 
 /// The state of the coordinator watch and of pending write-backs.
@@ -318,8 +319,9 @@ impl Coordination {
 
     /// Stores the versions from the watch, in case the coordinator loses them. On a full disk they wait for the
     /// next call.
-    fn store_versions(&mut self, fx: &mut Effects) {
+    pub(super) fn store_versions(&mut self, fx: &mut Effects) {
         if self.versions.is_empty() || self.store.check_record_space().is_err() {
+            self.versions.drain(..self.versions.len().saturating_sub(VERSIONS_GROUP_MAX));
             return;
         }
         let received = std::mem::take(&mut self.versions);

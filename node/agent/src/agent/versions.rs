@@ -78,7 +78,9 @@ pub(super) async fn ensure_registered(
     coordinator: &dyn Coordinator,
 ) -> Result<(), AddBundleError> {
     let newest = read(agent, Store::heads).await?;
-    if wait_for_newest(coordinator, &newest).await? {
+    // An embedded coordinator has no archive, and no other controller to wait for.
+    let timeout = if agent.shared.archiver.is_some() { RESTORE_TIMEOUT } else { Duration::ZERO };
+    if wait_for_newest(coordinator, &newest, timeout).await? {
         return Ok(());
     }
     // No other controller restored the versions in time.
@@ -93,8 +95,9 @@ pub(super) async fn ensure_registered(
 async fn wait_for_newest(
     coordinator: &dyn Coordinator,
     newest: &[BundleHead],
+    timeout: Duration,
 ) -> Result<bool, CoordinatorError> {
-    let deadline = Instant::now() + RESTORE_TIMEOUT;
+    let deadline = Instant::now() + timeout;
     loop {
         let registered =
             newest.iter().map(|head| coordinator.has_version(&head.ruleset, &head.bundle.version));
@@ -209,7 +212,7 @@ mod tests {
         let all: Vec<_> = (0..30).map(|minor| head(&format!("1.{minor}.0"), minor)).collect();
         let newest = &all[28..];
         let (found, registered) = tokio::join!(
-            wait_for_newest(&*coordinator, newest),
+            wait_for_newest(&*coordinator, newest, RESTORE_TIMEOUT),
             register_missing(&*coordinator, all.clone())
         );
         assert_eq!((found, registered), (Ok(true), Ok(())));

@@ -169,6 +169,7 @@ impl EventLoop {
             }
             io.keys.poll(fx);
             io.coordination.save_peers(self.core.replica(), &mut io.disk, fx);
+            io.coordination.store_versions(fx);
             io.disk.retry_saves();
             io.disk.check_space(fx);
             io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
