@@ -10,6 +10,7 @@ use cairn_types::liveness::{Liveness, Server, ServerState};
 use super::slot::{RESTART_MAX, SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
 use super::tally::START_MS;
 use super::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
+use crate::report::name_list;
 
 /// Time for which the jobs of a program are remembered.
 const JOBS_TTL: Duration = Duration::from_secs(3_600);
@@ -195,27 +196,25 @@ impl Monitor {
             let limit = if is_new_step { Duration::from_millis(START_MS) } else { SHORT_MAX };
             *is_probed || *age >= limit || (is_steady && *age * 2 >= eldest)
         });
-        let vacancy = |status, is_allowed: bool, may_rename: bool| {
-            let fits = |(_, slot): &(usize, &Slot)| {
-                slot.status == status
-                    && !slot.server.is_probed
-                    && (may_rename || slot.server.name == *name)
-            };
-            let best = self
-                .slots
-                .iter()
-                .enumerate()
-                .rev()
-                .filter(fits)
-                .max_by_key(|(_, one)| one.claim(now));
-            best.map(|(index, _)| index).filter(|_| is_allowed && !is_probed)
+        let vacancy = |status, fits: &dyn Fn(&Slot) -> bool| {
+            let vacant = self.slots.iter().enumerate().rev().filter(|(_, slot)| {
+                slot.status == status && !slot.server.is_probed && !is_probed && fits(slot)
+            });
+            vacant.max_by_key(|(_, slot)| slot.claim(now)).map(|(index, _)| index)
         };
-        // After an orderly exit, the next match may crash as it starts. Beside its own program it may be a job.
-        let has_crashed = server.state == ServerState::Ended
-            && !self.slots.iter().any(|slot| slot.server.is_running() && slot.server.name == *name);
-        let found = (vacancy(Status::Missing, true, false))
-            .or_else(|| vacancy(Status::Free, is_steady || is_server || has_crashed, false))
-            .or_else(|| vacancy(Status::Missing, is_server && !self.jobs.contains_key(name), true));
+        let is_own = |slot: &Slot| slot.server.name == *name;
+        // The next match may crash as it starts.
+        let is_next = |slot: &Slot| server.state == ServerState::Ended && slot.awaits_match(now);
+        // A job that hangs grows as old as a server.
+        let may_rename =
+            is_server && server.worked_for() >= self.job_limit(name).unwrap_or_default();
+        let found = vacancy(Status::Missing, &is_own)
+            .or_else(|| {
+                vacancy(Status::Free, &|one| {
+                    is_own(one) && (is_steady || is_server || is_next(one))
+                })
+            })
+            .or_else(|| vacancy(Status::Missing, &|_| may_rename));
         found.or_else(|| {
             (is_server && self.slots.len() < ENTRIES_MAX).then(|| {
                 let mut slot = Slot::new(!is_new_step, now);
@@ -324,9 +323,13 @@ impl Monitor {
         let detailed = |trouble: Trouble, detail: &String| format!("{}: {detail}", trouble.text());
         let error =
             slots().find_map(|slot| slot.server.error.as_ref()).or(self.busy_error.as_ref());
-        let looping = slots().find(|slot| slot.has_crashed_out(now));
+        let programs = |trouble, is_affected: &dyn Fn(&&Slot) -> bool| {
+            let names: BTreeSet<_> =
+                slots().filter(is_affected).map(|one| &one.server.name).collect();
+            (!names.is_empty()).then(|| detailed(trouble, &name_list(&Vec::from_iter(names))))
+        };
         let problem = (error.map(|error| detailed(Trouble::ProbeFailing, error)))
-            .or_else(|| looping.map(|slot| detailed(Trouble::CrashLoop, &slot.server.name)));
+            .or_else(|| programs(Trouble::CrashLoop, &|slot| slot.has_crashed_out(now)));
         let is_hung =
             |slot: &&Slot| slot.status == Status::Hung && slot.server.quiet_for >= SILENCE_TIMEOUT;
         // A match needs no replacement while others run, or for a while if they start on demand. Two deploys
@@ -340,12 +343,10 @@ impl Monitor {
                 alike.any(|one| one.server.is_running() || one.vacancy(now) < pause)
             })
         };
-        let gone = slots().find(|slot| slot.is_gone(now) && !is_between_matches(slot));
+        let is_gone = |slot: &&Slot| slot.is_gone(now) && !is_between_matches(slot);
         let warning = (self.signal.as_ref().map(|reason| detailed(Trouble::Signal, reason)))
-            .or_else(|| {
-                slots().find(is_hung).map(|slot| detailed(Trouble::Hung, &slot.server.name))
-            })
-            .or_else(|| gone.map(|slot| detailed(Trouble::Gone, &slot.server.name)));
+            .or_else(|| programs(Trouble::Hung, &is_hung))
+            .or_else(|| programs(Trouble::Gone, &is_gone));
         let history = self.reported.clone();
         (problem.is_some() || warning.is_some() || !history.0.is_empty()).then(|| GameHealth {
             channel: channel.to_owned(),

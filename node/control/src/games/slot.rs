@@ -157,8 +157,11 @@ impl Slot {
         // knows better what is usual.
         let is_usual = run.game_ms >= self.baseline().early_ms(2)
             && (bake.is_zero() || self.crash_loop().is_some());
-        // A loop with much longer runs would be the new version's own.
-        let is_unlike = self.is_inherited && bake.is_zero() && self.has_outlived_loop(2);
+        // An earlier version's loop of failed starts is over once a run gets well past them.
+        let is_unlike = self.is_inherited
+            && bake.is_zero()
+            && self.fails_to_start()
+            && self.has_outlived_loop(2);
         match &mut self.streak {
             Some(streak) if enters(Status::Missing) && is_short && !is_usual && !is_unlike => {
                 *streak = *streak + Tally { exits: 1, ..run }
@@ -206,6 +209,11 @@ impl Slot {
         (self.vacancy(now) <= PROMPT_MAX, self.server.worked_for())
     }
 
+    /// Returns whether the slot has had a series of matches, the last of which has just ended.
+    pub(super) fn awaits_match(&self, now: Time) -> bool {
+        self.finished_count >= 2 && self.vacancy(now) <= RESTART_MAX
+    }
+
     /// Returns whether the slot's processes are usually replaced at once, so that a pause is not normal.
     pub(super) fn is_supervised(&self) -> bool {
         self.promptness > 0
@@ -222,9 +230,14 @@ impl Slot {
         Tally { exits: earlier.max(self.record.exits), ..self.record } + self.siblings
     }
 
+    /// Returns whether the streak's runs end during their start, on average.
+    fn fails_to_start(&self) -> bool {
+        self.streak().is_some_and(|one| one.game_ms / one.exits < START_MS)
+    }
+
     fn crash_loop(&self) -> Option<Tally> {
         let streak = self.streak()?;
-        let fails_to_start = streak.game_ms / streak.exits < START_MS;
+        let fails_to_start = self.fails_to_start();
         // A probe misses most restarts that are quicker than its interval, so the record lacks them.
         let is_comparable = fails_to_start || self.blips * 2 < streak.exits;
         // The record may be one long match, so it counts as that of two servers.
@@ -239,8 +252,8 @@ impl Slot {
     }
 
     fn end_streak(&mut self) {
-        let is_outage = self.streak().is_some_and(|one| one.game_ms / one.exits < START_MS)
-            && (self.crash_loop().is_some() || !self.record.is_routine(1));
+        let is_outage =
+            self.fails_to_start() && (self.crash_loop().is_some() || !self.record.is_routine(1));
         match self.streak.take() {
             Some(streak) if is_outage => self.outage_exits += streak.exits + 1,
             Some(streak) => {

@@ -338,9 +338,12 @@ fn a_crash_loop_outlasts_its_rollback_until_the_game_is_back() {
 #[test]
 fn matches_that_crash_at_their_start_after_an_orderly_exit_are_no_jobs() {
     for version in [OLD, NEW] {
-        let mut node = Node::with(&["lobby", "match"]);
-        node.serve(version);
+        let mut node = Node::with(&["lobby", "match", "match"]);
         node.end(1, ServerState::Closed);
+        let second = node.start("match");
+        node.run(30);
+        node.serve(version);
+        node.end(second, ServerState::Closed);
         (0..4).for_each(|_| node.run_and_end("match", 1));
         assert_eq!(node.troubles(), [Trouble::CrashLoop]);
         assert_eq!(node.streak(), if version == NEW { 3 } else { 0 });
@@ -363,9 +366,42 @@ fn young_servers_that_crash_together_are_no_jobs_of_each_other() {
 
 #[test]
 fn jobs_do_not_take_the_slot_of_a_retired_server_of_their_program() {
-    let mut node = Node::with(&["python3", "python3"]);
-    node.serve(NEW);
-    node.end(1, ServerState::Closed);
-    (0..9).for_each(|_| node.run_and_end("python3", 1));
-    assert_eq!((node.troubles(), node.holds()), (vec![], vec![]));
+    for other in ["lobby", "python3"] {
+        let mut node = Node::with(&[other, "python3"]);
+        node.serve(NEW);
+        node.end(1, ServerState::Closed);
+        (0..9).for_each(|_| node.run_and_end("python3", 1));
+        assert_eq!((node.troubles(), node.holds()), (vec![], vec![]));
+    }
+}
+
+#[test]
+fn a_slow_loop_goes_on_when_a_new_version_crashes_later() {
+    let mut node = Node::with(&[]);
+    node.run_and_end("game", 600);
+    (0..20).for_each(|_| node.run_and_end("game", 12));
+    let now = Time::from_millis(node.seconds * 1_000);
+    node.monitor.slots[0].change_version(false, now);
+    for _ in 0..9 {
+        node.run_and_end("game", 25);
+        assert_eq!(node.troubles(), [Trouble::CrashLoop]);
+    }
+}
+
+#[test]
+fn a_renamed_server_replaces_its_predecessor_despite_a_failed_start() {
+    let mut node = Node::with(&["lobby", "game"]);
+    node.run_and_end("game-2", 1);
+    node.end(1, ServerState::Ended);
+    node.start("game-2");
+    node.run(90);
+    assert_eq!(node.troubles(), []);
+}
+
+#[test]
+fn a_finding_names_each_program_once() {
+    let mut node = Node::with(&["world", "lobby", "world"]);
+    (0..3).for_each(|id| node.end(id, ServerState::Ended));
+    node.run(31);
+    assert!(node.monitor.report("h/p").unwrap().warning.unwrap().ends_with("back: lobby, world"));
 }
