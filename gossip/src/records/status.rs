@@ -73,6 +73,11 @@ impl Down {
         self.prior_downtime.saturating_add(now.since(self.since))
     }
 
+    /// Returns the time at which this node learned of the failure.
+    pub fn since(&self) -> Time {
+        self.since
+    }
+
     pub fn was_member(&self) -> bool {
         self.was_member
     }

@@ -1,13 +1,14 @@
 //! The member list of a status: each other node once, with its health.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use cairn_gossip::{Replica, Time};
+use cairn_gossip::{NodeId, Replica, Time};
 use cairn_types::duration::show;
 use cairn_types::status::{MemberChannel, MemberState, MemberStatus, is_transient};
 
 use super::{Fleet, Lag, Member};
-use crate::channel::version_name;
+use crate::channel::{directive, version_name};
 use crate::report::{ChannelReport, Report};
 
 /// The status detail of a node with a full disk.
@@ -44,13 +45,33 @@ pub(crate) fn statuses(
             let down_ms = u64::try_from(downtime.as_millis()).unwrap_or(u64::MAX);
             status.state =
                 if member.is_leaving() { MemberState::Stopped } else { MemberState::Down };
-            status.detail =
-                Some(format!("for {}", show(std::time::Duration::from_millis(down_ms))));
+            status.detail = Some(format!("for {}", show(Duration::from_millis(down_ms))));
             status.down_ms = Some(down_ms);
         }
         status
     };
-    fleet.all().filter(|member| !live_nodes.replaces(member)).map(status).collect()
+    // A sidecar follows its siblings only once it has been asked about them.
+    let vanished = fleet.vanished.channels(fleet.members.values(), now).filter(|(channel, _)| {
+        !replica.config().is_ephemeral && directive(replica, channel).is_some()
+    });
+    let vanished = vanished.map(|(channel, downtime)| MemberStatus {
+        detail: Some(format!("for {}, and none has joined since", show(downtime))),
+        ..unnamed(channel, downtime)
+    });
+    fleet.all().filter(|member| !live_nodes.replaces(member)).map(status).chain(vanished).collect()
+}
+
+/// Returns the entry, with a zero id, that represents a channel's down members whose identities are not kept.
+pub(crate) fn unnamed(channel: &str, downtime: Duration) -> MemberStatus {
+    MemberStatus {
+        node: NodeId([0; 16]).to_string(),
+        name: Some(format!("agents of {channel}")),
+        channels: vec![MemberChannel::idle(channel)],
+        state: MemberState::Down,
+        down_ms: Some(u64::try_from(downtime.as_millis()).unwrap_or(u64::MAX)),
+        has_games: true,
+        ..MemberStatus::default()
+    }
 }
 
 /// Returns the part of a member's status that comes from its report.

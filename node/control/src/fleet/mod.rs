@@ -3,6 +3,7 @@
 mod lag;
 pub(crate) mod members;
 mod queries;
+mod vanished;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,6 +14,7 @@ use cairn_merkle::Digest;
 
 pub(crate) use self::lag::Lag;
 pub(crate) use self::queries::Queries;
+use self::vanished::Vanished;
 use crate::games::{History, LastRun, Tally};
 use crate::report::{
     LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, LEVEL_TARGETING, Report,
@@ -124,6 +126,7 @@ pub(crate) struct Fleet {
     departed: BTreeMap<String, History>,
     /// The names and runs of the sidecars that have stopped since [`Fleet::take_last_runs`].
     last_runs: Vec<(String, LastRun)>,
+    vanished: Vanished,
     /// Number of the replica's changes that have been applied.
     changes_count: u64,
     failure_changes: u64,
@@ -207,6 +210,7 @@ impl Fleet {
         let boot = status.map(|status| status.boot);
         self.retire(replica, known.as_ref().filter(|known| known.boot() != boot));
         let was_leaving = known.as_ref().is_some_and(Member::is_leaving);
+        let was_active = known.as_ref().is_some_and(|known| known.live.is_some()) && !was_leaving;
         let decode = |bytes: &[u8]| Report::decode(bytes).map(Box::new);
         let known = known.filter(|known| known.version == version);
         let newer = status.and_then(|_| replica.status_details(&node));
@@ -221,6 +225,8 @@ impl Fleet {
         }
         let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
         let member = Member { node, live, down, report, is_ephemeral, version, details };
+        let down_at = down.map(|down| down.since());
+        self.vanished.update(&member, was_active, down_at, |name| replica.channel(name).is_some());
         self.failure_changes += u64::from(member.has_failure());
         self.priority.extend(member.is_priority().then_some(node));
         self.before_0_7.extend(

@@ -15,7 +15,7 @@ use cairn_types::status::{MemberChannel, MemberState, MemberStatus};
 
 use super::FLEET_WAIT;
 use crate::archive::census::{Census, CensusEntry};
-use crate::fleet::members::LiveNodes;
+use crate::fleet::members::{LiveNodes, unnamed};
 use crate::fleet::{Fleet, Member};
 use crate::report::Report;
 
@@ -133,8 +133,7 @@ impl Discovery {
         }
     }
 
-    /// Returns the members that have not appeared within the wait, as down. One entry with a zero id
-    /// represents the unnamed members of a channel.
+    /// Returns the members that have not appeared within the wait, as down.
     pub(crate) fn missing_members(&self, waited: Duration) -> Vec<MemberStatus> {
         let Some(absent) = self.absent.as_ref().filter(|_| waited >= FLEET_WAIT) else {
             return Vec::new();
@@ -159,11 +158,8 @@ impl Discovery {
         });
         let channels = absent.unnamed.iter().filter(|channel| *channel != ANY_HOST);
         let unnamed = channels.map(|channel| MemberStatus {
-            node: NodeId([0; 16]).to_string(),
-            name: Some(format!("agents of {channel}")),
-            channels: vec![served(channel)],
-            ephemeral: None,
-            ..down.clone()
+            detail: down.detail.clone(),
+            ..unnamed(channel, waited)
         });
         named.chain(unnamed).collect()
     }
