@@ -16,6 +16,7 @@ mod metric_gates;
 mod participation;
 mod restarts;
 mod roster;
+mod suspension;
 mod tracker;
 
 use cairn_gossip::Directive;

@@ -19,6 +19,7 @@ use super::game_gates::{GameGates, Verdict, Witness};
 use super::metric_gates::MetricGate;
 use super::participation::ERROR_GATE;
 use super::restarts::{Exposure, Restarts};
+use super::suspension::Suspension;
 use crate::defects::Defects;
 use crate::fleet::{Fleet, Member};
 use crate::games::{Adoption, GameState, Hold, Servers, Tally};
@@ -64,6 +65,7 @@ pub(super) struct Roster {
     /// The nodes that reported their own failure, and whether the node or a watcher still reports it.
     pub(super) self_reported: BTreeMap<NodeId, bool>,
     restarts: Restarts,
+    suspension: Suspension,
     pub(super) games: GameGates,
     pub(super) nodes: Vec<Participant>,
     /// Whether some canary has had an incident.
@@ -84,6 +86,7 @@ impl Roster {
             is_restored: false,
             self_reported: BTreeMap::new(),
             restarts: Restarts::default(),
+            suspension: Suspension::default(),
             games: GameGates::default(),
             nodes: Vec::new(),
             has_incident: false,
@@ -110,7 +113,7 @@ impl Roster {
             self.evidence.failures.clear();
         }
         self.record_failures(directive, view);
-        self.record_crashes(directive, step, view);
+        let unheard = self.record_crashes(directive, step, view);
         let [crashed, troubled] = self.record_boots(directive, view);
         let witnesses = self.witnesses(directive, view);
         let mut verdict = self.judge(&witnesses, (directive, rollout), view);
@@ -142,7 +145,7 @@ impl Roster {
             Some(self.evidence.boots_of(node).next_back()?.name.clone())
         };
         let ended = verdict.departed.or(name(troubled)).filter(|_| !verdict.is_normal);
-        name(crashed).map(Restart::Agent).or(ended.map(Restart::Server))
+        name(crashed).map(Restart::Agent).or(ended.or(unheard).map(Restart::Server))
     }
 
     /// Records the first breach of a metric gate. This node relays it even if it stops being a watcher.
@@ -378,13 +381,25 @@ impl Roster {
         }
     }
 
-    /// Records crashes now, because a member's state stops showing them once it restarts or expires.
-    fn record_crashes(&mut self, directive: &Directive, step: &StepClock, view: &View<'_>) {
+    /// Records crashes now, because a member's state stops showing them once it restarts or expires. Returns
+    /// a sidecar whose loss a [`Suspension`] has just excused.
+    fn record_crashes(
+        &mut self,
+        directive: &Directive,
+        step: &StepClock,
+        view: &View<'_>,
+    ) -> Option<String> {
         let View { fleet, now, .. } = *view;
+        let mut unheard = None;
+        self.suspension.observe(|node| fleet.is_down(node), view.scan_period, now);
         for member in fleet.all().filter(|member| member.report.is_some()) {
             let exposure = self.exposure(directive, step, member, now);
             // The record of an ephemeral node expires within a minute, and the node does not come back.
             let is_gone = member.is_ephemeral && exposure == Exposure::Down;
+            if is_gone && self.suspension.excuse(member.node, now) {
+                unheard = Some(member.name());
+                continue;
+            }
             let crash = self.restarts.observe(member.node, member.boot_after_crash(), exposure);
             if let Some(reason) = crash.or(is_gone.then_some("it went down")) {
                 let failure = || (member.name(), format!("{reason} (node.down)"));
@@ -392,6 +407,7 @@ impl Roster {
             }
         }
         self.restarts.retain(|node| fleet.contains(node));
+        unheard
     }
 
     /// Returns whether a member's crash counts against the version. It counts only during the step that added
@@ -414,6 +430,7 @@ impl Roster {
             part.step == Some(added_by) && down.downtime(now) <= now.since(step.started_at)
         };
         match member.down {
+            _ if self.suspension.has_excused(&member.node) => Exposure::Exempt,
             None if is_own_step => Exposure::Live,
             // Ignore second-hand reports about nodes that were never members here.
             Some(down) if down.was_member() && (is_own_step || was_noticed_late(down)) => {
