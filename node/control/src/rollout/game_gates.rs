@@ -47,6 +47,11 @@ pub(super) struct GameGates {
     generations: Vec<Time>,
     /// The name and the run of each of those that replaced another.
     replacements: BTreeMap<NodeId, (String, Duration)>,
+    /// The last [`Verdict::is_routine`].
+    is_routine: bool,
+    /// Whether an earlier step ended on that verdict. It stands, because the baseline stops growing in the last
+    /// step, where one more server would otherwise hold the rollout for good.
+    was_routine: bool,
 }
 
 #[derive(Debug, Default)]
@@ -96,6 +101,7 @@ impl Verdict {
 impl GameGates {
     pub(super) fn begin_step(&mut self) {
         (self.generations, self.replacements) = Default::default();
+        self.was_routine = self.is_routine;
     }
 
     /// Judges the current reports. `history` is the fleet's whole record on the baseline, `total` the
@@ -120,7 +126,8 @@ impl GameGates {
         let concurrent = self.retired + usable.map(|(_, boot)| boot.baseline).sum();
         let baseline = baseline(history, concurrent);
 
-        let is_routine = history.is_routine(canaries + others);
+        let is_routine = self.was_routine || history.is_routine(canaries + others);
+        self.is_routine = is_routine;
         let is_normal = |of: fn(Tally) -> u64, is_credible: bool| {
             let is_current = of(concurrent) > 0 || others == 0;
             let is_credible = is_credible || is_few(of(total), canaries);
@@ -228,4 +235,31 @@ fn baseline(history: Tally, concurrent: Tally) -> Tally {
     let concurrent = Tally { game_ms: concurrent.game_ms.max(CONCURRENT_MS_MIN), ..concurrent };
     let predicted = earlier.scaled(earlier.exits, concurrent);
     if concurrent.exits as f64 > predicted || is_informative { concurrent } else { history }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn matches_that_were_routine_as_a_step_ended_stay_so_with_more_servers() {
+        let measured = Measurements::default();
+        let is_normal = |gates: &mut GameGates, count| {
+            let witness = Witness {
+                id: (NodeId([1; 16]), 1),
+                name: "host",
+                measured: &measured,
+                servers: Cow::Owned(Servers { count, ..Servers::default() }),
+                is_canary: true,
+                is_live: true,
+                is_leaving: false,
+            };
+            let matches = Tally { exits: 16, game_ms: 320_000, ..Tally::default() };
+            gates.judge(&[witness], (matches, matches), |_| true, SHORT_MAX, Time::ZERO).is_normal
+        };
+        let gates = &mut GameGates::default();
+        assert_eq!([8, 9, 8].map(|count| is_normal(gates, count)), [true, false, true]);
+        gates.begin_step();
+        assert!(is_normal(gates, 9));
+    }
 }
