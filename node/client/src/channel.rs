@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 pub use cairn_control::command::fleet_channels;
-use cairn_control::command::quarantine;
+use cairn_control::command::{is_blank, quarantine};
 use cairn_gossip::BundleRef;
 use cairn_types::channels::{Channel, Channels};
 use cairn_types::exit::Exit;
@@ -17,7 +17,7 @@ use crate::Client;
 /// Timeout for an agent to catch up with the coordinator.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
-/// Timeout for a starting controller to find its peers and coordinator. Kill switches must not wait longer.
+/// Timeout for a starting node to find its peers and coordinator. Kill switches must not wait longer.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Returns the requested channel. Defaults to the agent's only channel or, on a controller that serves none
@@ -26,10 +26,10 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 /// # Errors
 /// Exit code 2 if the channel is ambiguous or unknown.
 pub async fn resolve(client: &Client, requested: Option<&str>) -> Result<String, Failure> {
-    resolve_in(client, &loaded_status(client).await?, requested).await
+    resolve_in(client, &informed_status(client).await?, requested).await
 }
 
-/// Like [`resolve`], for a caller that has the [`loaded_status`].
+/// Like [`resolve`], for a caller that has the [`informed_status`].
 pub async fn resolve_in(
     client: &Client,
     status: &Status,
@@ -82,17 +82,40 @@ fn choose(requested: Option<&str>, names: &[String]) -> Result<String, Failure> 
     }
 }
 
-/// Returns the agent's status. Waits briefly for a starting controller to read its coordinator, because until
-/// then it may report that nothing is live.
+/// Returns the agent's status. Waits briefly for a starting controller to read its coordinator, and for a new agent
+/// to get its first version, because until then they may report that nothing is live.
 pub async fn loaded_status(client: &Client) -> Result<Status, Failure> {
     let deadline = tokio::time::Instant::now() + LOAD_TIMEOUT;
     loop {
         let status: Status = client.read("/v1/status").await?;
-        if !status.is_loading() || tokio::time::Instant::now() >= deadline {
+        if !(status.is_loading() || is_blank(&status)) || tokio::time::Instant::now() >= deadline {
             return Ok(status);
         }
         tokio::time::sleep(POLL_PERIOD).await;
     }
+}
+
+/// Like [`loaded_status`], for a command on a channel. A rebuilt controller without any record would deny that
+/// the channel exists, so this also waits for its recovery.
+///
+/// # Errors
+/// Exit code 5 after the client's timeout.
+pub async fn informed_status(client: &Client) -> Result<Status, Failure> {
+    let mut status = loaded_status(client).await?;
+    if !status.recovering || !client.read::<Channels>("/v1/channels").await?.channels.is_empty() {
+        return Ok(status);
+    }
+    let started = tokio::time::Instant::now();
+    while status.recovering {
+        if started.elapsed() >= client.timeout {
+            let message = "this controller has no records yet, and waits for those of its hosts";
+            return Err(Failure::new(Exit::Timeout, message)
+                .hint("nothing was changed; retry, or raise --timeout"));
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
+        status = client.read("/v1/status").await?;
+    }
+    Ok(status)
 }
 
 async fn is_recorded(client: &Client, name: &str) -> Result<bool, Failure> {

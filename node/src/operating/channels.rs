@@ -56,7 +56,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if let Some(Action::Delete(args)) = &args.action {
         return delete(args, format).await;
     }
-    let all: Channels = args.node.client()?.read("/v1/channels").await?;
+    let client = args.node.client()?;
+    cairn_client::channel::informed_status(&client).await?;
+    let all: Channels = client.read("/v1/channels").await?;
     match format {
         Format::Json => output::json(&all)?,
         Format::Table if all.channels.is_empty() => output::line("no channel has a version yet"),

@@ -64,7 +64,7 @@ impl<'a> Operation<'a> {
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
         let client = node.client()?;
-        let status = Box::new(channel::loaded_status(&client).await?);
+        let status = Box::new(channel::informed_status(&client).await?);
         let (address, read_at) = (client.address().clone(), Instant::now());
         let name = channel::resolve_in(&client, &status, requested).await?;
         let operation = Operation::open(&name, node, author, format).await?;

@@ -109,6 +109,7 @@ impl AgentHandle {
             storage: None,
         };
         // A coordinator that lost its data would accept a used version number, so restore its records first.
+        versions::await_recovery(self).await?;
         versions::ensure_registered(self, coordinator).await?;
         self.check_version(&head).await?;
         // The coordinator enforces create-only, so register before storing. A crash in between leaves a

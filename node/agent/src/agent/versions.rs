@@ -71,6 +71,14 @@ pub(super) async fn known_digest(
     .await
 }
 
+/// Waits until a rebuilt or restored controller has heard which versions its fleet has, or has given up.
+pub(super) async fn await_recovery(agent: &AgentHandle) -> Result<(), AddBundleError> {
+    while agent.status().await?.recovering {
+        sleep(POLL_PERIOD).await;
+    }
+    Ok(())
+}
+
 /// Ensures that the coordinator has every version that the fleet knows. After data loss it would otherwise
 /// allow a version number to be reused.
 pub(super) async fn ensure_registered(

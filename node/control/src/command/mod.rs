@@ -24,7 +24,7 @@ mod release;
 mod rollback;
 
 pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT, WITHDRAWN};
-pub use channels::fleet_channels;
+pub use channels::{fleet_channels, is_blank};
 pub use outcome::{Goal, NodeProgress, State, Tally, unreached};
 pub use release::{Planner, delete, freeze, pause, promote, release, rollback};
 pub use rollback::{

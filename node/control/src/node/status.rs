@@ -10,6 +10,7 @@ use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
 use cairn_types::channels::{Channel, Progress};
 use cairn_types::kills::KillStatus;
+use cairn_types::startup::Phase;
 use cairn_types::status::{ChannelStatus, Status};
 use cairn_types::traffic::Usage;
 
@@ -17,6 +18,7 @@ use super::{Control, NodeRole};
 use crate::admission::ChannelView;
 use crate::fleet::{Member, members};
 use crate::host::Host;
+use crate::recovery::Start;
 use crate::report::{LEVEL_SERVERS, Report};
 use crate::{blockers, channel, supply};
 
@@ -51,6 +53,9 @@ impl Control {
             awaits_members: self.awaits_members(now) && !self.startup.is_joining(),
             // The replica may refuse a record for good.
             storing_records: base.storing_records && !self.startup.is_overdue(now),
+            recovering: matches!(self.profile.start, Start::Rebuilt | Start::Restored)
+                && startup != Phase::Complete
+                && !self.startup.is_overdue(now),
             locked_out: self.locked_out(host),
             secrets: host.secrets(),
             members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),

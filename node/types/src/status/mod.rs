@@ -48,6 +48,9 @@ pub struct Status {
     /// Whether this controller has just started, and is still storing the records that it read from its coordinator.
     #[serde(default)]
     pub storing_records: bool,
+    /// Whether this controller was rebuilt or restored, and still waits for the records that its fleet has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recovering: bool,
     /// The nodes that were rejected in the last few seconds because they belong to another fleet.
     #[serde(default)]
     pub locked_out: Vec<LockedOut>,
@@ -193,7 +196,7 @@ pub struct Pins {
 }
 
 /// One channel on this node.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ChannelStatus {
     /// `<ruleset>/<name>`.
     pub channel: String,

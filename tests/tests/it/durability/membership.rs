@@ -153,6 +153,31 @@ async fn release_after_a_total_loss_outranks_a_host_that_returns() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rebuilt_controller_waits_for_the_versions_and_channels_of_its_hosts() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = decisions::start(Cluster::embedded().await?, 1, 1).await?;
+    decisions::release(&cluster, "1.0.0").await?;
+    decisions::release(&cluster, "2.0.0").await?;
+    let fleet = cluster.status(1).await?["fleet"].as_str().context("no fleet")?.to_owned();
+    for agent in &mut cluster.agents {
+        agent.kill().await?;
+    }
+
+    let settings = ["--embedded", NO_GAMES, &format!("CAIRN_FLEET={fleet}")];
+    let node = Node::new(Role::SeedsOnly, &[PROD]).trust("trust-controller").settings(&settings);
+    let rebuilt = cluster.prepare(node).await?;
+    cluster.launch(rebuilt).await?;
+    let cli = cluster.cli(rebuilt)?;
+    let publish = cluster.write_large("3.0.0", 1)?.replace("--version 3", "--version 1");
+    for command in [&publish, "rollback --reason test"] {
+        cli.exits(exit::TIMEOUT, &format!("{command} --timeout 1s")).await?;
+    }
+    let rollback = cli.ok("rollback --from 2.0.0 --reason test");
+    tokio::try_join!(cli.exits(exit::CONFLICT, &publish), rollback, cluster.launch(1))?;
+    cluster.assert_serves(1, PROD, "1.0.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restarted_agents_find_each_other_while_their_only_seed_is_down() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = decisions::start(Cluster::embedded().await?, 1, 2).await?;
