@@ -9,6 +9,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::checks::findings::{self, HEALING, Kind, Problem};
+use super::checks::success::SLACK;
 use super::fleet::Fleet;
 use super::host::Host;
 use super::load::Load;
@@ -101,12 +102,12 @@ impl<'a> Monitor<'a> {
             _ => status.has_failed && (is_named || !must_name || status.text.is_empty()),
         };
         if !is_reported {
-            self.report_missing(problem.kind.code(), problem, status);
+            self.report_missing(problem.kind.code(), problem, status).await;
         } else if let Some(host) = host.filter(|_| problem.kind == Kind::GameDown) {
             let view = doctor(host).await?;
             // Like `status --check` without `--strict`, `doctor` only warns of a game that is gone or hung.
             if !view.has_failed && !words(&view.text).contains(&host.name()) {
-                self.report_missing("C11.doctor", problem, &view);
+                self.report_missing("C11.doctor", problem, &view).await;
             }
         }
         Ok(())
@@ -131,8 +132,9 @@ impl<'a> Monitor<'a> {
         controllers.cycle().nth(turn).or(hosts.clone().next())
     }
 
-    fn report_missing(&self, code: &str, problem: &Problem, view: &View) {
-        // The problem may have ended while the command ran.
+    async fn report_missing(&self, code: &str, problem: &Problem, view: &View) {
+        // The problem may have ended while the command ran, which the games record a little later.
+        sleep(SLACK).await;
         if self.due().contains(problem) {
             let shown = if view.text.is_empty() { "nothing" } else { &view.text };
             let message = format!("{}, but {} shows {shown}", problem.description, view.title);

@@ -15,6 +15,8 @@ use super::scenario::{Action, StagedOptions};
 pub(super) const HEALTH_GRACE: Duration = Duration::from_secs(30);
 /// The time after a fault that nodes have to reconnect.
 pub(super) const RECOVERY: Duration = Duration::from_secs(20);
+/// The time for which a silent pod is listed. A deleted one looks the same, and must not be a finding for long.
+const POD_RETENTION: Duration = Duration::from_secs(60);
 /// A game that has played this long is not in a crash loop, even if its version harms it later.
 const STEADY: Duration = Duration::from_secs(30);
 
@@ -241,6 +243,18 @@ impl Record {
             | Action::Fill { .. } => fault.hosts.contains(&host),
             _ => false,
         }
+    }
+
+    /// Whether a pod has been out of reach for so long, beside others that are not, that it counts as deleted.
+    pub(super) fn is_written_off(&self, host: u8, at: Duration) -> bool {
+        let silences = |fault: &Fault, pod| {
+            self.takes_down(fault, pod) && !matches!(fault.action, Action::Fill { .. })
+        };
+        let faults = || self.faults_in(at, at);
+        let mut pods = self.layout.controllers()..self.layout.hosts;
+        self.layout.is_pod(host)
+            && faults().any(|one| silences(one, host) && one.to.min(at) >= one.from + POD_RETENTION)
+            && pods.any(|pod| !faults().any(|fault| silences(fault, pod)))
     }
 
     /// Whether no fault and no outage touches a period.

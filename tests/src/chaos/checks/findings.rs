@@ -6,7 +6,7 @@ use cairn_harness::exit;
 
 use super::success::intended_value;
 use crate::chaos::game::{Game, Harm, Kind as GameKind, Source};
-use crate::chaos::record::{Command, Fault, GameRun, HEALTH_GRACE, Intent, Outage, Record};
+use crate::chaos::record::{Command, Ending, Fault, GameRun, HEALTH_GRACE, Intent, Outage, Record};
 use crate::chaos::scenario::Action;
 
 /// The time within which a problem must become a finding.
@@ -71,14 +71,19 @@ pub(in crate::chaos) fn due(record: &Record, now: Duration) -> Vec<Problem> {
             false => last_absence(record, place.host),
         };
         if outage.game.reads == Source::Files || is_observable(record, outage, restarted, now) {
-            let (since, text) = (outage.from.max(restarted), format!("{place} is down"));
+            // A game that someone has restarted looks repaired until it is seen to fail again.
+            let endings =
+                record.games.iter().filter(|run| run.place == place).flat_map(|run| run.ended);
+            let repairs = endings.filter(|(_, ending)| *ending == Ending::Restarted);
+            let since = repairs.map(|(at, _)| at).fold(outage.from.max(restarted), Duration::max);
+            let text = format!("{place} is down");
             add(Kind::GameDown, Some(place.host), since, grace(outage.game), text);
         }
     }
     if let Some((value, decided)) = intended_value(record) {
         for run in record.games.iter().filter(|run| run.played_until() > now) {
             let Some((since, what)) = run.last_use(now) else { continue };
-            if what.version.value != value {
+            if what.version.value != value && !record.is_written_off(run.place.host, now) {
                 let is_busy = record.faults_in(now, now).any(|fault| {
                     matches!(fault.action, Action::Busy { .. })
                         && fault.hosts.contains(&run.place.host)

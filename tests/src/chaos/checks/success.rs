@@ -89,7 +89,11 @@ fn false_success(record: &Record, command: &Command) -> Option<Finding> {
             Action::Isolate { .. } | Action::Mute { .. } => fault.hosts.contains(&command.host),
             _ => false,
         };
-        command.exceptions.contains(&run.node) && faults().any(explains)
+        // `agents of CHANNEL` stands for all pods.
+        let is_listed = command.exceptions.contains(&run.node)
+            || record.layout.is_pod(host) && command.exceptions.contains("agents");
+        is_listed && faults().any(explains)
+            || record.is_written_off(host, ended)
             || faults().any(|fault| fault.hosts.contains(&host) && hides(fault, ended))
     };
     let runs = record.games.iter().filter(|run| run.played_until() > at || run.started > ended);

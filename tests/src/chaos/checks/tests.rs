@@ -6,7 +6,7 @@ use super::canary::{self, Truth, Verdict};
 use super::findings::{self, Kind};
 use super::success;
 use crate::chaos::deployment::{Deployment, Layout};
-use crate::chaos::game::{Game, Harm, Use, Version};
+use crate::chaos::game::{Game, Harm, Source, Use, Version};
 use crate::chaos::outcome::Finding;
 use crate::chaos::record::{Command, Ending, Fault, GameRun, Intent, Place, Record};
 use crate::chaos::scenario::StagedOptions;
@@ -41,6 +41,11 @@ impl Record {
 
     fn uses(self, host: u8, at: u64, version: Version) -> Record {
         self.game(host, |run| run.uses.push((s(at), Use { version, is_disabled: false })))
+    }
+
+    fn in_pods(mut self) -> Record {
+        self.layout.deployment = Deployment::Sidecars;
+        self
     }
 
     fn crash(self, host: u8, at: u64) -> Record {
@@ -141,9 +146,7 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
     let fails = || fleet().stage(NEW, 4, 1);
     let refused_among_pods = |canary_ends| {
         let ended = Some((s(canary_ends), Ending::Finished));
-        let mut record = fleet().stage(NEW, 2, 0).game(1, |run| run.ended = ended);
-        record.layout.deployment = Deployment::Sidecars;
-        record
+        fleet().in_pods().stage(NEW, 2, 0).game(1, |run| run.ended = ended)
     };
     let held_after_matches = |count: u64| {
         let game = serde_json::from_str(r#"{"reads": "sdk", "kind": "match", "closes": false}"#);
@@ -153,11 +156,15 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
             record =
                 record.start(2, start, OLD).game(2, |run| (run.game, run.ended) = (game, ended));
         }
-        record = record.stage(NEW, 5, 1);
+        record = record.start(2, count * 20, OLD).game(2, |run| run.game = game).stage(NEW, 5, 1);
         if let Intent::Release { staged: Some(staged), .. } = &mut record.commands[0].intent {
             staged.bake = s(20);
         }
         record
+    };
+    let held_with_probe = || {
+        let record = held_after_matches(0).game(2, |run| run.game.closes = true).start(2, 0, OLD);
+        record.game(2, |run| (run.place.game, run.game.reads) = (1, Source::Files))
     };
     let unpublished = || {
         let mut record = fleet().stage(NEW, 5, 0);
@@ -172,6 +179,8 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         (refused_among_pods(100), (Harmless, Other), ""),
         (held_after_matches(3), (Harmless, Held), ""),
         (held_after_matches(4), (Harmless, Held), "C9.false_hold"),
+        (held_with_probe(), (Harmless, Held), "C9.false_hold"),
+        (held_with_probe().in_pods(), (Harmless, Held), ""),
         (unpublished(), (Harmless, Other), "requests"),
         (unpublished().fault("hang_disk", 0, 90, 200), (Harmless, Other), ""),
         (fails().fault("deploy", 1, 105, 110), (Harmless, RolledBack), "C9.false_rollback"),
@@ -205,6 +214,10 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
 fn a_problem_is_due_after_a_minute_and_until_it_ends() {
     let dead = || fleet().uses(1, 10, BAD).crash(1, 10);
     let looping = || dead().start(1, 30, BAD).crash(1, 31).start(1, 60, BAD).crash(1, 61);
+    let restarted = || {
+        let ended = Some((s(65), Ending::Restarted));
+        dead().game(1, |run| run.ended = ended).start(1, 65, BAD).crash(1, 65)
+    };
     let stale = || fleet().uses(1, 101, NEW).release(5, &[]);
     let beside = |record: Record, kind: &str| {
         record.start(1, 0, OLD).game(1, |run| {
@@ -216,6 +229,8 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
         (dead(), 69, None),
         (dead(), 70, Some(Kind::GameDown)),
         (looping(), 70, Some(Kind::GameDown)),
+        (restarted(), 124, None),
+        (restarted(), 125, Some(Kind::GameDown)),
         (looping().start(1, 65, OLD), 70, None),
         (looping().start(1, 65, Version { value: 2, ..BAD }).crash(1, 69), 70, None),
         (
@@ -233,6 +248,9 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
             Some(Kind::GameDown),
         ),
         (fleet().uses(1, 10, Version::EDITED), 70, Some(Kind::WrongVersion)),
+        (stale().in_pods().fault("isolate", 2, 100, 300), 190, None),
+        (stale().in_pods().fault("isolate", 2, 140, 300), 190, Some(Kind::WrongVersion)),
+        (stale().in_pods().fault("mute", 0, 100, 300), 190, Some(Kind::WrongVersion)),
         (stale(), 189, None),
         (stale(), 190, Some(Kind::WrongVersion)),
         (stale().fault("busy", 2, 90, 300), 190, Some(Kind::Postponed)),

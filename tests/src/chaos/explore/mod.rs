@@ -4,12 +4,14 @@ mod draw;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
+use futures::FutureExt as _;
 
 use super::checks::canary::{Truth, Verdict};
 use super::deployment::Deployment;
@@ -62,7 +64,10 @@ impl Search {
                 let text = draw::draw(seed, self.settings.previous.is_some());
                 let scenario = Scenario::parse(format!("seed-{seed}"), &text)?;
                 log(&format!("{} ({}) starts", scenario.name, scenario.deployment));
-                let result = run(&scenario, &self.settings, &|_| {}).await;
+                // A bug in the harness must lose neither this scenario nor the totals.
+                let result =
+                    AssertUnwindSafe(run(&scenario, &self.settings, &|_| {})).catch_unwind().await;
+                let result = result.unwrap_or_else(|_| Err(anyhow!("the harness panicked").into()));
                 log(&self.save(&scenario, &text, &result)?);
                 lock().add(seed, &scenario, result.ok().as_ref());
             }
