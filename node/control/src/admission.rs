@@ -12,10 +12,10 @@ use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Rollback};
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
+use cairn_types::text::name_list;
 
 use crate::approval::Signers;
 use crate::command::{BRIDGE, line};
-use crate::report::name_list;
 use crate::rollout::identity;
 
 /// A node's view of a channel, against which proposals are checked.

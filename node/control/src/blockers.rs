@@ -6,13 +6,13 @@ use crate::archive::identity;
 use crate::supply::Supply;
 use cairn_bundle::value::instant_text;
 use cairn_gossip::{BundleRef, Replica};
+use cairn_types::text::name_list;
 
 use cairn_types::blocker::{Blocker, BlockerKind};
 use cairn_types::status::NO_ANSWER_YET;
 
 use crate::election::Election;
 use crate::host::Certificate;
-use crate::report::name_list;
 use crate::rollout::Rollouts;
 
 /// The earliest warning before a certificate expires.

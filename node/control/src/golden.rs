@@ -1,5 +1,8 @@
 //! Golden files for status reports and kill notices.
 
+use cairn_games::{
+    Adoption, GameHealth, GameState, History, Hold, LastRun, Measurements, Servers, Tally,
+};
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{NodeId, Notice, Signature};
 use cairn_merkle::Digest;
@@ -11,9 +14,6 @@ use cairn_types::status::Rejection;
 use cairn_types::traffic::{Games, Usage};
 
 use crate::archive::digests::{StateDigests, combine};
-use crate::games::{
-    Adoption, GameHealth, GameState, History, Hold, LastRun, Measurements, Servers, Tally,
-};
 use crate::kill::{Kill, Record, Register};
 use crate::report::{
     ChannelReport, Floor, Participation, Reachability, RelayedFailure, Report, StorageReport,

@@ -32,7 +32,6 @@ pub mod election;
 mod epoch;
 mod findings;
 mod fleet;
-mod games;
 #[cfg(test)]
 mod golden;
 mod host;
@@ -40,7 +39,6 @@ pub mod key_list;
 pub mod kill;
 mod node;
 pub mod notify;
-pub mod probe;
 pub mod receipt;
 pub mod recovery;
 mod report;
@@ -50,9 +48,10 @@ mod supply;
 pub mod survey;
 
 pub use blockers::blocks_version;
+pub use cairn_games::probe;
+pub use cairn_types::text::name_list;
 #[doc(hidden)]
 pub use defects::Defects;
 pub use epoch::{EPOCHS_KEPT, epoch_max};
 pub use host::{Certificate, Facts, Host};
 pub use node::{Control, Effect, NodeRole, Profile, Snapshot};
-pub use report::name_list;

@@ -8,6 +8,7 @@ pub(crate) mod details;
 #[cfg(test)]
 mod tests;
 
+use cairn_games::{GameHealth, LastRun, Measurements, Servers};
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
@@ -25,7 +26,6 @@ use std::time::Duration;
 
 use crate::archive::digests::StateDigests;
 use crate::deviation::Deviation;
-use crate::games::{GameHealth, LastRun, Measurements, Servers};
 
 const FORMAT: u8 = 1;
 /// The feature level of release 0.2: directive format 4, scoped keys and long reports.
@@ -54,8 +54,6 @@ const REASON_CHARS_MAX: usize = 160;
 const OUTPUT_CHARS_MAX: usize = 400;
 /// An older agent's report this close to the size limit may have omitted channels without flagging it.
 const LEGACY_MARGIN_BYTES: usize = 128;
-/// Maximum number of nodes that a message names; the others are counted.
-const NAMED_MAX: usize = 5;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Report {
@@ -522,13 +520,4 @@ pub(crate) fn take_or_default<T: Default + DeserializeOwned>(rest: &mut &[u8]) -
     let (field, after) = postcard::take_from_bytes(std::mem::take(rest)).unwrap_or_default();
     *rest = after;
     field
-}
-
-/// Formats the first few node names, followed by the number of the rest.
-pub fn name_list(nodes: &[impl AsRef<str>]) -> String {
-    let listed: Vec<&str> = nodes.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
-    match nodes.len().saturating_sub(NAMED_MAX) {
-        0 => listed.join(", "),
-        more => format!("{} and {more} more", listed.join(", ")),
-    }
 }

@@ -133,6 +133,18 @@ pub fn shell_command(args: &[String]) -> String {
     format!("cairn {args}")
 }
 
+/// Maximum number of names in a message; the others are counted.
+const NAMED_MAX: usize = 5;
+
+/// Formats the first few names, followed by the number of the rest.
+pub fn name_list(names: &[impl AsRef<str>]) -> String {
+    let listed: Vec<&str> = names.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
+    match names.len().saturating_sub(NAMED_MAX) {
+        0 => listed.join(", "),
+        more => format!("{} and {more} more", listed.join(", ")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;

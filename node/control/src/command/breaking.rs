@@ -3,12 +3,11 @@
 use cairn_gossip::BundleRef;
 use cairn_types::channels::Channel;
 use cairn_types::status::Status;
-use cairn_types::text::sanitize;
+use cairn_types::text::{name_list, sanitize};
 use cairn_types::traffic::Usage;
 
 use super::line::is_earlier;
 use super::release::is_rolling_back;
-use crate::report::name_list;
 
 /// The reason for [`must_wait`].
 pub const AWAITS_MEMBERS: &str = "this controller has not heard from its fleet yet; releases wait for that, rollbacks and kills do not";

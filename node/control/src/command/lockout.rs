@@ -4,9 +4,7 @@ use cairn_types::blocker::BlockerKind;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{LockedOut, Status};
-use cairn_types::text::sanitize;
-
-use crate::report::name_list;
+use cairn_types::text::{name_list, sanitize};
 
 /// Checks that a change to `channel` can reach a game.
 ///

@@ -10,11 +10,10 @@ use cairn_types::status::{
     DISK_CODE, FETCH_CODE, MemberChannel, MemberState, MemberStatus, NodeRollout, Pins, Rejection,
     Status, is_reload_fault, is_transient,
 };
-use cairn_types::text::sanitize;
+use cairn_types::text::{name_list, sanitize};
 
 use super::change::Change;
 use super::lockout;
-use crate::report::name_list;
 
 /// The state that a command waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]

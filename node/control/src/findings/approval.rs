@@ -3,10 +3,11 @@
 use cairn_types::health::{Code, Finding};
 use cairn_types::status::Status;
 use cairn_types::suggest;
+use cairn_types::text::name_list;
 
 use super::Inputs;
 use crate::approval::enforcement::PREFIX;
-use crate::report::{LEVEL_TARGETING, name_list};
+use crate::report::LEVEL_TARGETING;
 
 pub(super) fn findings(
     Inputs { status, reports, stopped_before_0_6, .. }: &Inputs<'_>,

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_gossip::NodeId;
 use cairn_types::health::{Code, Finding};
+use cairn_types::text::name_list;
 
-use crate::report::{Report, name_list};
+use crate::report::Report;
 
 const NEXT_STEP: &str = "publish missing content again; for other records, compare `cairn keys \
                          show` with another host's, and read the agent's log";

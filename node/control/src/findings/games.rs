@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use cairn_bundle::value::instant_text;
+use cairn_games::Trouble;
 use cairn_gossip::Directive;
 use cairn_types::health::{Code, Finding};
+use cairn_types::text::name_list;
 
 use super::Inputs;
-use crate::games::Trouble;
-use crate::report::{Report, name_list};
+use crate::report::Report;
 
 pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     let last_change = |channel: &str| {

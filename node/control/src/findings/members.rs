@@ -10,11 +10,12 @@ use cairn_types::status::{
     is_transient,
 };
 use cairn_types::suggest;
+use cairn_types::text::name_list;
 
 use super::Inputs;
 use crate::archive::identity;
 use crate::fleet::members::{DISK_HUNG, channel_health, disk_detail};
-use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, name_list};
+use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS};
 
 const COMPARE_KEYS: &str = "compare `cairn keys show` on the trust directories of two hosts";
 

@@ -14,9 +14,10 @@ use cairn_gossip::{Directive, NodeId, Time};
 use cairn_types::health::{Code, Finding};
 use cairn_types::kills::KillStatus;
 use cairn_types::status::Status;
+use cairn_types::text::name_list;
 
 use crate::command::breaking::AWAITS_MEMBERS;
-use crate::report::{Report, name_list};
+use crate::report::Report;
 
 /// A change of leader briefly leaves none, or shows two until the former one is declared down.
 const ELECTION_GRACE: Duration = Duration::from_secs(25);

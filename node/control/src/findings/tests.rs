@@ -1,7 +1,7 @@
+use cairn_games::GameHealth;
 use cairn_types::status::{MemberState, MemberStatus, RELOAD_PENDING_CODE, Rejection};
 
 use super::*;
-use crate::games::GameHealth;
 use crate::report::{ChannelReport, LEVEL, Reachability};
 
 /// A healthy fleet of a controller, `n0`, and three agents.

@@ -8,6 +8,7 @@ mod vanished;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_games::{History, LastRun, Tally};
 use cairn_gossip::status::Down;
 use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
 use cairn_merkle::Digest;
@@ -15,7 +16,6 @@ use cairn_merkle::Digest;
 pub(crate) use self::lag::Lag;
 pub(crate) use self::queries::Queries;
 use self::vanished::Vanished;
-use crate::games::{History, LastRun, Tally};
 use crate::report::{
     LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, LEVEL_TARGETING, Report,
 };

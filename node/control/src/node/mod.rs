@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_core::Agent;
+use cairn_games::{Monitor, Pods};
 use cairn_gossip::{ChannelRecord, Epoch, Input, Member, NodeId, Time};
 use cairn_merkle::Digest;
 use cairn_types::health::{Finding, Refusal};
@@ -24,7 +25,6 @@ use crate::defects::Defects;
 use crate::election::{self, Candidacy, Election};
 use crate::findings::{Leaders, Onsets};
 use crate::fleet::{Fleet, Lag, Queries};
-use crate::games::{Monitor, Pods};
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::recovery::Start;
@@ -342,7 +342,7 @@ impl Control {
     /// Returns the names of any members too old to support per-channel events, as of the last poll.
     pub fn without_event_channels(&self) -> Option<String> {
         let older: Vec<String> = self.fleet.before_0_5().map(|member| member.name()).collect();
-        (!older.is_empty()).then(|| crate::report::name_list(&older))
+        (!older.is_empty()).then(|| cairn_types::text::name_list(&older))
     }
 
     /// Returns whether this node fires the timers while no leader is elected, as of the last poll: the

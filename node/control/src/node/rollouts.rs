@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use cairn_core::Agent;
+use cairn_games::CanaryStep;
 use cairn_gossip::Time;
 use cairn_types::liveness::{Server, ServerState};
 
 use super::scans::{self, Scan};
 use super::{Control, NodeRole};
-use crate::games::CanaryStep;
 use crate::host::Host;
 use crate::report::details::confirmation_delay;
 use crate::report::{Participation, report_interval};

@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
+use cairn_games::{Measurements, Tally};
 use cairn_gossip::Time;
 
 use super::{Participation, Report};
-use crate::games::{Measurements, Tally};
 
 /// Number of reporting intervals for which the record's counters may be outdated.
 const COUNTER_INTERVALS: u32 = 10;
@@ -119,7 +119,7 @@ impl Participation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::games::Servers;
+    use cairn_games::Servers;
 
     const INTERVAL: Option<Duration> = Some(Duration::from_secs(1));
 

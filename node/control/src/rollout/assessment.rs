@@ -1,11 +1,10 @@
 //! The health of a rollout's current step, from the stages of its nodes.
 
+use cairn_games::Hold;
 use cairn_gossip::rollout::{FULL_SHARE, rank};
 use cairn_gossip::{NodeId, Rollout, Step};
 use cairn_types::channels::Node;
-
-use crate::games::Hold;
-use crate::report::name_list;
+use cairn_types::text::name_list;
 
 /// A node in a rollout.
 #[derive(Debug, Clone, PartialEq, Eq)]

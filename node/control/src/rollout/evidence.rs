@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use cairn_games::{Adoption, GameState, Tally};
 use cairn_gossip::NodeId;
 use cairn_types::error_rate::ErrorSample;
 use serde::{Deserialize, Serialize};
 
 use super::Identity;
-use crate::games::{Adoption, GameState, Tally};
 use crate::report::{Participation, Report};
 
 const FORMAT: u8 = 1;

@@ -1,16 +1,16 @@
 //! The gates on servers: a step passes if the canaries' servers stay up, and fails if they do not come back.
 //!
-//! Each canary reports on its own [servers](crate::games::Servers). The leader adds what no node sees: the
+//! Each canary reports on its own [servers](cairn_games::Servers). The leader adds what no node sees: the
 //! baseline, which says what is normal, and servers that are replaced together with their sidecar.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_games::{GameState, Hold, Measurements, SHORT_MAX, Servers, Tally, early_limit};
 use cairn_gossip::{NodeId, Time};
 
 use super::evidence::BootId;
-use crate::games::{GameState, Hold, Measurements, SHORT_MAX, Servers, Tally, early_limit};
 
 /// The baseline's record during a rollout replaces its history once that predicts so many endings.
 const PREDICTED_MIN: f64 = 4.0;

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_core::{Agent, StageFault};
+use cairn_games::{Measurements, Observation, Servers, Tally};
 use cairn_gossip::{Directive, Rollout, Time};
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
 use super::{Identity, identity};
 use crate::fleet::Fleet;
-use crate::games::{Measurements, Observation, Servers, Tally};
 use crate::host::Host;
 use crate::report::{LEVEL_GAMES, Participation, report_interval};
 

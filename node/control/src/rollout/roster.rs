@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_games::{Adoption, GameState, Hold, Servers, Tally};
 use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::status::Down;
 use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
@@ -22,7 +23,6 @@ use super::restarts::{Exposure, Restarts};
 use super::suspension::Suspension;
 use crate::defects::Defects;
 use crate::fleet::{Fleet, Member};
-use crate::games::{Adoption, GameState, Hold, Servers, Tally};
 use crate::report::{LEVEL_GAMES, LEVEL_SERVERS, Participation, Report};
 
 /// The longest wait for other nodes' error rates before a canary is compared without them.

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_games::Hold;
 use cairn_gossip::rollout::RolloutAction;
 use cairn_gossip::{Directive, Replica, Rollout, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
 use cairn_types::duration::{format_exact, show};
+use cairn_types::text::name_list;
 
 use super::assessment::{
     Health, Stage, assess, at_stage, canaries_count, failing, is_mostly_deferred, is_served,
@@ -20,8 +22,7 @@ use super::game_gates::is_few;
 use super::identity;
 use super::metric_gates::{GateState, MetricGate, Query, Reading};
 use super::roster::{Roster, View};
-use crate::games::Hold;
-use crate::report::{RelayedFailure, name_list};
+use crate::report::RelayedFailure;
 
 /// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and
 /// the coordinator.

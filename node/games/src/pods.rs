@@ -8,8 +8,8 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-use super::tally::START_MS;
-use super::{SHORT_MAX, Tally};
+use crate::tally::START_MS;
+use crate::{SHORT_MAX, Tally};
 
 /// The successive generations of pods that make a loop. One deploy or scale-in ends only one.
 const GENERATIONS_MIN: u32 = 3;
@@ -22,17 +22,17 @@ const QUIET_MIN: Duration = Duration::from_secs(20);
 
 /// The servers of one channel in a pod that is stopping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LastRun {
-    pub(crate) channel: String,
+pub struct LastRun {
+    pub channel: String,
     /// The longest run of any server.
-    pub(crate) run_ms: u64,
+    pub run_ms: u64,
     /// The last server that ended without an orderly exit.
-    pub(crate) ended: Option<String>,
+    pub ended: Option<String>,
 }
 
 /// The endings of one channel's pods.
 #[derive(Debug, Default)]
-pub(crate) struct Pods {
+pub struct Pods {
     /// The runs that were not early.
     record: Tally,
     streak: Option<Streak>,
@@ -56,7 +56,7 @@ struct Streak {
 
 impl Pods {
     /// Records a pod that has just stopped.
-    pub(crate) fn record(&mut self, pod: &str, last: &LastRun, now: Time) {
+    pub fn record(&mut self, pod: &str, last: &LastRun, now: Time) {
         let length = Duration::from_millis(last.run_ms);
         let started_after = |at: Time| now.since(at) > length.saturating_add(REPORT_SKEW);
         let run =
@@ -88,11 +88,7 @@ impl Pods {
 
     /// Ends the streak once a newer pod has stayed up: an autoscaler may remove the youngest again and again.
     /// `live` has each sidecar of the channel, with the game time that it reports.
-    pub(crate) fn observe(
-        &mut self,
-        mut live: impl Iterator<Item = (NodeId, Duration)>,
-        now: Time,
-    ) {
+    pub fn observe(&mut self, mut live: impl Iterator<Item = (NodeId, Duration)>, now: Time) {
         self.streak.take_if(|streak| {
             let older =
                 streak.older.get_or_insert_with(|| live.by_ref().map(|(node, _)| node).collect());
@@ -102,7 +98,7 @@ impl Pods {
     }
 
     /// Returns the last server that ended in a crash loop.
-    pub(crate) fn crash_loop(&self, now: Time) -> Option<&str> {
+    pub fn crash_loop(&self, now: Time) -> Option<&str> {
         let streak = self.streak.as_ref().filter(|one| one.generations >= GENERATIONS_MIN)?;
         let is_current =
             now.since(streak.last_at) < (streak.period * 3).clamp(QUIET_MIN, SHORT_MAX);

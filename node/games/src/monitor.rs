@@ -1,4 +1,4 @@
-//! Assigns the runs of a channel's servers on this node to [slots](super::slot), and sums up their state.
+//! Assigns the runs of a channel's servers on this node to [slots](crate::slot), and sums up their state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,11 +6,11 @@ use std::time::Duration;
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Liveness, Server, ServerState};
+use cairn_types::text::name_list;
 
-use super::slot::{RESTART_MAX, SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
-use super::tally::START_MS;
-use super::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
-use crate::report::name_list;
+use crate::slot::{RESTART_MAX, SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
+use crate::tally::START_MS;
+use crate::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
 
 /// Time for which the jobs of a program are remembered.
 const JOBS_TTL: Duration = Duration::from_secs(3_600);
@@ -21,27 +21,27 @@ const OBSERVATION_MAX_MS: u64 = 2_000;
 
 /// The step in which this node serves a rollout's version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CanaryStep {
-    pub(crate) index: u8,
-    pub(crate) bake: Duration,
+pub struct CanaryStep {
+    pub index: u8,
+    pub bake: Duration,
 }
 
 /// The result of one snapshot.
 #[derive(Debug, Default)]
-pub(crate) struct Observation {
+pub struct Observation {
     /// The change since the previous snapshot.
-    pub(crate) delta: Tally,
-    pub(crate) servers: Servers,
-    pub(crate) adoption: Adoption,
+    pub delta: Tally,
+    pub servers: Servers,
+    pub adoption: Adoption,
     /// The error of a probe that fails this canary.
-    pub(crate) probe_error: Option<String>,
+    pub probe_error: Option<String>,
     /// The longest time since a server that is up made progress. `None` while one is starting.
-    pub(crate) quiet_for: Option<Duration>,
+    pub quiet_for: Option<Duration>,
 }
 
 /// The servers of one channel on this node.
 #[derive(Debug, Default)]
-pub(crate) struct Monitor {
+pub struct Monitor {
     observed_at: Time,
     version: Option<Digest>,
     step: Option<CanaryStep>,
@@ -62,7 +62,7 @@ pub(crate) struct Monitor {
 
 impl Monitor {
     /// Takes a snapshot while the node serves `version`.
-    pub(crate) fn observe(
+    pub fn observe(
         &mut self,
         liveness: &Liveness,
         version: Option<Digest>,
@@ -292,12 +292,12 @@ impl Monitor {
     }
 
     /// Returns whether no server runs or is expected back.
-    pub(crate) fn is_absent(&self) -> bool {
+    pub fn is_absent(&self) -> bool {
         self.slots.iter().all(|slot| slot.status == Status::Free)
     }
 
     /// Brings the reported history up to date, if it is outdated or this is the node's last report.
-    pub(crate) fn refresh(&mut self, is_in_rollout: bool, is_leaving: bool) {
+    pub fn refresh(&mut self, is_in_rollout: bool, is_leaving: bool) {
         let needs_report = |(version, tally): &(Digest, Tally)| {
             tally.needs_report(self.reported.of(*version), is_in_rollout)
         };
@@ -312,13 +312,13 @@ impl Monitor {
     }
 
     /// Returns the channel's entry in a sidecar's last report, if it has had a server.
-    pub(crate) fn last_run(&self, channel: &str) -> Option<LastRun> {
+    pub fn last_run(&self, channel: &str) -> Option<LastRun> {
         let run_ms = self.longest_run?.as_millis() as u64;
         Some(LastRun { channel: channel.to_owned(), run_ms, ended: self.last_ended.clone() })
     }
 
     /// Returns the channel's entry in this node's report, unless there is nothing to report.
-    pub(crate) fn report(&self, channel: &str) -> Option<GameHealth> {
+    pub fn report(&self, channel: &str) -> Option<GameHealth> {
         let (slots, now) = (|| self.slots.iter(), self.observed_at);
         let detailed = |trouble: Trouble, detail: &String| format!("{}: {detail}", trouble.text());
         let error =

@@ -6,7 +6,7 @@ use std::ops::Add;
 use serde::{Deserialize, Serialize};
 
 /// A server that ends sooner has not got past its start.
-pub(super) const START_MS: u64 = 10_000;
+pub(crate) const START_MS: u64 = 10_000;
 /// Servers that live longer on average are not matches.
 const MATCH_MS_MAX: u64 = 2 * 3_600_000;
 /// Up to this multiple of the baseline's figure is normal: hosts differ.
@@ -18,14 +18,14 @@ const SILENCE_MARGIN: f64 = 0.25;
 
 /// The behaviour of servers over some period. Times are summed over servers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tally {
-    pub(crate) game_ms: u64,
+pub struct Tally {
+    pub game_ms: u64,
     /// The part of `game_ms` without progress.
-    pub(crate) silent_ms: u64,
+    pub silent_ms: u64,
     /// Runs that ended without an orderly exit.
-    pub(crate) exits: u64,
+    pub exits: u64,
     /// Number of times that a server stopped making progress.
-    pub(crate) stalls: u64,
+    pub stalls: u64,
 }
 
 impl Tally {
@@ -39,21 +39,21 @@ impl Tally {
     }
 
     /// Merges two readings of the same counters.
-    pub(crate) fn merge_max(self, other: Tally) -> Tally {
+    pub fn merge_max(self, other: Tally) -> Tally {
         self.combine(other, u64::max)
     }
 
-    pub(crate) fn without(self, part: Tally) -> Tally {
+    pub fn without(self, part: Tally) -> Tally {
         self.combine(part, u64::saturating_sub)
     }
 
-    pub(crate) fn has_other_incidents(self, earlier: Tally) -> bool {
+    pub fn has_other_incidents(self, earlier: Tally) -> bool {
         (self.exits, self.stalls) != (earlier.exits, earlier.stalls)
     }
 
     /// Returns whether the change since `reported` warrants a new report. Time thresholds are proportional,
     /// so a stable node reports less and less often.
-    pub(crate) fn needs_report(self, reported: Tally, is_in_rollout: bool) -> bool {
+    pub fn needs_report(self, reported: Tally, is_in_rollout: bool) -> bool {
         let step = |ms: u64| if is_in_rollout { (ms / 4).max(1_000) } else { ms.max(60_000) };
         let has_grown = |now: u64, then: u64| now.saturating_sub(then) >= step(then);
         self.has_other_incidents(reported)
@@ -62,35 +62,35 @@ impl Tally {
     }
 
     /// Scales a count of this tally to the time of `other`.
-    pub(crate) fn scaled(self, count: u64, other: Tally) -> f64 {
+    pub fn scaled(self, count: u64, other: Tally) -> f64 {
         count as f64 * other.game_ms as f64 / self.game_ms.max(1_000) as f64
     }
 
     /// Returns whether one of the counts is normal for this baseline.
-    pub(crate) fn allows(self, other: Tally, count: fn(Tally) -> u64) -> bool {
+    pub fn allows(self, other: Tally, count: fn(Tally) -> u64) -> bool {
         count(other) as f64 <= RATIO_NORMAL * self.scaled(count(self), other)
     }
 
     /// Returns whether a silent share, of time or of servers, is normal for this baseline.
-    pub(crate) fn allows_silence(self, silent: u64, all: u64) -> bool {
+    pub fn allows_silence(self, silent: u64, all: u64) -> bool {
         let usual = self.silent_ms as f64 / self.game_ms.max(1) as f64;
         silent as f64 / all.max(1) as f64 <= (usual * RATIO_NORMAL).min(usual + SILENCE_MARGIN)
     }
 
     /// Returns whether so many servers end as matches do. One ending of each, as in a deploy, does not show that.
-    pub(crate) fn is_routine(self, servers: u64) -> bool {
+    pub fn is_routine(self, servers: u64) -> bool {
         self.exits >= 2 * servers.max(1) && self.game_ms / self.exits < MATCH_MS_MAX
     }
 
     /// Returns the length below which a run ends early, by this baseline of so many `servers`.
-    pub(super) fn early_ms(self, servers: u64) -> u64 {
+    pub(crate) fn early_ms(self, servers: u64) -> u64 {
         let usual_ms = self.game_ms / self.exits.saturating_add(servers).max(1);
         START_MS.max(usual_ms / 3 * 2)
     }
 
     /// Returns whether a `streak` of early endings is a crash loop, by this baseline of so many `servers`.
     /// `total` has the streak's surroundings, and is one of so many `trials`.
-    pub(crate) fn shows_loop(self, servers: u64, streak: Tally, total: Tally, trials: u64) -> bool {
+    pub fn shows_loop(self, servers: u64, streak: Tally, total: Tally, trials: u64) -> bool {
         let is_early = streak.game_ms / streak.exits.max(1) < self.early_ms(servers);
         // One more ending than was seen allows for a small sample.
         let mean = self.scaled(self.exits.saturating_add(self.exits.min(1)), total);

@@ -1,7 +1,10 @@
 //! The health of servers: each node measures its own, and rollouts compare canaries with the baseline.
+//!
+//! This crate is internal to Cairn: its API can change in any release.
 
 mod monitor;
 mod pods;
+pub mod probe;
 mod slot;
 mod tally;
 
@@ -13,23 +16,23 @@ use cairn_types::error_rate::ErrorSample;
 use cairn_types::liveness::{Lag, Liveness, Server};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::monitor::{CanaryStep, Monitor, Observation};
-pub(crate) use self::pods::{LastRun, Pods};
-pub(crate) use self::tally::Tally;
+pub use self::monitor::{CanaryStep, Monitor, Observation};
+pub use self::pods::{LastRun, Pods};
+pub use self::tally::Tally;
 
 /// A run is short below this length, whatever the bake time.
-pub(crate) const SHORT_MAX: Duration = Duration::from_secs(60);
+pub const SHORT_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of versions in a [`History`]: the live version, a baseline and a superseded canary.
 const VERSIONS_MAX: usize = 3;
 
 /// Returns the length below which a replacement has ended early. Longer runs may be ended by successive deploys.
-pub(crate) fn early_limit(bake: Duration) -> Duration {
+pub fn early_limit(bake: Duration) -> Duration {
     bake.clamp(SHORT_MAX, SHORT_MAX * 10)
 }
 
 /// The reason why a server holds a step, most serious first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Hold {
+pub enum Hold {
     /// It ran steadily, and is missing.
     Dead,
     Hung,
@@ -45,30 +48,30 @@ pub(crate) enum Hold {
 
 impl Hold {
     /// Returns whether the server stops the bake time.
-    pub(crate) fn is_down(self) -> bool {
+    pub fn is_down(self) -> bool {
         !matches!(self, Hold::Baking | Hold::Starting)
     }
 }
 
 /// A node's servers during a rollout. A node on the baseline reports only `count` and `is_up`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Servers {
+pub struct Servers {
     /// The servers that run or are expected back.
-    pub(crate) count: u32,
-    pub(crate) hung_count: u32,
+    pub count: u32,
+    pub hung_count: u32,
     /// Whether some server is up on the node's version.
-    pub(crate) is_up: bool,
+    pub is_up: bool,
     /// Whether some instance has reloaded the version, while another is busy.
-    pub(crate) is_partly_reloaded: bool,
+    pub is_partly_reloaded: bool,
     /// One server's name for each reason.
-    pub(crate) holds: BTreeMap<Hold, String>,
+    pub holds: BTreeMap<Hold, String>,
     /// The server with the most replacements that have ended early in succession, and those runs.
-    pub(crate) streak: Option<(String, Tally)>,
+    pub streak: Option<(String, Tally)>,
 }
 
 impl Servers {
     /// Derives the servers of an agent before 0.7, which reports on all of them together.
-    pub(crate) fn of_older(Measurements { canary, baseline, state, .. }: &Measurements) -> Servers {
+    pub fn of_older(Measurements { canary, baseline, state, .. }: &Measurements) -> Servers {
         let name = || "a game".to_owned();
         let hold = match state {
             GameState::Missing => Some(Hold::Ended),
@@ -86,7 +89,7 @@ impl Servers {
         }
     }
 
-    pub(crate) fn state(&self) -> GameState {
+    pub fn state(&self) -> GameState {
         let has = |hold| self.holds.contains_key(&hold);
         match self.count {
             _ if has(Hold::Dead) || has(Hold::Ended) => GameState::Missing,
@@ -100,7 +103,7 @@ impl Servers {
 
 /// The summary of [`Servers`] that the evidence stores, and that leaders of release 0.6 read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum GameState {
+pub enum GameState {
     #[default]
     Absent,
     Starting,
@@ -111,7 +114,7 @@ pub(crate) enum GameState {
 
 /// Whether a canary's games have run the new version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Adoption {
+pub enum Adoption {
     /// The canary has no games, or only idle ones.
     #[default]
     Unknown,
@@ -122,7 +125,7 @@ pub(crate) enum Adoption {
 }
 
 impl Adoption {
-    pub(crate) fn of(games: &Liveness) -> Adoption {
+    pub fn of(games: &Liveness) -> Adoption {
         match games.lag {
             Some(Lag::Active) => Adoption::Pending,
             None if games.servers.iter().any(Server::is_running) => Adoption::Loaded,
@@ -130,21 +133,21 @@ impl Adoption {
         }
     }
 
-    pub(crate) fn merge(self, later: Adoption) -> Adoption {
+    pub fn merge(self, later: Adoption) -> Adoption {
         if self == Adoption::Loaded { self } else { later }
     }
 }
 
 /// The tallies of the latest versions, most recently updated first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct History(pub(crate) Vec<(Digest, Tally)>);
+pub struct History(pub Vec<(Digest, Tally)>);
 
 impl History {
-    pub(crate) fn of(&self, version: Digest) -> Tally {
+    pub fn of(&self, version: Digest) -> Tally {
         self.0.iter().filter(|(digest, _)| *digest == version).map(|(_, tally)| *tally).sum()
     }
 
-    pub(crate) fn add(&mut self, version: Digest, added: Tally, removed: Tally) {
+    pub fn add(&mut self, version: Digest, added: Tally, removed: Tally) {
         let total = (self.of(version) + added).without(removed);
         self.0.retain(|(digest, _)| *digest != version);
         self.0.insert(0, (version, total));
@@ -154,19 +157,19 @@ impl History {
 
 /// A node's report on the games of one channel, with or without a rollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct GameHealth {
-    pub(crate) channel: String,
+pub struct GameHealth {
+    pub channel: String,
     /// Counted since the agent started.
-    pub(crate) history: History,
+    pub history: History,
     /// A crash loop or a failing probe.
-    pub(crate) problem: Option<String>,
+    pub problem: Option<String>,
     /// A failure signal, or a game that is hung or gone.
-    pub(crate) warning: Option<String>,
+    pub warning: Option<String>,
 }
 
 impl GameHealth {
     /// Returns the problem and the warning, each with its kind.
-    pub(crate) fn troubles(&self) -> impl Iterator<Item = (Trouble, &str)> {
+    pub fn troubles(&self) -> impl Iterator<Item = (Trouble, &str)> {
         use Trouble::{CrashLoop, Gone, Hung, ProbeFailing, Signal};
         let problem = (self.problem.as_deref(), &[ProbeFailing][..], CrashLoop);
         let warning = (self.warning.as_deref(), &[Hung, Gone][..], Signal);
@@ -182,7 +185,7 @@ impl GameHealth {
 
 /// A fault of a node's games.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub enum Trouble {
     ProbeFailing,
     CrashLoop,
     Signal,
@@ -192,7 +195,7 @@ pub(crate) enum Trouble {
 
 impl Trouble {
     /// Returns the start of its text in a report. This is part of the format, and release 0.6 displays it.
-    pub(crate) fn text(self) -> &'static str {
+    pub fn text(self) -> &'static str {
         match self {
             Trouble::ProbeFailing => "the health probe fails",
             Trouble::CrashLoop => "a game is in a crash loop",
@@ -205,19 +208,19 @@ impl Trouble {
 
 /// A node's measurements since a rollout or its agent started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Measurements {
+pub struct Measurements {
     /// Game statistics while the node served the new version.
-    pub(crate) canary: Tally,
+    pub canary: Tally,
     /// Game statistics while the node served the baseline.
-    pub(crate) baseline: Tally,
-    pub(crate) state: GameState,
-    pub(crate) adoption: Adoption,
+    pub baseline: Tally,
+    pub state: GameState,
+    pub adoption: Adoption,
     /// The error of a probe that has failed for too long on the new version.
-    pub(crate) probe_error: Option<String>,
+    pub probe_error: Option<String>,
     /// The latest evaluations on the baseline, including those before the rollout.
-    pub(crate) baseline_errors: ErrorSample,
+    pub baseline_errors: ErrorSample,
     /// Errors that fail the gate unless the baseline has them too, with the failure reason to report.
-    pub(crate) errors: Option<(ErrorSample, String)>,
+    pub errors: Option<(ErrorSample, String)>,
     /// The challenge nonces after which all the node's games have made progress.
-    pub(crate) confirmed: Vec<u64>,
+    pub confirmed: Vec<u64>,
 }

@@ -6,15 +6,15 @@ use std::time::Duration;
 use cairn_gossip::Time;
 use cairn_types::liveness::{Server, ServerState};
 
-use super::tally::START_MS;
-use super::{Hold, Tally, early_limit};
+use crate::tally::START_MS;
+use crate::{Hold, Tally, early_limit};
 
 /// A server without progress for this long is hung.
-pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A process of this age can be a server.
-pub(super) const STEADY_MIN: Duration = Duration::from_secs(2);
+pub(crate) const STEADY_MIN: Duration = Duration::from_secs(2);
 /// The time within which a server restarts.
-pub(super) const RESTART_MAX: Duration = Duration::from_secs(30);
+pub(crate) const RESTART_MAX: Duration = Duration::from_secs(30);
 /// The vacancy that is a finding: longer than a restart, and recent enough to be news.
 const REPORTED_VACANCY: Range<Duration> = RESTART_MAX..Duration::from_secs(24 * 3_600);
 /// The lone failed probes that a streak ignores. More of them are restarts between two probes.
@@ -29,7 +29,7 @@ const PROMPTNESS_MAX: i8 = 8;
 const VACANCY_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Status {
+pub(crate) enum Status {
     Starting,
     Up,
     Hung,
@@ -52,15 +52,15 @@ enum Role {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Slot {
+pub(crate) struct Slot {
     /// The latest run.
-    pub(super) server: Server,
-    pub(super) status: Status,
+    pub(crate) server: Server,
+    pub(crate) status: Status,
     /// The start of `status`.
     since: Time,
     role: Role,
     /// Whether the slot was created in this step, so that it may be the early replacement of another.
-    pub(super) is_added: bool,
+    pub(crate) is_added: bool,
     /// The time of a rollback since which the server has made no progress.
     harmed_at: Option<Time>,
     /// Whether that rollback interrupted a crash loop.
@@ -70,7 +70,7 @@ pub(super) struct Slot {
     /// The runs of `record` that got past their start, however they ended.
     finished_count: u64,
     /// The [finished runs](Slot::finished) of the program's other slots, which show what is usual too.
-    pub(super) siblings: Tally,
+    pub(crate) siblings: Tally,
     /// The replacements that have ended early in succession. `None` once one has stayed up.
     streak: Option<Tally>,
     /// The streak's endings that were only one failed probe.
@@ -78,7 +78,7 @@ pub(super) struct Slot {
     /// Whether the streak was a crash loop before the live version.
     is_inherited: bool,
     /// The exits of crash loops that are over. They are an outage, and say nothing about what is normal.
-    pub(super) outage_exits: u64,
+    pub(crate) outage_exits: u64,
     /// The start of the step, or the server's latest return.
     baking_since: Time,
     is_baking_again: bool,
@@ -88,12 +88,12 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    pub(super) fn new(is_added: bool, now: Time) -> Slot {
+    pub(crate) fn new(is_added: bool, now: Time) -> Slot {
         Slot { is_added, baking_since: now, ..Slot::default() }
     }
 
     /// `was_harmful`: the previous version is quarantined.
-    pub(super) fn change_version(&mut self, was_harmful: bool, now: Time) {
+    pub(crate) fn change_version(&mut self, was_harmful: bool, now: Time) {
         if was_harmful && self.is_judged() && !self.is_abandoned(now) {
             self.was_looping = self.has_crashed_out(now);
             (self.harmed_at, self.streak, self.blips) = (Some(now), None, 0);
@@ -105,13 +105,13 @@ impl Slot {
     }
 
     /// Returns the mean length of the slot's runs, if they end as matches do.
-    pub(super) fn match_length(&self) -> Option<Duration> {
+    pub(crate) fn match_length(&self) -> Option<Duration> {
         let all = self.runs();
         all.is_routine(1).then(|| Duration::from_millis(all.game_ms / all.exits))
     }
 
     /// `match_length` is that of the program's runs in any slot.
-    pub(super) fn begin_step(&mut self, match_length: Option<Duration>, now: Time) {
+    pub(crate) fn begin_step(&mut self, match_length: Option<Duration>, now: Time) {
         let is_match = self.match_length().is_some()
             || match_length.is_some_and(|length| self.server.age < length * 4);
         self.role = match self.status {
@@ -124,7 +124,7 @@ impl Slot {
 
     /// Applies the state of the slot's current or next run, and returns its incidents. `bake` is zero outside
     /// rollouts.
-    pub(super) fn update(&mut self, server: &Server, bake: Duration, now: Time) -> Tally {
+    pub(crate) fn update(&mut self, server: &Server, bake: Duration, now: Time) -> Tally {
         let status = match server.state {
             ServerState::Starting => Status::Starting,
             ServerState::Up if server.quiet_for < SILENCE_TIMEOUT => Status::Up,
@@ -188,7 +188,7 @@ impl Slot {
     }
 
     /// Returns the slot's share of `ms`. A server that a rolled-back version has left down has none.
-    pub(super) fn time(&self, ms: u64) -> Tally {
+    pub(crate) fn time(&self, ms: u64) -> Tally {
         match self.status {
             _ if self.harmed_at.is_some() && self.status != Status::Up => Tally::default(),
             Status::Up => Tally { game_ms: ms, ..Tally::default() },
@@ -205,22 +205,22 @@ impl Slot {
     }
 
     /// Orders the vacant slots for a new process: first those that have just ended, then the longer run.
-    pub(super) fn claim(&self, now: Time) -> (bool, Duration) {
+    pub(crate) fn claim(&self, now: Time) -> (bool, Duration) {
         (self.vacancy(now) <= PROMPT_MAX, self.server.worked_for())
     }
 
     /// Returns whether the slot has had a series of matches, the last of which has just ended.
-    pub(super) fn awaits_match(&self, now: Time) -> bool {
+    pub(crate) fn awaits_match(&self, now: Time) -> bool {
         self.finished_count >= 2 && self.vacancy(now) <= RESTART_MAX
     }
 
     /// Returns whether the slot's processes are usually replaced at once, so that a pause is not normal.
-    pub(super) fn is_supervised(&self) -> bool {
+    pub(crate) fn is_supervised(&self) -> bool {
         self.promptness > 0
     }
 
     /// Returns the record, with every ending as an exit.
-    pub(super) fn finished(&self) -> Tally {
+    pub(crate) fn finished(&self) -> Tally {
         Tally { exits: self.finished_count.max(self.record.exits), ..self.record }
     }
 
@@ -265,23 +265,23 @@ impl Slot {
         (self.is_inherited, self.blips) = (false, 0);
     }
 
-    pub(super) fn is_looping(&self, now: Time) -> bool {
+    pub(crate) fn is_looping(&self, now: Time) -> bool {
         self.crash_loop().is_some() && !self.is_abandoned(now)
     }
 
     /// Returns whether the server is in a crash loop, or its supervisor has given up on one. A rollback ends
     /// that only once the server is back.
-    pub(super) fn has_crashed_out(&self, now: Time) -> bool {
+    pub(crate) fn has_crashed_out(&self, now: Time) -> bool {
         (self.crash_loop().is_some() || (self.was_looping && self.harmed_at.is_some()))
             && (self.server.is_running() || now.since(self.since) < REPORTED_VACANCY.end)
     }
 
-    pub(super) fn vacancy(&self, now: Time) -> Duration {
+    pub(crate) fn vacancy(&self, now: Time) -> Duration {
         now.since(self.since)
     }
 
     /// Returns whether a process has ended without an orderly exit, and none has replaced it.
-    pub(super) fn is_gone(&self, now: Time) -> bool {
+    pub(crate) fn is_gone(&self, now: Time) -> bool {
         self.status == Status::Missing
             && !self.server.is_probed
             && self.crash_loop().is_none()
@@ -289,36 +289,36 @@ impl Slot {
             && REPORTED_VACANCY.contains(&now.since(self.since))
     }
 
-    pub(super) fn has_failed_to_start(&self) -> bool {
+    pub(crate) fn has_failed_to_start(&self) -> bool {
         self.status == Status::Missing && self.run().game_ms < START_MS
     }
 
-    pub(super) fn is_abandoned(&self, now: Time) -> bool {
+    pub(crate) fn is_abandoned(&self, now: Time) -> bool {
         !self.server.is_running() && now.since(self.since) >= VACANCY_MAX
     }
 
     /// Returns whether the slot's state says anything about the live version.
-    pub(super) fn is_judged(&self) -> bool {
+    pub(crate) fn is_judged(&self) -> bool {
         self.role != Role::Exempt && !self.is_inherited
     }
 
     /// Returns whether the server is up. One that was in a crash loop must have outlived it.
-    pub(super) fn is_up(&self) -> bool {
+    pub(crate) fn is_up(&self) -> bool {
         self.status == Status::Up && !self.is_inherited
     }
 
     /// Returns whether the slot is vacant, and none of its processes has got past its start.
-    pub(super) fn may_be_job(&self) -> bool {
+    pub(crate) fn may_be_job(&self) -> bool {
         self.status == Status::Missing && !self.server.is_probed && !self.has_started
     }
 
     /// Returns the slot's runs, without crash loops that are over.
-    pub(super) fn runs(&self) -> Tally {
+    pub(crate) fn runs(&self) -> Tally {
         let current = self.server.is_running().then(|| self.run());
         self.record + self.streak.unwrap_or_default() + current.unwrap_or_default()
     }
 
-    pub(super) fn streak(&self) -> Option<Tally> {
+    pub(crate) fn streak(&self) -> Option<Tally> {
         let streak = self.streak?;
         let exits = streak.exits.saturating_sub(self.blips.min(BLIPS_MAX));
         (exits > 0).then(|| Tally {
@@ -328,7 +328,7 @@ impl Slot {
         })
     }
 
-    pub(super) fn hold(&self) -> Option<Hold> {
+    pub(crate) fn hold(&self) -> Option<Hold> {
         match self.status {
             Status::Missing | Status::Hung if self.harmed_at.is_some() => Some(Hold::Inherited),
             Status::Starting if self.server.is_probed => Some(Hold::Starting),
