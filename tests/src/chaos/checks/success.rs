@@ -1,5 +1,6 @@
 //! C1, C5 and C10: after exit code 0 the games do what the command named, and keep doing so.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_harness::exit;
@@ -213,6 +214,7 @@ pub(in crate::chaos) fn intended_value(record: &Record) -> Option<(u32, Duration
     for command in changes {
         let is_used = |value| record.games.iter().any(|run| run.first_use_of(value).is_some());
         match (&command.intent, command.exit?, Goal::of(command)) {
+            _ if has_lost_every_copy(record, command) => return None,
             (_, _, Some(Goal::Value(value))) => return Some((value, since)),
             (Intent::Release { staged: Some(_), .. }, exit::ROLLED_BACK, _) => {}
             (Intent::Release { version, staged: None, .. }, exit::TIMEOUT, _)
@@ -224,6 +226,21 @@ pub(in crate::chaos) fn intended_value(record: &Record) -> Option<(u32, Duration
         }
     }
     Some((0, since))
+}
+
+/// Whether a command said that its decision is not durable, and every pod that had it ended before the
+/// controller was back. C5 promises nothing then.
+fn has_lost_every_copy(record: &Record, command: &Command) -> bool {
+    let holders = record.games.iter().filter(|run| run.started <= command.ended);
+    let holders = BTreeSet::from_iter(holders.map(|run| &run.node));
+    let outlasts_them = |fault: &Fault| {
+        let mut runs = record.games.iter().filter(|run| holders.contains(&run.node));
+        runs.all(|run| run.ended.is_some_and(|(at, _)| at < fault.to.saturating_add(REJOIN)))
+    };
+    let mut faults = record.faults.iter().filter(|one| one.overlaps(command.began, command.ended));
+    record.layout.is_pod(command.host)
+        && command.output.contains("not durable")
+        && faults.any(|fault| record.takes_down(fault, 0) && outlasts_them(fault))
 }
 
 /// Checks that the games follow the last decisions at `now`, when all faults are over.
@@ -240,7 +257,7 @@ pub(in crate::chaos) fn check_lasting(record: &Record, now: Duration) -> Vec<Fin
         !may_be_overruled(|intent| matches!(intent, Intent::Back { break_glass: true, .. }), *since)
     });
     let switch = record.commands.iter().rfind(|one| matches!(one.intent, Intent::Switch { .. }));
-    let switch = switch.filter(|one| {
+    let switch = switch.filter(|one| !has_lost_every_copy(record, one)).filter(|one| {
         !may_be_overruled(
             |intent| matches!(intent, Intent::Switch { is_disabled: true }),
             one.ended,

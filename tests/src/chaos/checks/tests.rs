@@ -141,6 +141,22 @@ fn decisions_last_and_a_rollback_skips_no_version() {
 }
 
 #[test]
+fn only_a_decision_that_was_not_durable_may_end_with_its_pods() {
+    for (output, pods_end, expected) in [
+        ("not durable yet", 150, ""),
+        ("", 150, "C5.undone"),
+        ("not durable yet", 190, "C5.undone"),
+    ] {
+        let end = |run: &mut GameRun| run.ended = Some((s(pods_end), Ending::Finished));
+        let kill = Intent::Switch { is_disabled: true };
+        let record = fleet().in_pods().fault("kill", 0, 90, 170).game(1, end).game(2, end);
+        let record = record.command(kill, 0, |one| (one.host, one.output) = (1, output.into()));
+        let record = record.start(1, 195, OLD).game(1, |run| run.node = "pod-3".into());
+        assert_eq!(codes(success::check_lasting(&record, s(200))), expected, "{record}");
+    }
+}
+
+#[test]
 fn rollouts_are_judged_by_the_harm_that_games_recorded() {
     use {Truth::*, Verdict::*};
     let fails = || fleet().stage(NEW, 4, 1);
