@@ -65,7 +65,7 @@ pub struct Tally {
     pub pins: Vec<Pins>,
     /// Whether the agent has just started, and may not know all nodes yet.
     is_joining: bool,
-    /// Whether the goal can be met with no nodes: a channel may have no agent yet, or have scaled to zero.
+    /// Whether the goal can be met with no nodes: a dedicated controller may release before any agent joins.
     may_be_empty: bool,
 }
 
@@ -236,7 +236,7 @@ impl Goal {
 
     /// Returns the state of this agent and of each live member that may serve the channel.
     pub fn tally(&self, status: &Status) -> Tally {
-        let may_be_empty = !self.is_staged && status.controller;
+        let may_be_empty = !self.is_staged && status.controller && status.channels.is_empty();
         let mut tally = Tally { is_joining: status.joining, may_be_empty, ..Tally::default() };
         let mut count = |node: &str, name: String, rollouts: &[NodeRollout], state: State| {
             if rollouts.iter().any(|rollout| self.is_excluded(rollout)) {

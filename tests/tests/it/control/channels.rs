@@ -1,9 +1,9 @@
-//! Listing the channels of a cluster, and changing or deleting unused ones.
+//! Listing the channels of a cluster, and deleting unused ones.
 
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
 
-use super::fixture::{Cluster, PROD, Role, eventually, exit, find, items};
+use super::fixture::{Cluster, PROD, eventually, exit, find, items};
 
 const EVENT: &str = "hunt/event";
 
@@ -51,22 +51,4 @@ async fn unused_channel_is_deleted_and_can_be_created_again() -> Result<()> {
     cluster.cli(1)?.ok("rollout 2.0.0 --reason test").await?;
     cluster.assert_serves(1, EVENT, "2.0.0").await?;
     await_listed(&cluster, &[(PROD, "1.0.0"), (EVENT, "2.0.0")]).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_channel_that_has_scaled_to_zero_rolls_back_at_another_channels_controller() -> Result<()>
-{
-    let _slot = slot::take();
-    let mut cluster = Cluster::with_agents(1).await?;
-    cluster.add(Role::SeedsOnly, &[EVENT], &[]).await?;
-    cluster.publish(2).await?;
-    cluster.await_convergence().await?;
-    let cli = cluster.cli(0)?.channel(EVENT);
-    cli.ok("rollout 1.0.0 --reason test").await?;
-    cli.ok("rollout 2.0.0 --reason test").await?;
-    cluster.stop(1).await?;
-
-    cli.ok("rollback --reason test").await?;
-    cluster.start(1).await?;
-    cluster.await_version(1, EVENT, "1.0.0").await
 }
