@@ -2,19 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::evaluate::Scratch;
 use cairn_sdk::report::{Field, Input};
 use cairn_types::preview::{Pair, Totals, TriggerTotals};
 use cairn_types::traffic::add;
-use rustix::time::{ClockId, clock_gettime};
 
 use super::{EvalError, EvalRequest, Evaluated, InputValue, Live, Location};
 use crate::stage::{Loaded, Staged};
 
-/// CPU time after which a preview skips the rest of the sample. Typical rules need a few percent of it. By the
-/// wall clock, the result would depend on how busy the host is.
+/// Time after which a preview skips the rest of the sample. Typical rules need a few percent of it.
 const BUDGET: Duration = Duration::from_secs(1);
 
 impl Live {
@@ -25,7 +23,7 @@ impl Live {
     }
 
     /// Evaluates the sample on this version and on `candidate`. Kill switches are ignored, because the candidate
-    /// is often the fix for a disabled rule. Nothing is counted as traffic. It computes for up to `BUDGET`.
+    /// is often the fix for a disabled rule. Nothing is counted as traffic. It blocks for up to `BUDGET`.
     ///
     /// # Errors
     /// If a sandbox cannot be created, or the candidate belongs to another rule set.
@@ -52,10 +50,10 @@ fn shadow(loaded: &Arc<Loaded>) -> Live {
 fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Result<Totals> {
     live.loaded.with_sandbox(live.default_scope(), live.kills(), |live_evaluator| {
         candidate.loaded.with_sandbox(live.default_scope(), live.kills(), |new_evaluator| {
-            let started = cpu_time();
+            let started = Instant::now();
             let (mut on_live, mut on_candidate) = (Scratch::default(), Scratch::default());
             let mut totals = Totals::default();
-            let in_time = sample.iter().take_while(|_| cpu_time() < started + BUDGET);
+            let in_time = sample.iter().take_while(|_| started.elapsed() < BUDGET);
             for input in in_time.filter_map(|bytes| Input::decode(bytes)) {
                 let (trigger, request) = (input.trigger.clone(), request(input));
                 // Skip inputs from an earlier version that the live version rejects.
@@ -68,10 +66,6 @@ fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Re
             totals
         })
     })?
-}
-
-fn cpu_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 fn request(input: Input) -> EvalRequest {
