@@ -227,7 +227,7 @@ async fn apply(
     if let Some(warning) = command::unsynchronized(&status).filter(|_| break_glass) {
         output::note(&format!("warning: {}", sanitize(&warning)));
     }
-    let strategy = staging.map(|staging| Planner {
+    let strategy = staging.clone().map(|staging| Planner {
         strategy: staging,
         status: &status,
         seed: channel::seed(),
@@ -249,7 +249,17 @@ async fn apply(
         let change = change.or(quarantines.as_ref().map(|_| Change::to(target.clone(), ROLLBACK)));
         Ok(change.map(|change| Change { quarantines: quarantines.clone(), ..change }))
     };
-    let (goal, change) = operation.record(Retry::AfterLeader, decide).await?;
+    let base = operation.current.generation;
+    let recorded = operation.record(Retry::AfterLeader, decide).await;
+    let has_lost_race = operation.current.generation > base
+        && recorded.as_ref().is_err_and(|failure| failure.exit == Exit::Conflict);
+    if has_lost_race && from.is_some() && operation.current.digest == Some(target.digest) {
+        // The winner made the same rollback, so this command repeats it.
+        let caller = caller(&operation.author, signer(&operation).as_ref());
+        let target = command::rollback_target(&operation.current, &caller, from, Some(target))?;
+        return Box::pin(apply(operation, from, target, staging, break_glass)).await;
+    }
+    let (goal, change) = recorded?;
     warn_without_leader(change.as_ref(), &status);
     match &change {
         None => operation.announce(&goal, None),

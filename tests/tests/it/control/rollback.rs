@@ -82,6 +82,23 @@ async fn rollback_abandons_later_versions_and_freeze_allows_only_rollbacks() -> 
     cluster.assert_live(PROD, "3.0.0").await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn simultaneous_rollbacks_from_one_version_all_succeed_and_go_back_once() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster_with_releases(1, 4).await?;
+    let cli = cluster.cli(0)?;
+    for (from, target, generation) in [("4.0.0", "3.0.0", 5), ("3.0.0", "2.0.0", 6)] {
+        let run = async |actor| {
+            cli.ok(&format!("rollback --from {from} --reason test --actor {actor}")).await
+        };
+        tokio::try_join!(run("first"), run("second"), run("third"), run("fourth"))?;
+        cluster.assert_live(PROD, target).await?;
+        let record = cluster.record(PROD).await?;
+        ensure!(record["generation"] == generation, "{record}");
+    }
+    Ok(())
+}
+
 /// Runs `command` while agent 1 is suspended, so that it cannot report success.
 async fn interrupt(cluster: &Cluster, command: &str, target: &str) -> Result<()> {
     let (cli, host) = (cluster.cli(0)?, cluster.agents[1].process().context("no process")?);
