@@ -14,9 +14,9 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          - nightly tests semver
+          - nightly tests rustdoc semver
           - nightly cross
-          - nightly scenarios
+          - nightly scenarios explore --for 3h
           - nightly seeds fuzz --for 3h
           - audit
     runs-on: ubuntu-latest
