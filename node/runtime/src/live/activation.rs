@@ -29,10 +29,7 @@ impl LiveTable {
     ) -> Result<(), StageError> {
         let Some(slot) = self.slots.get(channel) else { return Ok(()) };
         let format = staged.loaded.version().image().format();
-        let (name, next, kills) = (channel.to_owned(), record.clone(), disabled.clone());
-        let result = dir.write_bounded(move |dir| {
-            dir.write_urgent(|| write_files(&name, &next, format, &kills, dir))
-        });
+        let result = write_bounded(channel, record, format, disabled, dir);
         // These faults may last, and API clients should not be held on the old version.
         let may_last =
             |error: &StoreError| error.is_full() || matches!(error, StoreError::Hung { .. });
@@ -87,13 +84,9 @@ impl LiveTable {
         if *live.kills() != disabled.kills {
             slot.store(Some(Arc::new(live.with_kills(&disabled.kills))));
         }
-        let (name, generation, kills) = (channel.to_owned(), live.generation(), disabled.clone());
-        let result = dir.write_bounded(move |dir| {
-            dir.write_urgent(|| {
-                write_kills(&name, &kills, dir)?;
-                write_marker(&name, generation, &kills, dir)
-            })
-        });
+        // The version's record may still be unwritten. Games would miss it if the marker announced it first.
+        let format = live.loaded.version().image().format();
+        let result = write_bounded(channel, &live.record, format, disabled, dir);
         // Notify after writing, because games of other users read copies of these files.
         self.changes.send_modify(|count| *count += 1);
         result
@@ -138,6 +131,20 @@ fn write_marker(
         }
         _ => dir.write_cached(&path, &word),
     }
+}
+
+/// Runs [`write_files`] with a timeout, and with the space that is reserved for a full disk.
+fn write_bounded(
+    channel: &str,
+    record: &ActivationRecord,
+    format: u32,
+    disabled: &KillState,
+    dir: &Arc<StateDir>,
+) -> Result<(), StoreError> {
+    let (channel, record, disabled) = (channel.to_owned(), record.clone(), disabled.clone());
+    dir.write_bounded(move |dir| {
+        dir.write_urgent(|| write_files(&channel, &record, format, &disabled, dir))
+    })
 }
 
 /// Writes the files for local readers, in order: kill switches, version, change marker.
@@ -201,31 +208,56 @@ rule "cheer" {
 }
 "#;
 
-    #[tokio::test]
-    async fn sandboxes_load_lazily_and_successor_is_prewarmed() {
+    const CHANNEL: &str = "hunt/prod";
+
+    fn open() -> (tempfile::TempDir, Arc<StateDir>, LiveTable) {
         let folder = tempfile::tempdir().unwrap();
         let dir = Arc::new(StateDir::open(&folder.path().join("state")).unwrap());
-        let channel = "hunt/prod".to_owned();
-        let table = LiveTable::new(std::slice::from_ref(&channel), Histogram::new([]), true);
+        (folder, dir, LiveTable::new(&[CHANNEL.to_owned()], Histogram::new([]), true))
+    }
+
+    fn activate(table: &LiveTable, generation: u64, dir: &Arc<StateDir>) -> Result<(), StageError> {
         let source = cairn_ruleset::lang::Source {
             name: "hunt.rules.hcl".to_owned(),
             text: RULES.to_owned(),
         };
         let program = cairn_ruleset::lang::check(&[source]).program.unwrap();
+        let version = format!("{generation}.0.0");
+        let provenance = cairn_bundle::manifest::Provenance {
+            revision: "test".to_owned(),
+            builder: "test".to_owned(),
+        };
+        let built = cairn_ruleset::emit::bundle(&program, &version, provenance).unwrap();
+        let digest = Digest::of(version.as_bytes());
+        let loaded = Live::local(&built.manifest, &built.blobs, digest, true).unwrap().loaded;
+        let record = ActivationRecord { generation, digest, version };
+        table.activate(CHANNEL, &record, &Staged { loaded }, &KillState::default(), dir)
+    }
+
+    #[test]
+    fn kill_after_a_hang_announces_no_generation_without_its_record() {
+        let (_folder, dir, table) = open();
+        activate(&table, 1, &dir).unwrap();
+        let (resume, resumed) = std::sync::mpsc::channel::<()>();
+        dir.write_bounded(move |_| resumed.recv().or(Ok(()))).unwrap_err();
+        activate(&table, 2, &dir).unwrap_err();
+        drop(resume);
+        let killed = KillState { kills: cairn_sdk::Kills::new(["cheer".to_owned()]), changes: 1 };
+        while let Err(StoreError::Hung { .. }) = table.set_kills(CHANNEL, &killed, &dir) {
+            std::thread::yield_now();
+        }
+        let record = record_paths(dir.root(), CHANNEL).find_map(|path| std::fs::read(path).ok());
+        let generation = LiveRecord::decode(&record.unwrap()).unwrap().generation;
+        let marker = std::fs::read(generation_path(dir.root(), CHANNEL)).unwrap();
+        assert_eq!((generation, &marker[..]), (2, &word(2, 1).to_le_bytes()[..]));
+    }
+
+    #[tokio::test]
+    async fn sandboxes_load_lazily_and_successor_is_prewarmed() {
+        let (_folder, dir, table) = open();
         let staged = |generation: u64| {
-            let version = format!("{generation}.0.0");
-            let provenance = cairn_bundle::manifest::Provenance {
-                revision: "test".to_owned(),
-                builder: "test".to_owned(),
-            };
-            let built = cairn_ruleset::emit::bundle(&program, &version, provenance).unwrap();
-            let digest = Digest::of(version.as_bytes());
-            let loaded = Live::local(&built.manifest, &built.blobs, digest, true).unwrap().loaded;
-            let record = ActivationRecord { generation, digest, version };
-            table
-                .activate(&channel, &record, &Staged { loaded }, &KillState::default(), &dir)
-                .unwrap();
-            table.load(&channel).unwrap()
+            activate(&table, generation, &dir).unwrap();
+            table.load(CHANNEL).unwrap()
         };
         let kill = || EvalRequest { trigger: Some("kill".to_owned()), ..EvalRequest::default() };
         let (first, second) = (staged(1), staged(2));
