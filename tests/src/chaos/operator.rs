@@ -14,7 +14,7 @@ use super::checks::success::{SLACK, intended_value};
 use super::fleet::Fleet;
 use super::game::unit::Unit;
 use super::game::{Version, rules};
-use super::record::{Command, Intent};
+use super::record::{Command, Fault, Intent};
 use super::scenario::{Action, Author, StagedOptions};
 use super::site::KEYS;
 use crate::fleet::CHANNEL;
@@ -98,6 +98,30 @@ impl<'a> Operator<'a> {
         let shell = Shell { host: 0, keys: KEYS, retry: false };
         self.release(shell, Version::harmless(value), None, Author::Operator).await?;
         self.fleet.site.journal.lock().commands.last().cloned().context("no command")
+    }
+
+    /// Publishes the versions of refused releases again after the embedded controller has lost its disk, as the
+    /// manual says. No agent needs such a version, so that disk may have had the only copy.
+    pub(super) async fn republish_unreleased(&self) -> Result<()> {
+        let versions = {
+            let record = self.fleet.site.journal.lock();
+            let loses_disk = |fault: &Fault| match fault.action {
+                Action::Replace { .. } | Action::Restore { .. } => fault.hosts.contains(&0),
+                _ => matches!(fault.action, Action::Move),
+            };
+            let is_lost = !record.layout.has_etcd() && record.faults.iter().any(loses_disk);
+            let refused =
+                record.commands.iter().filter(|one| is_lost && one.exit == Some(exit::USAGE));
+            Vec::from_iter(refused.filter_map(|one| match one.intent {
+                Intent::Release { version, needs_revoked_key: false, .. } => Some(version),
+                _ => None,
+            }))
+        };
+        for version in versions {
+            let shell = Shell { host: 0, keys: KEYS, retry: false };
+            self.publish(shell, version).await?.try_exits(exit::OK)?;
+        }
+        Ok(())
     }
 
     /// Restarts the games that a bad version has left hung or dead, as the manual says.

@@ -298,6 +298,7 @@ impl Run<'_> {
         let check_lasting = || success::check_lasting(&journal.lock(), journal.now());
         until(|| check_lasting().is_empty()).await;
         self.findings.extend(check_lasting());
+        self.operator.republish_unreleased().await?;
         let is_harmful =
             |run: &GameRun| run.uses.last().is_some_and(|(_, what)| what.version.harm.is_some());
         let latest = journal.lock().games.iter().map(|run| (run.place, is_harmful(run))).collect();
