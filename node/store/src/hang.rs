@@ -1,16 +1,14 @@
 //! Keeps a disk that does not complete writes from blocking the agent.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use crate::Store;
 use crate::dir::StateDir;
 use crate::error::StoreError;
-use crate::worker::Worker;
+use crate::worker::{WRITE_TIMEOUT, Worker};
 
-/// Far longer than a write to the page cache takes.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shorter than the time in which peers declare a silent node down.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -24,7 +22,7 @@ impl StateDir {
         self: &Arc<StateDir>,
         write: impl FnOnce(&StateDir) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), StoreError> {
-        self.run_bounded(|dir| &dir.writer, WRITE_TIMEOUT, write)
+        self.run_bounded(&self.writer, WRITE_TIMEOUT, write)
     }
 
     /// Replaces a file of this directory durably, like [`StateDir::write_bounded`]. It does not hold up that
@@ -38,33 +36,19 @@ impl StateDir {
         bytes: Vec<u8>,
     ) -> Result<(), StoreError> {
         let write = move |dir: &StateDir| dir.write_durable(&dir.path(name), &bytes);
-        self.run_bounded(|dir| &dir.syncer, SYNC_TIMEOUT, write)
+        self.run_bounded(&self.syncer, SYNC_TIMEOUT, write)
     }
 
     fn run_bounded(
         self: &Arc<StateDir>,
-        worker: fn(&StateDir) -> &Worker,
+        worker: &Worker,
         timeout: Duration,
         write: impl FnOnce(&StateDir) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), StoreError> {
-        let hung = || StoreError::Hung { dir: self.root().to_owned() };
-        if worker(self).is_busy.swap(true, Ordering::AcqRel) {
-            return Err(hung());
-        }
-        let (dir, (done, result)) = (self.clone(), mpsc::channel());
-        let submitted = worker(self).submit(Box::new(move || {
-            let result = write(&dir);
-            worker(&dir).is_busy.store(false, Ordering::Release);
-            // The caller may reopen the directory as soon as it has the result.
-            drop(dir);
-            // The caller is gone after a timeout, and repeats the write.
-            let _ = done.send(result);
-        }));
-        if let Err(error) = submitted {
-            worker(self).is_busy.store(false, Ordering::Release);
-            return Err(StoreError::io("start a thread to write to", self.root())(error));
-        }
-        result.recv_timeout(timeout).unwrap_or_else(|_| Err(hung()))
+        let dir = self.clone();
+        let result = worker.run(timeout, move || write(&dir));
+        let result = result.map_err(StoreError::io("start a thread to write to", self.root()))?;
+        result.unwrap_or_else(|| Err(StoreError::Hung { dir: self.root().to_owned() }))
     }
 }
 
@@ -84,6 +68,8 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc;
+
     use super::*;
 
     #[test]

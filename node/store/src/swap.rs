@@ -12,6 +12,7 @@ use cairn_merkle::Digest;
 
 use crate::error::StoreError;
 use crate::free_space::has_spare_space;
+use crate::worker::{WRITE_TIMEOUT, Worker};
 
 const BLOCK_BYTES: usize = 4_096;
 
@@ -23,6 +24,8 @@ pub(super) struct SwapFile {
     file: OnceLock<Arc<File>>,
     blocks: Mutex<Blocks>,
     failure: OnceLock<StoreError>,
+    /// Writes and frees the blocks, because the event loop must outlast a hung disk.
+    worker: Worker,
 }
 
 #[derive(Debug, Default)]
@@ -42,8 +45,8 @@ struct SwappedPage {
 
 impl SwapFile {
     pub(super) fn new(dir: &Path) -> Arc<SwapFile> {
-        let (file, blocks, failure) = Default::default();
-        Arc::new(SwapFile { dir: dir.to_owned(), file, blocks, failure })
+        let (file, blocks, failure, worker) = Default::default();
+        Arc::new(SwapFile { dir: dir.to_owned(), file, blocks, failure, worker })
     }
 
     /// Returns the first error from reading a page back, if any.
@@ -61,6 +64,19 @@ impl SwapFile {
             blocks.end += BLOCK_BYTES as u64;
             blocks.end - BLOCK_BYTES as u64
         })
+    }
+
+    fn free(&self, offsets: Vec<u64>) {
+        // Startup pages out more than it keeps. If hole punching is unsupported, the blocks are still reused.
+        #[cfg(target_os = "linux")]
+        if let Some(file) = self.file.get() {
+            use rustix::fs::{FallocateFlags as Flags, fallocate};
+            let hole = Flags::PUNCH_HOLE | Flags::KEEP_SIZE;
+            for offset in &offsets {
+                let _ = fallocate(file, hole, *offset, BLOCK_BYTES as u64);
+            }
+        }
+        self.blocks().free.extend(offsets);
     }
 
     fn try_write(self: Arc<Self>, page: &[u8]) -> io::Result<Arc<dyn Page>> {
@@ -86,8 +102,10 @@ impl SwapFile {
 
 impl Swap for SwapFile {
     fn write(self: Arc<Self>, page: &[u8]) -> Option<Arc<dyn Page>> {
-        let result = self.try_write(page);
-        result
+        let (swap, page) = (self.clone(), page.to_vec());
+        self.worker
+            .run(WRITE_TIMEOUT, move || swap.try_write(&page))
+            .and_then(|result| result.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())))
             .inspect_err(|error| tracing::debug!(%error, "swap failed; page stays in memory"))
             .ok()
     }
@@ -115,14 +133,9 @@ impl Page for SwappedPage {
 
 impl Drop for SwappedPage {
     fn drop(&mut self) {
-        // Startup pages out more than it keeps. If hole punching is unsupported, the blocks are still reused.
-        #[cfg(target_os = "linux")]
-        for offset in &self.offsets {
-            use rustix::fs::{FallocateFlags as Flags, fallocate};
-            let hole = Flags::PUNCH_HOLE | Flags::KEEP_SIZE;
-            let _ = fallocate(&self.file, hole, *offset, BLOCK_BYTES as u64);
-        }
-        self.swap.blocks().free.append(&mut self.offsets);
+        let (swap, offsets) = (self.swap.clone(), std::mem::take(&mut self.offsets));
+        // The thread that wrote this page is still running.
+        let _ = self.swap.worker.submit(Box::new(move || swap.free(offsets)));
     }
 }
 
@@ -144,5 +157,20 @@ mod tests {
         swap.file.get().unwrap().write_all_at(b"rot", 5_000).unwrap();
         assert_eq!(kept.read(), None);
         assert!(swap.failure().is_some());
+    }
+
+    #[test]
+    fn pages_stay_in_memory_while_writes_hang() {
+        let dir = tempfile::tempdir().unwrap();
+        let swap = SwapFile::new(dir.path());
+        let write = || swap.clone().write(b"page");
+        let await_page = || std::iter::repeat_with(write).flatten().next().unwrap();
+        let page = await_page();
+        // Both writing and freeing need this lock.
+        let hang = swap.blocks();
+        drop(page);
+        assert!(write().is_none() && write().is_none());
+        drop(hang);
+        assert_eq!(await_page().read().unwrap(), b"page");
     }
 }

@@ -1,8 +1,12 @@
 //! A thread for writes whose caller must not hang.
 
 use std::io;
-use std::sync::atomic::AtomicBool;
-use std::sync::{OnceLock, mpsc};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::Duration;
+
+/// Far longer than a write to the page cache takes.
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -10,11 +14,34 @@ type Job = Box<dyn FnOnce() + Send>;
 /// activation waits for it.
 #[derive(Debug, Default)]
 pub(super) struct Worker {
-    pub(super) is_busy: AtomicBool,
+    is_busy: Arc<AtomicBool>,
     jobs: OnceLock<mpsc::Sender<Job>>,
 }
 
 impl Worker {
+    /// Returns the result of `write`, or `None` after `timeout`. The write then continues, and later calls
+    /// return `None` at once until it has ended.
+    pub(super) fn run<T: Send + 'static>(
+        &self,
+        timeout: Duration,
+        write: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<Option<T>> {
+        if self.is_busy.swap(true, Ordering::AcqRel) {
+            return Ok(None);
+        }
+        let (is_busy, (done, result)) = (self.is_busy.clone(), mpsc::channel());
+        let submitted = self.submit(Box::new(move || {
+            // The call drops what `write` holds, so a caller with the result may reopen the state directory.
+            let result = write();
+            is_busy.store(false, Ordering::Release);
+            // The caller is gone after a timeout.
+            let _ = done.send(result);
+        }));
+        submitted.inspect_err(|_| self.is_busy.store(false, Ordering::Release))?;
+        Ok(result.recv_timeout(timeout).ok())
+    }
+
+    /// Queues a job without waiting for it.
     pub(super) fn submit(&self, job: Job) -> io::Result<()> {
         let jobs = match self.jobs.get() {
             Some(jobs) => jobs,

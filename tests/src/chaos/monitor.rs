@@ -56,6 +56,7 @@ impl<'a> Monitor<'a> {
             if std::mem::replace(&mut instant, load.last_instant()) != instant {
                 journal.lock().last_firing = journal.now();
             }
+            self.check_hung_disk().await?;
             let Some(observer) = self.observer(turn) else { continue };
             let problems = self.due();
             let has_healed = || findings::has_healed(&journal.lock(), journal.now());
@@ -109,6 +110,20 @@ impl<'a> Monitor<'a> {
             if !view.has_failed && !words(&view.text).contains(&host.name()) {
                 self.report_missing("C11.doctor", problem, &view).await;
             }
+        }
+        Ok(())
+    }
+
+    /// Requires an answer from an agent whose disk hangs. One that hangs too is a finding, but for the wrong reason.
+    async fn check_hung_disk(&self) -> Result<()> {
+        let journal = &self.fleet.site.journal;
+        let began = journal.now();
+        let hung = || findings::lone_hung_disk(&journal.lock(), began, journal.now());
+        let Some(host) = hung() else { return Ok(()) };
+        let view = status(self.fleet.host(host)).await?;
+        if view.has_failed && view.text.is_empty() && hung().is_some() {
+            let message = format!("only its disk hangs, but {} gets no answer", view.title);
+            self.report("C11.host", "hung agent".to_owned(), message, &view);
         }
         Ok(())
     }

@@ -96,8 +96,11 @@ impl Games {
                         changes.mark_changed();
                     }
                     let stale_ms = live.contact().staleness_ms();
-                    // Overwriting one page of an existing file does not need a blocking thread.
-                    self.write_heartbeat(&Beat { run: self.boot, count, stale_ms })
+                    let (games, beat) = (self.clone(), Beat { run: self.boot, count, stale_ms });
+                    // On a hung disk even this write blocks, and one blocked worker can stall the runtime.
+                    let write = move || games.write_heartbeat(&beat);
+                    let Ok(done) = tokio::task::spawn_blocking(write).await else { return };
+                    done
                 }
                 changed = changes.changed(), if self.shared.is_some() => {
                     if changed.is_err() {

@@ -374,7 +374,7 @@ impl Stager {
 
     /// Compiles into a temporary directory, then renames: agents sharing the cache never see a partial file.
     async fn compile(
-        &self,
+        self: &Arc<Stager>,
         fragments: &BTreeSet<Digest>,
         permit: &Permit,
     ) -> Result<(), StageError> {
@@ -388,6 +388,22 @@ impl Stager {
             return Ok(());
         }
         let started = std::time::Instant::now();
+        let (this, fragments) = (self.clone(), missing.len());
+        let prepare = move || Ok((this.create_jobs(&mut missing)?, missing));
+        let ((temp, jobs), missing) = blocking(permit, prepare).await?;
+        let compiled = compile::run(&self.compile, jobs, self.compile_timeout, permit).await;
+        let this = self.clone();
+        let finish = move || compiled.and_then(|()| this.move_into_place(temp.path(), &missing));
+        let moved = blocking(permit, finish).await;
+        tracing::info!(fragments, took = ?started.elapsed(), "compiled");
+        moved
+    }
+
+    /// Creates the directory for the compiler's output. Adds the chain module to `missing` if it has no code.
+    fn create_jobs(
+        &self,
+        missing: &mut BTreeSet<Digest>,
+    ) -> Result<(tempfile::TempDir, Vec<compile::Job>), StageError> {
         // Created with mode 0700. Dropping it removes the leftovers of a failed or interrupted compilation.
         let temp = tempfile::Builder::new()
             .prefix(TEMP_PREFIX)
@@ -396,7 +412,6 @@ impl Stager {
         let output_path = |digest: &Digest| temp.path().join(digest.to_string());
         let job = |digest| (self.store.dir().fragment_path(digest), output_path(digest));
         let mut jobs: Vec<_> = missing.iter().map(job).collect();
-        let fragments = jobs.len();
         // The chain module is optional, so it is compiled only along with fragments.
         if !self.has_code(&chain::digest()) {
             let from = temp.path().join("chain.wasm");
@@ -404,10 +419,7 @@ impl Stager {
             jobs.push((from, output_path(&chain::digest())));
             missing.insert(chain::digest());
         }
-        let compiled = compile::run(&self.compile, jobs, self.compile_timeout, permit).await;
-        let moved = compiled.and_then(|()| self.move_into_place(temp.path(), &missing));
-        tracing::info!(fragments, took = ?started.elapsed(), "compiled");
-        moved
+        Ok((temp, jobs))
     }
 
     fn move_into_place(&self, temp: &Path, fragments: &BTreeSet<Digest>) -> Result<(), StageError> {

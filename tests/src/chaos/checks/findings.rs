@@ -130,6 +130,18 @@ pub(in crate::chaos) fn has_healed(record: &Record, now: Duration) -> bool {
     record.is_calm(since, now) && last_change.is_none_or(is_sound)
 }
 
+/// Returns a long-lived host whose disk hangs at `from`, if the period has no other fault.
+pub(in crate::chaos) fn lone_hung_disk(
+    record: &Record,
+    from: Duration,
+    to: Duration,
+) -> Option<u8> {
+    let is_hang = |fault: &&Fault| matches!(fault.action, Action::HangDisk { .. });
+    let hang = record.faults.iter().filter(is_hang).find(|fault| fault.overlaps(from, from))?;
+    let host = hang.hosts.iter().copied().find(|host| !record.layout.is_pod(*host));
+    host.filter(|_| record.faults_in(hang.from, to).count() == 1)
+}
+
 /// Whether an agent that has run since `restarted` can know of the outage of a game with the SDK.
 fn is_observable(record: &Record, outage: &Outage, restarted: Duration, now: Duration) -> bool {
     let place = outage.place;

@@ -7,6 +7,7 @@ mod content;
 mod decisions;
 mod fleets;
 mod golden;
+mod hung_disk;
 mod loss;
 mod membership;
 mod records;
