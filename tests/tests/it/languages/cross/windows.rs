@@ -137,6 +137,7 @@ fn windows_checks_tests_formats_and_imports() -> Result<()> {
 
     windows.edit(SPAWNS, "default = 3", "default    =   4")?;
     windows.succeeds("fmt my-game")?;
+    windows.edit(SPAWNS, "? 2 : 1", "? 3 : 1")?;
     windows.fails("test my-game", 3, "monsters")?;
     windows.edit(SPAWNS, "default = 4", "default = 99")?;
     windows.fails("check my-game", 3, "spawns.rules.hcl:6")
