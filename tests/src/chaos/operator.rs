@@ -124,6 +124,17 @@ impl<'a> Operator<'a> {
         Ok(())
     }
 
+    /// Whether a staged rollout still runs whose command has ended, because a new controller lacked its channel.
+    pub(super) async fn has_lost_rollout(&self) -> bool {
+        let channel = self.channel(self.fleet.site.layout.hosts - 1).await;
+        self.fleet.site.journal.lock().commands.iter().any(|one| match one.intent {
+            Intent::Release { version, .. } if one.exit == Some(exit::USAGE) => {
+                !channel["rollout"].is_null() && channel["version"] == version.to_string()
+            }
+            _ => false,
+        })
+    }
+
     /// Restarts the games that a bad version has left hung or dead, as the manual says.
     pub(super) fn repair_games(&self) {
         self.fleet.hosts().iter().for_each(|host| host.each_game(Unit::repair));

@@ -291,7 +291,7 @@ impl Run<'_> {
         }
     }
 
-    /// Checks that the last decisions have lasted, and ends any harm.
+    /// Checks that the last decisions have lasted, and ends any harm and any unwatched rollout.
     async fn heal(&mut self) -> Result<()> {
         let journal = &self.fleet.site.journal;
         self.operator.repair_games();
@@ -299,10 +299,10 @@ impl Run<'_> {
         until(|| check_lasting().is_empty()).await;
         self.findings.extend(check_lasting());
         self.operator.republish_unreleased().await?;
-        let is_harmful =
-            |run: &GameRun| run.uses.last().is_some_and(|(_, what)| what.version.harm.is_some());
-        let latest = journal.lock().games.iter().map(|run| (run.place, is_harmful(run))).collect();
-        if BTreeMap::into_values(latest).any(|is_harmful| is_harmful) {
+        // A game that has just been restarted has used no version yet.
+        let harm = |run: &GameRun| Some((run.place, run.uses.last()?.1.version.harm));
+        let latest: BTreeMap<_, _> = journal.lock().games.iter().filter_map(harm).collect();
+        if latest.values().any(Option::is_some) || self.operator.has_lost_rollout().await {
             // It may fail, because a dead server cannot reload.
             self.steps.value += 1;
             self.operator.release_harmless(self.steps.value).await?;
