@@ -3,7 +3,9 @@
 use cairn_core::Agent;
 use cairn_gossip::{Directive, Replica};
 use cairn_merkle::Digest;
-use cairn_types::status::{ChannelStatus, FETCH_CODE, Progress, Rejection, is_host_fault};
+use cairn_types::status::{
+    ChannelStatus, DISK_CODE, FETCH_CODE, Progress, Rejection, is_host_fault,
+};
 
 use crate::host::Host;
 
@@ -70,6 +72,9 @@ fn status(
         Some(Rejection { code: FETCH_CODE.to_owned(), reason })
     };
     let fault = rejected.or(files_fault).or_else(|| host.fault(name, desired)).or(fault);
+    // A newer directive does not hide that games lack the live version's files.
+    let unwritten = || host.fault(name, active_generation).filter(|fault| fault.code == DISK_CODE);
+    let fault = fault.or_else(unwritten);
     let kept = activation.into_iter().flat_map(|activation| &activation.kept);
     ChannelStatus {
         channel: name.to_owned(),

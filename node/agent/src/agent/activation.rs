@@ -19,6 +19,7 @@ use super::completion::Completion;
 use super::config::AgentConfig;
 use super::effects::Effects;
 use super::files::{FileStaging, Files};
+use super::games::Games;
 use super::kill_switch::resolve_disabled;
 use super::prestaging::Prestaging;
 use super::retry::{Goal, Retries};
@@ -31,6 +32,7 @@ pub(super) struct Activator {
     store: Store,
     stager: Arc<Stager>,
     live: Arc<LiveTable>,
+    games: Arc<Games>,
     metrics: Arc<Metrics>,
     staged: BTreeMap<Digest, Staged>,
     staging_since: BTreeMap<(String, u64), Instant>,
@@ -47,6 +49,7 @@ impl Activator {
         store: Store,
         stager: Arc<Stager>,
         live: Arc<LiveTable>,
+        games: Arc<Games>,
         metrics: Arc<Metrics>,
         files: Files,
     ) -> Activator {
@@ -56,6 +59,7 @@ impl Activator {
             store,
             stager,
             live,
+            games,
             metrics,
             staged: BTreeMap::new(),
             staging_since: BTreeMap::new(),
@@ -251,7 +255,8 @@ impl Activator {
         {
             self.files.on_activated(&channel, &record, &staged, fx);
         }
-        if let Err(error) = activated {
+        let shared = self.games.share(&channel, self.store.dir()).map_err(StageError::from);
+        if let Err(error) = activated.and(shared) {
             return self.retry_later(&channel, generation, Goal::Serve(record), &error, fx);
         }
         self.metrics.record_activation(&channel, generation, began.elapsed());

@@ -12,14 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions, Permissions};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use cairn_runtime::live::LiveTable;
 use cairn_sdk::agent::{BEAT, Beat, beat_path};
 use cairn_sdk::kills::kills_path;
-use cairn_sdk::live::{LiveRecord, generation_path, image_path, record_paths};
-use cairn_store::StoreError;
+use cairn_sdk::live::{self, LiveRecord, generation_path, image_path, record_paths};
+use cairn_store::{StateDir, StoreError};
 use cairn_types::text::with_sources;
 use tokio::time::Instant;
 
@@ -68,60 +68,41 @@ fn directories(games: &Path, becomes_state: bool) -> Result<[PathBuf; 3], StartE
 }
 
 /// The directories that local games read.
-#[derive(Clone)]
 pub(super) struct Games {
     pub(super) state_dir: PathBuf,
     /// The world-readable directory for games that run as other users.
     pub(super) shared: Option<PathBuf>,
-    pub(super) channels: Vec<String>,
-    /// The boot number of this agent process.
-    pub(super) boot: u64,
+    channels: Vec<String>,
+    copies: Mutex<Copies>,
 }
 
 impl Games {
-    /// Writes heartbeats and keeps the shared directory up to date until the agent stops.
-    pub(super) async fn serve(self, live: Arc<LiveTable>) {
-        let mut changes = live.changes();
-        changes.mark_changed();
-        let (mut sleeper, mut beat_at) = (Sleeper::default(), Instant::now());
-        let mut count = 0;
-        let (mut was_ok, mut copied) = (true, true);
-        let mut copies = Copies::default();
-        loop {
-            let result = tokio::select! {
-                () = sleeper.until(beat_at) => {
-                    beat_at = Instant::now() + BEAT;
-                    count += 1;
-                    if !copied {
-                        changes.mark_changed();
-                    }
-                    let stale_ms = live.contact().staleness_ms();
-                    let (games, beat) = (self.clone(), Beat { run: self.boot, count, stale_ms });
-                    // On a hung disk even this write blocks, and one blocked worker can stall the runtime.
-                    let write = move || games.write_heartbeat(&beat);
-                    let Ok(done) = tokio::task::spawn_blocking(write).await else { return };
-                    done
-                }
-                changed = changes.changed(), if self.shared.is_some() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                    let games = self.clone();
-                    let copy = move || (games.copy_all(&mut copies), copies);
-                    // Fails only when the runtime is shutting down.
-                    let Ok((done, updated)) = tokio::task::spawn_blocking(copy).await else { return };
-                    copies = updated;
-                    copied = done.is_ok();
-                    done
-                }
-            };
-            if let Err(error) = &result
-                && was_ok
+    pub(super) fn new(
+        state_dir: &Path,
+        shared: Option<PathBuf>,
+        channels: &[String],
+    ) -> Arc<Games> {
+        let (state_dir, channels) = (state_dir.to_owned(), channels.to_vec());
+        Arc::new(Games { state_dir, shared, channels, copies: Mutex::default() })
+    }
+
+    /// Writes the heartbeats of this `boot` until the agent stops.
+    pub(super) async fn beat(self: Arc<Games>, boot: u64, live: Arc<LiveTable>) {
+        let (mut sleeper, mut was_ok) = (Sleeper::default(), true);
+        for count in 1.. {
+            let (games, next) = (self.clone(), Instant::now() + BEAT);
+            let beat = Beat { run: boot, count, stale_ms: live.contact().staleness_ms() };
+            // On a hung disk even this write blocks, and one blocked worker can stall the runtime.
+            let write = tokio::task::spawn_blocking(move || games.write_heartbeat(&beat));
+            // Fails only when the runtime is shutting down.
+            let Ok(result) = write.await else { return };
+            if std::mem::replace(&mut was_ok, result.is_ok())
+                && let Err(error) = result
             {
-                let reason = with_sources(error);
-                tracing::warn!(reason, "cannot update the heartbeat or files for local games");
+                let reason = with_sources(&error);
+                tracing::warn!(reason, "cannot update the heartbeat for local games");
             }
-            was_ok = result.is_ok() && copied;
+            sleeper.until(next).await;
         }
     }
 
@@ -133,46 +114,84 @@ impl Games {
         }
     }
 
-    fn copy_all(&self, copies: &mut Copies) -> Result<(), StoreError> {
-        let Some(shared) = &self.shared else { return Ok(()) };
-        let mut images = BTreeSet::new();
-        for channel in &self.channels {
-            // Read the notification word first, so that a concurrent change makes readers check again.
-            if let Some(word) = read(&generation_path(&self.state_dir, channel))? {
-                let is_new_history =
-                    self.copy(shared, channel, copies)? && !copies.channels.contains(channel);
-                // Readers ignore a non-increasing generation unless the notification file is replaced.
-                let write = if is_new_history { replace } else { overwrite };
-                write(&generation_path(shared, channel), &word, FILE_MODE)?;
-                copies.channels.insert(channel.clone());
+    /// Copies a channel's files to the shared directory. A version or a kill switch is not in effect until this
+    /// succeeds.
+    pub(super) fn share(
+        self: &Arc<Games>,
+        channel: &str,
+        dir: &Arc<StateDir>,
+    ) -> Result<(), StoreError> {
+        let Some(shared) = self.shared.clone() else { return Ok(()) };
+        let (games, channel) = (self.clone(), channel.to_owned());
+        dir.write_bounded(move |_| {
+            let copies = &mut *games.copies.lock().unwrap_or_else(PoisonError::into_inner);
+            let copied = games.copy(&shared, &channel, copies);
+            // Also after a failure, because it may make room for the retry.
+            if let Err(error) = games.remove_unused(&shared, copies) {
+                tracing::warn!(reason = with_sources(&error), "cannot remove unused images");
             }
+            copied
+        })
+    }
+
+    /// Copies a channel's files in the order in which readers need them.
+    fn copy(&self, shared: &Path, channel: &str, copies: &mut Copies) -> Result<(), StoreError> {
+        let word = read(&generation_path(&self.state_dir, channel))?;
+        let Some(word) = word.and_then(|bytes| bytes.try_into().ok()).map(u64::from_le_bytes)
+        else {
+            return Ok(());
+        };
+        let (new, old) =
+            (Records::read(&self.state_dir, channel)?, Records::read(shared, channel)?);
+        let kills = read(&kills_path(&self.state_dir, channel))?;
+        let is_changed = mirror(&kills_path(shared, channel), kills.as_deref())? || new.0 != old.0;
+        let is_new_history = copies.is_new_history.entry(channel.to_owned());
+        let is_new_history =
+            *is_new_history.or_insert(is_changed && new.generation() <= old.generation());
+        let mut copy_version = || {
+            new.live()
+                .try_for_each(|live| copies.copy_image(&self.state_dir, shared, live.image))?;
+            let mut records = record_paths(shared, channel).zip(&new.0);
+            records.try_for_each(|(path, record)| mirror(&path, record.as_deref()).map(drop))
+        };
+        let path = generation_path(shared, channel);
+        if let Err(error) = copy_version() {
+            // The kill switches do not wait for an image that does not fit.
+            if let Some(generation) = old.generation() {
+                let word = live::word(generation, word >> live::GENERATION_BITS);
+                overwrite(&path, &word.to_le_bytes(), FILE_MODE)?;
+            }
+            return Err(error);
+        }
+        // Readers ignore a non-increasing generation unless the notification file is replaced.
+        let write = if is_new_history { replace } else { overwrite };
+        write(&path, &word.to_le_bytes(), FILE_MODE)?;
+        copies.is_new_history.insert(channel.to_owned(), false);
+        Ok(())
+    }
+
+    /// Removes images that are no longer live on any channel. Existing mappings stay valid.
+    fn remove_unused(&self, shared: &Path, copies: &mut Copies) -> Result<(), StoreError> {
+        let (dir, mut images) = (&shared.join("images"), BTreeSet::new());
+        for channel in &self.channels {
             images.extend(Records::read(shared, channel)?.live().map(|live| live.image));
         }
         copies.images.retain(|image, _| images.contains(image));
-        remove_unused(&shared.join("images"), &images)
-    }
-
-    /// Copies a channel's files in the order in which readers need them. Returns whether they changed
-    /// without a higher generation.
-    fn copy(&self, shared: &Path, channel: &str, copies: &mut Copies) -> Result<bool, StoreError> {
-        let (new, old) =
-            (Records::read(&self.state_dir, channel)?, Records::read(shared, channel)?);
-        for live in new.live() {
-            copies.copy_image(&self.state_dir, shared, live.image)?;
+        for entry in fs::read_dir(dir).map_err(StoreError::io("list", dir))? {
+            let entry = entry.map_err(StoreError::io("list", dir))?;
+            if !images.contains(&*entry.file_name().to_string_lossy()) {
+                fs::remove_file(entry.path()).map_err(StoreError::io("remove", &entry.path()))?;
+            }
         }
-        let kills = read(&kills_path(&self.state_dir, channel))?;
-        let mut is_changed = mirror(&kills_path(shared, channel), kills.as_deref())?;
-        for (path, record) in record_paths(shared, channel).zip(&new.0) {
-            is_changed |= mirror(&path, record.as_deref())?;
-        }
-        Ok(is_changed && new.generation() <= old.generation())
+        Ok(())
     }
 }
 
 /// The copies that this process has made or verified.
 #[derive(Default)]
 struct Copies {
-    channels: BTreeSet<String>,
+    /// By channel: whether its first copy changes the files without a higher generation, and is not complete.
+    is_new_history: BTreeMap<String, bool>,
     /// The length and modification time of each image's copy.
     images: BTreeMap<String, (u64, SystemTime)>,
 }
@@ -261,17 +280,6 @@ fn replace_with(
         let _ = fs::remove_file(&new);
     }
     result.map_err(StoreError::io("write", path))
-}
-
-/// Removes images that are no longer live on any channel. Existing mappings stay valid.
-fn remove_unused(dir: &Path, images: &BTreeSet<String>) -> Result<(), StoreError> {
-    for entry in fs::read_dir(dir).map_err(StoreError::io("list", dir))? {
-        let entry = entry.map_err(StoreError::io("list", dir))?;
-        if !images.contains(&*entry.file_name().to_string_lossy()) {
-            fs::remove_file(entry.path()).map_err(StoreError::io("remove", &entry.path()))?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

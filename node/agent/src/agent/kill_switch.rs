@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 
 use super::effects::Effects;
 use super::error::KillError;
+use super::games::Games;
 use crate::telemetry::Metrics;
 
 /// Retry interval for failed file writes.
@@ -24,6 +25,7 @@ type Reply = oneshot::Sender<Result<(), KillError>>;
 /// Pending kill switch requests and file writes.
 pub(super) struct KillSwitches {
     live: Arc<LiveTable>,
+    games: Arc<Games>,
     store: Store,
     verifier: Arc<Verifier>,
     metrics: Arc<Metrics>,
@@ -44,12 +46,14 @@ pub(super) fn resolve_disabled(
 impl KillSwitches {
     pub(super) fn new(
         live: Arc<LiveTable>,
+        games: Arc<Games>,
         store: Store,
         verifier: Arc<Verifier>,
         metrics: Arc<Metrics>,
     ) -> KillSwitches {
         KillSwitches {
             live,
+            games,
             store,
             verifier,
             metrics,
@@ -140,7 +144,8 @@ impl KillSwitches {
         let disabled = resolve_disabled(&kills.disabled(channel), |rule, fragment| {
             live.has_rule_in(rule, fragment)
         });
-        let Err(error) = self.live.set_kills(channel, &disabled, self.store.dir()) else {
+        let written = self.live.set_kills(channel, &disabled, self.store.dir());
+        let Err(error) = written.and(self.games.share(channel, self.store.dir())) else {
             self.unwritten.remove(channel);
             return;
         };

@@ -9,11 +9,14 @@ use std::time::Duration;
 use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
+use cairn_types::status::DISK_CODE;
 
 /// Backoff after the first failure. Each further failure doubles it.
 const BACKOFF_MIN: Duration = Duration::from_millis(250);
 /// Maximum backoff, which bounds the recovery time once the fault clears.
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
+/// Maximum backoff while games lack the files of the live version, which may be a rollback's.
+const UNWRITTEN_BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// The operation to retry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,10 +82,12 @@ impl Retries {
         fault: StageFault,
         now: Time,
     ) -> bool {
+        let is_unwritten = matches!(goal, Goal::Serve(_)) && fault.code == DISK_CODE;
+        let backoff_max = if is_unwritten { UNWRITTEN_BACKOFF_MAX } else { BACKOFF_MAX };
         let attempt = self.attempts.entry((channel.to_owned(), generation));
         let attempt = attempt.or_insert(Attempt { goal, fault: None, failures: 0, due_at: None });
         let backoff = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(attempt.failures));
-        attempt.due_at = Some(now.plus(backoff.min(BACKOFF_MAX)));
+        attempt.due_at = Some(now.plus(backoff.min(backoff_max)));
         attempt.failures = attempt.failures.saturating_add(1);
         let previous = attempt.fault.replace(fault);
         previous.map(|fault| fault.code) != attempt.fault.as_ref().map(|fault| fault.code.clone())

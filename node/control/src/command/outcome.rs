@@ -7,8 +7,8 @@ use cairn_types::channels::{Channel, Progress};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{
-    DISK_CODE, FETCH_CODE, MemberChannel, MemberState, MemberStatus, NodeRollout, Pins, Rejection,
-    Status, is_reload_fault, is_transient,
+    FETCH_CODE, MemberChannel, MemberState, MemberStatus, NodeRollout, Pins, Rejection, Status,
+    is_reload_fault, is_transient,
 };
 use cairn_types::text::{name_list, sanitize};
 
@@ -292,8 +292,7 @@ impl Goal {
             return State::Pending(busy.reason.clone());
         }
         if at >= self.generation && served.active_digest == Some(self.digest) {
-            // The agent serves the version, but the files that its games read are not written.
-            if let Some(fault) = fault.filter(|fault| fault.code == DISK_CODE) {
+            if let Some(fault) = fault.filter(|fault| fault.is_unwritten()) {
                 return State::Waiting(format!("generation {at}, retrying: {}", fault.reason));
             }
             let failed = served.rejected.clone().filter(|fault| is_reload_fault(&fault.code));
@@ -386,7 +385,10 @@ mod tests {
 
     #[test]
     fn a_version_whose_files_for_games_are_unwritten_is_not_active() {
-        let rejected = Some(Rejection { code: DISK_CODE.to_owned(), reason: "hung".to_owned() });
+        let rejected = Some(Rejection {
+            code: cairn_types::status::DISK_CODE.to_owned(),
+            reason: "hung".to_owned(),
+        });
         let state = goal(false).state(&MemberChannel { rejected, ..served(3, 3, NEW) });
         assert!(matches!(state, State::Waiting(_)), "{state:?}");
     }

@@ -199,6 +199,10 @@ pub(crate) fn channel_health(served: &MemberChannel, due: u64) -> Option<(Member
                 format!("{channel} is at generation {} of {due}{reason}", served.active_generation);
             Some((MemberState::Lagging, detail))
         }
+        Some(fault) if fault.is_unwritten() && served.generation <= due => {
+            let detail = format!("{channel} is not written for games: {}", fault.reason);
+            Some((MemberState::Lagging, detail))
+        }
         _ => None,
     }
 }

@@ -458,6 +458,7 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
         true if active != (directive.generation, Some(directive.target.digest)) => {
             Stage::Activating
         }
+        true if served.rejected.as_ref().is_some_and(Rejection::is_unwritten) => Stage::Activating,
         true if is_pinned => Stage::Pinned,
         true => Stage::Active,
     }

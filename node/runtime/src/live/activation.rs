@@ -87,7 +87,6 @@ impl LiveTable {
         // The version's record may still be unwritten. Games would miss it if the marker announced it first.
         let format = live.loaded.version().image().format();
         let result = write_bounded(channel, &live.record, format, disabled, dir);
-        // Notify after writing, because games of other users read copies of these files.
         self.changes.send_modify(|count| *count += 1);
         result
     }
@@ -155,11 +154,16 @@ fn write_files(
     disabled: &KillState,
     dir: &StateDir,
 ) -> Result<(), StoreError> {
-    // `a/b_c` and `a_b/c` share file names, and games reject a record that the other one has left behind.
+    let mut on_disk = None;
     for path in record_paths(dir.root(), channel) {
         let found = std::fs::read(&path).ok().and_then(|bytes| LiveRecord::decode(&bytes).ok());
-        if found.is_some_and(|found| found.channel != channel) {
-            std::fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
+        match found {
+            Some(found) if found.channel == channel => {
+                on_disk = on_disk.max(Some(found.generation))
+            }
+            // `a/b_c` and `a_b/c` share file names, and games reject a record that the other one has left behind.
+            Some(_) => std::fs::remove_file(&path).map_err(StoreError::io("remove", &path))?,
+            None => {}
         }
     }
     write_kills(channel, disabled, dir)?;
@@ -171,8 +175,13 @@ fn write_files(
         image: format!("{}.img", record.digest),
     };
     // Each image format has its own record, so older games keep the last version that they can read.
-    write_if_changed(&format_record_path(dir.root(), channel, format), &live.encode(), dir)?;
-    write_marker(channel, record.generation, disabled, dir)
+    let written =
+        write_if_changed(&format_record_path(dir.root(), channel, format), &live.encode(), dir);
+    // The kill switches do not wait for a record that does not fit.
+    let generation = if written.is_ok() { Some(record.generation) } else { on_disk };
+    written.and(
+        generation.map_or(Ok(()), |generation| write_marker(channel, generation, disabled, dir)),
+    )
 }
 
 /// Returns the versions that local games with older SDKs use: for each SDK, the latest activated version

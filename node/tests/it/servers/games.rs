@@ -33,8 +33,6 @@ fn games_receive_updates_through_the_state_and_games_directories() {
     let agent = start();
     agent.publish(1).ok();
     agent.roll_out(1, "60s").ok();
-    // The games directory is updated shortly after activation.
-    until(|| Reader::open(&games, CHANNEL).is_ok());
     let mut readers = [&state, &games].map(|dir| Reader::open(dir, CHANNEL).unwrap());
     assert_eq!(readers.each_mut().map(coins), [Some(60); 2]);
     let run = |reader: &Reader| match reader.agent() {
@@ -107,6 +105,35 @@ fn games_keep_updating_when_the_agent_loses_its_state() {
     agent.roll_out(3, "60s").ok();
     until(|| reader.tick().is_ok() && reader.pin().generation == 1);
     assert_eq!(coins(&mut reader), Some(180));
+}
+
+#[test]
+fn nothing_succeeds_until_the_games_directory_has_the_version() {
+    let _slot = slot::take();
+    let home = tempfile::tempdir().unwrap();
+    let (state, games) = (home.path().join("state"), home.path().join("games"));
+    let agent = Agent::start(home.path(), &state, cairn().env("CAIRN_GAMES", &games));
+    for version in [1, 2] {
+        agent.publish(version).ok();
+        agent.roll_out(version, "60s").ok();
+    }
+    let mut reader = Reader::open(&games, CHANNEL).unwrap();
+
+    // No image can be copied, as on a small file system, but kill switches can.
+    let (images, moved) = (games.join("images"), home.path().join("moved"));
+    fs::rename(&images, &moved).unwrap();
+    let rollback = "rollback --from 2.0.0 --reason test --timeout";
+    agent.run(&format!("{rollback} 3s")).exits(5);
+    agent.run("kill pay --reason test --timeout 3s").exits(5);
+    until(|| reader.tick().is_ok() && coins(&mut reader).is_none());
+    until(|| agent.run("status --check").code() == Some(3));
+    agent.run("status --check").prints(&["is not written for games", "games/images"]);
+    assert_eq!(reader.pin().generation, 2);
+
+    fs::rename(&moved, &images).unwrap();
+    agent.run(&format!("{rollback} 60s")).ok();
+    until(|| reader.tick().is_ok() && reader.pin().generation == 3);
+    until(|| agent.run("status --check").code() == Some(0));
 }
 
 #[test]

@@ -291,6 +291,11 @@ impl Rejection {
         self.code == RELOAD_PENDING_CODE
     }
 
+    /// Returns whether games may lack the version's files, even if the agent serves it.
+    pub fn is_unwritten(&self) -> bool {
+        self.code == DISK_CODE
+    }
+
     /// Returns the state of the version, for display.
     pub fn label(&self) -> &'static str {
         match &self.code {
@@ -477,7 +482,7 @@ pub fn is_transient(code: &str) -> bool {
 }
 
 pub const HOST_FAULT_PREFIX: &str = "host.";
-/// The code of a failed read or write in the state directory.
+/// The code of a failed read or write in the state directory or the games' directory.
 pub const DISK_CODE: &str = "host.disk";
 
 /// Returns whether `code` is a host-local fault. The host retries, and does not reject the version.

@@ -156,6 +156,7 @@ pub(in crate::agent) fn launch(
     core_config.gossip.had_peers = !LastPeers::new(store.clone()).read().is_empty();
     let core = cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random());
     let clock = Clock::start();
+    let games = Games::new(dir.root(), config.games.clone(), &config.channels);
     let io = Components {
         clock,
         live: live.clone(),
@@ -172,12 +173,14 @@ pub(in crate::agent) fn launch(
             store.clone(),
             stager,
             live.clone(),
+            games.clone(),
             metrics.clone(),
             files,
         ),
         probes: Probes::new(&config.servers, host),
         kill_switches: KillSwitches::new(
             live.clone(),
+            games.clone(),
             store.clone(),
             verifier.clone(),
             metrics.clone(),
@@ -195,7 +198,7 @@ pub(in crate::agent) fn launch(
         is_leaving: false,
     };
 
-    let AgentConfig { name, channels, coordinator, games, fleet: fleet_pin, .. } = config;
+    let AgentConfig { name, channels, coordinator, fleet: fleet_pin, .. } = config;
     let profile = Profile {
         node,
         name: name.clone(),
@@ -208,8 +211,6 @@ pub(in crate::agent) fn launch(
         metric_gates: config.gates.iter().map(|(name, gate)| (name.clone(), gate.rule)).collect(),
         defects: Default::default(),
     };
-    let games =
-        Games { state_dir: dir.root().to_owned(), shared: games, channels: channels.clone(), boot };
     let (stopped_tx, stopped) = watch::channel(None);
     let (candidacy_tx, candidacy) = watch::channel(Candidacy::Follower(None));
     let fx = Effects::new(clock, completions.clone());
@@ -271,19 +272,20 @@ pub(in crate::agent) fn launch(
 
 impl EventLoop {
     /// Activates the last known good versions, without depending on any other host.
-    fn start(&mut self, games: Games) {
+    fn start(&mut self, games: Arc<Games>) {
+        // Games of other users need write permission to connect.
+        let shared = games.shared.as_deref().and_then(|shared| Socket::bind(shared, 0o666));
+        for socket in Socket::bind(&games.state_dir, 0o600).into_iter().chain(shared) {
+            self.fx.tasks().spawn(socket.serve(self.io.live.clone()));
+        }
         self.input(Input::Start);
         self.io.keys.gossip(&mut self.fx);
         self.notify();
         self.fx.schedule_report();
         self.drive();
         self.io.coordination.read_registry(&mut self.fx);
-        // Games of other users need write permission to connect.
-        let shared = games.shared.as_deref().and_then(|shared| Socket::bind(shared, 0o666));
-        for socket in Socket::bind(&games.state_dir, 0o600).into_iter().chain(shared) {
-            self.fx.tasks().spawn(socket.serve(self.io.live.clone()));
-        }
-        self.fx.tasks().spawn(games.serve(self.io.live.clone()));
+        let boot = self.core.replica().own().boot;
+        self.fx.tasks().spawn(games.beat(boot, self.io.live.clone()));
     }
 }
 
