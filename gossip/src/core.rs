@@ -26,7 +26,7 @@ use crate::types::id::{Dot, Peer};
 use crate::types::member::Member;
 use crate::wire::changes::StatusUpdates;
 use crate::wire::frame::{Body, CHUNK_BYTES_MAX, Frame};
-use crate::wire::join_point::JoinState;
+use crate::wire::join_point::{JoinState, STALL_TIMEOUT};
 use crate::wire::tree::Kind;
 
 impl Core {
@@ -94,6 +94,7 @@ impl Core {
             }
             Input::ExpediteStatus => self.statuses.expedite(fx),
             Input::Stalled(lag) => fx.pending.health.record_lag(lag, fx.now),
+            Input::EventsDropped => self.events.lapse.begin(fx.now.plus(STALL_TIMEOUT)),
             Input::QueryStatus(node) => {
                 if let Some(member) = self.overlay.membership.others().get(&node) {
                     self.statuses.query(member, fx);
@@ -135,6 +136,7 @@ impl Core {
             // The peer is alive, so it is not a previous boot of this node: its state directory was copied.
             return self.on_key_conflict(DuplicateIdentity::Running { addr }, fx);
         }
+        self.on_contact(peer, false, fx.now);
         self.reset_link(peer);
         self.overlay.echoes.insert(peer, fx.now);
         fx.send(peer, Body::Echo { is_reply: false }, Class::Directive);
@@ -257,6 +259,7 @@ impl Core {
     fn on_frame(&mut self, peer: Peer, frame: Frame, fx: &mut Effects<'_>) {
         let Frame { trace, body } = frame;
         let trace = trace.as_deref();
+        self.on_contact(peer, matches!(body, Body::Leave), fx.now);
         if let Some(round_trip) = self.overlay.membership.on_frame(&peer, &body, fx.now) {
             self.overlay.view.record_rtt(peer, round_trip);
         }
@@ -483,7 +486,7 @@ impl Core {
     /// Sends the content root and the vector digest to a peer.
     pub(crate) fn send_heartbeat(&mut self, to: Peer, fx: &mut Effects<'_>) {
         let vector = self.vector_digest();
-        let state = self.events.join_point.state(&self.events.log.vector);
+        let state = self.join_state(fx.now);
         self.sync.anti_entropy.send_heartbeat(to, (self.records.content.root(), vector), state, fx);
     }
 
@@ -507,7 +510,7 @@ impl Core {
             self.sync.anti_entropy.on_equal_vector(peer, &self.events.log.vector, fx);
             self.vectors_compared(peer, state, fx);
         } else {
-            let ours = (root, self.events.join_point.state(&self.events.log.vector));
+            let ours = (root, self.join_state(fx.now));
             // Bypass the repair lease, which a busy fleet rarely frees: the peer's consumers are waiting.
             if (state, ours.1) == (JoinState::Joining, JoinState::Current) {
                 self.sync.anti_entropy.send_vector(&[peer], ours, &self.events.log, true, fx);
@@ -528,7 +531,7 @@ impl Core {
         // Equal vectors trigger no summary, but a joining peer needs confirmation that it has caught up.
         let should_confirm = same_vector
             && state != JoinState::Current
-            && self.events.join_point.state(&self.events.log.vector) == JoinState::Current;
+            && self.join_state(fx.now) == JoinState::Current;
         if should_notify || should_confirm {
             self.send_heartbeat(peer, fx);
         }

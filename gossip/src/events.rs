@@ -5,6 +5,7 @@ pub(crate) mod forward;
 pub(crate) mod frontier;
 pub(crate) mod journal;
 pub(crate) mod key_download;
+pub(crate) mod lapse;
 pub(crate) mod log;
 pub(crate) mod position_index;
 pub(crate) mod publish;

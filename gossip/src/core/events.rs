@@ -199,10 +199,7 @@ impl Core {
         let is_behind =
             self.sync.anti_entropy.on_summary(peer, (part, page), own.node, &self.events.log, fx);
         if is_behind && reply {
-            let ours = (
-                self.records.content.root(),
-                self.events.join_point.state(&self.events.log.vector),
-            );
+            let ours = (self.records.content.root(), self.join_state(fx.now));
             self.sync.anti_entropy.request_repair(peer, ours, &self.events.log, false, fx);
         }
     }

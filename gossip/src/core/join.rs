@@ -8,12 +8,13 @@ use crate::causality::vector::VersionVector;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::Class;
 use crate::types::id::Peer;
+use crate::types::time::Time;
 use crate::wire::frame::Body;
 use crate::wire::join_point::JoinState;
 
 /// A log of this age without an era belongs to a fleet that was founded before release 0.6.
 const ESTABLISHED_AFTER: Duration = Duration::from_secs(3_600);
-/// Time that former peers get to dial a restarted node. Exceeds their longest redial interval.
+/// Time that former peers get to dial a restarted or returning node. Exceeds their longest redial interval.
 const FORMER_PEERS_WAIT: Duration = Duration::from_secs(15);
 
 impl Core {
@@ -86,13 +87,37 @@ impl Core {
         self.events.log.lamport = self.events.log.lamport.max(lamport);
     }
 
+    /// Returns the state that peers are told. They take a join point only from a node that is current.
+    pub(super) fn join_state(&self, now: Time) -> JoinState {
+        let (events, local) = (&self.events, &self.events.log.vector);
+        let is_behind = || {
+            !events.lapse.is_over(local, now) || events.journal.holds_up_peers(self.own.node, now)
+        };
+        match events.join_point.state(local) {
+            JoinState::Current if is_behind() => JoinState::CatchingUp,
+            state => state,
+        }
+    }
+
+    /// Begins a [lapse](crate::events::lapse) after a silence in which a third node may have published.
+    pub(super) fn on_contact(&mut self, peer: Peer, is_leaving: bool, now: Time) {
+        if !self.events.lapse.on_contact(is_leaving, now) {
+            return;
+        }
+        let members =
+            self.overlay.membership.others().keys().filter_map(|node| self.statuses.get(node));
+        let mut known = members.chain(self.statuses.table.down().map(|(status, _)| status));
+        if known.any(|status| status.node != peer.node && !status.is_ephemeral) {
+            self.events.lapse.begin(now.plus(FORMER_PEERS_WAIT));
+        }
+    }
+
     /// Updates the join state after a complete vector comparison with a peer.
     pub(super) fn vectors_compared(&mut self, peer: Peer, state: JoinState, fx: &Effects<'_>) {
-        self.events.join_point.on_compared(
-            (peer, state),
-            &self.events.log.vector,
-            || self.sync.anti_entropy.entries_ahead(&self.events.log),
-            fx.now,
-        );
+        let ahead = || self.sync.anti_entropy.entries_ahead(&self.events.log);
+        self.events.join_point.on_compared((peer, state), &self.events.log.vector, ahead, fx.now);
+        if state == JoinState::Current {
+            self.events.lapse.on_compared(ahead, fx.now);
+        }
     }
 }

@@ -259,8 +259,7 @@ impl Core {
         // Sending with an address opens the connection.
         let frame = Frame::new(Body::Lamport(self.events.log.lamport));
         fx.out.push(Output::Send { to: *peer, at: Some(addr.clone()), frame, class: Class::Event });
-        let ours =
-            (self.records.content.root(), self.events.join_point.state(&self.events.log.vector));
+        let ours = (self.records.content.root(), self.join_state(fx.now));
         self.sync.anti_entropy.send_vector(&[*peer], ours, &self.events.log, false, fx);
     }
 

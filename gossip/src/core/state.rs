@@ -18,6 +18,7 @@ use crate::events::forward::Forwarder;
 use crate::events::forward::host::ForwardHost;
 use crate::events::journal::Journal;
 use crate::events::key_download::KeyDownload;
+use crate::events::lapse::Lapse;
 use crate::events::log::Log;
 use crate::events::publish::Publisher;
 use crate::events::receive::Receiver;
@@ -96,6 +97,7 @@ pub(crate) struct EventState {
     pub(super) forward_host: ForwardHost,
     pub(crate) receiver: Receiver,
     pub(crate) join_point: JoinPoint,
+    pub(super) lapse: Lapse,
 }
 
 /// Anti-entropy for both events and records.
@@ -198,6 +200,7 @@ impl Core {
                 forward_host: ForwardHost::default(),
                 receiver: Receiver::default(),
                 join_point: JoinPoint::default(),
+                lapse: Lapse::default(),
             },
             sync: SyncState {
                 anti_entropy: AntiEntropy::default(),

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_merkle::Digest;
 
@@ -15,7 +16,11 @@ use crate::interface::effects::{Done, Effects};
 use crate::interface::output::Write;
 use crate::records::event::{Batch, SignedBatch};
 use crate::records::header::BatchHeader;
-use crate::types::id::Stream;
+use crate::types::id::{NodeId, Stream};
+use crate::types::time::Time;
+
+/// A write that takes this long delays events by more than gossip does.
+const SLOW_WRITE: Duration = Duration::from_millis(500);
 
 /// A verified batch.
 #[derive(Clone, Debug)]
@@ -39,6 +44,7 @@ pub(crate) struct Journal {
     queue: VecDeque<Ready>,
     queue_bytes: usize,
     writing: Vec<(u64, Ready)>,
+    writing_since: Time,
     /// Digests of everything queued or being written.
     pending: BTreeMap<(Stream, u64), Digest>,
     /// The log's vector joined with all pending batches. A new batch may depend on these, because it is
@@ -72,6 +78,13 @@ impl Journal {
         self.writing.is_empty()
     }
 
+    /// Returns whether other nodes' events wait for a slow write.
+    pub(crate) fn holds_up_peers(&self, own: NodeId, now: Time) -> bool {
+        !self.is_idle()
+            && now.since(self.writing_since) >= SLOW_WRITE
+            && self.pending.keys().any(|(stream, _)| stream.origin != own)
+    }
+
     /// Starts the next write at log position `position`. Returns whether any batch was queued.
     pub(crate) fn write(
         &mut self,
@@ -98,6 +111,7 @@ impl Journal {
         }
         writes.extend(replicated.take_write());
         let defect = fx.config.defects.seen_before_fsync.is_on();
+        self.writing_since = fx.now;
         fx.persist(writes, if defect { Done::Nothing } else { Done::Journal });
         true
     }

@@ -118,6 +118,8 @@ pub enum Input {
     Leaving,
     /// The shell has not read from its peers for this long, so their silence is no sign of failure.
     Stalled(Duration),
+    /// The shell has dropped a peer's events, because it cannot write them.
+    EventsDropped,
     /// Sends the pending statuses now. Also backs up this node's status to every peer in the view, so that it
     /// survives if this node and the next hop crash together.
     FlushStatuses,

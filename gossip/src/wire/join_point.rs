@@ -18,7 +18,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Replaces [`SETTLE_TIMEOUT`] while a seed or peer is unresponsive. Exceeds the gap timeout.
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Time without progress after which the remaining events are presumed lost with their host.
-const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A node's progress in fetching the events that the fleet had when it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

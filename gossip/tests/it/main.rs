@@ -6,6 +6,7 @@ mod catch_up;
 mod delegation;
 mod golden_files;
 mod idle;
+mod lapse;
 mod large;
 mod limits;
 mod members;

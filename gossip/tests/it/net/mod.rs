@@ -56,6 +56,9 @@ pub(crate) struct Net {
     pub(crate) lag: (u64, u64),
     /// A node that processes nothing, but keeps its connections open.
     pub(crate) hung: Option<u8>,
+    /// A node whose writes never complete, and one that drops events as the agent does on a full disk.
+    pub(crate) hung_disk: Option<u8>,
+    pub(crate) full_disk: Option<u8>,
     pub(crate) links: BTreeSet<(u8, u8)>,
     /// Drops one in this many frames; 0 disables loss.
     pub(crate) lose_one_in: u64,
@@ -106,6 +109,8 @@ impl Net {
             lose_one_in: 0,
             lag: (0, 0),
             hung: None,
+            hung_disk: None,
+            full_disk: None,
             rng: 88_172_645_463_325_252,
             frames: 0,
             sent: BTreeMap::new(),
@@ -221,6 +226,7 @@ impl Net {
             }
             match event {
                 SimEvent::Input(input) => self.input(n, *input),
+                SimEvent::Synced(..) if self.hung_disk == Some(n) => {}
                 SimEvent::Synced(ticket, writes) => {
                     let disk = &mut self.nodes.get_mut(&n).unwrap().disk;
                     writes.into_iter().for_each(|write| disk.apply(write));
@@ -248,6 +254,9 @@ impl Net {
     }
 
     pub(crate) fn input(&mut self, n: u8, input: Input) {
+        let has_events = matches!(&input, Input::Received { frame, .. } if matches!(frame.body, Body::Events { .. }));
+        let input =
+            if has_events && self.full_disk == Some(n) { Input::EventsDropped } else { input };
         let mut out = Vec::new();
         let now = self.now;
         self.nodes.get_mut(&n).unwrap().replica.handle(input, now, &mut out);

@@ -309,6 +309,9 @@ impl EventLoop {
         let rejects_forward = matches!(frame.body, Body::Forward(_))
             && (self.drain.is_some() || !self.io.disk.accepts_events());
         if rejects_forward || self.io.disk.should_drop(&frame.body) {
+            if matches!(frame.body, Body::Events { .. }) {
+                self.input(cairn_gossip::Input::EventsDropped);
+            }
             return;
         }
         let (io, fx) = (&mut self.io, &mut self.fx);
