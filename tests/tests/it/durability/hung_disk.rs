@@ -18,7 +18,7 @@ async fn agent_with_one_cpu_follows_a_release_while_its_heartbeat_hangs() -> Res
     // A writer blocks on a FIFO that has no reader.
     let fifo = cluster.state(1).join("fifo");
     ensure!(std::process::Command::new("mkfifo").arg(&fifo).status()?.success());
-    std::fs::rename(fifo, beat_path(&cluster.state(1)))?;
+    std::fs::rename(fifo, beat_path(cluster.state(1)))?;
     cluster.agents[1].start().await?;
     cluster.release(PROD, "2.0.0").await?;
     cluster.await_live(PROD, "2.0.0").await
