@@ -9,7 +9,7 @@ use cairn_harness::exit;
 use crate::chaos::game::unit::MATCH_MIN;
 use crate::chaos::game::{Kind, Source, Version};
 use crate::chaos::outcome::Finding;
-use crate::chaos::record::{Command, GameRun, Intent, Record};
+use crate::chaos::record::{Command, Ending, GameRun, Intent, Record};
 use crate::chaos::scenario::{Action, CANARY_STEP, StagedOptions};
 
 /// Harm that shows this shortly before the end of the bake time may be seen after it.
@@ -169,7 +169,9 @@ impl Rollout<'_> {
         let baseline = baseline.max_by_key(|(since, _)| *since).map(|(_, what)| what.version);
         let endings = matches.clone().filter(|run| {
             let last = run.uses.last().map(|(_, what)| what.version);
-            run.played_until().saturating_add(staged.bake) < command.ended
+            // A restart by the reload hook is not the end of a match.
+            run.ended.is_none_or(|(_, ending)| ending != Ending::Restarted)
+                && run.played_until().saturating_add(staged.bake) < command.ended
                 && last == baseline
                 && last != Some(*version)
         });

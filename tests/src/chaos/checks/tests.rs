@@ -178,6 +178,12 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         }
         record
     };
+    let held_after_a_restart = || {
+        let mut record = held_after_matches(4);
+        let first = record.games.iter_mut().find_map(|run| run.ended.as_mut());
+        first.unwrap().1 = Ending::Restarted;
+        record
+    };
     let held_with_probe = || {
         let record = held_after_matches(0).game(2, |run| run.game.closes = true).start(2, 0, OLD);
         record.game(2, |run| (run.place.game, run.game.reads) = (1, Source::Files))
@@ -195,6 +201,7 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         (refused_among_pods(100), (Harmless, Other), ""),
         (held_after_matches(3), (Harmless, Held), ""),
         (held_after_matches(4), (Harmless, Held), "C9.false_hold"),
+        (held_after_a_restart(), (Harmless, Held), ""),
         (held_with_probe(), (Harmless, Held), "C9.false_hold"),
         (held_with_probe().in_pods(), (Harmless, Held), ""),
         (unpublished(), (Harmless, Other), "requests"),
