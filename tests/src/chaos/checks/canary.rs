@@ -9,7 +9,7 @@ use cairn_harness::exit;
 use crate::chaos::game::unit::MATCH_MIN;
 use crate::chaos::game::{Kind, Source, Version};
 use crate::chaos::outcome::Finding;
-use crate::chaos::record::{Command, Ending, GameRun, Intent, Record};
+use crate::chaos::record::{Command, Ending, GameRun, HEALTH_GRACE, Intent, Record};
 use crate::chaos::scenario::{Action, CANARY_STEP, StagedOptions};
 
 /// Harm that shows this shortly before the end of the bake time may be seen after it.
@@ -24,6 +24,8 @@ pub enum Truth {
     LateHarm,
     LostCanary,
     BusyCanary,
+    /// A deploy kept a probed canary down for its whole `health_grace`, a limit that the operator set.
+    PastGrace,
     /// Another version had harmed a game.
     HarmfulBaseline,
 }
@@ -46,6 +48,7 @@ impl fmt::Display for Truth {
             Truth::LateHarm => "harm after the bake",
             Truth::LostCanary => "lost a canary host",
             Truth::BusyCanary => "busy canary",
+            Truth::PastGrace => "down past its grace",
             Truth::HarmfulBaseline => "harmful baseline",
         })
     }
@@ -122,12 +125,21 @@ impl Rollout<'_> {
                 && outage.from <= command.ended
                 && command.began <= outage.to
         });
+        let is_past_grace = record.outages().iter().any(|outage| {
+            outage.game.reads == Source::Files
+                && canaries().any(|host| host == outage.place.host)
+                && command.began <= outage.from
+                && outage.from + HEALTH_GRACE
+                    <= outage.to.min(command.ended).saturating_add(REPORT_DELAY)
+        });
         if faults().any(|fault| canaries().any(|host| record.takes_down(fault, host))) {
             Truth::LostCanary
         } else if busy.any(|fault| canaries().any(|host| fault.hosts.contains(&host))) {
             Truth::BusyCanary
         } else if has_harmful_baseline {
             Truth::HarmfulBaseline
+        } else if version.harm.is_none() && is_past_grace && self.verdict() == Verdict::RolledBack {
+            Truth::PastGrace
         } else if version.harm.is_none() {
             Truth::Harmless
         } else if self.harm_delay().is_some_and(|delay| delay + REPORT_DELAY <= self.staged.bake) {
