@@ -47,6 +47,8 @@ pub(super) struct GameGates {
     generations: Vec<Time>,
     /// The name and the run of each of those that replaced another.
     replacements: BTreeMap<NodeId, (String, Duration)>,
+    /// The most servers that have ended together with one sidecar.
+    pod_size: u64,
     /// The last [`Verdict::is_routine`].
     is_routine: bool,
     /// Whether an earlier step ended on that verdict. It stands, because the baseline stops growing in the last
@@ -133,9 +135,17 @@ impl GameGates {
             let is_credible = is_credible || is_few(of(total), canaries);
             of(total) == 0 || (baseline.allows(total, of) && is_current && is_credible)
         };
-        let is_loop = |streak, total| {
-            let servers = if others > 0 { others } else { canaries };
-            baseline.shows_loop(servers, streak, total, live(true).count().max(1) as u64)
+        // Servers that end together are one observation, or chance would look like harm.
+        let is_loop = |streak, total, together: u64| {
+            let [history, concurrent, total] =
+                [history, concurrent, total].map(|one: Tally| Tally {
+                    exits: one.exits.div_ceil(together),
+                    game_ms: one.game_ms / together,
+                    ..one
+                });
+            let servers = if others > 0 { others } else { canaries }.div_ceil(together);
+            let trials = live(true).count().max(1) as u64;
+            self::baseline(history, concurrent).shows_loop(servers, streak, total, trials)
         };
         let mut failures = BTreeMap::new();
         for one in witnesses.iter().filter(|one| one.is_canary) {
@@ -146,7 +156,7 @@ impl GameGates {
                 {
                     format!("its health probe failed: {error} (gate.probe)")
                 }
-                (_, Some((server, streak))) if is_loop(*streak, *canary) => {
+                (_, Some((server, streak))) if is_loop(*streak, *canary, 1) => {
                     let count = streak.exits.saturating_add(1);
                     format!("{server} crashed {count} times in a row (gate.crashed)")
                 }
@@ -154,7 +164,7 @@ impl GameGates {
             };
             failures.insert(one.id.0, (one.name.to_owned(), reason));
         }
-        if is_loop(self.streak(live(true), now), total) {
+        if is_loop(self.streak(live(true), now), total, self.pod_size.max(1)) {
             let count = self.generations.len();
             let reason = format!("its server crashed, in {count} successive pods (gate.crashed)");
             let all = self.replacements.iter();
@@ -188,6 +198,7 @@ impl GameGates {
             let has_ended = one.is_leaving && *state == GameState::Missing && canary.exits > 0;
             let Some(since) = since.filter(|_| has_ended && !boot.has_left) else { continue };
             boot.has_left = true;
+            self.pod_size = self.pod_size.max(canary.exits.min(one.servers.count.into()));
             let run = Duration::from_millis(canary.game_ms.saturating_sub(canary.silent_ms));
             let run = run / one.servers.count.max(1);
             departed = (run < bake).then(|| one.name.to_owned()).or(departed);
@@ -240,6 +251,39 @@ fn baseline(history: Tally, concurrent: Tally) -> Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns whether eight successive pods of `size` servers fail by ending after `run_ms`, where one pod has
+    /// ended in 100 s on the baseline.
+    fn is_pod_loop(size: u32, run_ms: u64) -> bool {
+        let pods = |count: u64, ms: u64| {
+            let [exits, game_ms] = [count, count * ms].map(|one| one * u64::from(size));
+            Tally { exits, game_ms, ..Tally::default() }
+        };
+        let (canary, state) = (pods(1, run_ms), GameState::Missing);
+        let measured = Measurements { canary, state, ..Measurements::default() };
+        let mut gates = GameGates::default();
+        (1..=8).any(|count| {
+            let witness = Witness {
+                id: (NodeId([count as u8; 16]), 1),
+                name: "pod",
+                measured: &measured,
+                servers: Cow::Owned(Servers { count: size, ..Servers::default() }),
+                is_canary: true,
+                is_live: false,
+                is_leaving: true,
+            };
+            let (tallies, now) =
+                ((pods(1, 100_000), pods(count, run_ms)), Time::from_millis(count * 20_000));
+            !gates.judge(&[witness], tallies, |_| true, SHORT_MAX, now).failures.is_empty()
+        })
+    }
+
+    #[test]
+    fn a_pod_is_one_ending_however_many_servers_end_with_it() {
+        for size in [1, 2, 5] {
+            assert_eq!([12_500, 2_000].map(|ms| is_pod_loop(size, ms)), [false, true], "{size}");
+        }
+    }
 
     #[test]
     fn matches_that_were_routine_as_a_step_ended_stay_so_with_more_servers() {
