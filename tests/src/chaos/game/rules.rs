@@ -52,7 +52,7 @@ pub(in crate::chaos) fn write(folder: &Path, version: Version) -> Result<()> {
     Ok(std::fs::write(folder.join("config").join(FILE), serde_json::to_vec(&version)?)?)
 }
 
-/// Reads the parameters that [`write`] declares.
+/// Reads the parameters that [`write()`] declares.
 pub(super) fn read(rules: &cairn_sdk::Version) -> Option<Version> {
     let param = |name: &str| rules.param_raw(rules.param_index(name)?);
     let harm = param("harm")?;
