@@ -49,7 +49,7 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// Encodes the outbox as a format byte followed by postcard. An empty [`Tail`] is omitted.
+    /// Encodes the outbox as a format byte followed by postcard. An empty `Tail` is omitted.
     pub fn encode(&self) -> Bytes {
         let (queue, is_finding) =
             (self.queue.iter().cloned(), |one: &Message| one.event.severity().is_some());

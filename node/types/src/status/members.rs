@@ -111,7 +111,7 @@ pub struct MemberStatus {
     /// Whether `channels` may be incomplete. That happens only while agents before 0.2 are members.
     #[serde(default)]
     pub channels_truncated: bool,
-    /// The peer's last reported [`Status::secrets`].
+    /// The peer's last reported [`Status::secrets`](super::Status::secrets).
     #[serde(default)]
     pub secrets: Vec<String>,
     /// The peer's games, for each channel that has any.
