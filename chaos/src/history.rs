@@ -64,8 +64,8 @@ pub enum Observation {
         consumer: ConsumerIndex,
         /// The events that the cursor skipped, limited to those the node had a valid reason to skip.
         skipped: Vec<Dot>,
-        /// Whether the gap had a count, which claims that the consumer missed something.
-        is_counted: bool,
+        /// The gap's count, if known. It claims that the consumer missed something.
+        count: Option<u64>,
     },
     /// A new consumer replaces games that lost their cursors. It must not receive any event that a
     /// consumer has received so far.

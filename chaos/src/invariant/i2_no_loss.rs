@@ -5,8 +5,9 @@
 //! the same key counts. An unacknowledged event may be lost with its host.
 //!
 //! Runs with disasters also record gaps. A gap exempts exactly the events that it skipped. It may carry a
-//! count only if its streams have had an event on the consumer's topics since. An event whose copies were all
-//! destroyed is exempt, but a destroyed timer firing requires a gap.
+//! count only if its streams have had an event on the consumer's topics since, and that count includes
+//! the skipped events. An event whose copies were all destroyed is exempt, but a destroyed timer firing requires
+//! a gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,16 +71,28 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             Observation::Written { dot, topic, key } => {
                 _ = written.insert(*dot, (topic, key.as_ref()))
             }
-            Observation::Gap { consumer, skipped, is_counted } => {
+            Observation::Gap { consumer, skipped, count } => {
                 let Some(state) = consumers.get_mut(consumer) else { continue };
                 let mut since = skipped
                     .iter()
                     .flat_map(|dot| written.range(*dot..Dot { seq: u64::MAX, ..*dot }));
                 let is_tombstone = |(_, (topic, _)): (_, &(&str, _))| *topic == tombstone::TOPIC;
-                if !is_counted || since.clone().any(is_tombstone) {
+                if count.is_none() || since.clone().any(is_tombstone) {
                     state.last_gap = index;
                 } else if !since.any(|(_, (topic, _))| state.subscribes(topic)) {
                     let message = format!("consumer {consumer} got a gap, but missed nothing");
+                    found.push(Violation { invariant: "I2", at: entry.at, message });
+                }
+                let is_missed = |dot: &&Dot| {
+                    let is_due = |(topic, key): &(&str, Option<&EventKey>)| {
+                        *topic != tombstone::TOPIC && state.subscribes(topic) && key.is_none()
+                    };
+                    !state.dots.contains(dot) && written.get(dot).is_some_and(is_due)
+                };
+                let missed = skipped.iter().filter(is_missed).count() as u64;
+                if let Some(count) = count.filter(|count| *count < missed) {
+                    let message =
+                        format!("consumer {consumer} got a gap of {count}, but missed {missed}");
                     found.push(Violation { invariant: "I2", at: entry.at, message });
                 }
                 state.dots.extend(skipped.iter());

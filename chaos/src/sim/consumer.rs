@@ -284,11 +284,7 @@ impl World {
         self.record(observation);
         // Without disasters, a gap never justifies a missing event.
         if let Some(Gap { events }) = gap.filter(|_| self.config.has_disasters && !is_first) {
-            self.record(Observation::Gap {
-                consumer: index as u32,
-                skipped,
-                is_counted: events.is_some(),
-            });
+            self.record(Observation::Gap { consumer: index as u32, skipped, count: events });
         }
     }
 

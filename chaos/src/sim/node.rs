@@ -168,6 +168,11 @@ impl Node {
     pub(crate) fn may_skip(&self, dot: &Dot, cursor: &Cursor) -> bool {
         let Some(replica) = self.agent.as_ref().map(Agent::replica) else { return false };
         let Some(found) = replica.locate(dot) else { return true };
+        // Streams are evicted from their start, so the peers that evicted a later event evicted this one too.
+        let mut later = dot.seq..=replica.vector().get(&dot.stream);
+        if later.any(|seq| replica.locate(&Dot { seq, ..*dot }).is_none()) {
+            return true;
+        }
         let batch = self.disk.batch(found.position).and_then(|signed| signed.batch().ok());
         let unresolved = replica.incarnations().unresolved(cursor, 0);
         batch.is_some_and(|batch| {

@@ -57,6 +57,11 @@ fn a_lost_zone_causes_no_violation() {
 }
 
 #[test]
+fn a_gap_counts_the_stored_events_before_an_evicted_one() {
+    assert!(sweep_disasters(5_230_135_744..5_230_135_745).delivered > 0);
+}
+
+#[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_with_disasters() {
     let injected = &sweep_disasters(0..120).injected[Fault::LoseZone as usize..FAULTS];
