@@ -30,7 +30,7 @@ impl Lapse {
     }
 
     pub(crate) fn begin(&mut self, until: Time) {
-        (self.until, self.missed) = (until, None);
+        (self.until, self.missed) = (self.until.max(until), None);
     }
 
     /// Handles a vector comparison with an up-to-date peer. `ahead` computes the events that this node lacks.
@@ -42,5 +42,19 @@ impl Lapse {
 
     pub(crate) fn is_over(&self, local: &VersionVector, now: Time) -> bool {
         now >= self.until || self.missed.as_ref().is_some_and(|missed| local.dominates(missed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_lapse_does_not_shorten_the_first() {
+        let mut lapse = Lapse::default();
+        lapse.begin(Time::from_millis(120));
+        lapse.begin(Time::from_millis(15));
+        let is_over = |ms| lapse.is_over(&VersionVector::default(), Time::from_millis(ms));
+        assert_eq!([119, 120].map(is_over), [false, true]);
     }
 }
