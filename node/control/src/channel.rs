@@ -1,10 +1,10 @@
 //! The progress of a channel's desired version on this node.
 
-use cairn_core::Agent;
+use cairn_core::{Agent, StageFault};
 use cairn_gossip::{Directive, Replica};
 use cairn_merkle::Digest;
 use cairn_types::status::{
-    ChannelStatus, DISK_CODE, FETCH_CODE, Progress, Rejection, is_host_fault,
+    ChannelStatus, DISK_CODE, FETCH_CODE, Progress, RELOAD_PENDING_CODE, Rejection, is_host_fault,
 };
 
 use crate::host::Host;
@@ -29,6 +29,13 @@ pub(crate) fn statuses(core: &Agent, host: &dyn Host, names: &[String]) -> Vec<C
     let activations = core.channels();
     let activation = |name: &str| activations.iter().find(|one| one.channel == name);
     names.iter().map(|name| status(core, host, name, activation(name))).collect()
+}
+
+/// Chooses between a fault of the managed files and one of the host. A postponed reload lets commands succeed,
+/// so it must not hide that other games lack the version.
+fn more_serious(files: Option<StageFault>, host: Option<StageFault>) -> Option<StageFault> {
+    let is_unwritten = host.as_ref().is_some_and(|fault| fault.code == DISK_CODE);
+    files.filter(|fault| !(is_unwritten && fault.code == RELOAD_PENDING_CODE)).or(host)
 }
 
 fn status(
@@ -71,7 +78,7 @@ fn status(
             replica.bundle(&target?.digest)?.rejected.filter(|_| progress < Progress::Stored)?;
         Some(Rejection { code: FETCH_CODE.to_owned(), reason })
     };
-    let fault = rejected.or(files_fault).or_else(|| host.fault(name, desired)).or(fault);
+    let fault = rejected.or(more_serious(files_fault, host.fault(name, desired))).or(fault);
     // A newer directive does not hide that games lack the live version's files.
     let unwritten = || host.fault(name, active_generation).filter(|fault| fault.code == DISK_CODE);
     let fault = fault.or_else(unwritten);
@@ -94,5 +101,19 @@ fn status(
         reason: directive.map(|directive| directive.reason.clone()),
         frozen: directive.is_some_and(|directive| directive.freeze),
         drift: host.drift(name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn postponed_reload_does_not_hide_unwritten_files() {
+        let fault = |code: &str| Some(StageFault { code: code.to_owned(), detail: String::new() });
+        let chosen = |files, host| more_serious(fault(files), host).unwrap().code;
+        assert_eq!(chosen(RELOAD_PENDING_CODE, fault(DISK_CODE)), DISK_CODE);
+        assert_eq!(chosen(RELOAD_PENDING_CODE, None), RELOAD_PENDING_CODE);
+        assert_eq!(chosen("reload.timeout", fault(DISK_CODE)), "reload.timeout");
     }
 }

@@ -453,13 +453,56 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
         && report.deviations.iter().any(|one| one.is_pinned_canary && one.channel == part.channel);
     match part.included {
         false => Stage::Baseline,
+        true if served.rejected.as_ref().is_some_and(Rejection::is_unwritten) => Stage::Activating,
         true if part.servers.is_partly_reloaded => Stage::Active,
         true if served.rejected.as_ref().is_some_and(Rejection::is_pending) => Stage::Pending,
         true if active != (directive.generation, Some(directive.target.digest)) => {
             Stage::Activating
         }
-        true if served.rejected.as_ref().is_some_and(Rejection::is_unwritten) => Stage::Activating,
         true if is_pinned => Stage::Pinned,
         true => Stage::Active,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::status::DISK_CODE;
+
+    use super::*;
+    use crate::command::{ROLLOUT, fixture::History};
+    use crate::report::ChannelReport;
+
+    #[test]
+    fn canary_whose_files_for_games_are_unwritten_is_not_active() {
+        let mut history = History::released(1);
+        history.stage(2, ROLLOUT);
+        let directive = Directive::decode(&history.record.unwrap().newest().unwrap().body).unwrap();
+        let stage_with = |code: Option<&str>, is_partly_reloaded| {
+            let (channel, generation) = (directive.channel.clone(), directive.generation);
+            let served = ChannelReport {
+                channel: channel.clone(),
+                generation,
+                active_generation: generation,
+                active_digest: Some(directive.target.digest),
+                rejected: code.map(|code| Rejection { code: code.into(), reason: "full".into() }),
+            };
+            let part = Participation {
+                channel,
+                generation,
+                included: true,
+                failed: None,
+                added_by: Some(0),
+                step: Some(0),
+                evaluations: 0,
+                measured: Default::default(),
+                servers: Servers { is_partly_reloaded, ..Servers::default() },
+            };
+            let (channels, rollouts) = (vec![served], vec![part]);
+            stage(&directive, &Report { channels, rollouts, ..Report::default() })
+        };
+        for is_partly_reloaded in [false, true] {
+            assert_eq!(stage_with(None, is_partly_reloaded), Stage::Active);
+            assert_eq!(stage_with(Some(DISK_CODE), is_partly_reloaded), Stage::Activating);
+        }
     }
 }
