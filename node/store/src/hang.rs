@@ -46,9 +46,7 @@ impl StateDir {
         write: impl FnOnce(&StateDir) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), StoreError> {
         let dir = self.clone();
-        let result = worker.run(timeout, move || write(&dir));
-        let result = result.map_err(StoreError::io("start a thread to write to", self.root()))?;
-        result.unwrap_or_else(|| Err(StoreError::Hung { dir: self.root().to_owned() }))
+        worker.write(self.root(), timeout, move || write(&dir))
     }
 }
 

@@ -61,6 +61,7 @@ pub use dry_run::{check_writable_dir, dry_run};
 pub use error::StoreError;
 pub use free_space::release_reserve;
 pub use spool::Spool;
+pub use worker::{WRITE_TIMEOUT, Worker};
 pub use write::{Persist, TicketId};
 pub use writer::{CommitResult, Writer};
 

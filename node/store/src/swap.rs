@@ -168,8 +168,12 @@ mod tests {
         let page = await_page();
         // Both writing and freeing need this lock.
         let hang = swap.blocks();
-        drop(page);
-        assert!(write().is_none() && write().is_none());
+        let (other, (done, result)) = (swap.clone(), std::sync::mpsc::channel());
+        std::thread::spawn(move || {
+            drop(page);
+            done.send([(); 2].map(|()| other.clone().write(b"page").is_none()))
+        });
+        assert_eq!(result.recv_timeout(WRITE_TIMEOUT * 120), Ok([true; 2]), "the caller hangs");
         drop(hang);
         assert_eq!(await_page().read().unwrap(), b"page");
     }

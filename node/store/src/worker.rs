@@ -1,24 +1,42 @@
 //! A thread for writes whose caller must not hang.
 
 use std::io;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
+use crate::error::StoreError;
+
 /// Far longer than a write to the page cache takes.
-pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Job = Box<dyn FnOnce() + Send>;
 
 /// A thread that runs one write at a time. It starts with the first write and then stays, because every
 /// activation waits for it.
 #[derive(Debug, Default)]
-pub(super) struct Worker {
+pub struct Worker {
     is_busy: Arc<AtomicBool>,
     jobs: OnceLock<mpsc::Sender<Job>>,
 }
 
 impl Worker {
+    /// Runs a write to `dir`. It continues after `timeout`, and later calls fail at once until it has ended.
+    ///
+    /// # Errors
+    /// [`StoreError::Hung`], or the error of `write`.
+    pub fn write(
+        &self,
+        dir: &Path,
+        timeout: Duration,
+        write: impl FnOnce() -> Result<(), StoreError> + Send + 'static,
+    ) -> Result<(), StoreError> {
+        let result = self.run(timeout, write);
+        let result = result.map_err(StoreError::io("start a thread to write to", dir))?;
+        result.unwrap_or_else(|| Err(StoreError::Hung { dir: dir.to_owned() }))
+    }
+
     /// Returns the result of `write`, or `None` after `timeout`. The write then continues, and later calls
     /// return `None` at once until it has ended.
     pub(super) fn run<T: Send + 'static>(

@@ -255,7 +255,7 @@ impl Activator {
         {
             self.files.on_activated(&channel, &record, &staged, fx);
         }
-        let shared = self.games.share(&channel, self.store.dir()).map_err(StageError::from);
+        let shared = self.games.share(&channel).map_err(StageError::from);
         if let Err(error) = activated.and(shared) {
             return self.retry_later(&channel, generation, Goal::Serve(record), &error, fx);
         }

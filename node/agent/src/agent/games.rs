@@ -19,7 +19,7 @@ use cairn_runtime::live::LiveTable;
 use cairn_sdk::agent::{BEAT, Beat, beat_path};
 use cairn_sdk::kills::kills_path;
 use cairn_sdk::live::{self, LiveRecord, generation_path, image_path, record_paths};
-use cairn_store::{StateDir, StoreError};
+use cairn_store::{StoreError, WRITE_TIMEOUT, Worker};
 use cairn_types::text::with_sources;
 use tokio::time::Instant;
 
@@ -74,6 +74,8 @@ pub(super) struct Games {
     pub(super) shared: Option<PathBuf>,
     channels: Vec<String>,
     copies: Mutex<Copies>,
+    /// Writes to `shared`, whose disk may hang while that of the state directory works.
+    writer: Worker,
 }
 
 impl Games {
@@ -83,7 +85,8 @@ impl Games {
         channels: &[String],
     ) -> Arc<Games> {
         let (state_dir, channels) = (state_dir.to_owned(), channels.to_vec());
-        Arc::new(Games { state_dir, shared, channels, copies: Mutex::default() })
+        let (copies, writer) = Default::default();
+        Arc::new(Games { state_dir, shared, channels, copies, writer })
     }
 
     /// Writes the heartbeats of this `boot` until the agent stops.
@@ -116,14 +119,10 @@ impl Games {
 
     /// Copies a channel's files to the shared directory. A version or a kill switch is not in effect until this
     /// succeeds.
-    pub(super) fn share(
-        self: &Arc<Games>,
-        channel: &str,
-        dir: &Arc<StateDir>,
-    ) -> Result<(), StoreError> {
-        let Some(shared) = self.shared.clone() else { return Ok(()) };
-        let (games, channel) = (self.clone(), channel.to_owned());
-        dir.write_bounded(move |_| {
+    pub(super) fn share(self: &Arc<Games>, channel: &str) -> Result<(), StoreError> {
+        let Some(dir) = &self.shared else { return Ok(()) };
+        let (games, shared, channel) = (self.clone(), dir.clone(), channel.to_owned());
+        self.writer.write(dir, WRITE_TIMEOUT, move || {
             let copies = &mut *games.copies.lock().unwrap_or_else(PoisonError::into_inner);
             let copied = games.copy(&shared, &channel, copies);
             // Also after a failure, because it may make room for the retry.
@@ -149,7 +148,13 @@ impl Games {
         let is_new_history =
             *is_new_history.or_insert(is_changed && new.generation() <= old.generation());
         let mut copy_version = || {
+            // The record for an older image format may outlive its image.
+            let is_needed = |live: &LiveRecord| {
+                Some(live.generation) == new.generation()
+                    || image_path(&self.state_dir, &live.image).exists()
+            };
             new.live()
+                .filter(is_needed)
                 .try_for_each(|live| copies.copy_image(&self.state_dir, shared, live.image))?;
             let mut records = record_paths(shared, channel).zip(&new.0);
             records.try_for_each(|(path, record)| mirror(&path, record.as_deref()).map(drop))
@@ -202,8 +207,7 @@ impl Copies {
     fn copy_image(&mut self, state: &Path, shared: &Path, image: String) -> Result<(), StoreError> {
         let (original, copy) = (image_path(state, &image), image_path(shared, &image));
         let stamp = || fs::metadata(&copy).and_then(|meta| Ok((meta.len(), meta.modified()?)));
-        if stamp().is_ok_and(|stamp| self.images.get(&image) == Some(&stamp)) || !original.exists()
-        {
+        if stamp().is_ok_and(|stamp| self.images.get(&image) == Some(&stamp)) {
             return Ok(());
         }
         if !is_copy(&copy, &original) {
@@ -287,6 +291,38 @@ mod tests {
     use std::os::unix::fs::MetadataExt as _;
 
     use super::*;
+
+    const CHANNEL: &str = "hunt/prod";
+
+    /// Returns a state directory with an activation record but no image, and an empty shared directory.
+    fn without_image() -> ([tempfile::TempDir; 2], Arc<Games>) {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        dirs.iter().for_each(|dir| prepare(dir.path()).unwrap());
+        let (state, digest) = (dirs[0].path(), cairn_merkle::Digest([1; 32]));
+        let [channel, version, image] = [CHANNEL, "1.0.0", "a.img"].map(str::to_owned);
+        let record = LiveRecord { channel, generation: 1, digest, version, image };
+        fs::write(record_paths(state, CHANNEL).next().unwrap(), record.encode()).unwrap();
+        fs::write(generation_path(state, CHANNEL), live::word(1, 0).to_le_bytes()).unwrap();
+        let games = Games::new(state, Some(dirs[1].path().to_owned()), &[record.channel]);
+        (dirs, games)
+    }
+
+    #[test]
+    fn version_is_not_announced_without_its_image() {
+        let ([state, shared], games) = without_image();
+        let copy = || games.copy(shared.path(), CHANNEL, &mut Copies::default());
+        assert!(copy().is_err() && !generation_path(shared.path(), CHANNEL).exists());
+        fs::write(image_path(state.path(), "a.img"), "image").unwrap();
+        assert!(copy().is_ok() && generation_path(shared.path(), CHANNEL).exists());
+    }
+
+    #[test]
+    fn hung_copy_names_the_shared_directory() {
+        let ([_state, shared], games) = without_image();
+        let _hang = games.copies.lock().unwrap();
+        let result = games.share(CHANNEL);
+        assert!(matches!(result, Err(StoreError::Hung { dir }) if dir == shared.path()));
+    }
 
     #[test]
     fn image_is_copied_once_and_torn_copy_is_replaced() {

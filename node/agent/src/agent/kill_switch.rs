@@ -145,7 +145,7 @@ impl KillSwitches {
             live.has_rule_in(rule, fragment)
         });
         let written = self.live.set_kills(channel, &disabled, self.store.dir());
-        let Err(error) = written.and(self.games.share(channel, self.store.dir())) else {
+        let Err(error) = written.and(self.games.share(channel)) else {
             self.unwritten.remove(channel);
             return;
         };
