@@ -132,13 +132,15 @@ impl Rollout<'_> {
                 && outage.from + HEALTH_GRACE
                     <= outage.to.min(command.ended).saturating_add(REPORT_DELAY)
         });
+        let has_failed_probe =
+            self.verdict() == Verdict::RolledBack && command.output.contains("(gate.probe)");
         if faults().any(|fault| canaries().any(|host| record.takes_down(fault, host))) {
             Truth::LostCanary
         } else if busy.any(|fault| canaries().any(|host| fault.hosts.contains(&host))) {
             Truth::BusyCanary
         } else if has_harmful_baseline {
             Truth::HarmfulBaseline
-        } else if version.harm.is_none() && is_past_grace && self.verdict() == Verdict::RolledBack {
+        } else if version.harm.is_none() && is_past_grace && has_failed_probe {
             Truth::PastGrace
         } else if version.harm.is_none() {
             Truth::Harmless

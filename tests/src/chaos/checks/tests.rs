@@ -188,8 +188,10 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         let record = held_after_matches(0).game(2, |run| run.game.closes = true).start(2, 0, OLD);
         record.game(2, |run| (run.place.game, run.game.reads) = (1, Source::Files))
     };
-    let deployed = |reads, at| {
-        fails().game(1, |run| (run.game.reads, run.ended) = (reads, Some((s(at), Ending::Stopped))))
+    let deployed = |reads, at, gate| {
+        let mut record = fails();
+        record.commands[0].output = format!("(gate.{gate})");
+        record.game(1, |run| (run.game.reads, run.ended) = (reads, Some((s(at), Ending::Stopped))))
     };
     let unpublished = || {
         let mut record = fleet().stage(NEW, 5, 0);
@@ -207,9 +209,10 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         (held_after_a_restart(), (Harmless, Held), ""),
         (held_with_probe(), (Harmless, Held), "C9.false_hold"),
         (held_with_probe().in_pods(), (Harmless, Held), ""),
-        (deployed(Source::Files, 102), (Truth::PastGrace, RolledBack), ""),
-        (deployed(Source::Files, 105), (Harmless, RolledBack), "C9.false_rollback"),
-        (deployed(Source::Sdk, 102), (Harmless, RolledBack), "C9.false_rollback"),
+        (deployed(Source::Files, 102, "probe"), (Truth::PastGrace, RolledBack), ""),
+        (deployed(Source::Files, 102, "crashed"), (Harmless, RolledBack), "C9.false_rollback"),
+        (deployed(Source::Files, 105, "probe"), (Harmless, RolledBack), "C9.false_rollback"),
+        (deployed(Source::Sdk, 102, "probe"), (Harmless, RolledBack), "C9.false_rollback"),
         (unpublished(), (Harmless, Other), "requests"),
         (unpublished().fault("hang_disk", 0, 90, 200), (Harmless, Other), ""),
         (fails().fault("deploy", 1, 105, 110), (Harmless, RolledBack), "C9.false_rollback"),
