@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::deployment::Layout;
-use super::game::{Game, Harm, Kind, Use, Version};
+use super::game::{Game, Harm, Kind, Source, Use, Version};
 use super::scenario::{Action, StagedOptions};
 
 /// The time that a probed server has to start.
@@ -263,6 +263,18 @@ impl Record {
         self.faults_in(from, to).next().is_none()
             && !self.games.iter().any(is_harmed)
             && !self.outages().iter().any(|outage| outage.from <= to && from <= outage.to)
+    }
+
+    /// Whether a game ends with every match, and without an orderly exit.
+    pub(super) fn ends_like_a_crash(&self, game: Game) -> bool {
+        // Every server of a pod ends with the pod's match.
+        let has_match_pods = || {
+            self.games.iter().any(|GameRun { place, game, .. }| {
+                self.layout.is_pod(place.host) && place.game == 0 && game.kind == Kind::Match
+            })
+        };
+        (!game.closes || game.reads == Source::Files)
+            && (game.kind == Kind::Match || game.kind == Kind::Server && has_match_pods())
     }
 
     /// Returns the outages. A crash loop is one outage.

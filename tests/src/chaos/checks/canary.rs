@@ -171,14 +171,7 @@ impl Rollout<'_> {
     fn lacks_baseline(&self) -> bool {
         let Rollout { record, command, version, staged } = self;
         let servers = record.games.iter().filter(|run| run.game.kind != Kind::Job);
-        // Every server of a pod ends with the pod's match.
-        let has_match_pods = servers.clone().any(|GameRun { place, game, .. }| {
-            record.layout.is_pod(place.host) && place.game == 0 && game.kind == Kind::Match
-        });
-        let matches = servers.clone().filter(|GameRun { game, .. }| {
-            (game.kind == Kind::Match || has_match_pods)
-                && (!game.closes || game.reads == Source::Files)
-        });
+        let matches = servers.clone().filter(|run| record.ends_like_a_crash(run.game));
         let baseline = record.games.iter().filter_map(|run| run.last_use(command.began));
         let baseline = baseline.max_by_key(|(since, _)| *since).map(|(_, what)| what.version);
         let endings = matches.clone().filter(|run| {

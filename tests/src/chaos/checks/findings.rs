@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_harness::exit;
 
 use super::success::intended_value;
+use crate::chaos::game::unit::MATCH_MEAN;
 use crate::chaos::game::{Game, Harm, Kind as GameKind, Source};
 use crate::chaos::record::{Command, Ending, Fault, GameRun, HEALTH_GRACE, Intent, Outage, Record};
 use crate::chaos::scenario::Action;
@@ -76,6 +77,7 @@ pub(in crate::chaos) fn due(record: &Record, now: Duration) -> Vec<Problem> {
                 record.games.iter().filter(|run| run.place == place).flat_map(|run| run.ended);
             let repairs = endings.filter(|(_, ending)| *ending == Ending::Restarted);
             let since = repairs.map(|(at, _)| at).fold(outage.from.max(restarted), Duration::max);
+            let since = since.max(last_seeming_match(record, outage));
             let text = format!("{place} is down");
             add(Kind::GameDown, Some(place.host), since, grace(outage.game), text);
         }
@@ -169,6 +171,18 @@ fn is_observable(record: &Record, outage: &Outage, restarted: Duration, now: Dur
     });
     let ends_pod = record.layout.is_pod(place.host) && place.game == 0;
     is_seen && (is_hung || ends_pod || !(may_be_job || may_be_match))
+}
+
+/// Returns the last time at which a match without an orderly exit crashed after two thirds of the usual length.
+/// An agent sees exactly what it would see of a healthy, shorter match, for which a finding would be false.
+fn last_seeming_match(record: &Record, outage: &Outage) -> Duration {
+    let runs = record.games.iter().filter(|run| run.place == outage.place);
+    let crashes = runs.filter_map(|run| {
+        let ((at, harm), (_, what)) = (run.harmed?, run.uses.last()?);
+        let is_late = harm == Harm::Crash && what.version.after >= MATCH_MEAN * 2 / 3;
+        (is_late && record.ends_like_a_crash(run.game)).then_some(at)
+    });
+    crashes.max().unwrap_or_default()
 }
 
 fn grace(game: Game) -> Duration {

@@ -256,8 +256,20 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
             (run.place.game, run.game.kind) = (1, serde_json::from_value(kind.into()).unwrap());
         })
     };
+    let crashing_matches = |after: u64, closes| {
+        let version = Version { after: s(after), ..BAD };
+        (1..=80 / after).fold(fleet(), |record, index| {
+            record.start(1, (index - 1) * after, version).crash(1, index * after).game(1, |run| {
+                (run.game.kind, run.game.closes) = (crate::chaos::game::Kind::Match, closes)
+            })
+        })
+    };
     for (record, now, expected) in [
         (fleet(), 500, None),
+        (crashing_matches(14, false), 75, None),
+        (crashing_matches(14, false), 140, Some(Kind::GameDown)),
+        (crashing_matches(14, true), 75, Some(Kind::GameDown)),
+        (crashing_matches(13, false), 75, Some(Kind::GameDown)),
         (dead(), 69, None),
         (dead(), 70, Some(Kind::GameDown)),
         (looping(), 70, Some(Kind::GameDown)),

@@ -21,6 +21,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 const JOB_INTERVAL: Duration = Duration::from_secs(2);
 /// Matches last from this time to half as long again.
 pub(in crate::chaos) const MATCH_MIN: Duration = Duration::from_secs(16);
+pub(in crate::chaos) const MATCH_MEAN: Duration = Duration::from_secs(20);
 const FIRST_PORT: u16 = 8_100;
 
 /// The hook creates this file to restart the server, and waits until it is removed.
