@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cairn_chaos::sim::control::{
-    BUGS, Bug, Config, Coverage, DEFERRAL_SEEDS, SCENARIOS_COUNT, SeededDefect, run,
-    run_with_defect, run_without_defect,
+    BUGS, Bug, Config, Coverage, DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT, SeededDefect,
+    run, run_with_defect, run_without_defect,
 };
 
 /// Three quarters of them have etcd.
@@ -126,6 +126,13 @@ fn harmful_versions_are_stopped_and_good_ones_complete() {
     ] {
         assert!(coverage.of(name) > 0, "`{name}` never occurred in:\n{coverage}");
     }
+}
+
+#[test]
+#[ignore = "slow: a sweep of seeds"]
+fn a_version_on_which_no_match_is_finished_does_not_pass() {
+    let coverage = sweep(LATE_CRASH_SEEDS, &Config { has_games: true, ..Config::default() });
+    assert!(coverage.of("CrashLateInMatch, TerminatedMatches: Held") > 0, "{coverage}");
 }
 
 /// All peers of some pod stop at the same time as it does.

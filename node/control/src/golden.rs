@@ -1,7 +1,7 @@
 //! Golden files for status reports and kill notices.
 
 use cairn_games::{
-    Adoption, GameHealth, GameState, History, Hold, LastRun, Measurements, Servers, Tally,
+    Adoption, GameHealth, GameState, History, Hold, LastRun, Lengths, Measurements, Servers, Tally,
 };
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{NodeId, Notice, Signature};
@@ -56,6 +56,7 @@ fn report(flags: u16) -> Report {
             evaluations: 304,
             measured: Measurements::default(),
             servers: Servers::default(),
+            lengths: Lengths::default(),
         }],
         games: Vec::new(),
         challenges: Vec::new(),
@@ -230,6 +231,9 @@ fn status_report_with_game_health() {
         vec![LastRun { channel: "hunt/prod".into(), run_ms: 415, ended: Some("world".into()) }];
     report.pod_loops = vec![("hunt/beta".into(), "lobby".into())];
     let bytes = golden("report-pods.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    report.rollouts[1].lengths = Lengths { usual_ms: 416, usual_count: 9, longest_ms: 417 };
+    let bytes = golden("report-lengths.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

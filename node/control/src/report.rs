@@ -8,7 +8,7 @@ pub(crate) mod details;
 #[cfg(test)]
 mod tests;
 
-use cairn_games::{GameHealth, LastRun, Measurements, Servers};
+use cairn_games::{GameHealth, LastRun, Lengths, Measurements, Servers};
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
@@ -195,9 +195,11 @@ pub(crate) struct Participation {
     /// Empty before release 0.6.
     #[serde(skip)]
     pub(crate) measured: Measurements,
-    /// Empty before release 0.7.
+    /// Empty before release 0.7, like `lengths`.
     #[serde(skip)]
     pub(crate) servers: Servers,
+    #[serde(skip)]
+    pub(crate) lengths: Lengths,
 }
 
 /// A node's view of the coordinator.
@@ -394,6 +396,8 @@ impl Report {
         let fields = (measured, &self.games, &self.challenges, self.floor, self.knows_members);
         let mut servers: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.servers).collect();
         while servers.pop_if(|one| **one == Servers::default()).is_some() {}
+        let mut lengths: Vec<_> = self.rollouts.iter().map(|rollout| rollout.lengths).collect();
+        while lengths.pop_if(|one| *one == Lengths::default()).is_some() {}
         let tail = (
             &self.deviations,
             &self.gate_holds,
@@ -412,7 +416,7 @@ impl Report {
             &self.last_runs,
             &self.pod_loops,
         );
-        let mut bytes = postcard::to_extend(&(fields, tail), bytes).unwrap_or_default();
+        let mut bytes = postcard::to_extend(&(fields, tail, &lengths), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
         let are_empty = [
             self.deviations.is_empty(),
@@ -431,6 +435,7 @@ impl Report {
             !self.is_embedded,
             self.last_runs.is_empty(),
             self.pod_loops.is_empty(),
+            lengths.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -500,6 +505,8 @@ impl Report {
         report.needs_whole_reports = take_or_default(rest);
         report.is_embedded = take_or_default(rest);
         (report.last_runs, report.pod_loops) = (take_or_default(rest), take_or_default(rest));
+        let lengths: Vec<Lengths> = take_or_default(rest);
+        report.rollouts.iter_mut().zip(lengths).for_each(|(part, one)| part.lengths = one);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);

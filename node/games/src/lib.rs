@@ -2,6 +2,7 @@
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
+mod lengths;
 mod monitor;
 mod pods;
 pub mod probe;
@@ -16,6 +17,7 @@ use cairn_types::error_rate::ErrorSample;
 use cairn_types::liveness::{Lag, Liveness, Server};
 use serde::{Deserialize, Serialize};
 
+pub use self::lengths::Lengths;
 pub use self::monitor::{CanaryStep, Monitor, Observation};
 pub use self::pods::{LastRun, Pods};
 pub use self::tally::Tally;

@@ -8,6 +8,7 @@ use cairn_merkle::Digest;
 use cairn_types::liveness::{Liveness, Server, ServerState};
 use cairn_types::text::name_list;
 
+use crate::lengths::{Lengths, Recorder};
 use crate::slot::{RESTART_MAX, SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
 use crate::tally::START_MS;
 use crate::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
@@ -32,6 +33,7 @@ pub struct Observation {
     /// The change since the previous snapshot.
     pub delta: Tally,
     pub servers: Servers,
+    pub lengths: Lengths,
     pub adoption: Adoption,
     /// The error of a probe that fails this canary.
     pub probe_error: Option<String>,
@@ -52,6 +54,7 @@ pub struct Monitor {
     jobs: BTreeMap<String, (Duration, Time)>,
     signal: Option<String>,
     busy_error: Option<String>,
+    lengths: Recorder,
     history: History,
     reported: History,
     /// The longest run of any process, once there has been one.
@@ -88,7 +91,11 @@ impl Monitor {
                 slot.begin_step(matches.get(&slot.server.name).copied(), now);
             }
         }
+        self.lengths.begin(version, step.map(|step| step.bake), now);
         delta = delta + self.update_slots(&liveness.servers, is_new_step, now);
+        for slot in self.slots.iter().filter(|slot| slot.status == Status::Up) {
+            self.lengths.record_run(slot, now);
+        }
         self.share_records();
         let exits = self.slots.iter_mut().map(|slot| std::mem::take(&mut slot.outage_exits)).sum();
         if let Some(version) = version.filter(|_| delta != Tally::default() || exits > 0) {
@@ -141,6 +148,9 @@ impl Monitor {
                 continue;
             }
             incidents = incidents + new;
+            if new.exits > 0 {
+                self.lengths.record_ending(&self.slots[index], now);
+            }
             // A rolling update may start the replacement first. A crash loop's runs overlap by chance.
             let is_replaced = new.exits > 0 && self.slots[index].streak().is_none();
             let is_successor = |slot: &&mut Slot| {
@@ -282,6 +292,7 @@ impl Monitor {
         let quiet_for = with(Status::Up).map(|slot| slot.server.quiet_for).max();
         Observation {
             servers,
+            lengths: self.lengths.lengths(now),
             probe_error: failed.and_then(|slot| slot.server.error.clone()),
             quiet_for: with(Status::Starting)
                 .next()

@@ -289,6 +289,11 @@ impl Slot {
             && REPORTED_VACANCY.contains(&now.since(self.since))
     }
 
+    /// Returns whether any of the slot's runs has ended without an orderly exit.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.streak.is_some() || self.record.exits > 0
+    }
+
     pub(crate) fn has_failed_to_start(&self) -> bool {
         self.status == Status::Missing && self.run().game_ms < START_MS
     }

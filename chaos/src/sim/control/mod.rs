@@ -48,7 +48,7 @@ use std::time::Duration;
 use cairn_gossip::Time;
 
 pub use self::bugs::{BUGS, Bug, SeededDefect};
-pub use self::game_rollout::{DEFERRAL_SEEDS, SCENARIOS_COUNT};
+pub use self::game_rollout::{DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT};
 pub use self::large::{Stage, large};
 pub use self::overload::overload;
 pub use self::search::{run_with_defect, run_without_defect};

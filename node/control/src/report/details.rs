@@ -103,6 +103,7 @@ fn without_details(new: &Report, old: &Report) -> Option<Report> {
         part.evaluations = in_step.map_or(0, |known| known.evaluations.min(part.evaluations));
         part.measured.canary = lower_bound(*canary, part.measured.canary)?;
         part.measured.baseline = lower_bound(*baseline, part.measured.baseline)?;
+        part.lengths = known.map(|known| known.lengths).unwrap_or_default();
         part.measured.confirmed.retain(|nonce| confirmed.contains(nonce));
     }
     Some(record)
@@ -139,6 +140,7 @@ mod tests {
                 ..Measurements::default()
             },
             servers: Servers { is_up: true, ..Servers::default() },
+            lengths: Default::default(),
         };
         Report { rollouts: vec![part], ..Report::default() }
     }

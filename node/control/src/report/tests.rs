@@ -20,6 +20,7 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
         evaluations: 300,
         measured: Measurements::default(),
         servers: Servers::default(),
+        lengths: Lengths::default(),
     };
     let mut rollouts: Vec<_> = names.clone().map(rollout).collect();
     rollouts[channels_count - 1].failed =

@@ -7,10 +7,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_games::{GameState, Hold, Measurements, SHORT_MAX, Servers, Tally, early_limit};
+use cairn_games::{GameState, Hold, Lengths, Measurements, SHORT_MAX, Servers, Tally, early_limit};
 use cairn_gossip::{NodeId, Time};
 
 use super::evidence::BootId;
+use super::full_match::FullMatch;
 
 /// The baseline's record during a rollout replaces its history once that predicts so many endings.
 const PREDICTED_MIN: f64 = 4.0;
@@ -32,6 +33,8 @@ pub(super) struct Witness<'a> {
     pub(super) name: &'a str,
     pub(super) measured: &'a Measurements,
     pub(super) servers: Cow<'a, Servers>,
+    /// `None` before release 0.7.
+    pub(super) lengths: Option<Lengths>,
     pub(super) is_canary: bool,
     pub(super) is_live: bool,
     pub(super) is_leaving: bool,
@@ -54,6 +57,9 @@ pub(super) struct GameGates {
     /// Whether an earlier step ended on that verdict. It stands, because the baseline stops growing in the last
     /// step, where one more server would otherwise hold the rollout for good.
     was_routine: bool,
+    full_match: FullMatch,
+    /// Set while the canaries' endings count as matches, although none of their runs is as long as one.
+    pub(super) wait: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -130,6 +136,11 @@ impl GameGates {
 
         let is_routine = self.was_routine || history.is_routine(canaries + others);
         self.is_routine = is_routine;
+        // The pods that ended before the rollout have left only their totals.
+        let runs = history.exits.saturating_add(canaries + others).max(1);
+        let mean_ms = (self.pod_size > 0).then_some(history.game_ms / runs);
+        let needs_match = self.full_match.is_needed(total.exits, is_routine, bake, now);
+        self.wait = needs_match.then(|| self.full_match.wait(bake, mean_ms)).flatten();
         let is_normal = |of: fn(Tally) -> u64, is_credible: bool| {
             let is_current = of(concurrent) > 0 || others == 0;
             let is_credible = is_credible || is_few(of(total), canaries);
@@ -190,6 +201,10 @@ impl GameGates {
         let (mut earlier, mut departed) = (std::mem::take(&mut self.boots), None);
         for one in witnesses {
             let Measurements { canary, baseline, state, .. } = one.measured;
+            if let Some(lengths) = one.lengths {
+                let has_closed = one.is_leaving && one.servers.count == 0 && canary.game_ms > 0;
+                self.full_match.record(one.id, lengths, canary.exits > 0 || has_closed);
+            }
             let known = earlier.remove(&one.id).unwrap_or_default();
             let baseline = known.baseline.merge_max(*baseline);
             let boot = self.boots.entry(one.id).or_insert(Boot { baseline, ..known });
@@ -268,6 +283,7 @@ mod tests {
                 name: "pod",
                 measured: &measured,
                 servers: Cow::Owned(Servers { count: size, ..Servers::default() }),
+                lengths: None,
                 is_canary: true,
                 is_live: false,
                 is_leaving: true,
@@ -294,6 +310,7 @@ mod tests {
                 name: "host",
                 measured: &measured,
                 servers: Cow::Owned(Servers { count, ..Servers::default() }),
+                lengths: None,
                 is_canary: true,
                 is_live: true,
                 is_leaving: false,

@@ -10,6 +10,7 @@ mod assessment;
 mod clock;
 mod confirmation;
 mod evidence;
+mod full_match;
 mod game_gates;
 mod leader;
 mod metric_gates;

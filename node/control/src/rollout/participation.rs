@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_core::{Agent, StageFault};
-use cairn_games::{Measurements, Observation, Servers, Tally};
+use cairn_games::{Lengths, Measurements, Observation, Servers, Tally};
 use cairn_gossip::{Directive, Rollout, Time};
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
@@ -44,6 +44,7 @@ struct LocalState {
     challenges: BTreeMap<u64, Time>,
     reported: Measurements,
     reported_servers: Servers,
+    reported_lengths: Lengths,
     reported_evaluations: u32,
     refreshed_at: Option<Time>,
 }
@@ -116,6 +117,7 @@ impl Gatekeeper {
             evaluations: part.reported_evaluations,
             measured: part.reported.clone(),
             servers: part.reported_servers.clone(),
+            lengths: part.reported_lengths,
         };
         self.0.insert(channel.to_owned(), (identity, part));
         Some(participation)
@@ -195,6 +197,11 @@ impl LocalState {
             || self.baseline.needs_report(reported.baseline, true);
         if is_urgent || (is_due && is_outdated) {
             (reported.canary, reported.baseline) = (self.canary, self.baseline);
+        }
+        let (new, old) = (games.lengths.longest_ms, self.reported_lengths.longest_ms);
+        let has_grown = new >= old + (old / 16).max(1_000);
+        if is_urgent || (is_due && (is_outdated || has_grown)) {
+            self.reported_lengths = games.lengths;
         }
         if is_urgent || is_due {
             self.reported_servers = servers;

@@ -189,6 +189,7 @@ impl Roster {
                 name: &report.name,
                 measured: &part.measured,
                 servers,
+                lengths: (report.level >= LEVEL_SERVERS).then_some(part.lengths),
                 is_canary: part.included,
                 is_live: !report.is_leaving && !view.fleet.is_down(&id.0),
                 is_leaving: report.is_leaving,
@@ -495,6 +496,7 @@ mod tests {
                 step: Some(0),
                 evaluations: 0,
                 measured: Default::default(),
+                lengths: Default::default(),
                 servers: Servers { is_partly_reloaded, ..Servers::default() },
             };
             let (channels, rollouts) = (vec![served], vec![part]);

@@ -335,6 +335,11 @@ impl RolloutState {
         }
         self.count_traffic(directive, rollout, view);
         self.has_traffic |= defects.pass_without_traffic.is_on();
+        if let Some(wait) = self.roster.games.wait.as_ref().filter(|_| self.step.is_baked(rollout))
+            && self.health != Health::Failing
+        {
+            self.detail += &format!("; {wait}");
+        }
         self.confirm(directive, rollout, view);
         if rollout.limits.ignores_games {
             self.add_detail("game gates are off");
@@ -371,7 +376,8 @@ impl RolloutState {
                 || (hold.is_down() && !are_few_down)
         });
         let worst = holding.clone().map(|(_, hold)| hold).min();
-        self.step.is_baking_again = worst.is_some_and(|(hold, _)| *hold == Hold::Baking);
+        self.step.is_baking_again =
+            worst.map_or(self.roster.games.wait.is_some(), |(hold, _)| *hold == Hold::Baking);
         let Some(worst) = worst.filter(|_| self.health != Health::Failing) else { return false };
         let names: Vec<_> =
             holding.filter(|(_, hold)| *hold == worst).map(|(one, _)| &one.name).collect();
@@ -425,7 +431,7 @@ impl RolloutState {
 
     /// Returns whether only the confirmation is outstanding.
     fn is_ready(&self, rollout: &Rollout) -> bool {
-        self.step.is_baked(rollout) && self.has_traffic
+        self.step.is_baked(rollout) && self.has_traffic && self.roster.games.wait.is_none()
     }
 
     /// Compares the canaries' evaluations with the plan's minimum. Bake time runs meanwhile.

@@ -405,3 +405,24 @@ fn a_finding_names_each_program_once() {
     node.run(31);
     assert!(node.monitor.report("h/p").unwrap().warning.unwrap().ends_with("back: lobby, world"));
 }
+
+#[test]
+fn the_longest_run_on_the_version_is_that_of_the_matches_and_not_of_a_lobby() {
+    for lobby in ["lobby", "game"] {
+        let mut node = Node::with(&[lobby, "game"]);
+        node.end(1, ServerState::Ended);
+        [20, 22, 21, 19].into_iter().for_each(|seconds| node.run_and_end("game", seconds));
+        let straddling = node.start("game");
+        node.run(3);
+        node.serve(NEW);
+        node.run(20);
+        node.end(straddling, ServerState::Ended);
+        (0..4).for_each(|_| node.run_and_end("game", 14));
+        node.run(100);
+        let expected = Lengths { usual_ms: 21_000, usual_count: 5, longest_ms: 14_000 };
+        assert_eq!(node.last.lengths, expected, "{lobby}");
+        node.start("game");
+        node.run(19);
+        assert_eq!(node.last.lengths.longest_ms, 19_000);
+    }
+}

@@ -16,7 +16,7 @@ use cairn_gossip::{BundleRef, Step, Time};
 
 use self::game::{FRAME, Game, RESTART};
 use self::scenario::{Behavior, Disturbance, Regression, Scenario};
-pub use self::scenario::{DEFERRAL_SEEDS, SCENARIOS_COUNT};
+pub use self::scenario::{DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT};
 use super::client::{Intent, Request};
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
@@ -86,6 +86,8 @@ impl GameRollout {
             Behavior::RareCrashes => bake_ms / 10,
             _ => rng.between(20, 40),
         };
+        let is_late = scenario.regression == Some(Regression::CrashLateInMatch);
+        let onset_ms = if is_late { period_s * 600 } else { onset_ms };
         GameRollout {
             target: cluster.versions.build(CHANNEL, None, &mut rng),
             games: vec![Vec::new(); cluster.slots().len()],

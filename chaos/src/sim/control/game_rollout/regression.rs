@@ -27,7 +27,7 @@ impl GameRollout {
         let (now, games) = (self.cluster.world.now, 0..self.games[slot].len());
         let is_first = slot == VICTIM && self.cluster.observer.timeline.outages.is_empty();
         match regression {
-            Regression::CrashLoop | Regression::CrashLater => {
+            Regression::CrashLoop | Regression::CrashLater | Regression::CrashLateInMatch => {
                 for index in games {
                     let game = &self.games[slot][index];
                     if game.state == State::Ticking && now.since(game.since) >= self.onset {

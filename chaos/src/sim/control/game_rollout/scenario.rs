@@ -31,6 +31,8 @@ pub(super) enum Regression {
     CrashLoop,
     /// Every game crashes 15 s after loading the version.
     CrashLater,
+    /// Every match crashes after three fifths of the usual length.
+    CrashLateInMatch,
     /// One of two games on one canary crashes, and is not restarted.
     OneOfTwoDies,
     /// One canary's games crash once, and are restarted.
@@ -91,6 +93,8 @@ const DEFERRALS: [Deferral; 5] = [
 
 /// The seeds that cycle through the scenarios with pending and pinned hosts, instead of the others.
 pub const DEFERRAL_SEEDS: Range<u64> = 1_000_000..2_000_000;
+/// The seeds of matches without an orderly exit, which the version crashes in their second half.
+pub const LATE_CRASH_SEEDS: Range<u64> = 2_000_000..2_000_012;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Scenario {
@@ -161,6 +165,12 @@ impl Scenario {
             scenario.deferral = Some(DEFERRALS[seed as usize % DEFERRALS.len()]);
             return scenario;
         }
+        if LATE_CRASH_SEEDS.contains(&seed) {
+            let (behavior, regression) =
+                (Behavior::TerminatedMatches, Some(Regression::CrashLateInMatch));
+            let (is_probed, has_pods) = (seed & 1 != 0, seed & 2 != 0);
+            return Scenario { behavior, regression, is_probed, has_pods, ..scenario };
+        }
         let (index, variant) = ((seed % SCENARIOS_COUNT) as usize, seed / SCENARIOS_COUNT);
         match index.checked_sub(UNDISTURBED.len()).map(|index| DISTURBED[index]) {
             None => (scenario.behavior, scenario.regression) = UNDISTURBED[index],
@@ -194,7 +204,10 @@ impl Scenario {
 
     /// Returns whether every server fails on the version, so that it must not get past the first step.
     pub(super) fn harms_all(self) -> bool {
-        matches!(self.regression, Some(Regression::CrashLoop | Regression::CrashLater))
+        matches!(
+            self.regression,
+            Some(Regression::CrashLoop | Regression::CrashLater | Regression::CrashLateInMatch)
+        )
     }
 
     pub(super) fn allowed_endings(self) -> &'static [Ending] {
@@ -214,6 +227,7 @@ impl Scenario {
                     &[Ending::Held]
                 }
             }
+            Some(Regression::CrashLateInMatch) => &[Ending::Held, Ending::RolledBack],
             Some(Regression::CrashOnce) => &[Ending::Completed],
             // An agent may be declared down before it is back.
             Some(Regression::AgentCrash) => &[Ending::Completed, Ending::RolledBack],
