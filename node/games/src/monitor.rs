@@ -167,6 +167,11 @@ impl Monitor {
                 self.slots.remove(index);
             }
         }
+        // A new canary's first process gets a slot, although it would have none if a server had started first.
+        let is_steady = |slot: &Slot| slot.is_up() && slot.server.age >= STEADY_MIN;
+        if bake.is_some() && self.slots.iter().any(is_steady) {
+            self.slots.retain(|slot| !slot.has_only_run_briefly());
+        }
         let ended = servers.iter().filter(|one| !one.is_probed && !one.is_running());
         self.ended = ended.map(|one| one.id).collect();
         // A busy instance is not listed, and a free slot may still be baking.
@@ -228,7 +233,7 @@ impl Monitor {
         found.or_else(|| {
             (is_server && self.slots.len() < ENTRIES_MAX).then(|| {
                 let mut slot = Slot::new(!is_new_step, now);
-                if is_new_step {
+                if is_new_step && (server.is_running() || *is_probed || is_steady) {
                     slot.begin_step(None, now);
                 }
                 self.slots.push(slot);

@@ -82,7 +82,7 @@ pub(crate) struct Slot {
     /// The start of the step, or the server's latest return.
     baking_since: Time,
     is_baking_again: bool,
-    has_started: bool,
+    longest_run: Duration,
     /// The replacements that followed at once, less those that did not.
     promptness: i8,
 }
@@ -150,7 +150,7 @@ impl Slot {
         self.since = if is_change { now } else { self.since };
         (self.status, self.server) = (status, server.clone());
         let run = self.run();
-        self.has_started |= run.game_ms >= START_MS;
+        self.longest_run = self.longest_run.max(server.worked_for());
         let is_short = server.age < early_limit(bake);
         let has_stayed_up = server.is_running() && (!is_short || self.has_outlived_loop(8));
         // Matches never stay up for long, so one of the usual length ends a streak. On a canary, the leader
@@ -314,7 +314,14 @@ impl Slot {
 
     /// Returns whether the slot is vacant, and none of its processes has got past its start.
     pub(crate) fn may_be_job(&self) -> bool {
-        self.status == Status::Missing && !self.server.is_probed && !self.has_started
+        self.status == Status::Missing
+            && !self.server.is_probed
+            && self.longest_run < Duration::from_millis(START_MS)
+    }
+
+    /// Returns whether the slot is vacant, was not up as the step began, and has never had a steady process.
+    pub(crate) fn has_only_run_briefly(&self) -> bool {
+        self.may_be_job() && self.role != Role::Steady && self.longest_run < STEADY_MIN
     }
 
     /// Returns the slot's runs, without crash loops that are over.

@@ -197,6 +197,32 @@ fn a_job_is_no_server_although_it_runs_as_the_agent_or_the_step_starts() {
 }
 
 #[test]
+fn a_job_that_precedes_the_server_of_a_new_canary_is_no_server() {
+    for (first, repeats) in [(OLD, 9), (NEW, 9), (NEW, 0)] {
+        let mut node = Node { version: Some(first), ..Node::default() };
+        node.run_and_end("backup", 0);
+        let game = node.start("game");
+        node.servers[game as usize].is_probed = true;
+        node.serve(NEW);
+        node.run(1);
+        (0..repeats).for_each(|_| node.run_and_end("backup", 1));
+        assert_eq!((node.troubles(), node.holds(), node.streak()), (vec![], vec![], 0));
+    }
+}
+
+#[test]
+fn a_young_server_that_the_version_crashes_at_once_is_no_job() {
+    let mut node = Node { version: Some(OLD), ..Node::default() };
+    let game = node.start("game");
+    node.serve(NEW);
+    let lobby = node.start("lobby");
+    node.servers[lobby as usize].is_probed = true;
+    node.end(game, ServerState::Ended);
+    node.run(5);
+    assert_eq!(node.holds(), [(Hold::Dead, "game")]);
+}
+
+#[test]
 fn a_match_at_peak_load_ends_like_the_other_matches() {
     let mut node = Node::with(&[]);
     (0..4).for_each(|_| node.run_and_end("match", 20));
