@@ -31,7 +31,7 @@ pub(crate) fn statuses(core: &Agent, host: &dyn Host, names: &[String]) -> Vec<C
     names.iter().map(|name| status(core, host, name, activation(name))).collect()
 }
 
-/// Chooses between a fault of the managed files and one of the host. A postponed reload lets commands succeed,
+/// Chooses between a fault of the managed files and one of the host. A step can pass with a postponed reload,
 /// so it must not hide that other games lack the version.
 fn more_serious(files: Option<StageFault>, host: Option<StageFault>) -> Option<StageFault> {
     let is_unwritten = host.as_ref().is_some_and(|fault| fault.code == DISK_CODE);

@@ -1,4 +1,4 @@
-//! The lengths of runs. Where servers end without an orderly exit, only its length tells a match from a crash.
+//! The lengths of runs. Without an orderly exit, only a run's length tells a match from a crash.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
