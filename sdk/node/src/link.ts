@@ -10,7 +10,7 @@ import { type About, Version } from "./version.js";
 
 const PROTOCOL = "cairn/1";
 /** This package's name in `cairn status`. */
-const SDK = "node 0.7.0";
+const SDK = "node 0.8.0";
 /** Groups the connections of this process. */
 const PROCESS = randomBytes(8).toString("hex");
 const VERSION = 16;
