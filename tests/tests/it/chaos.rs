@@ -5,7 +5,7 @@ use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::slot;
-use cairn_tests::chaos::scenario::Scenario;
+use cairn_chaos_runner::scenario::Scenario;
 use cairn_tests::etcd;
 use tempfile::TempDir;
 use tokio::process::Command;

@@ -1,0 +1,331 @@
+//! Draws a scenario from a seed: a deployment, its games, and one or two episodes. An episode is a command
+//! and up to two disturbances, at random times before and during it.
+
+use std::fmt::Write as _;
+use std::ops::RangeInclusive;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::deployment::{Deployment, Layout};
+
+/// The percentage of scenarios without any disturbance or harm, which must report nothing.
+const UNDISTURBED_PERCENT: u32 = 10;
+/// A second episode is added only to a scenario that is shorter than this, in seconds.
+const SHORT_S: u32 = 70;
+
+type Seconds = RangeInclusive<u32>;
+const BRIEF: Seconds = 0..=4;
+/// Longer than failure detection, and shorter than the start-up grace.
+const MEDIUM: Seconds = 15..=25;
+/// Long enough to become a finding.
+const LONG: Seconds = 70..=80;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Target {
+    AnyHost,
+    /// One agent, or all of them.
+    Agents,
+    Controllers,
+    Etcd,
+}
+
+/// Each disturbance: its weight, its action, its targets and its possible durations.
+const DISTURBANCES: [(u32, &str, Target, &[Seconds]); 18] = [
+    (6, "deploy", Target::Agents, &[BRIEF, BRIEF, MEDIUM, MEDIUM, LONG]),
+    (4, "reboot", Target::AnyHost, &[BRIEF, MEDIUM]),
+    (3, "scale_in", Target::Agents, &[BRIEF, MEDIUM]),
+    (2, "busy", Target::Agents, &[MEDIUM, LONG]),
+    (2, "edit", Target::Agents, &[MEDIUM, LONG]),
+    (3, "hang_disk", Target::AnyHost, &[BRIEF, MEDIUM, LONG]),
+    (2, "fill", Target::AnyHost, &[MEDIUM, LONG]),
+    (3, "restore", Target::AnyHost, &[MEDIUM]),
+    (2, "replace", Target::AnyHost, &[BRIEF]),
+    (1, "move", Target::Controllers, &[MEDIUM, LONG]),
+    (2, "upgrade", Target::AnyHost, &[BRIEF]),
+    (3, "kill", Target::AnyHost, &[BRIEF, MEDIUM, LONG]),
+    (3, "kill", Target::Controllers, &[MEDIUM, LONG, LONG]),
+    (1, "pause", Target::AnyHost, &[BRIEF, MEDIUM]),
+    (5, "isolate", Target::AnyHost, &[BRIEF, MEDIUM, MEDIUM, LONG]),
+    (2, "isolate", Target::Agents, &[MEDIUM, LONG]),
+    (1, "isolate", Target::Etcd, &[MEDIUM]),
+    (1, "cut", Target::AnyHost, &[MEDIUM]),
+];
+
+struct Draw {
+    rng: StdRng,
+    layout: Layout,
+    has_files: bool,
+    has_previous: bool,
+    is_undisturbed: bool,
+    has_revoked: bool,
+    /// The time in seconds, the end and the text of each step.
+    steps: Vec<(u32, u32, String)>,
+}
+
+/// A disturbance that is not yet a step.
+struct Disturbance {
+    action: &'static str,
+    hosts: Vec<u8>,
+    /// Seconds after the command, or before it.
+    offset: i32,
+    duration: u32,
+}
+
+/// Returns the text of a scenario file. It can have upgrades if `has_previous` is set.
+#[must_use]
+pub(super) fn draw(seed: u64, has_previous: bool) -> String {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let (deployment, hosts) = match seed % 3 {
+        0 => (Deployment::Embedded, rng.random_range(4..=6)),
+        1 => (Deployment::Etcd, rng.random_range(7..=8)),
+        _ => (Deployment::Sidecars, rng.random_range(4..=5)),
+    };
+    let layout = Layout { deployment, hosts, canaries: rng.random_range(1..=2) };
+    let is_undisturbed = rng.random_ratio(UNDISTURBED_PERCENT, 100);
+    let (has_files, has_revoked, steps) = Default::default();
+    let mut draw =
+        Draw { rng, layout, has_files, has_previous, is_undisturbed, has_revoked, steps };
+    let games = draw.games(seed.is_multiple_of(2));
+    draw.episode(2);
+    if draw.end() < SHORT_S {
+        draw.episode(draw.end() + 5);
+    }
+    let mut text = format!(
+        "about = \"Drawn from seed {seed}{}.\"\ndeployment = \"{deployment}\"\nhosts = {hosts}\n\
+         canaries = {}\n\n[load]\nevents = 4\npublishers = 2\nfor = \"{}s\"\n{games}",
+        if is_undisturbed { ", undisturbed" } else { "" },
+        layout.canaries,
+        draw.end()
+    );
+    draw.steps.sort_by_key(|(at, ..)| *at);
+    for (at, _, step) in &draw.steps {
+        let _ = write!(text, "\n[[step]]\nat = \"{at}s\"\n{step}");
+    }
+    text
+}
+
+impl Draw {
+    fn games(&mut self, are_named: bool) -> String {
+        let (is_pod, mut text) = (self.layout.deployment == Deployment::Sidecars, String::new());
+        for index in 0..self.pick(&[1, 1, 2, 2, 3]) {
+            let is_job = index > 0 && self.chance(35);
+            let reads_files = !(is_job || is_pod && self.has_files) && self.chance(45);
+            let is_match = self.chance(if is_pod && index == 0 { 65 } else { 20 });
+            self.has_files |= reads_files;
+            let reads = if reads_files { "files" } else { "sdk" };
+            let kind = if is_job {
+                "job"
+            } else if is_match {
+                "match"
+            } else {
+                "server"
+            };
+            let _ = write!(text, "\n[[game]]\nreads = \"{reads}\"\nkind = \"{kind}\"\n");
+            text += if are_named && !reads_files { "named = true\n" } else { "" };
+            let ends = kind != "server" || is_pod && index > 0;
+            for (line, percent) in [
+                ("closes = false\n", if ends && !self.is_undisturbed { 35 } else { 0 }),
+                ("restarts = false\n", if kind == "server" { 30 } else { 0 }),
+                ("immune = true\n", if index > 0 { 50 } else { 0 }),
+            ] {
+                text += if self.chance(percent) { line } else { "" };
+            }
+        }
+        text
+    }
+
+    /// Adds a command with its disturbances, none of which begins before `start`.
+    fn episode(&mut self, start: u32) {
+        let bake = self.pick(&[8, 12, 12, 35]);
+        let mut disturbances = Vec::new();
+        for _ in 0..if self.is_undisturbed { 0 } else { self.pick(&[0, 1, 1, 1, 2, 2]) } {
+            let drawn = (0..20).find_map(|_| self.disturbance(bake, &disturbances));
+            disturbances.extend(drawn);
+        }
+        let lead = disturbances.iter().map(|one| -one.offset).max().unwrap_or(0).max(0);
+        // Controllers that are down when the command is due leave only break-glass and kills.
+        let is_headless = disturbances.iter().any(|one| {
+            one.action == "kill"
+                && one.offset < 0
+                && one.hosts.len() == usize::from(self.layout.controllers())
+                && one.hosts[0] == 0
+        });
+        let choice =
+            if is_headless { self.pick(&[0, 0, 0, 1]) } else { self.rng.random_range(0..20) };
+        let rolls_back = matches!(choice, 0 | 2 | 3);
+        if rolls_back {
+            self.command(start, 4, "release", "");
+        }
+        let at = start + lead.unsigned_abs() + if rolls_back { 5 } else { 0 };
+        let agent = self.rng.random_range(self.layout.controllers()..self.layout.hosts);
+        match choice {
+            0 => self.step(at, 5, format!("do = \"back\"\nhost = {agent}\nbreak_glass = true\n")),
+            1 => {
+                self.step(at, 5, format!("do = \"disable\"\nhost = {agent}\n"));
+                self.command(at + 20, 5, "enable", "");
+            }
+            2 | 3 => self.command(at, 5, "back", ""),
+            4 => self.command(at, 5, "release", ""),
+            5 | 6 if !self.is_undisturbed && !self.has_revoked => self.key_change(at),
+            7..=9 if !self.is_undisturbed => self.bad_release(at),
+            10..=13 if !self.is_undisturbed => {
+                let harm = self.harm(bake);
+                self.staged_rollout(at, bake, &harm);
+            }
+            _ => self.staged_rollout(at, bake, ""),
+        }
+        for Disturbance { action, hosts, offset, duration } in disturbances {
+            let mut text = format!("do = \"{action}\"\n");
+            let name = |host: &u8| match *host == self.layout.hosts {
+                true => "etcd".to_owned(),
+                false => host.to_string(),
+            };
+            if action != "move" {
+                let _ = writeln!(text, "hosts = {:?}", Vec::from_iter(hosts.iter().map(name)));
+            }
+            text += if action == "cut" { "every = \"500ms\"\n" } else { "" };
+            let text = format!("for = \"{duration}s\"\n{text}");
+            self.step(at.saturating_add_signed(offset), duration, text);
+        }
+    }
+
+    /// Returns `None` if the drawn disturbance does not fit the deployment or the `others`.
+    fn disturbance(&mut self, bake: u32, others: &[Disturbance]) -> Option<Disturbance> {
+        let layout = self.layout;
+        let weighted = DISTURBANCES.iter().flat_map(|one| (0..one.0).map(move |_| one));
+        let (_, action, target, durations) = *self.pick(&Vec::from_iter(weighted));
+        let agents = layout.controllers()..layout.hosts;
+        let mut hosts = match target {
+            _ if action == "upgrade" => Vec::from_iter(0..layout.hosts),
+            // The first controller is usually the leader.
+            Target::AnyHost if self.chance(20) => vec![0],
+            Target::AnyHost => vec![self.rng.random_range(0..layout.hosts)],
+            Target::Agents if action == "isolate" || self.chance(35) => Vec::from_iter(agents),
+            Target::Agents if self.chance(40) => vec![agents.start],
+            Target::Agents => vec![self.rng.random_range(agents)],
+            Target::Controllers => Vec::from_iter(0..layout.controllers()),
+            Target::Etcd => vec![layout.hosts],
+        };
+        let loses_disk = |action| matches!(action, "restore" | "replace" | "move" | "scale_in");
+        if loses_disk(action) {
+            hosts.retain(|host| match layout.is_pod(*host) {
+                true => action != "restore",
+                false => !layout.publishers(2).contains(host),
+            });
+        }
+        if matches!(action, "deploy" | "busy" | "edit") {
+            hosts.retain(|host| layout.runs_games(*host));
+        }
+        let is_supported = match action {
+            "busy" | "edit" => self.has_files,
+            "move" => layout.deployment == Deployment::Embedded,
+            "upgrade" => self.has_previous && self.steps.is_empty() && others.is_empty(),
+            _ => target != Target::Etcd || layout.has_etcd(),
+        };
+        // A host that is cut off may have the only copy of a decision or an event.
+        let cuts_off = |action| matches!(action, "isolate" | "kill" | "pause" | "move");
+        let conflicts = |other: &Disturbance| {
+            other.hosts.iter().any(|host| hosts.contains(host))
+                || [(action, other.action), (other.action, action)].into_iter().any(|(one, two)| {
+                    loses_disk(one) && one != "scale_in" && (cuts_off(two) || loses_disk(two))
+                        || one == "move"
+                })
+        };
+        if !is_supported || hosts.is_empty() || others.iter().any(conflicts) {
+            return None;
+        }
+        let duration = self.pick(durations);
+        let duration = self.rng.random_range(duration).max(1);
+        let mut offset = match self.chance(55) {
+            true => self.rng.random_range(0..=bake * 3 / 2).cast_signed(),
+            false => -self.rng.random_range(1..=(duration + 30).min(55)).cast_signed(),
+        };
+        // The previous release has known faults, so it sees only the start of a command.
+        if action == "upgrade" {
+            offset = offset.min(2);
+        }
+        let upgrade = others.iter().find(|other| other.action == "upgrade");
+        offset = upgrade.map_or(offset, |upgrade| offset.max(upgrade.offset + 1));
+        Some(Disturbance { action, hosts, offset, duration })
+    }
+
+    fn staged_rollout(&mut self, at: u32, bake: u32, harm: &str) {
+        let steps = self.pick(&["label=canary,100%", "label=canary,100%", "1%,100%", "50%,100%"]);
+        let options = format!("steps = \"{steps}\"\nbake = \"{bake}s\"\n{harm}");
+        self.command(at, 2 * bake + 8, "release", &options);
+    }
+
+    /// A harmful version goes to every host, and stays for over a minute. A fix may be released meanwhile.
+    fn bad_release(&mut self, at: u32) {
+        let harm = self.harm(12);
+        self.command(at, 5, "release", &harm);
+        if self.chance(30) {
+            self.command(at + 20, 5, "release", "");
+        }
+        self.command(at + if self.has_files { 110 } else { 80 }, 5, "back", "");
+    }
+
+    fn key_change(&mut self, at: u32) {
+        self.has_revoked = true;
+        self.command(at, 5, "revoke", "");
+        if self.chance(50) {
+            self.command(at + 5, 5, "add_keys", "");
+        }
+        let by = self.pick(&["leftover", "revoked"]);
+        self.command(at + 10, 5, "release", &format!("by = \"{by}\"\n"));
+    }
+
+    fn harm(&mut self, bake: u32) -> String {
+        let harm = self.pick(&["crash", "crash", "hang"]);
+        let after = self.pick(&[0, 0, bake * 2 / 5]);
+        format!("harm = \"{harm}\"\nafter = \"{after}s\"\n")
+    }
+
+    /// Adds a command at any controller. It is expected to take `duration`.
+    fn command(&mut self, at: u32, duration: u32, action: &str, options: &str) {
+        let host = self.rng.random_range(0..self.layout.controllers());
+        let retries = matches!(action, "release" | "back") && self.chance(20);
+        let retry = if retries { "retry = true\n" } else { "" };
+        self.step(at, duration, format!("do = \"{action}\"\nhost = {host}\n{options}{retry}"));
+    }
+
+    fn step(&mut self, at: u32, duration: u32, text: String) {
+        self.steps.push((at, at + duration, text));
+    }
+
+    fn end(&self) -> u32 {
+        self.steps.iter().map(|(_, end, _)| *end).max().unwrap_or(0)
+    }
+
+    fn pick<T: Clone>(&mut self, items: &[T]) -> T {
+        items[self.rng.random_range(0..items.len())].clone()
+    }
+
+    fn chance(&mut self, percent: u32) -> bool {
+        self.rng.random_ratio(percent, 100)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::scenario::Scenario;
+
+    #[test]
+    fn every_seed_gives_one_valid_scenario_and_all_steps_occur() {
+        let mut labels = BTreeSet::new();
+        for seed in 0..2_000 {
+            let text = draw(seed, seed % 2 == 0);
+            assert_eq!(text, draw(seed, seed % 2 == 0));
+            let scenario = Scenario::parse(String::new(), &text);
+            let scenario = scenario.unwrap_or_else(|error| panic!("{error:#}\n{text}"));
+            assert!(seed % 2 == 0 || !scenario.has_upgrade(), "{text}");
+            labels.extend(scenario.steps.iter().map(|step| step.action.label()));
+        }
+        // All but partition, mute, lose and roam.
+        assert_eq!(labels.len(), 23, "{labels:?}");
+    }
+}

@@ -1,0 +1,208 @@
+//! Looks at `status` and `doctor` as an on-call engineer would, and compares them with the record (C11).
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use cairn_harness::{Output, exit};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use crate::checks::findings::{self, HEALING, Kind, Problem};
+use crate::checks::success::SLACK;
+use crate::fleet::Fleet;
+use crate::host::Host;
+use crate::load::Load;
+use crate::operator::words;
+use crate::outcome::Finding;
+use crate::scenario::Action;
+use cairn_fixtures::check::items;
+
+const INTERVAL: Duration = Duration::from_secs(5);
+/// The consecutive looks at which a finding in a healthy fleet is a false alarm.
+const ALARM_LOOKS: u32 = 3;
+
+pub(crate) struct Monitor<'a> {
+    fleet: &'a Fleet,
+    /// Each with its subject, so that it is reported once.
+    found: RefCell<Vec<(String, Finding)>>,
+}
+
+/// The output of one command at one host.
+struct View {
+    title: String,
+    has_failed: bool,
+    /// The findings and warnings.
+    text: String,
+    /// The command, its exit code and its output.
+    output: String,
+}
+
+impl<'a> Monitor<'a> {
+    pub(crate) fn new(fleet: &'a Fleet) -> Monitor<'a> {
+        Monitor { fleet, found: RefCell::default() }
+    }
+
+    pub(crate) fn into_findings(self) -> impl Iterator<Item = Finding> {
+        self.found.into_inner().into_iter().map(|(_, finding)| finding)
+    }
+
+    /// Looks for missing and for false findings. Returns only an error.
+    pub(crate) async fn watch(&self, load: &Load) -> Result<()> {
+        let journal = &self.fleet.site.journal;
+        let (mut instant, mut alarm_count) = (None, 0);
+        for turn in (0..).take_while(|_| self.fleet.site.layout.has_games()) {
+            sleep(INTERVAL).await;
+            if std::mem::replace(&mut instant, load.last_instant()) != instant {
+                journal.lock().last_firing = journal.now();
+            }
+            self.check_hung_disk().await?;
+            let Some(observer) = self.observer(turn) else { continue };
+            let problems = self.due();
+            let has_healed = || findings::has_healed(&journal.lock(), journal.now());
+            if problems.is_empty() && !has_healed() {
+                alarm_count = 0;
+                continue;
+            }
+            let view = status(observer).await?;
+            alarm_count = if view.has_failed && has_healed() { alarm_count + 1 } else { 0 };
+            if alarm_count == ALARM_LOOKS && problems.is_empty() {
+                self.report_false_alarm(&view);
+            }
+            for problem in problems {
+                self.check(&problem, observer, &view).await?;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Waits until no long-lived host has a finding, and reports those that remain.
+    pub(crate) async fn await_no_findings(&self) -> Result<()> {
+        let (layout, deadline) = (self.fleet.site.layout, Instant::now() + HEALING);
+        for host in self.fleet.hosts().iter().filter(|host| !layout.is_pod(host.number)) {
+            loop {
+                let views = [status(host).await?, doctor(host).await?];
+                let Some(failed) = views.iter().find(|view| view.has_failed) else { break };
+                if Instant::now() > deadline {
+                    self.report_false_alarm(failed);
+                    break;
+                }
+                sleep(INTERVAL / 2).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn check(&self, problem: &Problem, observer: &Host, status: &View) -> Result<()> {
+        let host = problem.host.map(|host| self.fleet.host(host));
+        // An agent that does not answer, or sees no controller, has failed the check for the whole fleet.
+        let must_name = self.fleet.site.layout.is_controller(observer.number) && status.has_failed;
+        let is_named = host.is_none_or(|host| words(&status.text).contains(&host.name()));
+        let is_reported = match problem.kind {
+            Kind::Postponed => is_named,
+            _ => status.has_failed && (is_named || !must_name || status.text.is_empty()),
+        };
+        if !is_reported {
+            self.report_missing(problem.kind.code(), problem, status).await;
+        } else if let Some(host) = host.filter(|_| problem.kind == Kind::GameDown) {
+            let view = doctor(host).await?;
+            // Like `status --check` without `--strict`, `doctor` only warns of a game that is gone or hung.
+            if !view.has_failed && !words(&view.text).contains(&host.name()) {
+                self.report_missing("C11.doctor", problem, &view).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Requires an answer from an agent whose disk hangs. One that hangs too is a finding, but for the wrong reason.
+    async fn check_hung_disk(&self) -> Result<()> {
+        let journal = &self.fleet.site.journal;
+        let began = journal.now();
+        let hung = || findings::lone_hung_disk(&journal.lock(), began, journal.now());
+        let Some(host) = hung() else { return Ok(()) };
+        let view = status(self.fleet.host(host)).await?;
+        if view.has_failed && view.text.is_empty() && hung().is_some() {
+            let message = format!("only its disk hangs, but {} gets no answer", view.title);
+            self.report("C11.host", "hung agent".to_owned(), message, &view);
+        }
+        Ok(())
+    }
+
+    fn due(&self) -> Vec<Problem> {
+        let journal = &self.fleet.site.journal;
+        findings::due(&journal.lock(), journal.now())
+    }
+
+    /// Returns a host whose agent can answer. The controllers take turns, if any of them can.
+    fn observer(&self, turn: usize) -> Option<&Host> {
+        let record = self.fleet.site.journal.lock();
+        let is_paused = |host: &Host| {
+            let mut active = record.faults.iter().filter(|fault| fault.to == Duration::MAX);
+            active.any(|fault| {
+                matches!(fault.action, Action::Pause { .. }) && fault.hosts.contains(&host.number)
+            })
+        };
+        let hosts = self.fleet.hosts().iter().filter(|host| host.is_running() && !is_paused(host));
+        let controllers = hosts.clone().filter(|host| record.layout.is_controller(host.number));
+        controllers.cycle().nth(turn).or(hosts.clone().next())
+    }
+
+    async fn report_missing(&self, code: &str, problem: &Problem, view: &View) {
+        // The problem may have ended while the command ran, which the games record a little later.
+        sleep(SLACK).await;
+        if self.due().contains(problem) {
+            let shown = if view.text.is_empty() { "nothing" } else { &view.text };
+            let message = format!("{}, but {} shows {shown}", problem.description, view.title);
+            self.report(code, format!("{:?}", problem.kind), message, view);
+        }
+    }
+
+    fn report_false_alarm(&self, view: &View) {
+        let message = format!("the fleet is healthy, but {} shows {}", view.title, view.text);
+        self.report("C11.false_alarm", String::new(), message, view);
+    }
+
+    fn report(&self, code: &str, subject: String, message: String, view: &View) {
+        let mut found = self.found.borrow_mut();
+        if !found.iter().any(|(known, finding)| *known == subject && finding.code == code) {
+            let now = self.fleet.site.journal.now();
+            self.fleet.site.journal.note(format!("{code}: {}", view.output.trim_end()));
+            found.push((subject, Finding::new(code, format!("at {now:.1?} {message}"))));
+        }
+    }
+}
+
+async fn status(host: &Host) -> Result<View> {
+    let output = host.cli().run("status --check --strict --timeout 10s -o json").await?;
+    let status = output.try_json().unwrap_or_default();
+    let lists = ["problems", "game_warnings", "warnings"].map(|list| items(&status[list]));
+    Ok(View {
+        title: format!("`status --check --strict` at host {}", host.number),
+        has_failed: has_failed(&output)?,
+        output: output.to_string(),
+        text: Vec::from_iter(lists.concat().iter().map(Value::to_string)).join("; "),
+    })
+}
+
+async fn doctor(host: &Host) -> Result<View> {
+    let doctor = host.cli().args("doctor -o json --config");
+    let output = doctor.run(&[host.path("cairn.toml")]).await?;
+    let report = output.try_json().unwrap_or_default();
+    let failed = items(&report["checks"]).iter().filter(|check| check["result"] != "ok");
+    let is_down = |one: &&Value| one["code"] == "game_gone" || one["code"] == "game_hung";
+    let warnings = items(&report["warnings"]).iter().filter(is_down);
+    Ok(View {
+        title: format!("`doctor` at host {}", host.number),
+        has_failed: has_failed(&output)?,
+        output: output.to_string(),
+        text: Vec::from_iter(failed.chain(warnings).map(Value::to_string)).join("; "),
+    })
+}
+
+fn has_failed(output: &Output) -> Result<bool> {
+    match output.code() {
+        Some(exit::OK) => Ok(false),
+        Some(exit::FINDINGS | exit::TIMEOUT | exit::UNAVAILABLE) => Ok(true),
+        _ => bail!("{output}"),
+    }
+}
