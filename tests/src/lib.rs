@@ -14,4 +14,6 @@ pub mod sample;
 pub mod seed;
 pub mod subscriber;
 
-pub use cairn_fixtures::{agent, check, consumer, etcd, fleet, network, publisher, reader, recorder, rules, shutdown};
+pub use cairn_fixtures::{
+    agent, check, consumer, etcd, fleet, network, publisher, reader, recorder, rules, shutdown,
+};

@@ -59,6 +59,9 @@ Usage: cargo xtask <command>
   tools           fetch the missing tools that the tests need (etcd, Node, Go, Mono, Chromium,
                   a JDK, .NET, Helm, a Kubernetes API server)
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
+  chaos run PATH... | explore --for DURATION
+                  build cairn-chaos and an optimised cairn, and inject faults into real processes;
+                  --cairn FILE tests that binary instead; needs root; see docs/chaos.md
   agree [args]    differential test of the back ends on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more
   bench [name]    run benches and write their rows of docs/benchmarks.md: trie, eval, follow, api, fleet,
@@ -99,6 +102,10 @@ fn main() -> ExitCode {
         Some("semver") if rest.is_empty() => semver::check(),
         Some("cross") => cross::cross(&rest),
         Some("sim") => shortcuts::sim(&rest),
+        Some("chaos") if rest.len() > 1 => match chaos::chaos(&rest) {
+            Ok(code) => return code,
+            Err(failure) => Err(failure),
+        },
         Some("agree") => shortcuts::agree(&rest),
         Some("bench") => bench::bench(&rest),
         Some("golden") if rest.is_empty() => shortcuts::golden(),

@@ -23,6 +23,14 @@ pub(crate) struct Release {
 /// The latest release.
 pub(crate) const PREVIOUS: Release = Release {
     variable: "CAIRN_PREVIOUS",
+    version: "0.7.0",
+    commit: "512ec3f962996af0da8f478934124a98e51b8bc9",
+    profile: ("cross", "cross"),
+};
+
+/// The last release without kill switches for parameters.
+pub(crate) const BEFORE_0_7: Release = Release {
+    variable: "CAIRN_BEFORE_0_7",
     version: "0.6.0",
     commit: "f55d73f56c4e04c94e100212ed16033fb1ecdc85",
     profile: ("cross", "cross"),

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crate::ignored::{self, Class};
 use crate::programs::{self, is_root, require_root};
-use crate::released::{BEFORE_0_6, OLDEST, PREVIOUS};
+use crate::released::{BEFORE_0_6, BEFORE_0_7, OLDEST, PREVIOUS};
 use crate::step::{cargo, output, root, run};
 use crate::tools::{self, Programs};
 use crate::{kube, lint, workspace};
@@ -82,7 +82,7 @@ pub(crate) fn long_tests() -> Result<(), String> {
     let mut long = ignored::tests(&root())?;
     long.retain(|test| test.class == Class::Long);
     let mut programs = fetch()?;
-    for release in [BEFORE_0_6, OLDEST] {
+    for release in [BEFORE_0_6, BEFORE_0_7, OLDEST] {
         programs.push((release.variable, release.binary()?));
     }
     let filter = format!("({}) - {SIMULATION}", ignored::filter(&long));

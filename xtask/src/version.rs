@@ -8,7 +8,7 @@ use crate::step::{cargo, root, run};
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file that holds the number, with the text around it. `{}` stands for the number.
-const VERSIONED_FILES: [(&str, &[&str]); 16] = [
+const VERSIONED_FILES: [(&str, &[&str]); 17] = [
     ("Cargo.toml", &["\nversion = \"{}\"", "{ version = \"{}\", path"]),
     ("helm/cairn/Chart.yaml", &["\nversion: {}\n", "appVersion: {}\n"]),
     ("helm/game/Chart.yaml", &["\nversion: {}\n", "    version: {}\n"]),
@@ -27,6 +27,7 @@ const VERSIONED_FILES: [(&str, &[&str]); 16] = [
     ("docs/games.md", &["-{}", "@v{}"]),
     ("docs/sdk-events.md", &["-{}"]),
     ("docs/files-on-servers.md", &["/cairn:{}"]),
+    ("docs/kubernetes.md", &["/cairn-{}-", "/cairn:{}"]),
     ("docs/install.md", &["localhost/cairn:{}"]),
 ];
 

@@ -6,16 +6,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use cairn_types::text;
 use crate::explore::Search;
 use crate::game::program;
+use crate::network::relay;
 use crate::outcome::{Outcome, Unfinished, format_time};
 use crate::report;
 use crate::run::{Aborted, Settings, run};
 use crate::scenario::Scenario;
+use anyhow::{Context, Result, bail, ensure};
 use cairn_fixtures::etcd;
 use cairn_fixtures::shutdown::run_until_signal;
+use cairn_types::text;
 use clap::{Parser, Subcommand, value_parser};
 
 const EXAMPLES: &str = "Examples:
@@ -43,6 +44,9 @@ enum Command {
     /// Play one game of a scenario
     #[command(hide = true)]
     Game { launch: String },
+    /// Delay and drop the packets of a scenario
+    #[command(hide = true)]
+    Relay,
 }
 
 #[derive(clap::Args)]
@@ -119,6 +123,7 @@ pub fn main() -> ExitCode {
         Command::Explore(args) => {
             search(args).map_err(usage).and_then(|search| explore(&search).map_err(failed))
         }
+        Command::Relay => relay::serve().map(|()| EXIT_OK).map_err(failed),
         Command::Game { launch } => program::play(&launch).map(|()| EXIT_OK).map_err(failed),
     };
     ExitCode::from(result.unwrap_or_else(|(exit, error)| {
@@ -300,8 +305,9 @@ fn repro_command(file: &Path, args: &RunArgs, settings: &Settings) -> String {
 
 fn format_summary(name: &str, outcome: &Outcome) -> String {
     let verdict = match outcome.passed() {
-        true if outcome.findings.is_empty() => "held",
-        true => "failed as expected",
+        true if !outcome.findings.is_empty() => "failed as expected",
+        true if outcome.within_limits.is_empty() => "held",
+        true => "held within known limits",
         false => "BROKEN",
     };
     let (events, deliveries) = (outcome.published, outcome.delivered);
@@ -315,6 +321,7 @@ fn format_summary(name: &str, outcome: &Outcome) -> String {
     if let Some(more @ 1..) = outcome.findings.len().checked_sub(FINDINGS_SHOWN) {
         lines.push(format!("  and {more} more"));
     }
+    lines.extend(outcome.excuses().map(|line| format!("  {}", text::sanitize_lines(&line))));
     if let Some(code) = outcome.missing_failure() {
         let code = text::sanitize(code);
         lines.push(format!("  {code} did not occur; if its bug is fixed, remove expected_failure"));

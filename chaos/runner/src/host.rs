@@ -18,9 +18,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::disk::Disk;
 use crate::game::Game;
-use crate::game::unit::Unit;
 use crate::record::{Ending, Place};
-use crate::site::{GOSSIP_PORT, Site};
+use crate::testbed::{GOSSIP_PORT, Testbed};
+use crate::unit::Unit;
 use cairn_fixtures::agent::Agent;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -29,6 +29,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that a game has to finish before SIGTERM.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The time between the end of a drained host's games and the loss of its machine.
+const VANISH_DELAY: Duration = Duration::from_secs(3);
+
 /// The way in which a host or a pod goes away.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shutdown {
@@ -36,6 +39,8 @@ pub(crate) enum Shutdown {
     Drain,
     /// The games get SIGTERM, and then the agent stops gracefully.
     Terminate,
+    /// The games finish, and a little later the power is cut.
+    Vanish,
     PowerCut,
 }
 
@@ -46,7 +51,7 @@ pub(crate) struct Host {
     pub(crate) api: watch::Receiver<Option<Endpoint>>,
     units: RefCell<Vec<Unit>>,
     machine: Mutex<Machine>,
-    site: Rc<Site>,
+    testbed: Rc<Testbed>,
 }
 
 /// The parts that only one operation at a time may change.
@@ -62,18 +67,29 @@ struct Machine {
 impl Host {
     /// Creates a host that is off. It will run `binary`.
     pub(crate) async fn new(
-        site: Rc<Site>,
+        testbed: Rc<Testbed>,
         number: u8,
         binary: &Path,
         games: &[Game],
         has_small_disk: bool,
     ) -> Result<Host> {
-        let (layout, directory) = (site.layout, site.host_directory(number));
+        let (layout, directory) = (testbed.layout, testbed.host_directory(number));
         fs::create_dir(&directory)?;
-        let mut enter = site.enter(number);
+        let mut enter = testbed.enter(number);
+        let games = (0..).zip(games).flat_map(|(table, game)| {
+            std::iter::repeat_n(Game { table, ..*game }, game.copies.into())
+        });
         let units = (0..).zip(games).filter(|_| layout.runs_games(number)).map(|(index, game)| {
             let place = Place { host: number, game: index };
-            Unit::new(*game, place, layout.is_pod(number), &directory, &enter, site.journal.clone())
+            Unit::new(
+                game,
+                place,
+                layout.is_pod(number),
+                &directory,
+                &enter,
+                testbed.journal.clone(),
+                testbed.seed,
+            )
         });
         let units = RefCell::new(units.collect::<Result<_>>()?);
         if !layout.has_games() {
@@ -85,14 +101,14 @@ impl Host {
         let disk = has_small_disk.then(|| Disk::mount(agent.state())).transpose()?;
         let (node, api) = (Arc::new(AtomicU32::new(number.into())), agent.api_watch());
         let machine = Machine { agent, disk, port: GOSSIP_PORT, is_on: false, crashes: Vec::new() };
-        let host = Host { number, node, api, units, machine: Mutex::new(machine), site };
+        let host = Host { number, node, api, units, machine: Mutex::new(machine), testbed };
         host.configure(&mut *host.machine.lock().await).await?;
         Ok(host)
     }
 
     /// Returns the agent's name. Each pod has a new one.
     pub(crate) fn name(&self) -> String {
-        match self.site.layout.is_pod(self.number) {
+        match self.testbed.layout.is_pod(self.number) {
             true => format!("pod-{}", self.node.load(Ordering::Relaxed)),
             false => format!("host-{}", self.number),
         }
@@ -103,12 +119,12 @@ impl Host {
     }
 
     pub(crate) fn path(&self, relative: &str) -> PathBuf {
-        self.site.host_directory(self.number).join(relative)
+        self.testbed.host_directory(self.number).join(relative)
     }
 
     /// The CLI in a root shell on this host. It stays valid when the agent restarts.
     pub(crate) fn cli(&self) -> Cli {
-        let cli = self.site.enter(self.number).arg(&self.site.binary);
+        let cli = self.testbed.enter(self.number).arg(&self.testbed.binary);
         // A scenario decides how long its commands take.
         cli.agent(Endpoint::Unix(self.path("state.sock"))).timeout(Duration::MAX)
     }
@@ -216,6 +232,16 @@ impl Host {
         machine.start().await
     }
 
+    /// Gives a host that is off the state directory that `original` has [backed up](Host::back_up).
+    pub(crate) async fn clone_state_of(&self, original: &Host) -> Result<()> {
+        let machine = self.machine.lock().await;
+        Cli::new("cp")
+            .arg("-a")
+            .ok(&[&original.path("backup/."), machine.agent.state()])
+            .await
+            .map(drop)
+    }
+
     pub(crate) async fn set_suspended(&self, is_suspended: bool) -> Result<()> {
         // The agent may have been killed in the meantime.
         let Some(process) = self.process().await else { return Ok(()) };
@@ -240,9 +266,9 @@ impl Host {
     }
 
     async fn configure(&self, machine: &mut Machine) -> Result<()> {
-        let settings = self.site.install(self.number, &self.units.borrow())?;
+        let settings = self.testbed.install(self.number, &self.units.borrow())?;
         let (name, binary) = (self.name(), machine.agent.binary());
-        self.site.configure(self.number, binary, &name, machine.port, settings).await?;
+        self.testbed.configure(self.number, binary, &name, machine.port, settings).await?;
         machine.agent.set_name(name);
         Ok(())
     }
@@ -260,15 +286,19 @@ impl Host {
         }
         if shutdown == Shutdown::PowerCut {
             machine.stop(Signal::KILL).await?;
-        } else if shutdown == Shutdown::Drain {
+        } else if shutdown != Shutdown::Terminate {
             self.each_game(Unit::drain);
             let _ = timeout(DRAIN_TIMEOUT, self.until_no_game(Unit::is_running)).await;
         }
         self.each_game(|unit| unit.disable(Ending::Shutdown));
+        if shutdown == Shutdown::Vanish {
+            sleep(VANISH_DELAY).await;
+            machine.stop(Signal::KILL).await?;
+        }
         machine.stop(Signal::TERM).await?;
         // The packaged agent has this directory in `/run`.
         remove(&self.path("games"))?;
-        if self.site.layout.is_pod(self.number) {
+        if self.testbed.layout.is_pod(self.number) {
             // Each pod has another address.
             machine.port += 1;
             self.wipe(machine).await?;
@@ -288,7 +318,7 @@ impl Host {
     /// Empties the state directory, which may be a mount point.
     fn clear_state(&self, machine: &mut Machine) -> Result<()> {
         machine.end_hang()?;
-        self.node.fetch_add(self.site.layout.hosts.into(), Ordering::Relaxed);
+        self.node.fetch_add(self.testbed.layout.hosts.into(), Ordering::Relaxed);
         fs::read_dir(machine.agent.state())?.try_for_each(|entry| remove(&entry?.path()))
     }
 }

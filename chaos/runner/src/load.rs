@@ -14,8 +14,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::fleet::Fleet;
 use crate::host::{Host, POLL_INTERVAL};
-use crate::outcome::{Finding, REQUESTS, TIMED_OUT};
+use crate::outcome::{REQUESTS, TIMED_OUT};
 use crate::scenario::Scenario;
+use crate::violation::Finding;
 use cairn_fixtures::consumer::{Consumer, DeliveryLog};
 use cairn_fixtures::fleet::CHANNEL;
 use cairn_fixtures::publisher::{Plan, publish};

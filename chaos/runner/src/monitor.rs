@@ -8,19 +8,22 @@ use cairn_harness::{Output, exit};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use crate::checks::findings::{self, HEALING, Kind, Problem};
+use crate::checks::findings::{self, HEALING, Kind, Problem, Shown};
 use crate::checks::success::SLACK;
 use crate::fleet::Fleet;
 use crate::host::Host;
 use crate::load::Load;
 use crate::operator::words;
-use crate::outcome::Finding;
 use crate::scenario::Action;
+use crate::testbed::Testbed;
+use crate::violation::Finding;
 use cairn_fixtures::check::items;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The consecutive looks at which a finding in a healthy fleet is a false alarm.
 const ALARM_LOOKS: u32 = 3;
+/// The code that `status` gives to the findings of an agent before 0.7.
+const UNCODED: &str = "other";
 
 pub(crate) struct Monitor<'a> {
     fleet: &'a Fleet,
@@ -34,6 +37,8 @@ struct View {
     has_failed: bool,
     /// The findings and warnings.
     text: String,
+    /// The same, for `status`.
+    shown: Vec<Shown>,
     /// The command, its exit code and its output.
     output: String,
 }
@@ -49,9 +54,9 @@ impl<'a> Monitor<'a> {
 
     /// Looks for missing and for false findings. Returns only an error.
     pub(crate) async fn watch(&self, load: &Load) -> Result<()> {
-        let journal = &self.fleet.site.journal;
+        let journal = &self.fleet.testbed.journal;
         let (mut instant, mut alarm_count) = (None, 0);
-        for turn in (0..).take_while(|_| self.fleet.site.layout.has_games()) {
+        for turn in (0..).take_while(|_| self.fleet.testbed.layout.has_games()) {
             sleep(INTERVAL).await;
             if std::mem::replace(&mut instant, load.last_instant()) != instant {
                 journal.lock().last_firing = journal.now();
@@ -78,7 +83,7 @@ impl<'a> Monitor<'a> {
 
     /// Waits until no long-lived host has a finding, and reports those that remain.
     pub(crate) async fn await_no_findings(&self) -> Result<()> {
-        let (layout, deadline) = (self.fleet.site.layout, Instant::now() + HEALING);
+        let (layout, deadline) = (self.fleet.testbed.layout, Instant::now() + HEALING);
         for host in self.fleet.hosts().iter().filter(|host| !layout.is_pod(host.number)) {
             loop {
                 let views = [status(host).await?, doctor(host).await?];
@@ -93,14 +98,40 @@ impl<'a> Monitor<'a> {
         Ok(())
     }
 
+    /// Reports the long-lived hosts that the first controller does not list, although it has no finding.
+    pub(crate) async fn check_members(&self) -> Result<()> {
+        let view = status(self.fleet.host(0)).await?;
+        let listed = words(&view.output);
+        let hosts =
+            self.fleet.hosts().iter().filter(|host| !self.fleet.testbed.layout.is_pod(host.number));
+        let missing = Vec::from_iter(hosts.map(Host::name).filter(|name| !listed.contains(name)));
+        if !view.has_failed && !missing.is_empty() {
+            let message =
+                format!("{} passes, and does not list {}", view.title, missing.join(", "));
+            self.report("members".to_owned(), Finding::new("C11.unlisted", message), &view);
+        }
+        Ok(())
+    }
+
     async fn check(&self, problem: &Problem, observer: &Host, status: &View) -> Result<()> {
-        let host = problem.host.map(|host| self.fleet.host(host));
-        // An agent that does not answer, or sees no controller, has failed the check for the whole fleet.
-        let must_name = self.fleet.site.layout.is_controller(observer.number) && status.has_failed;
-        let is_named = host.is_none_or(|host| words(&status.text).contains(&host.name()));
-        let is_reported = match problem.kind {
-            Kind::Postponed => is_named,
-            _ => status.has_failed && (is_named || !must_name || status.text.is_empty()),
+        let Testbed { layout, journal, .. } = &*self.fleet.testbed;
+        let host =
+            problem.host.filter(|host| !layout.is_pod(*host)).map(|host| self.fleet.host(host));
+        let is_reported = {
+            let record = journal.lock();
+            let now = journal.now();
+            // An agent that does not answer has failed the check for the whole fleet.
+            let is_down = status.shown.is_empty()
+                && (layout.is_pod(observer.number)
+                    || record
+                        .faults_in(now, now)
+                        .any(|fault| fault.hosts.contains(&observer.number)));
+            let is_shown = status
+                .shown
+                .iter()
+                .any(|shown| problem.is_shown_by(shown, observer.number, &record, now));
+            status.has_failed && (is_shown || is_down)
+                || is_shown && problem.kind == Kind::Postponed
         };
         if !is_reported {
             self.report_missing(problem.kind.code(), problem, status).await;
@@ -116,26 +147,26 @@ impl<'a> Monitor<'a> {
 
     /// Requires an answer from an agent whose disk hangs. One that hangs too is a finding, but for the wrong reason.
     async fn check_hung_disk(&self) -> Result<()> {
-        let journal = &self.fleet.site.journal;
+        let journal = &self.fleet.testbed.journal;
         let began = journal.now();
         let hung = || findings::lone_hung_disk(&journal.lock(), began, journal.now());
         let Some(host) = hung() else { return Ok(()) };
         let view = status(self.fleet.host(host)).await?;
         if view.has_failed && view.text.is_empty() && hung().is_some() {
             let message = format!("only its disk hangs, but {} gets no answer", view.title);
-            self.report("C11.host", "hung agent".to_owned(), message, &view);
+            self.report("hung agent".to_owned(), Finding::new("C11.host", message), &view);
         }
         Ok(())
     }
 
     fn due(&self) -> Vec<Problem> {
-        let journal = &self.fleet.site.journal;
+        let journal = &self.fleet.testbed.journal;
         findings::due(&journal.lock(), journal.now())
     }
 
     /// Returns a host whose agent can answer. The controllers take turns, if any of them can.
     fn observer(&self, turn: usize) -> Option<&Host> {
-        let record = self.fleet.site.journal.lock();
+        let record = self.fleet.testbed.journal.lock();
         let is_paused = |host: &Host| {
             let mut active = record.faults.iter().filter(|fault| fault.to == Duration::MAX);
             active.any(|fault| {
@@ -148,26 +179,38 @@ impl<'a> Monitor<'a> {
     }
 
     async fn report_missing(&self, code: &str, problem: &Problem, view: &View) {
+        let subject = format!("{code} {:?} {:?}", problem.kind, problem.limit);
+        if self.has_reported(&subject) {
+            return;
+        }
         // The problem may have ended while the command ran, which the games record a little later.
         sleep(SLACK).await;
         if self.due().contains(problem) {
             let shown = if view.text.is_empty() { "nothing" } else { &view.text };
             let message = format!("{}, but {} shows {shown}", problem.description, view.title);
-            self.report(code, format!("{:?}", problem.kind), message, view);
+            self.report(
+                subject,
+                Finding { limit: problem.limit, ..Finding::new(code, message) },
+                view,
+            );
         }
     }
 
     fn report_false_alarm(&self, view: &View) {
         let message = format!("the fleet is healthy, but {} shows {}", view.title, view.text);
-        self.report("C11.false_alarm", String::new(), message, view);
+        self.report("false alarm".to_owned(), Finding::new("C11.false_alarm", message), view);
     }
 
-    fn report(&self, code: &str, subject: String, message: String, view: &View) {
-        let mut found = self.found.borrow_mut();
-        if !found.iter().any(|(known, finding)| *known == subject && finding.code == code) {
-            let now = self.fleet.site.journal.now();
-            self.fleet.site.journal.note(format!("{code}: {}", view.output.trim_end()));
-            found.push((subject, Finding::new(code, format!("at {now:.1?} {message}"))));
+    fn has_reported(&self, subject: &str) -> bool {
+        self.found.borrow().iter().any(|(known, _)| known == subject)
+    }
+
+    fn report(&self, subject: String, finding: Finding, view: &View) {
+        if !self.has_reported(&subject) {
+            let journal = &self.fleet.testbed.journal;
+            journal.note(format!("{}: {}", finding.code, view.output.trim_end()));
+            let message = format!("at {:.1?} {}", journal.now(), finding.message);
+            self.found.borrow_mut().push((subject, Finding { message, ..finding }));
         }
     }
 }
@@ -176,11 +219,21 @@ async fn status(host: &Host) -> Result<View> {
     let output = host.cli().run("status --check --strict --timeout 10s -o json").await?;
     let status = output.try_json().unwrap_or_default();
     let lists = ["problems", "game_warnings", "warnings"].map(|list| items(&status[list]));
+    let findings = status["findings"].as_array().cloned().unwrap_or_else(|| lists.concat());
+    let shown = findings.iter().map(|finding| Shown {
+        code: finding["code"].as_str().filter(|code| *code != UNCODED).map(str::to_owned),
+        words: words(&finding.to_string()),
+    });
+    let describe = |finding: &Value| match finding["code"].as_str() {
+        Some(code) => format!("{code} {}", finding["message"]),
+        None => finding.to_string(),
+    };
     Ok(View {
+        shown: shown.collect(),
         title: format!("`status --check --strict` at host {}", host.number),
         has_failed: has_failed(&output)?,
         output: output.to_string(),
-        text: Vec::from_iter(lists.concat().iter().map(Value::to_string)).join("; "),
+        text: Vec::from_iter(findings.iter().map(describe)).join("; "),
     })
 }
 
@@ -192,6 +245,7 @@ async fn doctor(host: &Host) -> Result<View> {
     let is_down = |one: &&Value| one["code"] == "game_gone" || one["code"] == "game_hung";
     let warnings = items(&report["warnings"]).iter().filter(is_down);
     Ok(View {
+        shown: Vec::new(),
         title: format!("`doctor` at host {}", host.number),
         has_failed: has_failed(&output)?,
         output: output.to_string(),

@@ -1,7 +1,7 @@
 //! The operator, who runs one command after another and records what each says.
 
-use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,13 +10,14 @@ use cairn_harness::{Cli, Output, eventually_within, exit};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::checks::success::{SLACK, intended_value};
+use crate::checks::success::{Decision, SLACK};
+use crate::fault::Fault;
 use crate::fleet::Fleet;
-use crate::game::unit::Unit;
 use crate::game::{Version, rules};
-use crate::record::{Command, Fault, Intent};
+use crate::record::{Command, Intent};
 use crate::scenario::{Action, Author, StagedOptions};
-use crate::site::KEYS;
+use crate::testbed::KEYS;
+use crate::unit::Unit;
 use cairn_fixtures::fleet::CHANNEL;
 use cairn_fixtures::rules::Rules;
 
@@ -25,9 +26,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(20);
 /// A command with `retry` is interrupted as soon as it has changed the channel, or else after this time.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(3);
-const PROGRESS_DEADLINE: &str = "30s";
-/// Timeout for the first release, during which all hosts compile on one machine's CPUs.
-const FIRST_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The key directories of the colleague who leaves, and of the second administrator.
 const COLLEAGUE: &str = "colleague";
@@ -39,6 +37,8 @@ pub(crate) struct Operator<'a> {
     rules: Option<Rules>,
     /// The version that the colleague has published.
     leftover: Cell<Option<Version>>,
+    /// The bytes of additional content, by the value of the version.
+    sizes: RefCell<BTreeMap<u32, u64>>,
 }
 
 /// The host and options of a command.
@@ -52,28 +52,33 @@ struct Shell<'a> {
 
 impl<'a> Operator<'a> {
     pub(crate) fn new(fleet: &'a Fleet, rules: Option<Rules>) -> Operator<'a> {
-        Operator { fleet, rules, leftover: Cell::new(None) }
+        Operator { fleet, rules, leftover: Cell::new(None), sizes: RefCell::default() }
     }
 
-    /// Releases the first version, once the coordinator is up.
-    pub(crate) async fn release_first(&self) -> Result<()> {
+    /// Releases the first version, once the coordinator is up. Returns the output of `rollout`.
+    pub(crate) async fn release_first(&self, timeout: Duration) -> Result<Output> {
         let (version, cli) = (Version::default(), self.cli(0, KEYS));
         let publish = cli.arg("publish").arg(self.source(version)?);
         let number = format!("--version {version}");
-        eventually_within(FIRST_TIMEOUT, async || publish.ok(&number).await).await?;
-        let timeout_s = FIRST_TIMEOUT.as_secs();
-        cli.ok(&format!("rollout {version} --reason first --timeout {timeout_s}s")).await.map(drop)
+        eventually_within(timeout, async || publish.ok(&number).await).await?;
+        cli.run(&format!("rollout {version} --reason first --timeout {}s", timeout.as_secs())).await
     }
 
     /// Runs a step's command. A new version gets `value`. Returns `None` if there was nothing to do.
     pub(crate) async fn execute(&self, action: &Action, value: u32) -> Result<Option<Command>> {
         let shell = Shell { host: action.host().unwrap_or(0), keys: KEYS, retry: false };
-        let index = self.fleet.site.journal.lock().commands.len();
+        let index = self.fleet.testbed.journal.lock().commands.len();
         match *action {
-            Action::Release { harm, after, by, retry, .. } => {
+            Action::Release { harm, after, share, size, by, retry, .. } => {
+                self.sizes.borrow_mut().insert(value, size);
+                {
+                    let mut record = self.fleet.testbed.journal.lock();
+                    let transfer_time = record.topology.transfer_time(size);
+                    record.transfer_time += transfer_time;
+                }
                 let version = match by {
                     Author::Leftover => self.leftover.get().context("nothing was revoked")?,
-                    _ => Version { value, harm, after },
+                    _ => Version { value, harm, after, share },
                 };
                 self.release(Shell { retry, ..shell }, version, action.staged_options(), by)
                     .await?;
@@ -90,21 +95,21 @@ impl<'a> Operator<'a> {
             Action::Revoke { .. } => self.revoke(shell, Version::harmless(value)).await?,
             _ => self.add_keys(shell).await?,
         }
-        Ok(self.fleet.site.journal.lock().commands.get(index).cloned())
+        Ok(self.fleet.testbed.journal.lock().commands.get(index).cloned())
     }
 
     /// Releases a harmless version at the first controller.
     pub(crate) async fn release_harmless(&self, value: u32) -> Result<Command> {
         let shell = Shell { host: 0, keys: KEYS, retry: false };
         self.release(shell, Version::harmless(value), None, Author::Operator).await?;
-        self.fleet.site.journal.lock().commands.last().cloned().context("no command")
+        self.fleet.testbed.journal.lock().commands.last().cloned().context("no command")
     }
 
     /// Publishes the versions of refused releases again after the embedded controller has lost its disk, as the
     /// manual says. No agent needs such a version, so that disk may have had the only copy.
     pub(crate) async fn republish_unreleased(&self) -> Result<()> {
         let versions = {
-            let record = self.fleet.site.journal.lock();
+            let record = self.fleet.testbed.journal.lock();
             let loses_disk = |fault: &Fault| match fault.action {
                 Action::Replace { .. } | Action::Restore { .. } => fault.hosts.contains(&0),
                 _ => matches!(fault.action, Action::Move),
@@ -126,8 +131,8 @@ impl<'a> Operator<'a> {
 
     /// Whether a staged rollout still runs whose command has ended, because a new controller lacked its channel.
     pub(crate) async fn has_lost_rollout(&self) -> bool {
-        let channel = self.channel(self.fleet.site.layout.hosts - 1).await;
-        self.fleet.site.journal.lock().commands.iter().any(|one| match one.intent {
+        let channel = self.channel(self.fleet.testbed.layout.hosts - 1).await;
+        self.fleet.testbed.journal.lock().commands.iter().any(|one| match one.intent {
             Intent::Release { version, .. } if one.exit == Some(exit::USAGE) => {
                 !channel["rollout"].is_null() && channel["version"] == version.to_string()
             }
@@ -158,7 +163,7 @@ impl<'a> Operator<'a> {
         if by != Author::Leftover {
             let published = self.publish(Shell { keys, ..plain }, version).await?;
             if published.code() != Some(exit::OK) {
-                self.fleet.site.journal.lock().commands[index].is_unpublished = true;
+                self.fleet.testbed.journal.lock().commands[index].is_unpublished = true;
                 self.end(&published).await;
                 return Ok(());
             }
@@ -191,16 +196,19 @@ impl<'a> Operator<'a> {
         version: Version,
         staged: &StagedOptions,
     ) -> Result<Output> {
-        let StagedOptions { steps, bake, max_failing, .. } = staged;
+        let StagedOptions { steps, bake, deadline, max_failing, .. } = staged;
         let mut start = format!(
             "rollout {version} --watch --steps {steps} --bake {}ms --max-failing {max_failing}",
             bake.as_millis()
         );
         if self.has_games() {
-            start += &format!(" --progress-deadline {PROGRESS_DEADLINE}");
+            start += &format!(
+                " --progress-deadline {}ms",
+                (*deadline + self.transfer_time()).as_millis()
+            );
         }
         let mut output = self.change(shell, &start).await?;
-        let (shell, journal) = (Shell { retry: false, ..shell }, &self.fleet.site.journal);
+        let (shell, journal) = (Shell { retry: false, ..shell }, &self.fleet.testbed.journal);
         loop {
             let now = journal.now();
             let is_disturbed = journal.lock().faults_in(now.saturating_sub(*bake), now).count() > 0;
@@ -225,9 +233,14 @@ impl<'a> Operator<'a> {
 
     async fn roll_back(&self, shell: Shell<'_>, break_glass: bool) -> Result<()> {
         let (from, target) = if self.has_games() {
-            let intended = intended_value(&self.fleet.site.journal.lock());
+            let intended = {
+                let record = self.fleet.testbed.journal.lock();
+                Decision::last(&record)
+                    .filter(|last| !last.may_be_lost(&record))
+                    .map(|last| last.value)
+            };
             let live = match intended {
-                Some((value, _)) => Some(value),
+                Some(value) => Some(value),
                 None => {
                     self.channel(shell.host).await["version"].as_str().and_then(Version::value_of)
                 }
@@ -248,7 +261,7 @@ impl<'a> Operator<'a> {
 
     /// Returns the values that the successful commands have asked for, in order, in a fleet without games.
     pub(crate) fn live_values(&self) -> Vec<u32> {
-        let (record, mut values) = (self.fleet.site.journal.lock(), vec![0]);
+        let (record, mut values) = (self.fleet.testbed.journal.lock(), vec![0]);
         for command in record.commands.iter().filter(|command| command.exit == Some(exit::OK)) {
             values.push(match command.intent {
                 Intent::Release { version, .. } => version.value,
@@ -264,7 +277,7 @@ impl<'a> Operator<'a> {
         let cli = self.cli(shell.host, KEYS);
         let roles = "--role operator --role publisher";
         cli.ok(&format!("keys add {KEYS} leaver {roles} --out {COLLEAGUE}/operator.key")).await?;
-        Cli::new("cp").dir(&self.fleet.site.directory).ok(&["-a", KEYS, OLD_COPY]).await?;
+        Cli::new("cp").dir(&self.fleet.testbed.directory).ok(&["-a", KEYS, OLD_COPY]).await?;
         let send = format!("keys send {KEYS}");
         self.run(shell, &send).await?;
         self.publish(Shell { keys: COLLEAGUE, ..shell }, leftover).await?;
@@ -290,7 +303,7 @@ impl<'a> Operator<'a> {
 
     async fn publish(&self, shell: Shell<'_>, version: Version) -> Result<Output> {
         let source = self.source(version)?;
-        let folder = source.strip_prefix(&self.fleet.site.directory)?.display();
+        let folder = source.strip_prefix(&self.fleet.testbed.directory)?.display();
         self.run(shell, &format!("publish {folder} --version {version}")).await
     }
 
@@ -298,13 +311,14 @@ impl<'a> Operator<'a> {
         if let Some(rules) = &self.rules {
             return Ok(rules.with_weight(400 + version.value as usize)?.folder().to_owned());
         }
-        let folder = self.fleet.site.path(format!("rules-{}", version.value));
-        rules::write(&folder, version).map(|()| folder)
+        let folder = self.fleet.testbed.path(format!("rules-{}", version.value));
+        let size = self.sizes.borrow().get(&version.value).copied().unwrap_or(0);
+        rules::write(&folder, version, size).map(|()| folder)
     }
 
     /// Reads the channel at a host, or at any controller. Returns null if none answers.
     async fn channel(&self, host: u8) -> Value {
-        for host in [host].into_iter().chain(0..self.fleet.site.layout.controllers().min(3)) {
+        for host in [host].into_iter().chain(0..self.fleet.testbed.layout.controllers().min(3)) {
             let path = format!("/v1/channels/{CHANNEL}");
             let read = timeout(PATIENCE / 4, self.fleet.host(host).get(&path)).await;
             if let Ok(Ok(channel)) = read {
@@ -316,8 +330,8 @@ impl<'a> Operator<'a> {
 
     /// Runs a command that changes the channel, and notes its output.
     async fn change(&self, shell: Shell<'_>, arguments: &str) -> Result<Output> {
-        let timeout = if self.has_games() { "30s" } else { "2m" };
-        let arguments = format!("{arguments} --reason chaos --timeout {timeout}");
+        let timeout_s = self.transfer_time().as_secs() + if self.has_games() { 30 } else { 120 };
+        let arguments = format!("{arguments} --reason chaos --timeout {timeout_s}s");
         if shell.retry {
             let generation = async || self.channel(shell.host).await["generation"].clone();
             let before = generation().await;
@@ -335,7 +349,7 @@ impl<'a> Operator<'a> {
     /// Runs a command, and repeats it while the agent or the coordinator is unavailable. In a deployment with
     /// games, the controllers take turns.
     async fn run(&self, shell: Shell<'_>, arguments: &str) -> Result<Output> {
-        let (layout, started) = (self.fleet.site.layout, Instant::now());
+        let (layout, started) = (self.fleet.testbed.layout, Instant::now());
         let mut host = shell.host;
         loop {
             let output = self.cli(host, shell.keys).args(arguments).run("-o json").await?;
@@ -348,7 +362,7 @@ impl<'a> Operator<'a> {
             }
             if self.has_games() && layout.is_controller(host) {
                 host = (host + 1) % layout.controllers();
-                let commands = &mut self.fleet.site.journal.lock().commands;
+                let commands = &mut self.fleet.testbed.journal.lock().commands;
                 let running = commands.last_mut().filter(|command| command.exit.is_none());
                 running.into_iter().for_each(|command| command.host = host);
             }
@@ -360,13 +374,17 @@ impl<'a> Operator<'a> {
         self.fleet.host(host).cli().keys(keys).channel(CHANNEL).env("CAIRN_ACTOR", "chaos")
     }
 
+    fn transfer_time(&self) -> Duration {
+        self.fleet.testbed.journal.lock().transfer_time
+    }
+
     fn has_games(&self) -> bool {
-        self.fleet.site.layout.has_games()
+        self.fleet.testbed.layout.has_games()
     }
 
     /// Adds a running command to the record, and returns its index.
     fn begin(&self, intent: Intent, host: u8) -> usize {
-        let journal = &self.fleet.site.journal;
+        let journal = &self.fleet.testbed.journal;
         let commands = &mut journal.lock().commands;
         commands.push(Command::new(intent, host, journal.now()));
         commands.len() - 1
@@ -374,7 +392,7 @@ impl<'a> Operator<'a> {
 
     /// Records what an attempt of the running command has said.
     fn note(&self, output: Output) -> Output {
-        let mut record = self.fleet.site.journal.lock();
+        let mut record = self.fleet.testbed.journal.lock();
         let running = record.commands.last_mut().filter(|command| command.exit.is_none());
         let Some(command) = running else { return output };
         let warnings = output.stderr.lines().filter(|line| line.starts_with("warning: DOWN"));
@@ -389,7 +407,7 @@ impl<'a> Operator<'a> {
 
     /// Ends the running command, and leaves the games time to follow it.
     async fn end(&self, output: &Output) {
-        let journal = &self.fleet.site.journal;
+        let journal = &self.fleet.testbed.journal;
         if let Some(command) = journal.lock().commands.last_mut() {
             let last = |text: &str| text.lines().last().unwrap_or_default().to_owned();
             let (stderr, stdout) = (last(&output.stderr), last(&output.stdout));

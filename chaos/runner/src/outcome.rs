@@ -1,15 +1,15 @@
 //! The results of a scenario, ready for the report.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use cairn_chaos::history::{History, Observation};
 use cairn_chaos::invariant;
 use cairn_gossip::{Dot, Time};
 
-use crate::checks::canary::{Truth, Verdict};
+use crate::checks::Coverage;
 use crate::scenario::Scenario;
+use crate::violation::Finding;
 
 /// The invariants that can be checked from outside the processes, as id and description.
 pub const INVARIANTS: [(&str, &str); 8] = [
@@ -39,37 +39,6 @@ pub const GAMES: [(&str, &str); 6] = [
     HEALING,
 ];
 
-/// The code of every kind of violation; see `docs/chaos.md`.
-pub(crate) const CODES: [&str; 27] = [
-    "I1",
-    "I1.stored_cursor",
-    "I2",
-    "I3",
-    "I4",
-    "I5",
-    "I9",
-    "I10",
-    "I16",
-    "C1.wrong_value",
-    "C1.no_game_host",
-    "C5.undone",
-    "C5.revoked_key",
-    "C9.harm_passed",
-    "C9.false_rollback",
-    "C9.false_hold",
-    "C10.wrong_target",
-    "C11.game_down",
-    "C11.wrong_version",
-    "C11.host",
-    "C11.timer",
-    "C11.doctor",
-    "C11.false_alarm",
-    "healing.release",
-    "healing.timers",
-    "requests",
-    "rollouts",
-];
-
 pub(crate) const TIMED_OUT: &str = "timed out after the last fault";
 
 #[derive(Debug)]
@@ -88,10 +57,13 @@ pub struct Outcome {
     pub delivered: usize,
     /// Bytes per second sent by an idle host, if measured.
     pub idle_bytes: Option<f64>,
+    /// The violations that no known limit explains.
     pub findings: Vec<Finding>,
-    /// The staged rollouts, in a deployment with games.
-    pub rollouts: Vec<(Truth, Verdict)>,
-    /// The record of the run and the logs of its processes, if there are findings.
+    /// The other violations.
+    pub within_limits: Vec<Finding>,
+    /// Empty in a deployment without games.
+    pub coverage: Coverage,
+    /// The record of the run and the logs of its processes, if there are violations.
     pub logs: String,
 }
 
@@ -128,36 +100,35 @@ pub struct Latency {
     pub last: Duration,
 }
 
-#[derive(Clone, Debug)]
-pub struct Finding {
-    /// The invariant's id, which may be followed by a dot and the kind of violation.
-    pub code: String,
-    pub message: String,
-}
-
-impl Finding {
-    #[must_use]
-    pub fn new(code: &str, message: String) -> Finding {
-        Finding { code: code.to_owned(), message }
-    }
-
-    #[must_use]
-    pub fn invariant(&self) -> &str {
-        self.code.split('.').next().unwrap_or_default()
-    }
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The messages of the simulation's checkers begin with their invariant.
-        match self.message.starts_with(&format!("{} ", self.code)) {
-            true => f.write_str(&self.message),
-            false => write!(f, "{}: {}", self.code, self.message),
+impl Outcome {
+    /// Returns an outcome without steps or events.
+    pub(crate) fn new(scenario: &Scenario, violations: Vec<Finding>) -> Outcome {
+        let (findings, within_limits) =
+            violations.into_iter().partition(|found| found.limit.is_none());
+        Outcome {
+            scenario: scenario.clone(),
+            seed: 0,
+            command: String::new(),
+            timeline: Vec::new(),
+            latencies: Vec::new(),
+            published: 0,
+            delivered: 0,
+            idle_bytes: None,
+            findings,
+            within_limits,
+            coverage: Coverage::default(),
+            logs: String::new(),
         }
     }
-}
 
-impl Outcome {
+    /// Describes each violation within a known limit, and everything that was not judged.
+    pub fn excuses(&self) -> impl Iterator<Item = String> {
+        let unjudged =
+            self.coverage.unjudged_rollouts.iter().chain(&self.coverage.unjudged_commands);
+        let known = self.within_limits.iter().map(ToString::to_string);
+        known.chain(unjudged.map(|reason| format!("not judged: {reason}")))
+    }
+
     /// Whether the findings are those that the scenario expects, which is usually none.
     #[must_use]
     pub fn passed(&self) -> bool {

@@ -8,15 +8,16 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::deployment::Layout;
-use crate::game::{Game, Harm, Kind, Source, Use, Version};
-use crate::scenario::{Action, StagedOptions};
+use crate::fault::{Fault, Paths};
+use crate::game::fate::Fate;
+use crate::game::{Game, Harm, Kind, Use, Version};
+use crate::network::Topology;
+use crate::scenario::StagedOptions;
 
 /// The time that a probed server has to start.
 pub(crate) const HEALTH_GRACE: Duration = Duration::from_secs(30);
 /// The time after a fault that nodes have to reconnect.
 pub(crate) const RECOVERY: Duration = Duration::from_secs(20);
-/// The time for which a silent pod is listed. A deleted one looks the same, and must not be a finding for long.
-const POD_RETENTION: Duration = Duration::from_secs(60);
 /// A game that has played this long is not in a crash loop, even if its version harms it later.
 const STEADY: Duration = Duration::from_secs(30);
 
@@ -28,8 +29,11 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    pub(crate) fn new(layout: Layout) -> Journal {
-        Journal { started: Arc::default(), record: Arc::new(Mutex::new(Record::new(layout))) }
+    pub(crate) fn new(layout: Layout, topology: Topology) -> Journal {
+        Journal {
+            started: Arc::default(),
+            record: Arc::new(Mutex::new(Record::new(layout, topology))),
+        }
     }
 
     /// Starts the clock, when the load begins.
@@ -57,6 +61,9 @@ impl Journal {
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     pub(crate) layout: Layout,
+    pub(crate) topology: Topology,
+    /// The time that the network needs for all versions so far.
+    pub(crate) transfer_time: Duration,
     /// In order of their starts.
     pub(crate) games: Vec<GameRun>,
     pub(crate) faults: Vec<Fault>,
@@ -82,6 +89,7 @@ pub(crate) struct GameRun {
     /// The name of its agent.
     pub(crate) node: String,
     pub(crate) game: Game,
+    pub(crate) fate: Fate,
     pub(crate) started: Duration,
     pub(crate) uses: Vec<(Duration, Use)>,
     pub(crate) harmed: Option<(Duration, Harm)>,
@@ -94,22 +102,14 @@ pub(crate) enum Ending {
     Finished,
     /// It ended by itself, but not normally.
     Died,
+    /// It crashed, as it would have on any version.
+    Crashed,
     /// A hook or an operator replaced it at once.
     Restarted,
     /// A deploy stopped it.
     Stopped,
     /// It was stopped with its host or pod.
     Shutdown,
-}
-
-/// A step that disturbs the fleet.
-#[derive(Clone, Debug)]
-pub(crate) struct Fault {
-    pub(crate) action: Action,
-    pub(crate) hosts: BTreeSet<u8>,
-    pub(crate) from: Duration,
-    /// [`Duration::MAX`] while it lasts.
-    pub(crate) to: Duration,
 }
 
 /// An operator's command, with all its retries.
@@ -156,7 +156,16 @@ pub(crate) struct Outage {
 
 impl GameRun {
     pub(crate) fn new(place: Place, node: String, game: Game, started: Duration) -> GameRun {
-        GameRun { place, node, game, started, uses: Vec::new(), harmed: None, ended: None }
+        GameRun {
+            place,
+            node,
+            game,
+            fate: Fate::default(),
+            started,
+            uses: Vec::new(),
+            harmed: None,
+            ended: None,
+        }
     }
 
     /// Returns what the game last used up to this time, and since when.
@@ -183,7 +192,10 @@ impl GameRun {
     fn recovered_from(&self, outage: &Outage) -> Option<Duration> {
         let recovers = |version: Version| {
             // If another version harms the game too, that is another outage.
-            outage.cause != Some(version.value) || version.after >= STEADY
+            outage.cause != Some(version.value)
+                || version.after >= STEADY
+                || self.game.warm
+                || self.fate.luck >= version.share
         };
         let used = self.uses.iter().find(|(_, what)| recovers(what.version));
         let finished = self.ended.filter(|(_, ending)| *ending == Ending::Finished);
@@ -211,16 +223,19 @@ impl Command {
     }
 }
 
-impl Fault {
-    pub(crate) fn overlaps(&self, from: Duration, to: Duration) -> bool {
-        self.from <= to && from <= self.to
-    }
-}
-
 impl Record {
-    pub(crate) fn new(layout: Layout) -> Record {
+    pub(crate) fn new(layout: Layout, topology: Topology) -> Record {
         let (games, faults, commands, notes) = Default::default();
-        Record { layout, games, faults, commands, notes, last_firing: Duration::ZERO }
+        Record {
+            layout,
+            topology,
+            transfer_time: Duration::ZERO,
+            games,
+            faults,
+            commands,
+            notes,
+            last_firing: Duration::ZERO,
+        }
     }
 
     /// Returns the faults that are under way in a period, or that nodes may still be recovering from.
@@ -228,33 +243,13 @@ impl Record {
         self.faults.iter().filter(move |fault| fault.overlaps(from.saturating_sub(RECOVERY), to))
     }
 
-    /// Whether a fault makes a host's agent unable to work, or may cut it off from every controller.
-    pub(crate) fn takes_down(&self, fault: &Fault, host: u8) -> bool {
-        let has_controllers = (0..self.layout.controllers()).all(|one| fault.hosts.contains(&one));
-        match fault.action {
-            Action::Partition { .. } | Action::Move => true,
-            Action::Isolate { .. } | Action::Mute { .. } => {
-                has_controllers || fault.hosts.contains(&host)
-            }
-            Action::Kill { .. }
-            | Action::Pause { .. }
-            | Action::Replace { .. }
-            | Action::Lose { .. }
-            | Action::Fill { .. } => fault.hosts.contains(&host),
-            _ => false,
-        }
+    pub(crate) fn paths<'a>(&'a self, faults: impl IntoIterator<Item = &'a Fault>) -> Paths<'a> {
+        Paths { layout: self.layout, topology: &self.topology, faults: Vec::from_iter(faults) }
     }
 
-    /// Whether a pod has been out of reach for so long, beside others that are not, that it counts as deleted.
-    pub(crate) fn is_written_off(&self, host: u8, at: Duration) -> bool {
-        let silences = |fault: &Fault, pod| {
-            self.takes_down(fault, pod) && !matches!(fault.action, Action::Fill { .. })
-        };
-        let faults = || self.faults_in(at, at);
-        let mut pods = self.layout.controllers()..self.layout.hosts;
-        self.layout.is_pod(host)
-            && faults().any(|one| silences(one, host) && one.to.min(at) >= one.from + POD_RETENTION)
-            && pods.any(|pod| !faults().any(|fault| silences(fault, pod)))
+    /// Whether a fault makes a host's agent unable to work, or cuts it off from the controllers.
+    pub(crate) fn takes_down(&self, fault: &Fault, host: u8) -> bool {
+        fault.disables(host) || self.paths([fault]).cut_off(host)
     }
 
     /// Whether no fault and no outage touches a period.
@@ -263,18 +258,6 @@ impl Record {
         self.faults_in(from, to).next().is_none()
             && !self.games.iter().any(is_harmed)
             && !self.outages().iter().any(|outage| outage.from <= to && from <= outage.to)
-    }
-
-    /// Whether a game ends with every match, and without an orderly exit.
-    pub(crate) fn ends_like_a_crash(&self, game: Game) -> bool {
-        // Every server of a pod ends with the pod's match.
-        let has_match_pods = || {
-            self.games.iter().any(|GameRun { place, game, .. }| {
-                self.layout.is_pod(place.host) && place.game == 0 && game.kind == Kind::Match
-            })
-        };
-        (!game.closes || game.reads == Source::Files)
-            && (game.kind == Kind::Match || game.kind == Kind::Server && has_match_pods())
     }
 
     /// Returns the outages. A crash loop is one outage.
@@ -302,6 +285,7 @@ impl fmt::Display for Ending {
         f.write_str(match self {
             Ending::Finished => "ends normally",
             Ending::Died => "exits with an error",
+            Ending::Crashed => "crashes, as it would on any version",
             Ending::Restarted => "is restarted by its hook or the operator",
             Ending::Stopped => "is stopped by a deploy",
             Ending::Shutdown => "is stopped with its host",
@@ -341,13 +325,17 @@ impl fmt::Display for Record {
             let mut add = |at, text: String| {
                 lines.push((at, format!("{}, game {}: {text}", run.node, run.place.game + 1)))
             };
-            for (at, Use { version, is_disabled }) in &run.uses {
-                add(*at, format!("uses {version}{}", if *is_disabled { ", disabled" } else { "" }));
+            for (at, Use { version, is_disabled, is_idle }) in &run.uses {
+                let verb = if *is_idle { "idles on" } else { "uses" };
+                add(
+                    *at,
+                    format!("{verb} {version}{}", if *is_disabled { ", disabled" } else { "" }),
+                );
             }
             run.harmed.iter().for_each(|(at, harm)| add(*at, format!("is harmed: {harm:?}")));
             run.ended.iter().for_each(|(at, ending)| add(*at, ending.to_string()));
         }
-        for Fault { action, hosts, from, to } in &self.faults {
+        for Fault { action, hosts, from, to, .. } in &self.faults {
             let label = action.label();
             lines.push((*from, format!("{label} begins at hosts {hosts:?}")));
             lines.push((*to, format!("{label} ends at hosts {hosts:?}")));

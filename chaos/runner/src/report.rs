@@ -65,6 +65,7 @@ fn summary(runs: &[Result<Outcome, Unfinished>]) -> Markup {
     let finished = runs.iter().flatten().count();
     let violated = runs.iter().flatten().filter(|outcome| !outcome.passed()).count();
     let expected = runs.iter().flatten().filter(|outcome| !outcome.findings.is_empty()).count();
+    let known: usize = runs.iter().flatten().map(|outcome| outcome.within_limits.len()).sum();
     html! {
         p {
             @if violated > 0 {
@@ -76,6 +77,7 @@ fn summary(runs: &[Result<Outcome, Unfinished>]) -> Markup {
             } @else if finished > 0 {
                 strong class="good" { "✓ All invariants held" } " in " (scenarios(finished)) ". "
             }
+            @if known > 0 { "Violations within known limits: " (known) ". " }
             @if finished < runs.len() {
                 strong class="bad" { "✗ " (scenarios(runs.len() - finished)) " did not complete" } "."
             }
@@ -147,6 +149,7 @@ fn outcome_section(outcome: &Outcome) -> Markup {
             p { "A known bug is expected to cause " (outcome.scenario.expected_failure.join(", ")) "." }
         }
         (invariants(outcome))
+        @for line in outcome.excuses() { pre { (line) } }
         h3 { "Timeline" }
         (timeline(outcome))
         h3 { "Event latency by publish time" }
@@ -274,8 +277,8 @@ fn line(events: &[Latency], end: f64, time: impl Fn(&Latency) -> Duration) -> St
 
 #[cfg(test)]
 mod tests {
-    use super::super::outcome::Finding;
     use super::super::scenario::Scenario;
+    use super::super::violation::Finding;
     use super::*;
 
     fn outcome(about: &str, findings: Vec<Finding>) -> Outcome {

@@ -1,32 +1,12 @@
 //! Checks staged rollouts: each has ended, and its exit code agrees with what the hosts serve.
 
-use std::fmt;
-
 use anyhow::{Context, Result};
 use cairn_harness::exit;
-use serde::Deserialize;
 
 use crate::host::Host;
 use crate::record::{Command, Intent};
+use crate::scenario::EndState;
 use cairn_fixtures::fleet::CHANNEL;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum EndState {
-    /// The version is live on every host: exit code 0.
-    Completed,
-    /// The leader rolled the version back: exit code 4.
-    RolledBack,
-}
-
-impl fmt::Display for EndState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            EndState::Completed => "completed",
-            EndState::RolledBack => "rolled back",
-        })
-    }
-}
 
 /// A staged rollout whose command has exited.
 #[derive(Debug)]

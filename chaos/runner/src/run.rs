@@ -15,22 +15,22 @@ use serde_json::{Value, json};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::checks::{canary, success};
+use crate::checks::{Coverage, canary, success};
 use crate::fleet::Fleet;
 use crate::game::Version;
 use crate::host::Host;
 use crate::load::Load;
-use crate::loss;
 use crate::monitor::Monitor;
 use crate::operator::Operator;
 use crate::outcome::{
-    Finding, HEALING, Outcome, REQUESTS, ROLLOUTS, TIMED_OUT, check_invariants, format_time,
-    latencies,
+    HEALING, Outcome, REQUESTS, ROLLOUTS, TIMED_OUT, check_invariants, format_time, latencies,
 };
 use crate::record::{Command, GameRun};
 use crate::rollout::{HostView, Rollout};
 use crate::scenario::{Action, Scenario, Step};
 use crate::steps::{Order, Steps};
+use crate::violation::Finding;
+use crate::{loss, past};
 use cairn_fixtures::consumer::timer_instant;
 use cairn_fixtures::fleet::CHANNEL;
 use cairn_fixtures::recorder::vector;
@@ -51,7 +51,7 @@ pub struct Settings {
     pub binary: PathBuf,
     /// The release on which a scenario with an `upgrade` step starts.
     pub previous: Option<PathBuf>,
-    /// Seed for random host selection.
+    /// Seed for random host selection and the games' chance.
     pub seed: u64,
 }
 
@@ -76,6 +76,7 @@ struct Run<'a> {
     load: &'a Load,
     steps: Steps<'a>,
     findings: Vec<Finding>,
+    coverage: Coverage,
 }
 
 /// Runs a scenario to completion, passing progress lines to `log`.
@@ -100,13 +101,25 @@ pub async fn run(
     };
 
     log(&format!("starting {} hosts", scenario.hosts));
-    let fleet = Fleet::start(scenario, &settings.binary, first_binary, &small_disks).await?;
+    let fleet = Fleet::start(
+        scenario,
+        scenario.world(rng)?,
+        settings.seed,
+        &settings.binary,
+        first_binary,
+        &small_disks,
+    )
+    .await?;
     let outcome = tokio::select! {
         outcome = execute(scenario, &fleet, host_groups, log) => outcome,
         error = fleet.supervise() => Err(error),
     };
     let outcome = outcome.map_err(|error| Aborted { error, logs: fleet.logs() })?;
-    let logs = if outcome.findings.is_empty() { String::new() } else { fleet.logs() };
+    let logs = if outcome.findings.is_empty() && outcome.within_limits.is_empty() {
+        String::new()
+    } else {
+        fleet.logs()
+    };
     Ok(Outcome { seed: settings.seed, logs, ..outcome })
 }
 
@@ -117,25 +130,40 @@ async fn execute(
     log: &dyn Fn(&str),
 ) -> Result<Outcome> {
     let operator = &Operator::new(fleet, first_rules(scenario, fleet)?);
-    operator.release_first().await?;
-    await_first_version(fleet).await?;
+    past::create(scenario.past, fleet).await.context("create the fleet's past")?;
+    if let Some(unserved) = release_first(operator, fleet).await? {
+        return Ok(Outcome::new(scenario, vec![unserved]));
+    }
+    sleep(SETTLE).await;
     let idle_bytes = idle_traffic(scenario, fleet, log).await?;
 
-    fleet.site.journal.start();
+    fleet.testbed.journal.start();
     let (load, monitor) = (&Load::start(scenario, fleet)?, Monitor::new(fleet));
     let steps = Steps::new(scenario, fleet, load, host_groups);
-    let mut run = Run { scenario, fleet, operator, load, steps, findings: Vec::new() };
+    let mut run = Run {
+        scenario,
+        fleet,
+        operator,
+        load,
+        steps,
+        findings: Vec::new(),
+        coverage: Coverage::default(),
+    };
     tokio::select! {
         result = run.play(log) => result?,
         result = monitor.watch(load) => result?,
     }
     load.recorder.record(Observation::FaultsEnded);
-    fleet.site.journal.note("all steps are done; later commands belong to the checks".to_owned());
+    fleet
+        .testbed
+        .journal
+        .note("all steps are done; later commands belong to the checks".to_owned());
     log("all steps done: waiting for the hosts to converge");
     let history = if scenario.layout().has_games() {
         run.heal().await?;
         run.converge().await?;
         monitor.await_no_findings().await?;
+        monitor.check_members().await?;
         run.check_release().await?;
         run.await_timers().await
     } else {
@@ -144,16 +172,15 @@ async fn execute(
     };
     run.check_rollouts().await;
 
-    let Run { steps, mut findings, .. } = run;
+    let Run { steps, mut findings, mut coverage, .. } = run;
     for host in fleet.hosts() {
         let located = |crash| Finding::new("I16", format!("host {} {crash}", host.number));
         findings.extend(host.crashes().await.into_iter().map(located));
     }
-    let mut rollouts = Vec::new();
     if scenario.layout().has_games() {
-        let record = fleet.site.journal.lock();
-        findings.extend(success::check(&record, fleet.site.journal.now()));
-        rollouts = canary::check(&record, &mut findings);
+        let record = fleet.testbed.journal.lock();
+        findings.extend(success::check(&record, fleet.testbed.journal.now(), &mut coverage));
+        findings.extend(canary::check(&record, &mut coverage));
     }
     findings.extend(monitor.into_findings());
     findings.extend(load.check_stored_cursors());
@@ -162,23 +189,19 @@ async fn execute(
     let delivered = history.entries().iter().filter(|entry| delivered(&entry.observation));
     let latencies = latencies(&history, &load.recorder.request_times());
     Ok(Outcome {
-        scenario: scenario.clone(),
-        seed: 0,
-        command: String::new(),
         timeline: steps.timeline,
         published: load.accepted_count(),
         latencies,
         delivered: delivered.count(),
         idle_bytes,
-        findings,
-        rollouts,
-        logs: String::new(),
+        coverage,
+        ..Outcome::new(scenario, findings)
     })
 }
 
 /// Returns the first rules of a fleet without games.
 fn first_rules(scenario: &Scenario, fleet: &Fleet) -> Result<Option<Rules>> {
-    let folder = fleet.site.path("rules");
+    let folder = fleet.testbed.path("rules");
     if scenario.layout().has_games() {
         Ok(None)
     } else if scenario.steps.iter().any(|step| matches!(step.action, Action::Lose { .. })) {
@@ -189,19 +212,29 @@ fn first_rules(scenario: &Scenario, fleet: &Fleet) -> Result<Option<Rules>> {
     }
 }
 
-/// The first release waited only for the members that its controller knew.
-async fn await_first_version(fleet: &Fleet) -> Result<()> {
-    let (layout, first) = (fleet.site.layout, Version::default().to_string());
-    for host in fleet.hosts().iter().filter(|host| layout.serves_channel(host.number)) {
-        eventually_within(2 * TIMEOUT, async || {
-            let active = &host.status().await?["channels"][0]["active"];
-            ensure!(*active == first, "host {} did not activate {first}", host.number);
+/// Releases the first version, and returns a violation unless every host serves it.
+async fn release_first(operator: &Operator<'_>, fleet: &Fleet) -> Result<Option<Finding>> {
+    let layout = fleet.testbed.layout;
+    // Without games the rules are large, and all hosts compile them on one machine's CPUs.
+    let limit = if layout.has_games() { 2 * CONVERGE_TIMEOUT } else { 2 * TIMEOUT };
+    let output = operator.release_first(limit).await?;
+    let failure = if output.code() == Some(exit::TIMEOUT) {
+        Some(output.stderr.trim().to_owned())
+    } else {
+        output.try_exits(exit::OK)?;
+        // The command has waited only for the members that its controller knew.
+        let served = eventually_within(limit, async || {
+            for host in fleet.hosts().iter().filter(|host| layout.serves_channel(host.number)) {
+                let active = &host.status().await?["channels"][0]["active"];
+                ensure!(*active == Version::default().to_string(), "host {} lacks it", host.number);
+            }
             Ok(())
-        })
-        .await?;
-    }
-    sleep(SETTLE).await;
-    Ok(())
+        });
+        served.await.err().map(|error| format!("{error:#}"))
+    };
+    Ok(failure.map(|cause| {
+        Finding::new("I10.unserved", format!("the first version did not reach every host: {cause}"))
+    }))
 }
 
 /// Measures the bytes per second that an idle host sends.
@@ -285,7 +318,7 @@ impl Run<'_> {
         }
         let timeline = self.steps.timeline.iter_mut();
         for record in timeline.filter(|record| !record.is_fault && record.result.is_empty()) {
-            (record.to, record.result) = (self.fleet.site.journal.now(), "timed out".to_owned());
+            (record.to, record.result) = (self.fleet.testbed.journal.now(), "timed out".to_owned());
             let message = format!("{}: {TIMED_OUT}", record.description);
             self.findings.push(Finding::new(REQUESTS.0, message));
         }
@@ -293,11 +326,13 @@ impl Run<'_> {
 
     /// Checks that the last decisions have lasted, and ends any harm and any unwatched rollout.
     async fn heal(&mut self) -> Result<()> {
-        let journal = &self.fleet.site.journal;
+        let journal = &self.fleet.testbed.journal;
         self.operator.repair_games();
-        let check_lasting = || success::check_lasting(&journal.lock(), journal.now());
-        until(|| check_lasting().is_empty()).await;
-        self.findings.extend(check_lasting());
+        let check_lasting = |coverage: &mut Coverage| {
+            success::check_lasting(&journal.lock(), journal.now(), coverage)
+        };
+        until(self.fleet, || check_lasting(&mut Coverage::default()).is_empty()).await;
+        self.findings.extend(check_lasting(&mut self.coverage));
         self.operator.republish_unreleased().await?;
         // A game that has just been restarted has used no version yet.
         let harm = |run: &GameRun| Some((run.place, run.uses.last()?.1.version.harm));
@@ -323,7 +358,7 @@ impl Run<'_> {
     /// Waits for the hosts to converge, records their final state, and returns all their events. The
     /// invariant check later reports diverged or unresponsive hosts.
     async fn converge(&self) -> Result<VersionVector> {
-        let (end, hosts) = (Instant::now() + CONVERGE_TIMEOUT, self.fleet.hosts());
+        let (end, hosts) = (Instant::now() + converge_timeout(self.fleet), self.fleet.hosts());
         let state = |status: &Value| {
             let channel = &status["channels"][0];
             let (newest, live) = (&channel["generation"], &channel["active_generation"]);
@@ -373,7 +408,8 @@ impl Run<'_> {
         let roaming = self.steps.roaming.as_ref().map(|roaming| &roaming.consumer.deliveries);
         let logs = || self.load.deliveries().chain(roaming);
         let known = |log: &cairn_fixtures::consumer::DeliveryLog| log.last().map(|seen| seen.known);
-        until(|| logs().all(|log| known(log).unwrap_or_default().dominates(settled))).await;
+        until(self.fleet, || logs().all(|log| known(log).unwrap_or_default().dominates(settled)))
+            .await;
         let (recorder, roamed) = (&self.load.recorder, roaming.and_then(known));
         for (number, loss) in self.steps.losses.drain(..) {
             let events = loss.destroyed_events(&recorder.history(), settled);
@@ -387,7 +423,8 @@ impl Run<'_> {
     /// without the new ones.
     async fn await_timers(&mut self) -> History {
         let last = self.load.last_instant();
-        if !until(|| self.load.deliveries().all(|log| log.last_instant() > last)).await {
+        if !until(self.fleet, || self.load.deliveries().all(|log| log.last_instant() > last)).await
+        {
             let message = format!("a consumer got no timer event for {CONVERGE_TIMEOUT:?}");
             self.findings.push(Finding::new(&format!("{}.timers", HEALING.0), message));
         }
@@ -396,8 +433,9 @@ impl Run<'_> {
 
     /// Compares the exit codes of staged rollouts with the scenario, and without games also with every host.
     async fn check_rollouts(&mut self) {
-        let rollouts =
-            Vec::from_iter(self.fleet.site.journal.lock().commands.iter().filter_map(Rollout::of));
+        let rollouts = Vec::from_iter(
+            self.fleet.testbed.journal.lock().commands.iter().filter_map(Rollout::of),
+        );
         let mut found: Vec<_> = rollouts.iter().filter_map(Rollout::mismatch).collect();
         if self.scenario.has_staged_rollout() && !self.scenario.layout().has_games() {
             let live = Version::harmless(self.operator.live_values().pop().unwrap_or(0));
@@ -414,8 +452,12 @@ impl Run<'_> {
     }
 }
 
-/// Returns whether `condition` holds within [`CONVERGE_TIMEOUT`].
-async fn until(condition: impl Fn() -> bool) -> bool {
+fn converge_timeout(fleet: &Fleet) -> Duration {
+    CONVERGE_TIMEOUT + fleet.testbed.journal.lock().transfer_time
+}
+
+/// Returns whether `condition` holds within the time that the fleet has to converge.
+async fn until(fleet: &Fleet, condition: impl Fn() -> bool) -> bool {
     let reached = cairn_harness::until(async || condition());
-    timeout(CONVERGE_TIMEOUT, reached).await.is_ok()
+    timeout(converge_timeout(fleet), reached).await.is_ok()
 }

@@ -8,17 +8,19 @@ use futures::future::try_join_all;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 
+use crate::fault::Fault;
 use crate::fleet::Fleet;
 use crate::game::Version;
-use crate::game::unit::Unit;
 use crate::host::{Host, Shutdown};
 use crate::load::Load;
 use crate::loss::Loss;
-use crate::outcome::{Finding, REQUESTS, StepRecord};
-use crate::record::{Ending, Fault};
+use crate::outcome::{REQUESTS, StepRecord};
+use crate::record::Ending;
 use crate::roaming::RoamingConsumer;
 use crate::roles;
 use crate::scenario::{Action, Author, Scenario, Step};
+use crate::unit::Unit;
+use crate::violation::Finding;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A repetition of a step is skipped if it is later than this.
@@ -45,8 +47,6 @@ pub(crate) struct Steps<'a> {
     load: &'a Load,
     /// The selected host groups of each step.
     host_groups: Vec<Vec<BTreeSet<u8>>>,
-    /// The active steps that block traffic.
-    partitions: BTreeSet<usize>,
     /// Number of connections that each step closed.
     cut_counts: Vec<usize>,
     /// The index of each step's fault in the record.
@@ -81,7 +81,6 @@ impl<'a> Steps<'a> {
             load,
             timeline: timeline.collect(),
             host_groups,
-            partitions: BTreeSet::new(),
             cut_counts: vec![0; scenario.steps.len()],
             faults: vec![None; scenario.steps.len()],
             value: 0,
@@ -96,7 +95,7 @@ impl<'a> Steps<'a> {
         orders: UnboundedSender<Order>,
         log: &dyn Fn(&str),
     ) -> Result<Vec<Finding>> {
-        let (scenario, journal) = (self.scenario, &self.fleet.site.journal);
+        let (scenario, journal) = (self.scenario, &self.fleet.testbed.journal);
         // Time spent waiting in a step postpones all later steps, so that faults keep their length.
         let (mut postponed, mut findings) = (Duration::ZERO, Vec::new());
         for (at, number, phase) in schedule(scenario) {
@@ -153,22 +152,22 @@ impl<'a> Steps<'a> {
     }
 
     async fn begin(&mut self, number: usize, step: &Step) -> Result<()> {
-        let (site, action, hosts) = (&self.fleet.site, step.action.clone(), self.hosts(number));
+        let testbed = &self.fleet.testbed;
+        let groups = self.host_groups[number].clone();
         {
-            let faults = &mut site.journal.lock().faults;
+            let faults = &mut testbed.journal.lock().faults;
             self.faults[number] = Some(faults.len());
-            faults.push(Fault { action, hosts, from: site.journal.now(), to: Duration::MAX });
+            faults.push(Fault::new(step.action.clone(), groups, testbed.journal.now()));
         }
         match step.action {
             Action::Partition { .. } | Action::Mute { .. } | Action::Isolate { .. } => {
-                self.partitions.insert(number);
-                self.apply_partitions()
+                self.fleet.apply_network_faults()
             }
             Action::Cut { .. } => self.cut(number),
             Action::Lose { .. } => self.destroy(number).await,
             Action::Upgrade { .. } => {
                 for host in self.hosts(number) {
-                    self.fleet.host(host).restart_agent(Some(&site.binary)).await?;
+                    self.fleet.host(host).restart_agent(Some(&testbed.binary)).await?;
                 }
                 Ok(())
             }
@@ -186,7 +185,7 @@ impl<'a> Steps<'a> {
             Action::Replace { .. } => host.power_off(Shutdown::PowerCut).await,
             Action::Fill { .. } => host.with_disk(|disk| disk.set_full(true)).await,
             Action::HangDisk { .. } => host.with_disk(|disk| disk.set_hung(true)).await,
-            Action::Deploy { .. } if !self.fleet.site.layout.is_pod(host.number) => {
+            Action::Deploy { .. } if !self.fleet.testbed.layout.is_pod(host.number) => {
                 host.each_game(|unit| unit.disable(Ending::Stopped));
                 Ok(())
             }
@@ -194,24 +193,27 @@ impl<'a> Steps<'a> {
                 host.power_off(Shutdown::Terminate).await
             }
             Action::ScaleIn { .. } => host.power_off(Shutdown::Drain).await,
+            Action::Drain { .. } => host.power_off(Shutdown::Vanish).await,
             Action::Busy { .. } => {
                 host.each_game(|unit| unit.has_players = true);
                 Ok(())
             }
             Action::Edit { .. } => host.try_each_game(Unit::edit),
             Action::Restore { .. } => host.back_up().await,
-            Action::Move => host.replace(Some(self.fleet.site.seed_port.get() + 100)).await,
+            Action::Move => host.replace(Some(self.fleet.testbed.seed_port.get() + 100)).await,
             _ => Ok(()),
         }
     }
 
     async fn end(&mut self, number: usize, step: &Step) -> Result<()> {
         let Some(fault) = self.faults[number] else { return Ok(()) };
-        let site = &self.fleet.site;
-        if self.partitions.remove(&number) {
-            self.apply_partitions()?;
+        let testbed = &self.fleet.testbed;
+        if let Action::Partition { .. } | Action::Mute { .. } | Action::Isolate { .. } = step.action
+        {
+            testbed.journal.lock().faults[fault].to = testbed.journal.now();
+            self.fleet.apply_network_faults()?;
         } else if matches!(step.action, Action::Move) {
-            site.seed_port.set(site.seed_port.get() + 100);
+            testbed.seed_port.set(testbed.seed_port.get() + 100);
             let agents = self.fleet.hosts().iter().skip(1);
             try_join_all(agents.map(|host| host.restart_agent(None))).await?;
         } else if !matches!(step.action, Action::Cut { .. }) {
@@ -219,7 +221,7 @@ impl<'a> Steps<'a> {
                 end_at(self.fleet.host(host), &step.action).await?;
             }
         }
-        site.journal.lock().faults[fault].to = site.journal.now();
+        testbed.journal.lock().faults[fault].to = testbed.journal.now();
         Ok(())
     }
 
@@ -246,7 +248,7 @@ impl<'a> Steps<'a> {
 
     /// Resolves the step's roles and adds those hosts to its selection. Returns the time spent waiting.
     async fn resolve_roles(&mut self, number: usize, step: &Step) -> Result<Duration> {
-        let (selectors, started) = (step.roles(), self.fleet.site.journal.now());
+        let (selectors, started) = (step.roles(), self.fleet.testbed.journal.now());
         if selectors.is_empty() {
             return Ok(Duration::ZERO);
         }
@@ -254,7 +256,7 @@ impl<'a> Steps<'a> {
         let hosts = roles::resolve(self.fleet, &selectors, &version).await;
         self.host_groups[number][0].extend(hosts.with_context(|| step.to_string())?);
         self.timeline[number].hosts = self.hosts(number).into_iter().collect();
-        Ok(self.fleet.site.journal.now() - started)
+        Ok(self.fleet.testbed.journal.now() - started)
     }
 
     fn cut(&mut self, number: usize) -> Result<()> {
@@ -264,33 +266,16 @@ impl<'a> Steps<'a> {
         self.timeline[number].result = format!("{} connections closed", self.cut_counts[number]);
         Ok(())
     }
-
-    /// Blocks traffic according to the active steps.
-    fn apply_partitions(&self) -> Result<()> {
-        let blocks = |step: usize, from: &u8, to: &u8| {
-            let groups = &self.host_groups[step];
-            match self.scenario.steps[step].action {
-                Action::Mute { .. } => groups[0].contains(from),
-                Action::Isolate { .. } => groups[0].contains(from) != groups[0].contains(to),
-                _ => !groups.iter().any(|group| group.contains(from) && group.contains(to)),
-            }
-        };
-        self.fleet.block_traffic(|host| {
-            let others = (0..=self.scenario.hosts).filter(|other| *other != host);
-            let is_blocked =
-                |other: &u8| self.partitions.iter().any(|one| blocks(*one, &host, other));
-            others.filter(is_blocked).collect()
-        })
-    }
 }
 
 async fn end_at(host: &Host, action: &Action) -> Result<()> {
     match action {
         Action::Pause { .. } => host.set_suspended(false).await,
         Action::Kill { .. } => host.start_agent().await,
-        Action::Replace { .. } | Action::Lose { .. } | Action::ScaleIn { .. } => {
-            host.replace(None).await
-        }
+        Action::Replace { .. }
+        | Action::Lose { .. }
+        | Action::ScaleIn { .. }
+        | Action::Drain { .. } => host.replace(None).await,
         Action::Fill { .. } => host.with_disk(|disk| disk.set_full(false)).await,
         Action::HangDisk { .. } => host.with_disk(|disk| disk.set_hung(false)).await,
         Action::Deploy { .. } | Action::Reboot { .. } => host.power_on().await,

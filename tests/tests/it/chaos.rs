@@ -4,8 +4,8 @@ use std::path::Path;
 use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::slot;
 use cairn_chaos_runner::scenario::Scenario;
+use cairn_harness::slot;
 use cairn_tests::etcd;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -185,6 +185,26 @@ async fn games_do_what_cairn_says_in_each_deployment() -> Result<()> {
         check(include_str!("../../../chaos/scenarios/lobby.toml")),
     )
     .map(drop)
+}
+
+#[tokio::test]
+#[ignore = "needs root, etcd and ip"]
+async fn distant_site_behind_nat_gets_versions_and_past_events() -> Result<()> {
+    let _slot = slot::take();
+    let dir = TempDir::with_prefix("cairn-chaos-")?;
+    let scenario = include_str!("../../../chaos/scenarios/regions.toml");
+    let (output, _) = run(dir.path(), scenario, None).await?;
+    let text = output_text(&output);
+    ensure!(output.status.code() == Some(0), "{text}");
+    let (_, figures) = text.split_once("held; 100 events, ").context(text.clone())?;
+    let words = Vec::from_iter(figures.split_whitespace());
+    let [deliveries, "deliveries,", "median", "latency", latency, unit, ..] = words[..] else {
+        anyhow::bail!("{text}")
+    };
+    ensure!(deliveries.parse::<u32>()? > 4 * 300, "the past was not delivered: {text}");
+    // No machine is fast enough to beat the site's delay.
+    ensure!(unit == "s" || latency.parse::<u32>()? >= 100, "the relay was bypassed: {text}");
+    Ok(())
 }
 
 #[tokio::test]

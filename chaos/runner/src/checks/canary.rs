@@ -1,25 +1,32 @@
 //! C9: a harmful version stays on its canaries, and a harmless one completes.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
 use cairn_harness::exit;
 
-use crate::game::unit::MATCH_MIN;
-use crate::game::{Kind, Source, Version};
-use crate::outcome::Finding;
-use crate::record::{Command, Ending, GameRun, HEALTH_GRACE, Intent, Record};
+use super::limits::Case;
+use super::sample::Sample;
+use super::success::SLACK;
+use super::{Coverage, Judged};
+use crate::fault::Fault;
+use crate::game::{Game, Harm, Kind, Source, Version};
+use crate::record::{Command, Ending, GameRun, HEALTH_GRACE, Intent, RECOVERY, Record};
 use crate::scenario::{Action, CANARY_STEP, StagedOptions};
+use crate::violation::Finding;
 
 /// Harm that shows this shortly before the end of the bake time may be seen after it.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
+/// A version has crashed clearly more runs than others if chance explains that less often than this.
+const CHANCE_MAX: f64 = 0.005;
+/// A host that is cut off for longer is lost.
+const OUTAGE_MAX: Duration = Duration::from_secs(65);
 
-/// A staged rollout's class, from game records and faults. Only the first two kinds have a required result.
+/// A staged rollout's class, from game records and faults. From `LostCanary` on, its version is harmless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Truth {
     Harmless,
-    /// The harm showed within the bake time.
+    /// The harm showed during the first step.
     Harmful,
     LateHarm,
     LostCanary,
@@ -54,48 +61,67 @@ impl fmt::Display for Truth {
     }
 }
 
-/// Returns the truth and the verdict of each staged rollout, and adds the violations to `found`.
-pub(crate) fn check(record: &Record, found: &mut Vec<Finding>) -> Vec<(Truth, Verdict)> {
-    let rollouts = record.commands.iter().filter_map(|command| match &command.intent {
-        Intent::Release { version, staged: Some(staged), needs_revoked_key: false } => {
-            Some(Rollout { record, command, version: *version, staged })
+/// Judges each staged rollout, and returns the violations.
+pub(crate) fn check(record: &Record, coverage: &mut Coverage) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for command in &record.commands {
+        let Intent::Release { version, staged: Some(staged), needs_revoked_key: false } =
+            &command.intent
+        else {
+            continue;
+        };
+        let rollout = Rollout { record, command, version: *version, staged };
+        coverage.rollouts.push((rollout.truth(), rollout.verdict()));
+        match rollout.judge() {
+            Ok(violation) => found.extend(violation),
+            Err(reason) => coverage.unjudged_rollouts.push(format!("{command} {reason}")),
         }
-        _ => None,
-    });
-    let results = rollouts.map(|rollout| {
-        found.extend(rollout.violation());
-        (rollout.truth(), rollout.verdict())
-    });
-    results.collect()
+    }
+    found
 }
 
-struct Rollout<'a> {
+pub(super) struct Rollout<'a> {
     record: &'a Record,
-    command: &'a Command,
-    version: Version,
+    pub(super) command: &'a Command,
+    pub(super) version: Version,
     staged: &'a StagedOptions,
 }
 
 impl Rollout<'_> {
-    fn violation(&self) -> Option<Finding> {
+    fn judge(&self) -> Judged {
         let Rollout { record, command, .. } = self;
-        let is_calm = record.is_calm(command.began, command.ended);
-        let (code, problem) = match (self.truth(), self.verdict()) {
-            (Truth::Harmful, _) if self.has_left_canaries() => {
-                ("C9.harm_passed", "got past its canaries, although it harms the games")
+        let message = |problem| format!("{command} {problem}: {}", command.output);
+        let has_harmed = self.harmed_until(Duration::MAX).next().is_some();
+        let (case, code, problem) = match self.verdict() {
+            _ if has_harmed && self.has_left_canaries() => (
+                Case::HarmPassed(self),
+                "C9.harm_passed",
+                "got past its canaries, although it harms the games",
+            ),
+            Verdict::Other if self.may_lack_canaries() => {
+                return Err("was refused between two canary pods");
             }
-            (Truth::Harmless, Verdict::RolledBack) => {
-                ("C9.false_rollback", "was rolled back, although it is harmless")
+            Verdict::Other if self.may_have_failed_by_fault() => {
+                return Err("failed during a fault");
             }
-            (Truth::Harmless, Verdict::Held) if !self.lacks_baseline() => {
-                ("C9.false_hold", "stalled, although it is harmless")
+            Verdict::Other => {
+                return Ok(Some(Finding::new("requests", message("failed without a fault"))));
             }
-            (_, Verdict::Other) if is_calm && !self.may_lack_canaries() => {
-                ("requests", "failed without a fault")
+            _ if has_harmed => return Ok(None),
+            _ if self.version.harm.is_some() => {
+                return Err("had a harmful version that harmed no game");
             }
-            _ => return None,
+            Verdict::Completed => return Ok(None),
+            Verdict::RolledBack => (
+                Case::FalseRollback(self),
+                "C9.false_rollback",
+                "was rolled back, although it is harmless",
+            ),
+            Verdict::Held => {
+                (Case::FalseHold(self), "C9.false_hold", "stalled, although it is harmless")
+            }
         };
-        Some(Finding::new(code, format!("{command} {problem}: {}", command.output)))
+        Ok(Some(case.finding(record, code, message(problem))))
     }
 
     fn verdict(&self) -> Verdict {
@@ -107,48 +133,114 @@ impl Rollout<'_> {
         }
     }
 
-    fn truth(&self) -> Truth {
-        let Rollout { record, command, version, .. } = self;
-        // What happens after the first step's bake time cannot excuse a harmful version.
-        let bake_end = self.first_use().map(|used| used + self.staged.bake);
-        let (step, until) = match bake_end.filter(|_| version.harm.is_some()) {
-            Some(bake_end) => (1, bake_end.min(command.ended)),
-            None => (command.step, command.ended),
-        };
-        let canaries = || (0..record.layout.hosts).filter(|host| self.may_be_canary(*host, step));
-        let faults = || record.faults_in(command.began, until);
-        let mut busy = record.faults.iter().filter(|fault| {
-            matches!(fault.action, Action::Busy { .. }) && fault.overlaps(command.began, until)
-        });
-        let has_harmful_baseline = record.outages().iter().any(|outage| {
-            outage.cause.is_some_and(|value| value != version.value)
-                && outage.from <= command.ended
-                && command.began <= outage.to
-        });
-        let is_past_grace = record.outages().iter().any(|outage| {
-            outage.game.reads == Source::Files
-                && canaries().any(|host| host == outage.place.host)
-                && command.began <= outage.from
-                && outage.from + HEALTH_GRACE
-                    <= outage.to.min(command.ended).saturating_add(REPORT_DELAY)
-        });
-        let has_failed_probe =
-            self.verdict() == Verdict::RolledBack && command.output.contains("(gate.probe)");
-        if faults().any(|fault| canaries().any(|host| record.takes_down(fault, host))) {
-            Truth::LostCanary
-        } else if busy.any(|fault| canaries().any(|host| fault.hosts.contains(&host))) {
-            Truth::BusyCanary
-        } else if has_harmful_baseline {
-            Truth::HarmfulBaseline
-        } else if version.harm.is_none() && is_past_grace && has_failed_probe {
-            Truth::PastGrace
-        } else if version.harm.is_none() {
-            Truth::Harmless
-        } else if self.harm_delay().is_some_and(|delay| delay + REPORT_DELAY <= self.staged.bake) {
+    pub(super) fn truth(&self) -> Truth {
+        if self.victims().next().is_some() {
             Truth::Harmful
-        } else {
+        } else if self.version.harm.is_some() {
             Truth::LateHarm
+        } else if self
+            .faults()
+            .any(|fault| self.canaries_during(fault).any(|host| self.loses(fault, host)))
+        {
+            Truth::LostCanary
+        } else if self.is_past_grace() {
+            Truth::PastGrace
+        } else if self.has_busy_canary() {
+            Truth::BusyCanary
+        } else if self.has_harmful_baseline() {
+            Truth::HarmfulBaseline
+        } else {
+            Truth::Harmless
         }
+    }
+
+    fn faults(&self) -> impl Iterator<Item = &Fault> {
+        self.record.faults_in(self.command.began, self.command.ended)
+    }
+
+    /// Whether a fault is the loss of a host: its agent fails, or is silent for good or up to the operator's deadline.
+    fn loses(&self, fault: &Fault, host: u8) -> bool {
+        if let Action::Drain { .. } = fault.action {
+            let runs = self.record.games.iter().filter(|run| run.place.host == host);
+            let drained = Vec::from_iter(
+                runs.filter(|run| (fault.from..fault.to).contains(&run.played_until())),
+            );
+            let is_orderly = |run: &&GameRun| {
+                run.game.reads == Source::Sdk
+                    && run.game.closes
+                    && matches!(run.ended, Some((_, Ending::Finished)))
+            };
+            let is_planned =
+                fault.hosts.len() == 1 && !drained.is_empty() && drained.iter().all(is_orderly);
+            return fault.hosts.contains(&host) && !is_planned;
+        }
+        let silence = fault.to - fault.from;
+        let is_lasting = silence > OUTAGE_MAX || silence + RECOVERY >= self.staged.deadline;
+        fault.disables(host) || is_lasting && self.record.takes_down(fault, host)
+    }
+
+    /// Returns the hosts that may have been canaries during a fault, or while nodes recovered from it.
+    fn canaries_during(&self, fault: &Fault) -> impl Iterator<Item = u8> {
+        let layout = self.record.layout;
+        let until = fault.to.saturating_add(RECOVERY);
+        (layout.controllers()..layout.hosts)
+            .filter(move |host| self.may_be_canary(*host, fault.from, until))
+    }
+
+    /// A percentage leaves out the hosts whose games stay on the baseline although the version could have reached them.
+    fn may_be_canary(&self, host: u8, from: Duration, to: Duration) -> bool {
+        let Rollout { record, command, version, staged } = self;
+        if command.step > 1 && to >= command.began + staged.bake {
+            return true;
+        }
+        if self.starts_with_label() {
+            return record.layout.is_canary(host);
+        }
+        let Some(first_use) = self.first_use() else { return true };
+        let reached = first_use + SLACK + record.transfer_time;
+        let mut runs = record.games.iter().filter(|run| run.place.host == host);
+        from < reached
+            || runs.clone().any(|run| run.first_use_of(version.value).is_some_and(|at| at <= to))
+            || !runs.any(|run| run.last_use(reached).is_some() && run.played_until() > reached)
+    }
+
+    pub(super) fn has_busy_canary(&self) -> bool {
+        let mut busy = self.record.faults.iter().filter(|fault| {
+            matches!(fault.action, Action::Busy { .. })
+                && fault.overlaps(self.command.began, self.command.ended)
+        });
+        busy.any(|fault| self.canaries_during(fault).any(|host| fault.hosts.contains(&host)))
+    }
+
+    pub(super) fn has_harmful_baseline(&self) -> bool {
+        self.record.outages().iter().any(|outage| {
+            outage.cause.is_some_and(|value| value != self.version.value)
+                && outage.from <= self.command.ended
+                && self.command.began <= outage.to
+                && self.may_be_canary(outage.place.host, outage.from, outage.to)
+        })
+    }
+
+    fn is_past_grace(&self) -> bool {
+        let Rollout { record, command, .. } = self;
+        command.output.contains("(gate.probe)")
+            && record.outages().iter().any(|outage| {
+                outage.game.reads == Source::Files
+                    && self.may_be_canary(outage.place.host, outage.from, outage.to)
+                    && command.began <= outage.from
+                    && outage.from + HEALTH_GRACE
+                        <= outage.to.min(command.ended).saturating_add(REPORT_DELAY)
+            })
+    }
+
+    /// A rollout needs the controllers, etcd and its canaries.
+    fn may_have_failed_by_fault(&self) -> bool {
+        let layout = self.record.layout;
+        self.faults().any(|fault| {
+            let mut needed =
+                (0..layout.controllers()).chain([layout.hosts]).chain(self.canaries_during(fault));
+            needed.any(|host| fault.hosts.contains(&host))
+        })
     }
 
     /// Whether the command may have been refused because every labelled pod was being replaced.
@@ -166,43 +258,59 @@ impl Rollout<'_> {
             && !record.games.iter().any(is_steady)
     }
 
-    /// Whether matches end within the bake time as crashes would, and too few have ended on the baseline to show
-    /// that this is normal. The result is then unknown, which must hold the step.
-    fn lacks_baseline(&self) -> bool {
-        let Rollout { record, command, version, staged } = self;
-        let servers = record.games.iter().filter(|run| run.game.kind != Kind::Job);
-        let matches = servers.clone().filter(|run| record.ends_like_a_crash(run.game));
-        let baseline = record.games.iter().filter_map(|run| run.last_use(command.began));
-        let baseline = baseline.max_by_key(|(since, _)| *since).map(|(_, what)| what.version);
-        let endings = matches.clone().filter(|run| {
-            let last = run.uses.last().map(|(_, what)| what.version);
-            // A restart by the reload hook is not the end of a match.
-            run.ended.is_none_or(|(_, ending)| ending != Ending::Restarted)
-                && run.played_until().saturating_add(staged.bake) < command.ended
-                && last == baseline
-                && last != Some(*version)
-        });
-        let places = BTreeSet::from_iter(servers.map(|run| run.place));
-        let is_known = endings.count() >= 2 * places.len();
-        matches.count() > 0 && staged.bake >= MATCH_MIN && !is_known
-    }
-
     fn first_use(&self) -> Option<Duration> {
         self.record.games.iter().filter_map(|run| run.first_use_of(self.version.value)).min()
     }
 
-    /// Returns the time from the version's first use to its first harm.
-    fn harm_delay(&self) -> Option<Duration> {
-        let (games, value) = (self.record.games.iter(), self.version.value);
-        let harms = games.filter_map(|run| run.harmed_by()).filter(|(_, cause)| *cause == value);
-        Some(harms.map(|(at, _)| at).min()?.saturating_sub(self.first_use()?))
+    /// Returns a time up to which the first step has certainly seen the games. It lasted for a bake time, and
+    /// until the version reached a further host, unless something has delayed that host.
+    fn observed_until(&self) -> Duration {
+        let Rollout { record, version, staged, .. } = self;
+        let Some(first_use) = self.first_use() else { return Duration::ZERO };
+        let baked = first_use + staged.bake;
+        let arrival = |host: u8| {
+            let runs = record.games.iter().filter(|run| run.place.host == host);
+            runs.filter_map(|run| run.first_use_of(version.value)).min()
+        };
+        let spread = (0..record.layout.hosts).filter_map(arrival).filter(|at| *at >= baked).min();
+        let is_prompt = record.topology.uplinks.is_empty() && self.faults().next().is_none();
+        let end = match spread {
+            Some(spread) if is_prompt => spread.saturating_sub(SLACK).max(baked),
+            _ => baked,
+        };
+        end.saturating_sub(REPORT_DELAY)
     }
 
-    /// Which hosts a percentage selects is unknown from outside.
-    fn may_be_canary(&self, host: u8, step: u64) -> bool {
-        let layout = self.record.layout;
-        let is_labelled_only = self.starts_with_label() && step <= 1;
-        layout.is_canary(host) || !is_labelled_only && !layout.is_controller(host)
+    fn harmed_until(&self, until: Duration) -> impl Iterator<Item = &GameRun> {
+        self.record.games.iter().filter(move |run| {
+            // A game that cleans up after an error has not visibly failed before it exits.
+            let shown = match (run.harmed, run.ended) {
+                (Some((_, Harm::Fail)), Some((at, _))) => at,
+                _ => run.played_until(),
+            };
+            shown <= until && run.harmed_by().is_some_and(|(_, cause)| cause == self.version.value)
+        })
+    }
+
+    /// Returns the runs that the version harmed during the first step.
+    pub(super) fn victims(&self) -> impl Iterator<Item = &GameRun> {
+        self.harmed_until(self.observed_until())
+    }
+
+    /// Returns the games whose harm during the first step could not be taken for bad luck, with repetitions.
+    pub(super) fn clearly_harmed(&self) -> impl Iterator<Item = Game> {
+        let Rollout { record, version, .. } = *self;
+        let until = self.observed_until();
+        self.victims().map(|run| run.game).filter(move |game| {
+            let canaries = Sample::of(record, game.table, until, |used| used == version);
+            let baseline = Sample::of(record, game.table, until, |used| used.harm.is_none());
+            let spares_none =
+                version.share == 100 && (canaries.clean == 0 || !(game.varied || game.warm));
+            game.kind != Kind::Job
+                && (spares_none
+                    || version.harm == Some(Harm::Hang)
+                    || canaries.chance(baseline) < CHANCE_MAX)
+        })
     }
 
     fn has_left_canaries(&self) -> bool {

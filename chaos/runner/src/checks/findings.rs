@@ -1,33 +1,38 @@
 //! C11: whatever is wrong for a minute is a finding, and a fleet that has healed has none.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_harness::exit;
 
-use super::success::intended_value;
-use crate::game::unit::MATCH_MEAN;
-use crate::game::{Game, Harm, Kind as GameKind, Source};
-use crate::record::{Command, Ending, Fault, GameRun, HEALTH_GRACE, Intent, Outage, Record};
+use super::limits::Case;
+use super::sample::Sample;
+use super::success::Decision;
+use crate::fault::Fault;
+use crate::game::{Game, Kind as GameKind, Source};
+use crate::record::{Command, Ending, HEALTH_GRACE, Intent, Record};
 use crate::scenario::Action;
+use crate::violation::Limit;
 
-/// The time within which a problem must become a finding.
-const DEADLINE: Duration = Duration::from_secs(60);
-/// Cairn takes a process for a server after 10 s, of which it may miss some.
-const JOB_MAX: Duration = Duration::from_secs(12);
-/// Beside nothing but jobs, it does so after 2 s.
-const LONE_JOB_MAX: Duration = Duration::from_secs(4);
+/// The time within which a problem must become a finding, by C11.
+pub(super) const DEADLINE: Duration = Duration::from_secs(60);
+/// A version's crashes need a finding if chance explains them less often than this.
+const CHANCE_MAX: f64 = 1e-6;
 /// The time in which a timer is retried, its event is delivered, and the monitor looks again.
 const TIMER_RESUMPTION: Duration = Duration::from_secs(15);
-/// The time within which a finding must end. A crash loop ends after a minute of game time.
+/// The time within which a finding must end.
 pub(crate) const HEALING: Duration = Duration::from_secs(90);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     GameDown,
+    /// Clearly more matches crash than on other versions.
+    Crashes,
     WrongVersion,
     /// A busy server that keeps an earlier version. It needs only a warning.
     Postponed,
     Host,
+    Disk,
     Timer,
 }
 
@@ -35,18 +40,85 @@ pub(crate) enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub(crate) kind: Kind,
-    /// The long-lived host that a finding must name.
     pub(crate) host: Option<u8>,
     pub(crate) description: String,
+    /// The limit that applies if there is no finding.
+    pub(crate) limit: Option<&'static Limit>,
+}
+
+/// A finding in the output of `status`.
+#[derive(Clone, Debug)]
+pub(crate) struct Shown {
+    /// Releases before 0.7 have no codes.
+    pub(crate) code: Option<String>,
+    /// The words of its message, and its node.
+    pub(crate) words: BTreeSet<String>,
+}
+
+/// The findings of a node that lacks a working controller.
+const NO_CONTROLLER: [&str; 5] = [
+    "coordinator_unreachable",
+    "coordinator_read_only",
+    "no_controller_key",
+    "no_hosts",
+    "seed_unreachable",
+];
+
+impl Problem {
+    /// Whether a finding that `observer` shows at `now` stands for this problem.
+    pub(crate) fn is_shown_by(
+        &self,
+        shown: &Shown,
+        observer: u8,
+        record: &Record,
+        now: Duration,
+    ) -> bool {
+        let has_code =
+            |codes: &[&str]| shown.code.as_deref().is_none_or(|code| codes.contains(&code));
+        let faults = || record.faults_in(now, now);
+        let paths = record.paths(faults());
+        let Some(host) = self.host else {
+            let is_blind = self.kind == Kind::Timer || paths.cut_off(observer);
+            return has_code(self.kind.finding_codes()) || is_blind && has_code(&NO_CONTROLLER);
+        };
+        let layout = record.layout;
+        let is_apart = !paths.connect(observer, host);
+        let is_silent = is_apart || faults().any(|fault| fault.disables(host));
+        // Pods come and go, and a host that is cut off sees the others as down.
+        let is_named = layout.is_pod(host)
+            || shown.words.contains(&format!("host-{host}"))
+            || self.kind == Kind::Host
+                && faults()
+                    .any(|fault| fault.hosts.contains(&observer) && fault.hosts.contains(&host));
+        is_named && (has_code(self.kind.finding_codes()) || is_silent && has_code(&["member_down"]))
+            || (layout.is_controller(host) || is_apart) && has_code(&NO_CONTROLLER)
+    }
 }
 
 impl Kind {
+    /// Returns the codes of the findings that lead an operator to it.
+    fn finding_codes(self) -> &'static [&'static str] {
+        match self {
+            Kind::GameDown | Kind::Crashes => {
+                &["crash_loop", "probe_failing", "game_gone", "game_hung"]
+            }
+            Kind::WrongVersion => {
+                &["member_lagging", "game_stuck", "drift", "version_rejected", "disk_full"]
+            }
+            Kind::Postponed => &["reload_pending"],
+            Kind::Host => &["member_down"],
+            Kind::Disk => &["disk_full"],
+            Kind::Timer => &["no_leader", "disk_full"],
+        }
+    }
+
     /// Returns the code of the violation if `status` has no finding.
     pub(crate) fn code(self) -> &'static str {
         match self {
             Kind::GameDown => "C11.game_down",
             Kind::WrongVersion | Kind::Postponed => "C11.wrong_version",
-            Kind::Host => "C11.host",
+            Kind::Crashes => "C11.crashes",
+            Kind::Host | Kind::Disk => "C11.host",
             Kind::Timer => "C11.timer",
         }
     }
@@ -58,10 +130,22 @@ pub(crate) fn due(record: &Record, now: Duration) -> Vec<Problem> {
     // A controller that has just started needs time to hear of the fleet's problems.
     let starts = (0..record.layout.controllers()).map(|host| last_absence(record, host));
     let started = starts.filter(|at| *at != Duration::MAX).max().unwrap_or_default();
-    let mut add = |kind, host: Option<u8>, since: Duration, grace, text: String| {
+    let mut add = |kind, host, since: Duration, case: Option<Case<'_>>, text: String| {
+        let grace = match case {
+            Some(Case::UnreportedOutage(outage)) if outage.game.reads == Source::Files => {
+                HEALTH_GRACE
+            }
+            Some(Case::Behind(..)) => record.transfer_time,
+            _ => Duration::ZERO,
+        };
         if now.saturating_sub(since.max(started)) >= DEADLINE + grace {
-            let host = host.filter(|host| !record.layout.is_pod(*host));
-            problems.push(Problem { kind, host, description: format!("{text} since {since:.1?}") });
+            let limit = case.and_then(|case| case.limit(record));
+            problems.push(Problem {
+                kind,
+                host,
+                limit,
+                description: format!("{text} since {since:.1?}"),
+            });
         }
     };
     for outage in record.outages().iter().filter(|outage| outage.to == Duration::MAX) {
@@ -71,39 +155,64 @@ pub(crate) fn due(record: &Record, now: Duration) -> Vec<Problem> {
             true => last_unreachable(record, place.host),
             false => last_absence(record, place.host),
         };
-        if outage.game.reads == Source::Files || is_observable(record, outage, restarted, now) {
-            // A game that someone has restarted looks repaired until it is seen to fail again.
-            let endings =
-                record.games.iter().filter(|run| run.place == place).flat_map(|run| run.ended);
-            let repairs = endings.filter(|(_, ending)| *ending == Ending::Restarted);
-            let since = repairs.map(|(at, _)| at).fold(outage.from.max(restarted), Duration::max);
-            let since = since.max(last_seeming_match(record, outage));
-            let text = format!("{place} is down");
-            add(Kind::GameDown, Some(place.host), since, grace(outage.game), text);
-        }
+        // A game that someone has restarted looks repaired until it is seen to fail again.
+        let endings =
+            record.games.iter().filter(|run| run.place == place).flat_map(|run| run.ended);
+        let repairs = endings.filter(|(_, ending)| *ending == Ending::Restarted);
+        let since = repairs.map(|(at, _)| at).fold(outage.from.max(restarted), Duration::max);
+        add(
+            Kind::GameDown,
+            Some(place.host),
+            since,
+            Some(Case::UnreportedOutage(outage)),
+            format!("{place} is down"),
+        );
     }
-    if let Some((value, decided)) = intended_value(record) {
+    if let Some(Decision { value, since: decided, command }) = Decision::last(record) {
+        for game in crashing_matches(record, value, now.saturating_sub(DEADLINE)) {
+            let text = format!("clearly more matches of game {} crash", game.table + 1);
+            add(Kind::Crashes, None, decided, Some(Case::UnreportedCrashes(game)), text);
+        }
         for run in record.games.iter().filter(|run| run.played_until() > now) {
             let Some((since, what)) = run.last_use(now) else { continue };
-            if what.version.value != value && !record.is_written_off(run.place.host, now) {
+            if what.version.value != value {
                 let is_busy = record.faults_in(now, now).any(|fault| {
                     matches!(fault.action, Action::Busy { .. })
                         && fault.hosts.contains(&run.place.host)
                 });
                 let kind = if is_busy { Kind::Postponed } else { Kind::WrongVersion };
                 let text = format!("{} uses the wrong version {}", run.place, what.version);
-                add(kind, Some(run.place.host), since.max(decided), Duration::ZERO, text);
+                add(
+                    kind,
+                    Some(run.place.host),
+                    since.max(decided),
+                    Some(Case::Behind(command, run.place.host, now)),
+                    text,
+                );
             }
         }
     }
-    for fault in record.faults.iter().filter(|fault| fault.to > now && needs_finding(fault)) {
-        let is_long_lived =
-            |host: &&u8| **host < record.layout.hosts && !record.layout.is_pod(**host);
-        for host in fault.hosts.iter().filter(is_long_lived) {
-            let text = format!("host {host} has the fault `{}`", fault.action.label());
-            // A controller's fault may be reported as a problem of the whole fleet.
-            let host = Some(*host).filter(|host| !record.layout.is_controller(*host));
-            add(Kind::Host, host, fault.from, Duration::ZERO, text);
+    for fault in record.faults.iter().filter(|fault| fault.to > now) {
+        for &host in
+            fault.hosts.range(..record.layout.hosts).filter(|host| !record.layout.is_pod(**host))
+        {
+            let kind = match fault.action {
+                Action::Fill { .. } | Action::HangDisk { .. } => Kind::Disk,
+                Action::Kill { .. }
+                | Action::Pause { .. }
+                | Action::Isolate { .. }
+                | Action::Mute { loss: 100, .. }
+                | Action::Move => Kind::Host,
+                Action::Partition { .. } if record.takes_down(fault, host) => Kind::Host,
+                _ => continue,
+            };
+            add(
+                kind,
+                Some(host),
+                fault.from,
+                None,
+                format!("host {host} has the fault `{}`", fault.action.label()),
+            );
         }
     }
     // Without a consumer that events can reach, nobody can tell whether timers fire.
@@ -113,7 +222,7 @@ pub(crate) fn due(record: &Record, now: Duration) -> Vec<Problem> {
     let since = record.last_firing.max(listening_since);
     // A finding ends with its cause, and the next timer fires a little later.
     if !record.faults.iter().any(|fault| fault.to <= now && now - fault.to < TIMER_RESUMPTION) {
-        add(Kind::Timer, None, since, Duration::ZERO, "no timer has fired".to_owned());
+        add(Kind::Timer, None, since, None, "no timer has fired".to_owned());
     }
     problems
 }
@@ -133,64 +242,29 @@ pub(crate) fn has_healed(record: &Record, now: Duration) -> bool {
 }
 
 /// Returns a long-lived host whose disk hangs at `from`, if the period has no other fault.
-pub(crate) fn lone_hung_disk(
-    record: &Record,
-    from: Duration,
-    to: Duration,
-) -> Option<u8> {
+pub(crate) fn lone_hung_disk(record: &Record, from: Duration, to: Duration) -> Option<u8> {
     let is_hang = |fault: &&Fault| matches!(fault.action, Action::HangDisk { .. });
     let hang = record.faults.iter().filter(is_hang).find(|fault| fault.overlaps(from, from))?;
     let host = hang.hosts.iter().copied().find(|host| !record.layout.is_pod(*host));
     host.filter(|_| record.faults_in(hang.from, to).count() == 1)
 }
 
-/// Whether an agent that has run since `restarted` can know of the outage of a game with the SDK.
-fn is_observable(record: &Record, outage: &Outage, restarted: Duration, now: Duration) -> bool {
-    let place = outage.place;
-    let runs = || record.games.iter().filter(|run| run.place == place);
-    let outages = record.outages();
-    let is_down = |place| outages.iter().any(|one| one.place == place && one.to == Duration::MAX);
-    let mut healthy =
-        record.games.iter().filter(|run| run.place.host == place.host && !is_down(run.place));
-    let is_seen = restarted < outage.from || runs().any(|run| run.started > restarted);
-    let is_hung =
-        runs().any(|run| run.ended.is_none() && matches!(run.harmed, Some((_, Harm::Hang))));
-    let has_server = healthy.clone().any(|run| run.game.kind != GameKind::Job);
-    let job_max = if has_server { JOB_MAX } else { LONE_JOB_MAX };
-    let has_started = runs().any(|run| {
-        let began = run.uses.first().map_or(Duration::MAX, |(at, _)| restarted.max(*at));
-        run.played_until().min(now).saturating_sub(began) > job_max
-    });
-    // Beside other games, a process that has never run for long may be a job.
-    let may_be_job = !has_started && healthy.clone().next().is_some();
-    // Games without a name are one program, and one process fewer of a program with matches may be a quiet hour.
-    let may_be_match = healthy.any(|GameRun { game, .. }| {
-        game.reads == Source::Sdk
-            && game.kind == GameKind::Match
-            && !(game.named || outage.game.named)
-    });
-    let ends_pod = record.layout.is_pod(place.host) && place.game == 0;
-    is_seen && (is_hung || ends_pod || !(may_be_job || may_be_match))
-}
-
-/// Returns the last time at which a match without an orderly exit crashed after two thirds of the usual length.
-/// An agent sees exactly what it would see of a healthy, shorter match, for which a finding would be false.
-fn last_seeming_match(record: &Record, outage: &Outage) -> Duration {
-    let runs = record.games.iter().filter(|run| run.place == outage.place);
-    let crashes = runs.filter_map(|run| {
-        let ((at, harm), (_, what)) = (run.harmed?, run.uses.last()?);
-        let is_late = harm == Harm::Crash && what.version.after >= MATCH_MEAN * 2 / 3;
-        (is_late && record.ends_like_a_crash(run.game)).then_some(at)
-    });
-    crashes.max().unwrap_or_default()
-}
-
-fn grace(game: Game) -> Duration {
-    if game.reads == Source::Files { HEALTH_GRACE } else { Duration::ZERO }
+/// Returns the games of which clearly more matches had crashed on a harmful version by `until`.
+fn crashing_matches(record: &Record, value: u32, until: Duration) -> impl Iterator<Item = Game> {
+    let matches = record.games.iter().filter(|run| run.game.kind == GameKind::Match);
+    BTreeMap::from_iter(matches.map(|run| (run.game.table, run.game))).into_values().filter(
+        move |game| {
+            let live = Sample::of(record, game.table, until, |used| {
+                used.value == value && used.harm.is_some()
+            });
+            live.chance(Sample::of(record, game.table, until, |used| used.harm.is_none()))
+                < CHANCE_MAX
+        },
+    )
 }
 
 /// Returns the end of the last fault that stopped a host's agent, which is [`Duration::MAX`] while it lasts.
-fn last_absence(record: &Record, host: u8) -> Duration {
+pub(super) fn last_absence(record: &Record, host: u8) -> Duration {
     let stops_agent = |fault: &&Fault| match fault.action {
         Action::Move => true,
         Action::Deploy { .. } => record.layout.is_pod(host) && fault.hosts.contains(&host),
@@ -199,7 +273,7 @@ fn last_absence(record: &Record, host: u8) -> Duration {
         | Action::Reboot { .. }
         | Action::ScaleIn { .. }
         | Action::Restore { .. }
-        | Action::Edit { .. }
+        | Action::Drain { .. }
         | Action::Upgrade { .. } => fault.hosts.contains(&host),
         _ => false,
     };
@@ -210,16 +284,4 @@ fn last_absence(record: &Record, host: u8) -> Duration {
 fn last_unreachable(record: &Record, host: u8) -> Duration {
     let faults = record.faults.iter().filter(|fault| record.takes_down(fault, host));
     faults.map(|fault| fault.to).fold(last_absence(record, host), Duration::max)
-}
-
-fn needs_finding(fault: &Fault) -> bool {
-    matches!(
-        fault.action,
-        Action::Kill { .. }
-            | Action::Pause { .. }
-            | Action::Isolate { .. }
-            | Action::Fill { .. }
-            | Action::HangDisk { .. }
-            | Action::Move
-    )
 }

@@ -1,8 +1,26 @@
 //! The checks of a run with games. Each is a pure function of its record, and takes the truth from the games
-//! and the injected faults alone.
+//! and the injected faults alone. What they excuse is counted: as a known limit, or as not judged.
 
 pub mod canary;
-pub(super) mod findings;
-pub(super) mod success;
+pub(crate) mod findings;
+mod limits;
+mod sample;
+pub(crate) mod success;
 #[cfg(test)]
 mod tests;
+
+use self::canary::{Truth, Verdict};
+use crate::violation::Finding;
+
+/// A command's violation, if any, or the reason why its correct result is unknown.
+type Judged = Result<Option<Finding>, &'static str>;
+
+/// The commands of a run, and a sentence for each one whose correct result is unknown.
+#[derive(Debug, Default)]
+pub struct Coverage {
+    pub rollouts: Vec<(Truth, Verdict)>,
+    pub unjudged_rollouts: Vec<String>,
+    /// The commands other than staged rollouts.
+    pub command_count: usize,
+    pub unjudged_commands: Vec<String>,
+}

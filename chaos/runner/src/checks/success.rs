@@ -1,21 +1,20 @@
 //! C1, C5 and C10: after exit code 0 the games do what the command named, and keep doing so.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_harness::exit;
 
+use super::limits::{Case, REJOIN, has_lost_every_copy};
+use super::{Coverage, Judged};
+use crate::fault::Fault;
 use crate::game::{Source, Use, Version};
-use crate::outcome::Finding;
-use crate::record::{Command, Ending, Fault, GameRun, Intent, RECOVERY, Record};
-use crate::rollout::{EndState, Rollout};
-use crate::scenario::Action;
+use crate::record::{Command, Ending, GameRun, Intent, RECOVERY, Record};
+use crate::rollout::Rollout;
+use crate::scenario::{Action, EndState};
+use crate::violation::Finding;
 
 /// The time after a command in which a game reaches its next frame, or a restarted server loads its file.
 pub(crate) const SLACK: Duration = Duration::from_secs(3);
-
-/// The time after a graceful restart within which commands count an agent again.
-const REJOIN: Duration = Duration::from_secs(8);
 
 /// The game state that a command requires.
 #[derive(Clone, Copy, Debug)]
@@ -37,10 +36,12 @@ impl Goal {
     }
 
     /// Describes a game's use, unless it agrees with this goal.
-    fn mismatch(self, run: &GameRun, Use { version, is_disabled }: Use) -> Option<String> {
+    fn mismatch(self, run: &GameRun, Use { version, is_disabled, is_idle }: Use) -> Option<String> {
         let what = match self {
             Goal::Value(value) if version.value != value => format!("uses {version}"),
-            Goal::Disabled(wanted) if run.game.reads == Source::Sdk && is_disabled != wanted => {
+            Goal::Disabled(wanted)
+                if run.game.reads == Source::Sdk && !is_idle && is_disabled != wanted =>
+            {
                 format!("has the rule {}", if is_disabled { "disabled" } else { "enabled" })
             }
             _ => return None,
@@ -50,14 +51,25 @@ impl Goal {
 }
 
 /// Checks every command, and that every game up to `now` could use its rules.
-pub(crate) fn check(record: &Record, now: Duration) -> Vec<Finding> {
+pub(crate) fn check(record: &Record, now: Duration, coverage: &mut Coverage) -> Vec<Finding> {
     let mut found = Vec::new();
     for (index, command) in record.commands.iter().enumerate() {
         let earlier = &record.commands[..index];
         found.extend(false_success(record, command));
         found.extend(wrong_target(earlier, command));
-        found.extend(revoked_key_accepted(record, earlier, command));
-        found.extend(needless_failure(record, command));
+        let judged = match command.intent {
+            Intent::Release { needs_revoked_key: true, version, .. } => {
+                revoked_key_accepted(record, earlier, command, version)
+            }
+            // These have their own check.
+            Intent::Release { staged: Some(_), .. } => continue,
+            _ => needless_failure(record, earlier, command),
+        };
+        coverage.command_count += 1;
+        match judged {
+            Ok(violation) => found.extend(violation),
+            Err(reason) => coverage.unjudged_commands.push(format!("{command} {reason}")),
+        }
     }
     for run in record.games.iter().filter(|run| run.harmed.is_none()) {
         if let Some((at, Ending::Died)) = run.ended {
@@ -66,8 +78,14 @@ pub(crate) fn check(record: &Record, now: Duration) -> Vec<Finding> {
         }
         let served = run.uses.first().map(|(at, _)| *at).or(run.ended.map(|(at, _)| at));
         let until = served.unwrap_or(now);
-        if until > run.started + RECOVERY
-            && record.faults_in(until.saturating_sub(REJOIN), until).count() == 0
+        let touches = |fault: &Fault| {
+            fault
+                .hosts
+                .iter()
+                .any(|host| *host == run.place.host || record.layout.is_controller(*host))
+        };
+        if until > run.started + RECOVERY + record.transfer_time
+            && !record.faults_in(until.saturating_sub(REJOIN), until).any(touches)
         {
             let message =
                 format!("{} had no rules from {:.1?} to {until:.1?}", run.place, run.started);
@@ -77,56 +95,47 @@ pub(crate) fn check(record: &Record, now: Duration) -> Vec<Finding> {
     found
 }
 
-fn false_success(record: &Record, command: &Command) -> Option<Finding> {
-    let goal = Goal::of(command)?;
+fn false_success(record: &Record, command: &Command) -> Vec<Finding> {
+    let Some(goal) = Goal::of(command) else { return Vec::new() };
     let (ended, at) = (command.ended, command.ended + SLACK);
     let faults = || record.faults_in(command.began, at);
-    let is_excused = |run: &GameRun| {
+    // A command must not pass over a healthy host, even if it names it.
+    let is_rightly_listed = |run: &GameRun| {
         let host = run.place.host;
-        // A command must not pass over a healthy host, even if it names it.
-        let explains = |fault: &Fault| match fault.action {
-            _ if record.takes_down(fault, host) => true,
-            Action::HangDisk { .. } => fault.hosts.contains(&host),
-            Action::Isolate { .. } | Action::Mute { .. } => fault.hosts.contains(&command.host),
-            _ => false,
+        let hangs = |fault: &Fault| {
+            matches!(fault.action, Action::HangDisk { .. }) && fault.hosts.contains(&host)
         };
         // `agents of CHANNEL` stands for all pods.
         let is_listed = command.exceptions.contains(&run.node)
             || record.layout.is_pod(host) && command.exceptions.contains("agents");
-        is_listed && faults().any(explains)
-            || record.is_written_off(host, ended)
-            || faults().any(|fault| fault.hosts.contains(&host) && hides(fault, ended))
+        is_listed
+            && (faults().any(|fault| fault.disables(host) || hangs(fault))
+                || !record.paths(faults()).connect(command.host, host))
+    };
+    // An edit as the command ends changes the game after the command's effect.
+    let is_edited = |run: &GameRun| {
+        run.first_use_of(Version::EDITED.value).is_some_and(|since| since + SLACK >= ended)
     };
     let runs = record.games.iter().filter(|run| run.played_until() > at || run.started > ended);
     let mut wrong = runs.filter_map(|run| Some((run, goal.mismatch(run, run.last_use(at)?.1)?)));
-    let is_any_wrong = wrong.clone().next().is_some();
-    if let Some((_, mismatch)) = wrong.find(|(run, _)| !is_excused(run)) {
+    let mut found = Vec::<Finding>::new();
+    for (run, mismatch) in
+        wrong.clone().filter(|(run, _)| !is_rightly_listed(run) && !is_edited(run))
+    {
         let message = format!("{command} exited with 0, but {mismatch}");
-        return Some(Finding::new("C1.wrong_value", message));
+        let new =
+            Case::PassedOver(command, run.place.host).finding(record, "C1.wrong_value", message);
+        if found.iter().all(|earlier| earlier.limit != new.limit) {
+            found.push(new);
+        }
     }
     let layout = record.layout;
     let is_listed = |host| command.exceptions.contains(&format!("host-{host}"));
-    let has_reached_none = (layout.controllers()..layout.hosts).all(is_listed);
-    (is_any_wrong && has_reached_none).then(|| {
+    if wrong.next().is_some() && (layout.controllers()..layout.hosts).all(is_listed) {
         let message = format!("{command} exited with 0, although it reached no game host");
-        Finding::new("C1.no_game_host", message)
-    })
-}
-
-/// Whether a fault excuses a host that a command did not name when it `ended`: its agent had left gracefully, or
-/// its file was being edited.
-fn hides(fault: &Fault, ended: Duration) -> bool {
-    let (from, to) = (ended.saturating_sub(REJOIN), ended + SLACK);
-    match fault.action {
-        // The agent runs normally between the two ends of these.
-        Action::Edit { .. } | Action::Restore { .. } => {
-            [fault.from, fault.to].iter().any(|at| (from..=to + SLACK).contains(at))
-        }
-        Action::Reboot { .. } | Action::ScaleIn { .. } | Action::Upgrade { .. } => {
-            fault.overlaps(from, to)
-        }
-        _ => false,
+        found.push(Finding::new("C1.no_game_host", message));
     }
+    found
 }
 
 /// A rollback goes to the last earlier version that went live and was not rolled back. A version whose command
@@ -164,111 +173,141 @@ fn revoked_key_accepted(
     record: &Record,
     earlier: &[Command],
     command: &Command,
-) -> Option<Finding> {
-    let Intent::Release { version, needs_revoked_key: true, .. } = command.intent else {
-        return None;
-    };
-    let is_revocation = |one: &&Command| matches!(one.intent, Intent::Revoke);
-    let revocation = earlier.iter().find(is_revocation).filter(|one| one.exit == Some(exit::OK))?;
-    // A controller that was out of reach may not have the key list yet.
+    version: Version,
+) -> Judged {
+    let is_used = record.games.iter().any(|run| run.first_use_of(version.value).is_some());
+    if !is_used && !matches!(command.exit, Some(exit::OK | exit::ROLLED_BACK | exit::TIMEOUT)) {
+        return Ok(None);
+    }
+    let is_revocation =
+        |other: &&Command| matches!(other.intent, Intent::Revoke) && other.exit == Some(exit::OK);
+    let revocation =
+        earlier.iter().find(is_revocation).ok_or("followed a revocation that failed")?;
     let mut faults = record.faults_in(revocation.began, command.ended);
     if faults.any(|fault| fault.hosts.iter().any(|host| record.layout.is_controller(*host))) {
-        return None;
+        return Err("ran while a controller may have lacked the revocation");
     }
-    let is_used = record.games.iter().any(|run| run.first_use_of(version.value).is_some());
-    let is_accepted = matches!(command.exit, Some(exit::OK | exit::ROLLED_BACK | exit::TIMEOUT));
-    (is_used || is_accepted).then(|| {
-        let message = format!("{command} depends on a revoked key, but was not refused");
-        Finding::new("C5.revoked_key", message)
-    })
+    let message = format!("{command} depends on a revoked key, but was not refused");
+    Ok(Some(Finding::new("C5.revoked_key", message)))
 }
 
-/// Staged rollouts have their own check, and commands with old keys may be refused.
-fn needless_failure(record: &Record, command: &Command) -> Option<Finding> {
-    let may_fail = match &command.intent {
-        Intent::Release { staged, needs_revoked_key, .. } => staged.is_some() || *needs_revoked_key,
-        Intent::AddKeys => true,
-        // The rule may not have been disabled.
-        Intent::Switch { is_disabled: false } => command.exit == Some(exit::USAGE),
-        _ => false,
-    };
-    let has_failed = command.exit.is_some_and(|exit| exit != exit::OK);
-    let is_healthy = match command.intent {
-        // Harmed games are the reason for a rollback, and no excuse.
-        Intent::Back { .. } => record.faults_in(command.began, command.ended).count() == 0,
-        _ => record.is_calm(command.began, command.ended),
-    };
-    (has_failed && !may_fail && is_healthy).then(|| {
-        Finding::new("requests", format!("{command} failed without a fault: {}", command.output))
-    })
-}
-
-/// Returns the value that the commands so far ask for, and the time since which they have. `None` if a command
-/// is running, or the result of the last one is unknown.
-pub(crate) fn intended_value(record: &Record) -> Option<(u32, Duration)> {
-    let changes = record.commands.iter().rev().filter(|command| {
-        matches!(command.intent, Intent::Release { .. } | Intent::Back { .. })
-            && command.exit != Some(exit::USAGE)
+/// A command waits for every host, so a fault on any of them touches it.
+fn needless_failure(record: &Record, earlier: &[Command], command: &Command) -> Judged {
+    let last_switch = earlier.iter().rfind(|other| matches!(other.intent, Intent::Switch { .. }));
+    let is_killed = last_switch.is_some_and(|kill| {
+        matches!(Goal::of(kill), Some(Goal::Disabled(true))) && !has_lost_every_copy(record, kill)
     });
-    let since = changes.clone().next().map_or(Duration::ZERO, |command| command.ended);
-    for command in changes {
-        let is_used = |value| record.games.iter().any(|run| run.first_use_of(value).is_some());
-        match (&command.intent, command.exit?, Goal::of(command)) {
-            _ if has_lost_every_copy(record, command) => return None,
-            (_, _, Some(Goal::Value(value))) => return Some((value, since)),
-            (Intent::Release { staged: Some(_), .. }, exit::ROLLED_BACK, _) => {}
-            (Intent::Release { version, staged: None, .. }, exit::TIMEOUT, _)
-                if is_used(version.value) =>
-            {
-                return Some((version.value, since));
-            }
-            _ => return None,
+    match command.intent {
+        _ if command.exit == Some(exit::OK) => Ok(None),
+        _ if command.exit.is_none() => Err("did not end"),
+        // An old key list may be refused. The next release shows whether the revocation has lasted.
+        Intent::AddKeys => Ok(None),
+        _ if record.faults_in(command.began, command.ended).next().is_some() => {
+            Err("failed during a fault")
+        }
+        Intent::Switch { is_disabled: false }
+            if command.exit == Some(exit::USAGE) && !is_killed =>
+        {
+            Err("was refused, and the rule may not have been disabled")
+        }
+        // Harmed games are the reason for a rollback, and no excuse for one.
+        Intent::Release { .. } | Intent::Switch { .. }
+            if !record.is_calm(command.began, command.ended) =>
+        {
+            Err("failed while games were down")
+        }
+        _ => {
+            let message = format!("{command} failed without a fault: {}", command.output);
+            Ok(Some(Finding::new("requests", message)))
         }
     }
-    Some((0, since))
 }
 
-/// Whether a command said that its decision is not durable, and every pod that had it ended before the
-/// controller was back. C5 promises nothing then.
-fn has_lost_every_copy(record: &Record, command: &Command) -> bool {
-    let holders = record.games.iter().filter(|run| run.started <= command.ended);
-    let holders = BTreeSet::from_iter(holders.map(|run| &run.node));
-    let outlasts_them = |fault: &Fault| {
-        let mut runs = record.games.iter().filter(|run| holders.contains(&run.node));
-        runs.all(|run| run.ended.is_some_and(|(at, _)| at < fault.to.saturating_add(REJOIN)))
-    };
-    let mut faults = record.faults.iter().filter(|one| one.overlaps(command.began, command.ended));
-    record.layout.is_pod(command.host)
-        && command.output.contains("not durable")
-        && faults.any(|fault| record.takes_down(fault, 0) && outlasts_them(fault))
+/// The version that the commands so far ask for.
+#[derive(Clone, Copy)]
+pub(crate) struct Decision<'a> {
+    pub(crate) value: u32,
+    pub(super) since: Duration,
+    /// `None` for the first version.
+    pub(super) command: Option<&'a Command>,
+}
+
+impl Decision<'_> {
+    /// Returns `None` if a command is running, or the result of the last one is unknown.
+    pub(crate) fn last(record: &Record) -> Option<Decision<'_>> {
+        let changes = record.commands.iter().rev().filter(|command| {
+            matches!(command.intent, Intent::Release { .. } | Intent::Back { .. })
+                && command.exit != Some(exit::USAGE)
+        });
+        let since = changes.clone().next().map_or(Duration::ZERO, |command| command.ended);
+        let is_used = |value| record.games.iter().any(|run| run.first_use_of(value).is_some());
+        for command in changes {
+            let value = match (&command.intent, command.exit?, Goal::of(command)) {
+                (_, _, Some(Goal::Value(value))) => value,
+                (Intent::Release { staged: Some(_), .. }, exit::ROLLED_BACK, _) => continue,
+                (Intent::Release { version, staged: None, .. }, exit::TIMEOUT, _)
+                    if is_used(version.value) =>
+                {
+                    version.value
+                }
+                _ => return None,
+            };
+            return Some(Decision { value, since, command: Some(command) });
+        }
+        Some(Decision { value: 0, since, command: None })
+    }
+
+    pub(crate) fn may_be_lost(self, record: &Record) -> bool {
+        self.command.is_some_and(|command| has_lost_every_copy(record, command))
+    }
 }
 
 /// Checks that the games follow the last decisions at `now`, when all faults are over.
-pub(crate) fn check_lasting(record: &Record, now: Duration) -> Vec<Finding> {
-    // A break-glass rollback or a kill wins over a later command that could not see it.
-    let may_be_overruled = |is_winner: fn(&Intent) -> bool, since: Duration| {
-        record.commands.iter().any(|one| {
-            is_winner(&one.intent)
-                && one.ended < since
-                && record.faults_in(one.began, one.ended).next().is_some()
-        })
-    };
-    let value = intended_value(record).filter(|(_, since)| {
-        !may_be_overruled(|intent| matches!(intent, Intent::Back { break_glass: true, .. }), *since)
-    });
-    let switch = record.commands.iter().rfind(|one| matches!(one.intent, Intent::Switch { .. }));
-    let switch = switch.filter(|one| !has_lost_every_copy(record, one)).filter(|one| {
-        !may_be_overruled(
-            |intent| matches!(intent, Intent::Switch { is_disabled: true }),
-            one.ended,
-        )
-    });
-    let goals = [value.map(|(value, _)| Goal::Value(value)), switch.and_then(Goal::of)];
-    let playing = record.games.iter().filter(|run| run.played_until() > now);
-    let undone = goals.into_iter().flatten().filter_map(|goal| {
-        let mismatch = playing.clone().find_map(|run| goal.mismatch(run, run.last_use(now)?.1))?;
+pub(crate) fn check_lasting(
+    record: &Record,
+    now: Duration,
+    coverage: &mut Coverage,
+) -> Vec<Finding> {
+    let switch =
+        record.commands.iter().rfind(|command| matches!(command.intent, Intent::Switch { .. }));
+    let goals = [
+        Decision::last(record).map(|decision| (Goal::Value(decision.value), decision.command)),
+        switch.and_then(Goal::of).map(|goal| (goal, switch)),
+    ];
+    let mut found = Vec::new();
+    for (goal, command) in goals.into_iter().flatten() {
+        let mut playing = record.games.iter().filter(|run| run.played_until() > now);
+        let Some(mismatch) = playing.find_map(|run| goal.mismatch(run, run.last_use(now)?.1))
+        else {
+            continue;
+        };
         let message = format!("after healing, {mismatch}, against the last successful command");
-        Some(Finding::new("C5.undone", message))
-    });
-    undone.collect()
+        match command {
+            Some(command) if may_be_overruled(record, command) => {
+                coverage
+                    .unjudged_commands
+                    .push(format!("{command} may have lost to a concurrent emergency command"));
+            }
+            Some(command) => {
+                found.push(Case::Undone(command).finding(record, "C5.undone", message))
+            }
+            None => found.push(Finding::new("C5.undone", message)),
+        }
+    }
+    found
+}
+
+/// A break-glass rollback or a kill wins over a later command that could not see it.
+fn may_be_overruled(record: &Record, command: &Command) -> bool {
+    let is_switch = matches!(command.intent, Intent::Switch { .. });
+    record.commands.iter().filter(|earlier| earlier.ended < command.ended).any(|earlier| {
+        let wins = match earlier.intent {
+            Intent::Back { break_glass, .. } => break_glass && !is_switch,
+            Intent::Switch { is_disabled } => is_disabled && is_switch,
+            _ => false,
+        };
+        wins && record
+            .faults_in(command.began, command.ended)
+            .any(|fault| fault.from <= earlier.ended)
+    })
 }

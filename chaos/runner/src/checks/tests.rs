@@ -3,17 +3,20 @@
 use std::time::Duration;
 
 use super::canary::{self, Truth, Verdict};
-use super::findings::{self, Kind};
-use super::success;
+use super::findings::{self, Kind, Shown};
+use super::limits::LIMITS;
+use super::{Coverage, success};
 use crate::deployment::{Deployment, Layout};
+use crate::fault::Fault;
 use crate::game::{Game, Harm, Source, Use, Version};
-use crate::outcome::Finding;
-use crate::record::{Command, Ending, Fault, GameRun, Intent, Place, Record};
-use crate::scenario::StagedOptions;
+use crate::network::Topology;
+use crate::record::{Command, Ending, GameRun, Intent, Place, Record};
+use crate::scenario::{Action, StagedOptions};
+use crate::violation::Finding;
 
 const OLD: Version = Version::harmless(0);
 const NEW: Version = Version::harmless(1);
-const BAD: Version = Version { harm: Some(Harm::Crash), ..NEW };
+const BAD: Version = Version { harm: Some(Harm::Crash), share: 100, ..NEW };
 
 fn s(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -21,8 +24,10 @@ fn s(seconds: u64) -> Duration {
 
 /// A controller, the canary `host-1`, and `host-2`. Each agent has a game that uses `OLD`.
 fn fleet() -> Record {
-    let mut record =
-        Record::new(Layout { deployment: Deployment::Embedded, hosts: 3, canaries: 1 });
+    let mut record = Record::new(
+        Layout { deployment: Deployment::Embedded, hosts: 3, canaries: 1 },
+        Topology::default(),
+    );
     record.last_firing = Duration::MAX;
     record.start(1, 0, OLD).start(2, 0, OLD)
 }
@@ -40,7 +45,9 @@ impl Record {
     }
 
     fn uses(self, host: u8, at: u64, version: Version) -> Record {
-        self.game(host, |run| run.uses.push((s(at), Use { version, is_disabled: false })))
+        self.game(host, |run| {
+            run.uses.push((s(at), Use { version, is_disabled: false, is_idle: false }))
+        })
     }
 
     fn in_pods(mut self) -> Record {
@@ -54,8 +61,33 @@ impl Record {
 
     fn fault(mut self, action: &str, host: u8, from: u64, to: u64) -> Record {
         let action = serde_json::from_value(serde_json::json!({"do": action, "hosts": "all"}));
-        let hosts = [host].into();
-        self.faults.push(Fault { action: action.unwrap(), hosts, from: s(from), to: s(to) });
+        self.faults.push(Fault::new(action.unwrap(), vec![[host].into()], s(from)));
+        self.faults.last_mut().unwrap().to = s(to);
+        self
+    }
+
+    fn partition(mut self, groups: [&[u8]; 2]) -> Record {
+        let groups = groups.map(|group| group.iter().copied().collect()).to_vec();
+        self.faults.push(Fault::new(Action::Partition { groups: Vec::new() }, groups, s(90)));
+        self
+    }
+
+    /// Adds matches on the canary that end at `at`.
+    fn matches(self, version: Version, at: u64, crashed: u32, clean: u32) -> Record {
+        (0..crashed + clean).fold(self, |record, index| {
+            record.start(1, at - 1, version).game(1, |run| {
+                (run.place.game, run.game.table, run.game.kind) = (1, 1, crate::game::Kind::Match);
+                run.harmed = (index < crashed).then_some((s(at), Harm::Crash));
+                run.ended =
+                    Some((s(at), if index < crashed { Ending::Died } else { Ending::Finished }));
+            })
+        })
+    }
+
+    fn staged(mut self, change: impl FnOnce(&mut StagedOptions)) -> Record {
+        if let Intent::Release { staged: Some(staged), .. } = &mut self.commands[0].intent {
+            change(staged);
+        }
         self
     }
 
@@ -77,14 +109,41 @@ impl Record {
 
     fn stage(self, version: Version, exit: i32, step: u64) -> Record {
         let steps = "label=canary,100%".to_owned();
-        let staged = Some(StagedOptions { steps, bake: s(10), max_failing: 0, expect: None });
+        let staged = Some(StagedOptions {
+            steps,
+            bake: s(10),
+            deadline: s(90),
+            max_failing: 0,
+            expect: None,
+        });
         let intent = Intent::Release { version, staged, needs_revoked_key: false };
         self.command(intent, exit, |one| one.step = step).uses(1, 101, version)
     }
 }
 
-fn codes(found: Vec<Finding>) -> String {
-    Vec::from_iter(found.into_iter().map(|finding| finding.code)).join(" ")
+/// Returns the code of each violation or the name of its limit, and `?` for each command that was not judged.
+fn codes(check: impl FnOnce(&mut Coverage) -> Vec<Finding>) -> String {
+    let mut coverage = Coverage::default();
+    let found = check(&mut coverage);
+    let names =
+        found.iter().map(|finding| finding.limit.map_or(&*finding.code, |limit| limit.name));
+    let unjudged = coverage.unjudged_rollouts.iter().chain(&coverage.unjudged_commands);
+    Vec::from_iter(names.chain(unjudged.map(|_| "?"))).join(" ")
+}
+
+#[test]
+fn every_limit_is_in_its_section_of_the_guarantees() {
+    let guarantees = include_str!("../../../../docs/guarantees.md");
+    for (limit, _) in &LIMITS {
+        let mut sections = guarantees.split("\n## ");
+        let section =
+            sections.find(|text| text.to_lowercase().replace(' ', "-").starts_with(limit.section));
+        let words = Vec::from_iter(section.unwrap().split_whitespace());
+        assert!(words.join(" ").contains(limit.quote), "{limit:?}");
+        assert!(
+            include_str!("../../../../docs/chaos.md").contains(&format!("| `{}` |", limit.name))
+        );
+    }
 }
 
 #[test]
@@ -98,9 +157,13 @@ fn success_holds_for_every_game_that_was_not_rightly_listed() {
         (half().release(0, &["host-2"]), "C1.wrong_value"),
         (cut_off().release(0, &["host-2"]), ""),
         (cut_off().release(0, &[]), "C1.wrong_value"),
-        (cut_off().release(5, &[]), ""),
+        (cut_off().release(5, &[]), "?"),
+        (half().partition([&[0, 1], &[2]]).release(0, &["host-2"]), ""),
+        (half().partition([&[0, 2], &[1]]).release(0, &["host-2"]), "C1.wrong_value"),
+        (half().partition([&[0, 1], &[1, 2]]).release(0, &["host-2"]), "C1.wrong_value"),
+        (fleet().game(1, |run| run.uses.clear()).fault("isolate", 2, 0, 190), "requests"),
         (half().fault("isolate", 2, 10, 40).release(0, &["host-2"]), "C1.wrong_value"),
-        (half().fault("upgrade", 2, 129, 134).release(0, &[]), ""),
+        (half().fault("upgrade", 2, 129, 134).release(0, &[]), "stopped-agent"),
         (fleet().fault("isolate", 0, 90, 200).release(0, &["host-1", "host-2"]), "C1.no_game_host"),
         (half().fault("restore", 2, 110, 150).release(0, &[]), "C1.wrong_value"),
         (half().fault("hang_disk", 2, 90, 200).release(0, &["host-2"]), ""),
@@ -114,15 +177,18 @@ fn success_holds_for_every_game_that_was_not_rightly_listed() {
         (fleet().command(Intent::Switch { is_disabled: true }, 0, |_| {}), "C1.wrong_value"),
         (fleet().game(1, |run| run.ended = Some((s(5), Ending::Died))), "requests"),
     ] {
-        assert_eq!(codes(success::check(&record, s(200))), expected, "{record}");
+        assert_eq!(codes(|all| success::check(&record, s(200), all)), expected, "{record}");
     }
 }
 
 #[test]
 fn decisions_last_and_a_rollback_skips_no_version() {
     let released = || fleet().uses(1, 101, NEW).uses(2, 101, NEW).release(0, &[]);
-    assert_eq!(codes(success::check_lasting(&released(), s(200))), "");
-    assert_eq!(codes(success::check_lasting(&released().uses(2, 150, OLD), s(200))), "C5.undone");
+    assert_eq!(codes(|all| success::check_lasting(&released(), s(200), all)), "");
+    assert_eq!(
+        codes(|all| success::check_lasting(&released().uses(2, 150, OLD), s(200), all)),
+        "C5.undone"
+    );
 
     for (target, expected) in
         [(NEW, ""), (OLD, "C10.wrong_target"), (Version::harmless(3), "C10.wrong_target")]
@@ -131,19 +197,19 @@ fn decisions_last_and_a_rollback_skips_no_version() {
         let record = released().uses(1, 150, target).uses(2, 150, target);
         let record =
             record.command(back, 0, |one| (one.ended, one.named) = (s(150), Some(target.value)));
-        assert_eq!(codes(success::check(&record, s(200))), expected);
+        assert_eq!(codes(|all| success::check(&record, s(200), all)), expected);
     }
     for (exit, expected) in [(2, ""), (5, "C5.revoked_key")] {
         let release = Intent::Release { version: NEW, staged: None, needs_revoked_key: true };
         let record = fleet().command(Intent::Revoke, 0, |_| {}).command(release, exit, |_| {});
-        assert_eq!(codes(success::check(&record, s(200))), expected);
+        assert_eq!(codes(|all| success::check(&record, s(200), all)), expected);
     }
 }
 
 #[test]
 fn only_a_decision_that_was_not_durable_may_end_with_its_pods() {
     for (output, pods_end, expected) in [
-        ("not durable yet", 150, ""),
+        ("not durable yet", 150, "not-durable"),
         ("", 150, "C5.undone"),
         ("not durable yet", 190, "C5.undone"),
     ] {
@@ -152,7 +218,7 @@ fn only_a_decision_that_was_not_durable_may_end_with_its_pods() {
         let record = fleet().in_pods().fault("kill", 0, 90, 170).game(1, end).game(2, end);
         let record = record.command(kill, 0, |one| (one.host, one.output) = (1, output.into()));
         let record = record.start(1, 195, OLD).game(1, |run| run.node = "pod-3".into());
-        assert_eq!(codes(success::check_lasting(&record, s(200))), expected, "{record}");
+        assert_eq!(codes(|all| success::check_lasting(&record, s(200), all)), expected, "{record}");
     }
 }
 
@@ -172,20 +238,18 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
             record =
                 record.start(2, start, OLD).game(2, |run| (run.game, run.ended) = (game, ended));
         }
-        record = record.start(2, count * 20, OLD).game(2, |run| run.game = game).stage(NEW, 5, 1);
-        if let Intent::Release { staged: Some(staged), .. } = &mut record.commands[0].intent {
-            staged.bake = s(20);
-        }
-        record
+        record.start(2, count * 20, OLD).game(2, |run| run.game = game).stage(NEW, 5, 1)
     };
-    let held_after_a_restart = || {
-        let mut record = held_after_matches(4);
-        let first = record.games.iter_mut().find_map(|run| run.ended.as_mut());
-        first.unwrap().1 = Ending::Restarted;
-        record
+    let some = Version { share: 30, ..BAD };
+    let crashing =
+        |count| fleet().matches(OLD, 50, 1, 39).stage(some, 0, 2).matches(some, 105, count, 5);
+    let drained = |ending| {
+        fails().fault("drain", 1, 105, 125).game(1, |run| run.ended = Some((s(105), ending)))
     };
+    let in_percent = || fails().staged(|staged| staged.steps = "50%,100%".to_owned());
     let held_with_probe = || {
         let record = held_after_matches(0).game(2, |run| run.game.closes = true).start(2, 0, OLD);
+        let record = record.game(1, |run| run.game.kind = crate::game::Kind::Match);
         record.game(2, |run| (run.place.game, run.game.reads) = (1, Source::Files))
     };
     let deployed = |reads, at, gate| {
@@ -203,24 +267,47 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         (fails(), (Harmless, RolledBack), "C9.false_rollback"),
         (fleet().stage(NEW, 5, 1), (Harmless, Held), "C9.false_hold"),
         (refused_among_pods(200), (Harmless, Other), "requests"),
-        (refused_among_pods(100), (Harmless, Other), ""),
-        (held_after_matches(3), (Harmless, Held), ""),
+        (refused_among_pods(100), (Harmless, Other), "?"),
+        (held_after_matches(2), (Harmless, Held), "young-baseline"),
         (held_after_matches(4), (Harmless, Held), "C9.false_hold"),
-        (held_after_a_restart(), (Harmless, Held), ""),
         (held_with_probe(), (Harmless, Held), "C9.false_hold"),
-        (held_with_probe().in_pods(), (Harmless, Held), ""),
-        (deployed(Source::Files, 102, "probe"), (Truth::PastGrace, RolledBack), ""),
+        (held_with_probe().in_pods(), (Harmless, Held), "young-baseline"),
+        (deployed(Source::Files, 102, "probe"), (Truth::PastGrace, RolledBack), "past-grace"),
         (deployed(Source::Files, 102, "crashed"), (Harmless, RolledBack), "C9.false_rollback"),
         (deployed(Source::Files, 105, "probe"), (Harmless, RolledBack), "C9.false_rollback"),
         (deployed(Source::Sdk, 102, "probe"), (Harmless, RolledBack), "C9.false_rollback"),
         (unpublished(), (Harmless, Other), "requests"),
-        (unpublished().fault("hang_disk", 0, 90, 200), (Harmless, Other), ""),
+        (unpublished().fault("hang_disk", 0, 90, 200), (Harmless, Other), "?"),
         (fails().fault("deploy", 1, 105, 110), (Harmless, RolledBack), "C9.false_rollback"),
         (fails().fault("isolate", 2, 105, 125), (Harmless, RolledBack), "C9.false_rollback"),
-        (fails().fault("isolate", 1, 105, 125), (LostCanary, RolledBack), ""),
-        (fleet().stage(NEW, 4, 2).fault("kill", 2, 105, 125), (LostCanary, RolledBack), ""),
-        (fleet().stage(NEW, 5, 1).fault("busy", 1, 90, 200), (BusyCanary, Held), ""),
-        (fleet().crash(2, 50).stage(NEW, 5, 2), (HarmfulBaseline, Held), ""),
+        (fails().fault("isolate", 1, 105, 125), (Harmless, RolledBack), "C9.false_rollback"),
+        (fails().fault("isolate", 1, 105, 185), (LostCanary, RolledBack), "lost-canary"),
+        (fails().partition([&[0, 2], &[1]]), (LostCanary, RolledBack), "lost-canary"),
+        (fails().partition([&[0, 1], &[2]]), (Harmless, RolledBack), "C9.false_rollback"),
+        (drained(Ending::Finished), (Harmless, RolledBack), "C9.false_rollback"),
+        (drained(Ending::Shutdown), (LostCanary, RolledBack), "lost-canary"),
+        (in_percent().fault("kill", 1, 108, 125), (LostCanary, RolledBack), "lost-canary"),
+        (in_percent().fault("kill", 2, 108, 125), (Harmless, RolledBack), "C9.false_rollback"),
+        (crashing(2), (Harmful, Completed), "small-sample"),
+        (crashing(5), (Harmful, Completed), "C9.harm_passed"),
+        (fleet().stage(BAD, 0, 2), (LateHarm, Completed), "?"),
+        (
+            fleet().stage(BAD, 0, 2).crash(1, 103).fault("kill", 1, 102, 125),
+            (Harmful, Completed),
+            "C9.harm_passed",
+        ),
+        (
+            fleet().stage(BAD, 0, 2).crash(1, 115).uses(2, 125, BAD),
+            (Harmful, Completed),
+            "C9.harm_passed",
+        ),
+        (
+            fleet().stage(NEW, 4, 2).fault("kill", 2, 105, 125),
+            (LostCanary, RolledBack),
+            "lost-canary",
+        ),
+        (fleet().stage(NEW, 5, 1).fault("busy", 1, 90, 200), (BusyCanary, Held), "busy-canary"),
+        (fleet().crash(2, 50).stage(NEW, 5, 2), (HarmfulBaseline, Held), "harmful-baseline"),
         (fleet().stage(BAD, 4, 1).crash(1, 103), (Harmful, RolledBack), ""),
         (fleet().stage(BAD, 5, 1).crash(1, 103), (Harmful, Held), ""),
         (fleet().stage(BAD, 4, 2).crash(1, 103), (Harmful, RolledBack), "C9.harm_passed"),
@@ -234,11 +321,12 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
             (Harmful, RolledBack),
             "C9.harm_passed",
         ),
-        (fleet().stage(BAD, 0, 2).crash(1, 115), (LateHarm, Completed), ""),
+        (fleet().stage(BAD, 0, 2).crash(1, 115), (LateHarm, Completed), "late-harm"),
     ] {
-        let mut found = Vec::new();
-        assert_eq!(canary::check(&record, &mut found), [result], "{record}");
-        assert_eq!(codes(found), expected, "{record}");
+        let mut coverage = Coverage::default();
+        canary::check(&record, &mut coverage);
+        assert_eq!(coverage.rollouts, [result], "{record}");
+        assert_eq!(codes(|all| canary::check(&record, all)), expected, "{record}");
     }
 }
 
@@ -254,6 +342,8 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
     let beside = |record: Record, kind: &str| {
         record.start(1, 0, OLD).game(1, |run| {
             (run.place.game, run.game.kind) = (1, serde_json::from_value(kind.into()).unwrap());
+            run.game.table = 1;
+            run.ended = Some((s(60), Ending::Finished));
         })
     };
     let crashing_matches = |after: u64, closes| {
@@ -264,51 +354,84 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
             })
         })
     };
+    let some_crash = |count| {
+        let some = Version { share: 50, ..BAD };
+        let record = fleet().uses(1, 101, some).uses(2, 101, some).release(0, &[]);
+        record.matches(OLD, 50, 1, 59).matches(some, 140, count, 20)
+    };
     for (record, now, expected) in [
-        (fleet(), 500, None),
-        (crashing_matches(14, false), 75, None),
-        (crashing_matches(14, false), 140, Some(Kind::GameDown)),
-        (crashing_matches(14, true), 75, Some(Kind::GameDown)),
-        (crashing_matches(13, false), 75, Some(Kind::GameDown)),
-        (dead(), 69, None),
-        (dead(), 70, Some(Kind::GameDown)),
-        (looping(), 70, Some(Kind::GameDown)),
-        (restarted(), 124, None),
-        (restarted(), 125, Some(Kind::GameDown)),
-        (looping().start(1, 65, OLD), 70, None),
-        (looping().start(1, 65, Version { value: 2, ..BAD }).crash(1, 69), 70, None),
+        (fleet(), 500, ""),
+        (crashing_matches(14, false), 75, "GameDown"),
+        (crashing_matches(14, false), 140, "GameDown"),
+        (crashing_matches(14, true), 75, "GameDown"),
+        (crashing_matches(13, false), 75, "GameDown"),
+        (dead(), 69, ""),
+        (dead(), 70, "GameDown"),
+        (looping(), 70, "GameDown"),
+        (restarted(), 124, ""),
+        (restarted(), 125, "GameDown"),
+        (looping().start(1, 65, OLD), 70, ""),
+        (looping().start(1, 65, Version { value: 2, ..BAD }).crash(1, 69), 70, ""),
+        (looping().start(1, 65, Version { value: 2, ..BAD }).crash(1, 69), 129, "GameDown"),
         (
-            looping().start(1, 65, Version { value: 2, ..BAD }).crash(1, 69),
-            129,
-            Some(Kind::GameDown),
+            dead()
+                .game(1, |run| run.ended = Some((s(10), Ending::Died)))
+                .fault("upgrade", 1, 20, 21),
+            200,
+            "restarted-agent",
         ),
-        (dead().fault("upgrade", 1, 20, 21), 200, None),
-        (beside(dead(), "server"), 70, None),
-        (beside(fleet().crash(1, 20), "server"), 80, Some(Kind::GameDown)),
-        (beside(fleet().crash(1, 20), "match"), 80, None),
+        (looping().fault("reboot", 1, 20, 21), 200, "GameDown"),
+        (some_crash(3), 200, ""),
+        (some_crash(20), 199, ""),
+        (some_crash(20), 200, "Crashes"),
+        (beside(dead(), "server"), 70, "GameDown"),
+        (beside(fleet().crash(1, 20), "server"), 80, "GameDown"),
+        (beside(fleet().crash(1, 20), "match"), 80, "shared-name"),
         (
             beside(fleet().crash(1, 20), "match").game(1, |run| run.game.named = true),
             80,
-            Some(Kind::GameDown),
+            "GameDown",
         ),
-        (fleet().uses(1, 10, Version::EDITED), 70, Some(Kind::WrongVersion)),
-        (stale().in_pods().fault("isolate", 2, 100, 300), 190, None),
-        (stale().in_pods().fault("isolate", 2, 140, 300), 190, Some(Kind::WrongVersion)),
-        (stale().in_pods().fault("mute", 0, 100, 300), 190, Some(Kind::WrongVersion)),
-        (stale(), 189, None),
-        (stale(), 190, Some(Kind::WrongVersion)),
-        (stale().fault("busy", 2, 90, 300), 190, Some(Kind::Postponed)),
-        (fleet().fault("hang_disk", 0, 10, 100), 70, Some(Kind::Host)),
-        (fleet().fault("hang_disk", 0, 10, 100), 101, None),
-        (Record { last_firing: s(10), ..fleet() }, 70, Some(Kind::Timer)),
-        (Record { last_firing: s(10), ..fleet() }.fault("fill", 0, 10, 79), 80, None),
-        (Record { last_firing: s(10), ..fleet() }.fault("fill", 0, 10, 79), 94, Some(Kind::Timer)),
-        (Record { last_firing: s(10), ..fleet() }.fault("mute", 0, 10, 100), 70, None),
+        (fleet().uses(1, 10, Version::EDITED), 70, "WrongVersion"),
+        (stale().in_pods().fault("isolate", 2, 100, 300), 190, "silent-pod"),
+        (stale().in_pods().fault("isolate", 2, 140, 300), 190, "WrongVersion"),
+        (stale().in_pods().fault("mute", 0, 100, 300), 190, "WrongVersion Host"),
+        (stale(), 189, ""),
+        (stale(), 190, "WrongVersion"),
+        (stale().fault("busy", 2, 90, 300), 190, "Postponed"),
+        (fleet().fault("hang_disk", 0, 10, 100), 70, "Disk"),
+        (fleet().fault("hang_disk", 0, 10, 100), 101, ""),
+        (Record { last_firing: s(10), ..fleet() }, 70, "Timer"),
+        (Record { last_firing: s(10), ..fleet() }.fault("fill", 0, 10, 79), 80, ""),
+        (Record { last_firing: s(10), ..fleet() }.fault("fill", 0, 10, 79), 94, "Timer"),
+        (Record { last_firing: s(10), ..fleet() }.fault("mute", 0, 10, 100), 70, "Host"),
     ] {
-        let due = Vec::from_iter(findings::due(&record, s(now)).iter().map(|problem| problem.kind));
-        assert_eq!(due, Vec::from_iter(expected), "at {now} s in\n{record}");
+        let due = findings::due(&record, s(now)).into_iter().map(|problem| {
+            problem.limit.map_or(format!("{:?}", problem.kind), |limit| limit.name.to_owned())
+        });
+        assert_eq!(Vec::from_iter(due).join(" "), expected, "at {now} s in\n{record}");
     }
     assert!(findings::has_healed(&fleet(), s(5)) && !findings::has_healed(&dead(), s(500)));
     let repaired = dead().start(1, 20, OLD);
     assert!(!findings::has_healed(&repaired, s(100)) && findings::has_healed(&repaired, s(111)));
+}
+
+#[test]
+fn a_finding_needs_a_fitting_code_and_host() {
+    let dead = || fleet().uses(1, 10, BAD).crash(1, 10);
+    let stopped = || Record { last_firing: s(10), ..fleet() };
+    for (record, code, node, expected) in [
+        (dead(), "game_gone", "host-1", true),
+        (dead(), "game_gone", "host-2", false),
+        (dead(), "member_down", "host-1", false),
+        (dead().fault("isolate", 1, 50, 100), "member_down", "host-1", true),
+        (dead().in_pods(), "crash_loop", "pod-9", true),
+        (dead().in_pods(), "not_durable", "pod-9", false),
+        (stopped(), "coordinator_unreachable", "", true),
+        (stopped(), "game_hung", "host-1", false),
+    ] {
+        let shown = Shown { code: Some(code.to_owned()), words: [node.to_owned()].into() };
+        let problem = &findings::due(&record, s(80))[0];
+        assert_eq!(problem.is_shown_by(&shown, 0, &record, s(80)), expected, "{code} {node}");
+    }
 }

@@ -1,4 +1,4 @@
-//! Draws a scenario from a seed: a deployment, its games, and one or two episodes. An episode is a command
+//! Draws a scenario from a seed: a [`World`], and one or two episodes. An episode is a command
 //! and up to two disturbances, at random times before and during it.
 
 use std::fmt::Write as _;
@@ -7,10 +7,12 @@ use std::ops::RangeInclusive;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::deployment::{Deployment, Layout};
+use super::choice::Choose as _;
+use super::world::World;
+use crate::deployment::Deployment;
 
-/// The percentage of scenarios without any disturbance or harm, which must report nothing.
-const UNDISTURBED_PERCENT: u32 = 10;
+/// The seconds in which a fleet plays enough matches to be compared with.
+const BASELINE_S: u32 = 45;
 /// A second episode is added only to a scenario that is shorter than this, in seconds.
 const SHORT_S: u32 = 70;
 
@@ -20,6 +22,7 @@ const BRIEF: Seconds = 0..=4;
 const MEDIUM: Seconds = 15..=25;
 /// Long enough to become a finding.
 const LONG: Seconds = 70..=80;
+const OUTAGE: Seconds = 5..=60;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Target {
@@ -28,10 +31,11 @@ enum Target {
     Agents,
     Controllers,
     Etcd,
+    Site,
 }
 
 /// Each disturbance: its weight, its action, its targets and its possible durations.
-const DISTURBANCES: [(u32, &str, Target, &[Seconds]); 18] = [
+const DISTURBANCES: [(u32, &str, Target, &[Seconds]); 22] = [
     (6, "deploy", Target::Agents, &[BRIEF, BRIEF, MEDIUM, MEDIUM, LONG]),
     (4, "reboot", Target::AnyHost, &[BRIEF, MEDIUM]),
     (3, "scale_in", Target::Agents, &[BRIEF, MEDIUM]),
@@ -49,15 +53,17 @@ const DISTURBANCES: [(u32, &str, Target, &[Seconds]); 18] = [
     (5, "isolate", Target::AnyHost, &[BRIEF, MEDIUM, MEDIUM, LONG]),
     (2, "isolate", Target::Agents, &[MEDIUM, LONG]),
     (1, "isolate", Target::Etcd, &[MEDIUM]),
+    (10, "isolate", Target::Site, &[OUTAGE]),
+    (3, "partition", Target::Site, &[OUTAGE]),
+    (4, "mute", Target::AnyHost, &[MEDIUM, OUTAGE]),
+    (5, "drain", Target::Agents, &[MEDIUM]),
     (1, "cut", Target::AnyHost, &[MEDIUM]),
 ];
 
 struct Draw {
     rng: StdRng,
-    layout: Layout,
-    has_files: bool,
+    world: World,
     has_previous: bool,
-    is_undisturbed: bool,
     has_revoked: bool,
     /// The time in seconds, the end and the text of each step.
     steps: Vec<(u32, u32, String)>,
@@ -76,26 +82,18 @@ struct Disturbance {
 #[must_use]
 pub(super) fn draw(seed: u64, has_previous: bool) -> String {
     let mut rng = StdRng::seed_from_u64(seed);
-    let (deployment, hosts) = match seed % 3 {
-        0 => (Deployment::Embedded, rng.random_range(4..=6)),
-        1 => (Deployment::Etcd, rng.random_range(7..=8)),
-        _ => (Deployment::Sidecars, rng.random_range(4..=5)),
-    };
-    let layout = Layout { deployment, hosts, canaries: rng.random_range(1..=2) };
-    let is_undisturbed = rng.random_ratio(UNDISTURBED_PERCENT, 100);
-    let (has_files, has_revoked, steps) = Default::default();
-    let mut draw =
-        Draw { rng, layout, has_files, has_previous, is_undisturbed, has_revoked, steps };
-    let games = draw.games(seed.is_multiple_of(2));
-    draw.episode(2);
+    let world = World::draw(seed, &mut rng);
+    let start =
+        if world.has_many_matches { rng.pick(&[2, BASELINE_S, BASELINE_S, BASELINE_S]) } else { 2 };
+    let mut draw = Draw { rng, world, has_previous, has_revoked: false, steps: Vec::new() };
+    draw.episode(start);
     if draw.end() < SHORT_S {
         draw.episode(draw.end() + 5);
     }
     let mut text = format!(
-        "about = \"Drawn from seed {seed}{}.\"\ndeployment = \"{deployment}\"\nhosts = {hosts}\n\
-         canaries = {}\n\n[load]\nevents = 4\npublishers = 2\nfor = \"{}s\"\n{games}",
-        if is_undisturbed { ", undisturbed" } else { "" },
-        layout.canaries,
+        "about = \"Drawn from seed {seed}{}.\"\n{}\n[load]\nevents = 4\npublishers = 2\nfor = \"{}s\"\n",
+        if draw.world.is_undisturbed { ", undisturbed" } else { "" },
+        draw.world.text,
         draw.end()
     );
     draw.steps.sort_by_key(|(at, ..)| *at);
@@ -106,40 +104,12 @@ pub(super) fn draw(seed: u64, has_previous: bool) -> String {
 }
 
 impl Draw {
-    fn games(&mut self, are_named: bool) -> String {
-        let (is_pod, mut text) = (self.layout.deployment == Deployment::Sidecars, String::new());
-        for index in 0..self.pick(&[1, 1, 2, 2, 3]) {
-            let is_job = index > 0 && self.chance(35);
-            let reads_files = !(is_job || is_pod && self.has_files) && self.chance(45);
-            let is_match = self.chance(if is_pod && index == 0 { 65 } else { 20 });
-            self.has_files |= reads_files;
-            let reads = if reads_files { "files" } else { "sdk" };
-            let kind = if is_job {
-                "job"
-            } else if is_match {
-                "match"
-            } else {
-                "server"
-            };
-            let _ = write!(text, "\n[[game]]\nreads = \"{reads}\"\nkind = \"{kind}\"\n");
-            text += if are_named && !reads_files { "named = true\n" } else { "" };
-            let ends = kind != "server" || is_pod && index > 0;
-            for (line, percent) in [
-                ("closes = false\n", if ends && !self.is_undisturbed { 35 } else { 0 }),
-                ("restarts = false\n", if kind == "server" { 30 } else { 0 }),
-                ("immune = true\n", if index > 0 { 50 } else { 0 }),
-            ] {
-                text += if self.chance(percent) { line } else { "" };
-            }
-        }
-        text
-    }
-
     /// Adds a command with its disturbances, none of which begins before `start`.
     fn episode(&mut self, start: u32) {
-        let bake = self.pick(&[8, 12, 12, 35]);
+        let bake =
+            self.rng.pick(if self.world.has_many_matches { &[20, 35] } else { &[8, 12, 12, 35] });
         let mut disturbances = Vec::new();
-        for _ in 0..if self.is_undisturbed { 0 } else { self.pick(&[0, 1, 1, 1, 2, 2]) } {
+        for _ in 0..if self.world.is_undisturbed { 0 } else { self.rng.pick(&[0, 1, 1, 1, 2, 2]) } {
             let drawn = (0..20).find_map(|_| self.disturbance(bake, &disturbances));
             disturbances.extend(drawn);
         }
@@ -148,17 +118,23 @@ impl Draw {
         let is_headless = disturbances.iter().any(|one| {
             one.action == "kill"
                 && one.offset < 0
-                && one.hosts.len() == usize::from(self.layout.controllers())
+                && one.hosts.len() == usize::from(self.world.layout.controllers())
                 && one.hosts[0] == 0
         });
-        let choice =
-            if is_headless { self.pick(&[0, 0, 0, 1]) } else { self.rng.random_range(0..20) };
+        let choice = if is_headless {
+            self.rng.pick(&[0, 0, 0, 1])
+        } else if self.world.has_many_matches {
+            // Matches matter to releases.
+            self.rng.random_range(8..18)
+        } else {
+            self.rng.random_range(0..22)
+        };
         let rolls_back = matches!(choice, 0 | 2 | 3);
         if rolls_back {
             self.command(start, 4, "release", "");
         }
         let at = start + lead.unsigned_abs() + if rolls_back { 5 } else { 0 };
-        let agent = self.rng.random_range(self.layout.controllers()..self.layout.hosts);
+        let agent = self.rng.random_range(self.world.layout.controllers()..self.world.layout.hosts);
         match choice {
             0 => self.step(at, 5, format!("do = \"back\"\nhost = {agent}\nbreak_glass = true\n")),
             1 => {
@@ -167,9 +143,9 @@ impl Draw {
             }
             2 | 3 => self.command(at, 5, "back", ""),
             4 => self.command(at, 5, "release", ""),
-            5 | 6 if !self.is_undisturbed && !self.has_revoked => self.key_change(at),
-            7..=9 if !self.is_undisturbed => self.bad_release(at),
-            10..=13 if !self.is_undisturbed => {
+            5 | 6 if !self.world.is_undisturbed && !self.has_revoked => self.key_change(at),
+            7..=9 if !self.world.is_undisturbed => self.bad_release(at),
+            10..=13 if !self.world.is_undisturbed => {
                 let harm = self.harm(bake);
                 self.staged_rollout(at, bake, &harm);
             }
@@ -177,13 +153,17 @@ impl Draw {
         }
         for Disturbance { action, hosts, offset, duration } in disturbances {
             let mut text = format!("do = \"{action}\"\n");
-            let name = |host: &u8| match *host == self.layout.hosts {
-                true => "etcd".to_owned(),
-                false => host.to_string(),
-            };
-            if action != "move" {
-                let _ = writeln!(text, "hosts = {:?}", Vec::from_iter(hosts.iter().map(name)));
+            let selectors = self.world.selectors(&hosts);
+            if action == "partition" {
+                // One host of the site may keep its links to both sides.
+                let bridge = self.rng.chance(50).then_some(hosts[0]);
+                let mut others = self.world.sites.concat();
+                others.retain(|host| !hosts.contains(host) || bridge == Some(*host));
+                let _ = writeln!(text, "groups = [{selectors}, {}]", self.world.selectors(&others));
+            } else if action != "move" {
+                let _ = writeln!(text, "hosts = {selectors}");
             }
+            text += if action == "mute" && self.rng.chance(50) { "loss = 20\n" } else { "" };
             text += if action == "cut" { "every = \"500ms\"\n" } else { "" };
             let text = format!("for = \"{duration}s\"\n{text}");
             self.step(at.saturating_add_signed(offset), duration, text);
@@ -192,22 +172,25 @@ impl Draw {
 
     /// Returns `None` if the drawn disturbance does not fit the deployment or the `others`.
     fn disturbance(&mut self, bake: u32, others: &[Disturbance]) -> Option<Disturbance> {
-        let layout = self.layout;
+        let layout = self.world.layout;
         let weighted = DISTURBANCES.iter().flat_map(|one| (0..one.0).map(move |_| one));
-        let (_, action, target, durations) = *self.pick(&Vec::from_iter(weighted));
+        let (_, action, target, durations) = *self.rng.pick(&Vec::from_iter(weighted));
         let agents = layout.controllers()..layout.hosts;
         let mut hosts = match target {
             _ if action == "upgrade" => Vec::from_iter(0..layout.hosts),
             // The first controller is usually the leader.
-            Target::AnyHost if self.chance(20) => vec![0],
+            Target::AnyHost if self.rng.chance(20) => vec![0],
             Target::AnyHost => vec![self.rng.random_range(0..layout.hosts)],
-            Target::Agents if action == "isolate" || self.chance(35) => Vec::from_iter(agents),
-            Target::Agents if self.chance(40) => vec![agents.start],
+            Target::Agents if action == "drain" => vec![agents.start],
+            Target::Agents if action == "isolate" || self.rng.chance(35) => Vec::from_iter(agents),
+            Target::Agents if self.rng.chance(40) => vec![agents.start],
             Target::Agents => vec![self.rng.random_range(agents)],
             Target::Controllers => Vec::from_iter(0..layout.controllers()),
+            Target::Site => self.rng.pick(&self.world.sites),
             Target::Etcd => vec![layout.hosts],
         };
-        let loses_disk = |action| matches!(action, "restore" | "replace" | "move" | "scale_in");
+        let loses_disk =
+            |action| matches!(action, "restore" | "replace" | "move" | "scale_in" | "drain");
         if loses_disk(action) {
             hosts.retain(|host| match layout.is_pod(*host) {
                 true => action != "restore",
@@ -218,13 +201,14 @@ impl Draw {
             hosts.retain(|host| layout.runs_games(*host));
         }
         let is_supported = match action {
-            "busy" | "edit" => self.has_files,
+            "busy" | "edit" => self.world.has_files,
             "move" => layout.deployment == Deployment::Embedded,
             "upgrade" => self.has_previous && self.steps.is_empty() && others.is_empty(),
             _ => target != Target::Etcd || layout.has_etcd(),
         };
         // A host that is cut off may have the only copy of a decision or an event.
-        let cuts_off = |action| matches!(action, "isolate" | "kill" | "pause" | "move");
+        let cuts_off =
+            |action| matches!(action, "isolate" | "partition" | "mute" | "kill" | "pause" | "move");
         let conflicts = |other: &Disturbance| {
             other.hosts.iter().any(|host| hosts.contains(host))
                 || [(action, other.action), (other.action, action)].into_iter().any(|(one, two)| {
@@ -235,9 +219,9 @@ impl Draw {
         if !is_supported || hosts.is_empty() || others.iter().any(conflicts) {
             return None;
         }
-        let duration = self.pick(durations);
+        let duration = self.rng.pick(durations);
         let duration = self.rng.random_range(duration).max(1);
-        let mut offset = match self.chance(55) {
+        let mut offset = match self.rng.chance(55) {
             true => self.rng.random_range(0..=bake * 3 / 2).cast_signed(),
             false => -self.rng.random_range(1..=(duration + 30).min(55)).cast_signed(),
         };
@@ -251,8 +235,16 @@ impl Draw {
     }
 
     fn staged_rollout(&mut self, at: u32, bake: u32, harm: &str) {
-        let steps = self.pick(&["label=canary,100%", "label=canary,100%", "1%,100%", "50%,100%"]);
-        let options = format!("steps = \"{steps}\"\nbake = \"{bake}s\"\n{harm}");
+        let steps =
+            self.rng.pick(&["label=canary,100%", "label=canary,100%", "1%,100%", "50%,100%"]);
+        let mut options = format!("steps = \"{steps}\"\nbake = \"{bake}s\"\n{harm}");
+        // It outlasts an outage. A harmful version that is only held need not wait so long.
+        options += if harm.is_empty() { "deadline = \"90s\"\n" } else { "" };
+        // Every new pod would download the version again.
+        let has_pods = self.world.layout.deployment == Deployment::Sidecars;
+        if !has_pods && self.rng.chance(if self.world.has_slow_site { 50 } else { 5 }) {
+            let _ = writeln!(options, "size = \"{}MiB\"", self.rng.random_range(2..=4));
+        }
         self.command(at, 2 * bake + 8, "release", &options);
     }
 
@@ -260,32 +252,43 @@ impl Draw {
     fn bad_release(&mut self, at: u32) {
         let harm = self.harm(12);
         self.command(at, 5, "release", &harm);
-        if self.chance(30) {
+        if self.rng.chance(30) {
             self.command(at + 20, 5, "release", "");
         }
-        self.command(at + if self.has_files { 110 } else { 80 }, 5, "back", "");
+        self.command(
+            at + if self.world.has_files || self.world.has_many_matches { 110 } else { 80 },
+            5,
+            "back",
+            "",
+        );
     }
 
     fn key_change(&mut self, at: u32) {
         self.has_revoked = true;
         self.command(at, 5, "revoke", "");
-        if self.chance(50) {
+        if self.rng.chance(50) {
             self.command(at + 5, 5, "add_keys", "");
         }
-        let by = self.pick(&["leftover", "revoked"]);
+        let by = self.rng.pick(&["leftover", "revoked"]);
         self.command(at + 10, 5, "release", &format!("by = \"{by}\"\n"));
     }
 
     fn harm(&mut self, bake: u32) -> String {
-        let harm = self.pick(&["crash", "crash", "hang"]);
-        let after = self.pick(&[0, 0, bake * 2 / 5]);
+        let harm = self.rng.pick(&["crash", "crash", "fail", "hang"]);
+        let after = self.rng.pick(&[0, 0, bake * 2 / 5]);
+        if self.world.has_many_matches && harm != "hang" && self.rng.chance(60) {
+            return format!(
+                "harm = \"{harm}\"\nafter = \"2s\"\nshare = {}\n",
+                self.rng.pick(&[30, 50])
+            );
+        }
         format!("harm = \"{harm}\"\nafter = \"{after}s\"\n")
     }
 
     /// Adds a command at any controller. It is expected to take `duration`.
     fn command(&mut self, at: u32, duration: u32, action: &str, options: &str) {
-        let host = self.rng.random_range(0..self.layout.controllers());
-        let retries = matches!(action, "release" | "back") && self.chance(20);
+        let host = self.rng.random_range(0..self.world.layout.controllers());
+        let retries = matches!(action, "release" | "back") && self.rng.chance(20);
         let retry = if retries { "retry = true\n" } else { "" };
         self.step(at, duration, format!("do = \"{action}\"\nhost = {host}\n{options}{retry}"));
     }
@@ -296,14 +299,6 @@ impl Draw {
 
     fn end(&self) -> u32 {
         self.steps.iter().map(|(_, end, _)| *end).max().unwrap_or(0)
-    }
-
-    fn pick<T: Clone>(&mut self, items: &[T]) -> T {
-        items[self.rng.random_range(0..items.len())].clone()
-    }
-
-    fn chance(&mut self, percent: u32) -> bool {
-        self.rng.random_ratio(percent, 100)
     }
 }
 
@@ -325,7 +320,21 @@ mod tests {
             assert!(seed % 2 == 0 || !scenario.has_upgrade(), "{text}");
             labels.extend(scenario.steps.iter().map(|step| step.action.label()));
         }
-        // All but partition, mute, lose and roam.
-        assert_eq!(labels.len(), 23, "{labels:?}");
+        // All but lose and roam.
+        assert_eq!(labels.len(), 27, "{labels:?}");
+        let all = String::from_iter((0..200).map(|seed| draw(seed, false)));
+        for key in [
+            "[[site]]",
+            "[past]",
+            "dial_out",
+            "clones",
+            "hosts = 25",
+            "size",
+            "warm",
+            "share",
+            "\"fail\"",
+        ] {
+            assert!(all.contains(key), "{key}");
+        }
     }
 }

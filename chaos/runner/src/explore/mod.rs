@@ -1,6 +1,8 @@
 //! The search: runs drawn scenarios on several fleets at once, and writes each failure as a scenario file.
 
+mod choice;
 mod draw;
+mod world;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,6 +20,7 @@ use super::deployment::Deployment;
 use super::outcome::Outcome;
 use super::run::{Aborted, Settings, run};
 use super::scenario::Scenario;
+use super::violation::Limit;
 use cairn_fixtures::shutdown::run_until_signal;
 
 /// The time between the starts of two fleets at the beginning, which spreads their load.
@@ -42,6 +45,11 @@ pub struct Summary {
     rollouts: BTreeMap<Truth, BTreeMap<Verdict, usize>>,
     /// The seeds in which each violation occurred.
     violations: BTreeMap<String, Vec<u64>>,
+    /// The seed of each violation within a known limit.
+    limits: BTreeMap<&'static Limit, Vec<u64>>,
+    unjudged_rollout_count: usize,
+    command_count: usize,
+    unjudged_command_count: usize,
     /// The seeds that could not run to completion.
     unfinished: Vec<u64>,
     is_interrupted: bool,
@@ -64,9 +72,10 @@ impl Search {
                 let text = draw::draw(seed, self.settings.previous.is_some());
                 let scenario = Scenario::parse(format!("seed-{seed}"), &text)?;
                 log(&format!("{} ({}) starts", scenario.name, scenario.deployment));
+                let settings = Settings { seed, ..self.settings.clone() };
                 // A bug in the harness must lose neither this scenario nor the totals.
                 let result =
-                    AssertUnwindSafe(run(&scenario, &self.settings, &|_| {})).catch_unwind().await;
+                    AssertUnwindSafe(run(&scenario, &settings, &|_| {})).catch_unwind().await;
                 let result = result.unwrap_or_else(|_| Err(anyhow!("the harness panicked").into()));
                 log(&self.save(&scenario, &text, &result)?);
                 lock().add(seed, &scenario, result.ok().as_ref());
@@ -96,8 +105,12 @@ impl Search {
         result: &Result<Outcome, Aborted>,
     ) -> Result<String> {
         let title = format!("{} ({})", scenario.name, scenario.deployment);
+        let excuses = result.iter().flat_map(Outcome::excuses);
+        let excuses = String::from_iter(excuses.map(|line| format!("\n  {line}")));
         let (mut messages, logs) = match result {
-            Ok(outcome) if outcome.findings.is_empty() => return Ok(format!("{title}: held")),
+            Ok(outcome) if outcome.findings.is_empty() => {
+                return Ok(format!("{title}: held{excuses}"));
+            }
             Ok(outcome) => {
                 (Vec::from_iter(outcome.findings.iter().map(ToString::to_string)), &*outcome.logs)
             }
@@ -107,7 +120,7 @@ impl Search {
         write(&file, text)?;
         write(&file.with_extension("log"), &format!("{}\n\n{logs}", messages.join("\n")))?;
         messages.dedup_by(|one, other| one.split(':').next() == other.split(':').next());
-        Ok(format!("{title}: FAILED, see {}\n  {}", file.display(), messages.join("\n  ")))
+        Ok(format!("{title}: FAILED, see {}\n  {}{excuses}", file.display(), messages.join("\n  ")))
     }
 }
 
@@ -138,7 +151,14 @@ impl Summary {
         for step in &scenario.steps {
             *self.steps.entry(step.action.label()).or_default() += 1;
         }
-        for (truth, verdict) in &outcome.rollouts {
+        let coverage = &outcome.coverage;
+        self.unjudged_rollout_count += coverage.unjudged_rollouts.len();
+        self.command_count += coverage.command_count;
+        self.unjudged_command_count += coverage.unjudged_commands.len();
+        for limit in outcome.within_limits.iter().filter_map(|finding| finding.limit) {
+            self.limits.entry(limit).or_default().push(seed);
+        }
+        for (truth, verdict) in &coverage.rollouts {
             *self.rollouts.entry(*truth).or_default().entry(*verdict).or_default() += 1;
         }
         for finding in &outcome.findings {
@@ -168,6 +188,15 @@ impl fmt::Display for Summary {
             let [a, b, c, d] = columns.map(|verdict| verdicts.get(&verdict).unwrap_or(&0));
             writeln!(f, "{truth:20} {a:10} {b:12} {c:12} {d:12}")?;
         }
+        let rollout_count: usize = self.rollouts.values().flat_map(BTreeMap::values).sum();
+        writeln!(
+            f,
+            "\nnot judged: {} of {rollout_count} staged rollouts, {} of {} other commands",
+            self.unjudged_rollout_count, self.unjudged_command_count, self.command_count
+        )?;
+        for (limit, seeds) in &self.limits {
+            writeln!(f, "{} within the {limit}: seeds {seeds:?}", seeds.len())?;
+        }
         for (code, seeds) in &self.violations {
             write!(f, "\n{code} in {} of the runs: seeds {seeds:?}", seeds.len())?;
         }
@@ -178,7 +207,8 @@ impl fmt::Display for Summary {
             write!(f, "\nstopped by a signal")?;
         }
         if !self.has_violations() && self.is_complete() {
-            write!(f, "\nno violations")?;
+            let scope = if self.limits.is_empty() { "" } else { " outside the known limits" };
+            write!(f, "\nno violations{scope}")?;
         }
         Ok(())
     }

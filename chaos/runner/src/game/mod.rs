@@ -1,13 +1,16 @@
 //! The games of a scenario. Each is a process that reports the value that it uses and how it ends.
 
+pub(crate) mod fate;
 pub mod program;
-pub(super) mod rules;
-pub(super) mod unit;
+pub(crate) mod rules;
 
 use std::fmt;
 use std::time::Duration;
 
+use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
+
+const COPIES_MAX: u8 = 8;
 
 /// A `[[game]]` table: a program that runs on every game host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -28,6 +31,39 @@ pub struct Game {
     /// Whether it has its own `CAIRN_PROGRAM`. All games are one executable, as scripts are.
     #[serde(default)]
     pub named: bool,
+    /// The number of its processes that run side by side.
+    #[serde(default = "one")]
+    pub copies: u8,
+    /// Whether the lengths of its matches vary tenfold, and some are abandoned after seconds.
+    #[serde(default)]
+    pub varied: bool,
+    /// Whether it idles until it is allocated a match. No version harms it before that.
+    #[serde(default)]
+    pub warm: bool,
+    /// The percentage of its runs that crash on any version.
+    #[serde(default)]
+    pub crashes: u8,
+    /// The index of its table.
+    #[serde(skip)]
+    pub table: u8,
+}
+
+impl Game {
+    pub(crate) fn check(self) -> Result<()> {
+        let Game { kind, copies, varied, warm, crashes, restarts, .. } = self;
+        ensure!((1..=COPIES_MAX).contains(&copies), "copies = {copies}: 1 to {COPIES_MAX}");
+        ensure!(kind == Kind::Match || !(varied || warm), "varied and warm need kind = \"match\"");
+        ensure!(crashes <= 100, "crashes = {crashes}: at most 100 percent");
+        ensure!(
+            crashes == 0 || kind != Kind::Server && restarts,
+            "crashes needs a match or a job that restarts"
+        );
+        Ok(())
+    }
+}
+
+fn one() -> u8 {
+    1
 }
 
 fn yes() -> bool {
@@ -48,7 +84,7 @@ pub enum Kind {
     /// Runs until it is stopped.
     #[default]
     Server,
-    /// Ends after about 20 s, and is followed by the next.
+    /// Ends after about 20 s unless it is `varied`, and is followed by the next.
     Match,
     /// Reads the rules once, every few seconds.
     Job,
@@ -59,6 +95,8 @@ pub enum Kind {
 pub enum Harm {
     Crash = 1,
     Hang = 2,
+    /// The game releases its rules as an error unwinds, cleans up for 3 s, and exits with 1.
+    Fail = 3,
 }
 
 /// The content of a version. Its value identifies it.
@@ -68,6 +106,8 @@ pub struct Version {
     pub harm: Option<Harm>,
     /// The time for which a game uses the version before the harm shows.
     pub after: Duration,
+    /// The percentage of runs that it harms.
+    pub share: u8,
 }
 
 impl Version {
@@ -76,7 +116,7 @@ impl Version {
 
     #[must_use]
     pub const fn harmless(value: u32) -> Version {
-        Version { value, harm: None, after: Duration::ZERO }
+        Version { value, harm: None, after: Duration::ZERO, share: 0 }
     }
 
     /// Returns the value of the version with this number, such as `1.0.7`.
@@ -99,12 +139,16 @@ pub struct Use {
     pub version: Version,
     /// Whether the rule gave no reward. A server without the SDK evaluates no rule.
     pub is_disabled: bool,
+    /// Whether the game waits to be allocated, and evaluates no rule.
+    pub is_idle: bool,
 }
 
 /// A line of a game's standard output.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
-enum Report {
+pub(crate) enum Report {
     Uses(Use),
     Harmed(Harm),
     Finishes,
+    /// It crashes as it would on any version.
+    Crashes,
 }

@@ -10,21 +10,23 @@ use anyhow::{Context as _, Result};
 use cairn_sdk::{Context, Outcome, Reader};
 use serde::{Deserialize, Serialize};
 
+use super::fate::Fate;
 use super::{Game, Harm, Report, Source, Use, Version, rules};
 use cairn_fixtures::fleet::CHANNEL;
+use cairn_harness::signal::{self, Signal};
 
 const FRAME: Duration = Duration::from_millis(100);
+const CLEANUP: Duration = Duration::from_secs(3);
 
 /// The argument of `cairn-chaos game`, as JSON.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(super) struct Launch {
-    pub(super) game: Game,
+pub(crate) struct Launch {
+    pub(crate) game: Game,
     /// The agent's games directory, or the server's file.
-    pub(super) path: PathBuf,
+    pub(crate) path: PathBuf,
     /// The port on which a server without the SDK answers probes.
-    pub(super) port: u16,
-    /// The time after which the game ends by itself.
-    pub(super) lasts: Option<Duration>,
+    pub(crate) port: u16,
+    pub(crate) fate: Fate,
 }
 
 enum Rules {
@@ -48,24 +50,35 @@ pub fn play(launch: &str) -> Result<()> {
             break rules;
         }
     };
+    let Fate { idles, lasts, crashes, luck } = launch.fate;
     let started = Instant::now();
     let (mut last, mut version_since) = (None::<Use>, started);
     loop {
-        let now = rules.read()?;
-        if last.is_some_and(|last| last.version != now.version) {
+        let now = rules.read(started.elapsed() < idles)?;
+        if now.is_idle || last.is_some_and(|last| last.version != now.version) {
             version_since = Instant::now();
         }
         if last.replace(now) != Some(now) {
             report(Report::Uses(now))?;
         }
-        let is_due = !launch.game.immune && version_since.elapsed() >= now.version.after;
+        let is_exposed = !launch.game.immune && !now.is_idle && luck < now.version.share;
+        let is_due = is_exposed && version_since.elapsed() >= now.version.after;
         if let Some(harm) = now.version.harm.filter(|_| is_due) {
             report(Report::Harmed(harm))?;
             while harm == Harm::Hang && next_frame(&closed) {}
+            if harm == Harm::Fail {
+                drop(rules);
+                std::thread::sleep(CLEANUP);
+            }
             std::process::exit(1);
         }
         rules.answer_probes();
-        if launch.lasts.is_some_and(|lasts| started.elapsed() >= lasts) || !next_frame(&closed) {
+        let is_over = lasts.is_some_and(|lasts| started.elapsed() >= idles + lasts);
+        if is_over && crashes {
+            report(Report::Crashes)?;
+            signal::send(std::process::id(), Signal::KILL)?;
+        }
+        if is_over || !next_frame(&closed) {
             break;
         }
     }
@@ -101,19 +114,25 @@ impl Rules {
         Ok(Some(Rules::Files(version, listener)))
     }
 
-    fn read(&mut self) -> Result<Use> {
+    fn read(&mut self, is_idle: bool) -> Result<Use> {
         let reader = match self {
-            Rules::Files(version, _) => return Ok(Use { version: *version, is_disabled: false }),
+            Rules::Files(version, _) => {
+                return Ok(Use { version: *version, is_disabled: false, is_idle });
+            }
             Rules::Sdk(reader) => reader,
         };
         // After an error the game keeps its version, and the checks judge that.
         let _ = reader.tick();
         let (live, mut outcome) = (reader.pin(), Outcome::new());
+        let version = rules::read(&live).context("a parameter is missing")?;
+        if is_idle {
+            return Ok(Use { version, is_disabled: false, is_idle });
+        }
         let mut wave = Context::for_trigger(&live, rules::TRIGGER)?;
         wave.seed(7).player(1).now_ms(1_800_000_000_000)?;
         reader.evaluator()?.eval(&wave, &mut outcome)?;
         let is_disabled = outcome.emitted(&live).next().is_none();
-        Ok(Use { version: rules::read(&live).context("a parameter is missing")?, is_disabled })
+        Ok(Use { version, is_disabled, is_idle })
     }
 
     /// Answers in the game's own loop, so that a hung server fails its probe.

@@ -3,13 +3,15 @@
 use std::path::Path;
 
 use anyhow::Result;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
 use super::{Harm, Version};
 
 pub(crate) const RULE: &str = "reward";
-pub(super) const TRIGGER: &str = "wave";
+pub(crate) const TRIGGER: &str = "wave";
 /// The only file of the block `config`. It holds the [`Version`] as JSON.
-pub(super) const FILE: &str = "server.json";
+pub(crate) const FILE: &str = "server.json";
 
 const SOURCE: &str = r#"
 ruleset "treasure_hunt" {
@@ -37,12 +39,20 @@ rule "heartbeat" {
 files "config" { from = "config" }
 "#;
 
-/// Writes the source of a version to `folder`.
-pub(crate) fn write(folder: &Path, version: Version) -> Result<()> {
+/// Writes the source of a version to `folder`, with so many bytes of content that no game reads.
+pub(crate) fn write(folder: &Path, version: Version, size: u64) -> Result<()> {
+    if size > 0 {
+        let mut map = vec![0; size.try_into()?];
+        StdRng::seed_from_u64(version.value.into()).fill_bytes(&mut map);
+        std::fs::create_dir_all(folder.join("maps"))?;
+        std::fs::write(folder.join("maps/world.bin"), map)?;
+        std::fs::write(folder.join("maps.rules.hcl"), "files \"maps\" { from = \"maps\" }\n")?;
+    }
     let params = [
         ("value", u128::from(version.value)),
         ("harm", version.harm.map_or(0, |harm| harm as u128)),
         ("after_ms", version.after.as_millis()),
+        ("share", version.share.into()),
     ];
     let params = params.map(|(name, value)| {
         format!("param \"{name}\" {{\n  type = int(0, 3600000)\n  default = {value}\n}}\n")
@@ -53,12 +63,13 @@ pub(crate) fn write(folder: &Path, version: Version) -> Result<()> {
 }
 
 /// Reads the parameters that [`write()`] declares.
-pub(super) fn read(rules: &cairn_sdk::Version) -> Option<Version> {
+pub(crate) fn read(rules: &cairn_sdk::Version) -> Option<Version> {
     let param = |name: &str| rules.param_raw(rules.param_index(name)?);
     let harm = param("harm")?;
     Some(Version {
         value: param("value")?.try_into().ok()?,
-        harm: [Harm::Crash, Harm::Hang].into_iter().find(|one| *one as i64 == harm),
+        harm: [Harm::Crash, Harm::Hang, Harm::Fail].into_iter().find(|one| *one as i64 == harm),
+        share: param("share")?.try_into().ok()?,
         after: std::time::Duration::from_millis(param("after_ms")?.try_into().ok()?),
     })
 }

@@ -2,6 +2,7 @@
 
 mod selector;
 mod step;
+mod world;
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,11 +14,13 @@ use toml::de::{DeTable, DeValue};
 
 pub use self::selector::Hosts;
 pub(super) use self::selector::Role;
-pub use self::step::{Action, Author, Step};
+pub use self::step::{Action, Author, EndState, Step};
 pub(super) use self::step::{CANARY_STEP, StagedOptions};
+pub(crate) use self::world::World;
+pub use self::world::{Past, Site};
 use super::deployment::{Deployment, Layout};
 use super::game::{Game, Kind, Source};
-use super::outcome::CODES;
+use super::violation::CODES;
 
 /// Maximum number of agent hosts. They share one subnet with the coordinator's host.
 pub const HOSTS_MAX: u8 = 250;
@@ -55,6 +58,14 @@ pub struct Scenario {
     /// The programs on each game host.
     #[serde(default, rename = "game")]
     pub games: Vec<Game>,
+    #[serde(default, rename = "site")]
+    pub sites: Vec<Site>,
+    /// The agents that accept no connection, as behind NAT.
+    pub dial_out: Option<Hosts>,
+    /// The agents that start from one machine image, in which an agent has run.
+    pub clones: Option<Hosts>,
+    #[serde(default)]
+    pub past: Past,
     /// The codes of the violations that a known bug causes. The first must occur, and no unlisted one may.
     #[serde(default)]
     pub expected_failure: Vec<String>,
@@ -116,6 +127,11 @@ fn length<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
     cairn_types::duration::parse(&text).map_err(serde::de::Error::custom)
 }
 
+fn size<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    let text = String::deserialize(from)?;
+    cairn_types::size::parse(&text).map_err(serde::de::Error::custom)
+}
+
 impl Scenario {
     /// Reads and validates a file, so that a typo fails before anything starts.
     pub fn read(file: &Path) -> Result<Scenario> {
@@ -150,6 +166,7 @@ impl Scenario {
         );
         ensure!(self.end() <= DURATION_MAX, "the scenario lasts longer than an hour");
         self.check_games()?;
+        self.check_world()?;
         if let Some(code) =
             self.expected_failure.iter().find(|code| !CODES.contains(&code.as_str()))
         {
@@ -180,6 +197,9 @@ impl Scenario {
             "{} [[game]] tables: `{deployment}` needs 1 to {GAMES_MAX}",
             games.len()
         );
+        for (number, game) in (1..).zip(games) {
+            game.check().with_context(|| format!("game {number}"))?;
+        }
         let probed = || games.iter().filter(|game| game.reads == Source::Files);
         ensure!(probed().all(|game| game.kind != Kind::Job), "a job needs reads = \"sdk\"");
         if *deployment == Deployment::Sidecars {
@@ -187,7 +207,11 @@ impl Scenario {
                 games[0].kind != Kind::Job,
                 "a pod ends with its first game, so not with a job"
             );
-            ensure!(probed().count() <= 1, "a pod has one game with reads = \"files\" at most");
+            ensure!(games[0].copies == 1, "a pod ends with its first game, so that has no copies");
+            ensure!(
+                probed().map(|game| game.copies).sum::<u8>() <= 1,
+                "a pod has one game with reads = \"files\" at most"
+            );
         }
         Ok(())
     }
@@ -256,7 +280,6 @@ mod tests {
     use rand::rngs::StdRng;
 
     use super::*;
-    use crate::rollout::EndState;
 
     const VALID: &str = r#"
 about = "Two halves"
@@ -371,6 +394,15 @@ host = 9
             (busy, "'lose'\nhosts = '1'", "does not support this lose"),
             (busy, "'release'\nhost = 1", "needs a controller"),
             (busy, "'release'\nafter = '1s'", "after needs harm"),
+            (busy, "'release'\nshare = 30", "share needs harm"),
+            (busy, "'release'\nsize = '1GiB'", "at most 32 MiB"),
+            (busy, "'mute'\nhosts = '1'\nloss = 0", "loss = 0: 1 to 100"),
+            ("'files'", "'files'\nwarm = true", "game 1: varied and warm need"),
+            ("'files'", "'files'\ncopies = 0", "copies = 0: 1 to 8"),
+            ("hosts = 3", "hosts = 3\ndial_out = '0'", "dial_out takes only agents"),
+            ("hosts = 3", "hosts = 3\nclones = '1'", "name at least two"),
+            ("[load]", "[[site]]\nhosts = '1'\nkbit = 0\n[load]", "site 1: kbit = 0: at least"),
+            ("[load]", "[past]\nevents = 100001\n[load]", "at most 100000"),
             (busy, "'release'\nby = 'revoked'", "no `revoke` step"),
         ] {
             let error = Scenario::parse("it".to_owned(), &valid.replace(old, new)).unwrap_err();

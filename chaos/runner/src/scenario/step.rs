@@ -10,13 +10,16 @@ use rand::rngs::StdRng;
 use serde::Deserialize;
 
 use super::selector::{Hosts, Role};
-use super::{DURATION_MAX, Scenario, length};
+use super::{DURATION_MAX, Scenario, length, size};
 use crate::deployment::Deployment;
 use crate::game::{Harm, Source};
-use crate::rollout::EndState;
 
 /// The step of a staged rollout that selects the labelled agents.
 pub(crate) const CANARY_STEP: &str = "label=canary";
+
+const PROGRESS_DEADLINE: Duration = Duration::from_secs(30);
+/// Every host keeps several copies of a version, in memory.
+const SIZE_MIB_MAX: u64 = 32;
 
 /// A scheduled action.
 #[derive(Clone, Debug, Deserialize)]
@@ -38,7 +41,12 @@ pub enum Action {
     /// Hosts can communicate only if they share a group. Groups may overlap.
     Partition { groups: Vec<Hosts> },
     /// Drops the hosts' outgoing traffic. They still receive.
-    Mute { hosts: Hosts },
+    Mute {
+        hosts: Hosts,
+        /// The percentage of packets.
+        #[serde(default = "all")]
+        loss: u8,
+    },
     /// Cuts the hosts off from all others.
     Isolate { hosts: Hosts },
     /// Closes the hosts' connections, repeatedly if `every` is set.
@@ -72,6 +80,8 @@ pub enum Action {
     Reboot { hosts: Hosts },
     /// Lets the games finish and removes the hosts. New ones join when the step ends.
     ScaleIn { hosts: Hosts },
+    /// Like `ScaleIn`, but the agents vanish with their machines instead of stopping.
+    Drain { hosts: Hosts },
     /// Gives the servers without the SDK players, so that their hooks postpone reloads.
     Busy { hosts: Hosts },
     /// Edits the servers' files and restarts them. When the step ends, they are repaired as the manual says.
@@ -92,6 +102,9 @@ pub enum Action {
         /// `--bake`; required with `steps`.
         #[serde(default, deserialize_with = "length")]
         bake: Duration,
+        /// `--progress-deadline`, in a deployment with games. Zero stands for the default.
+        #[serde(default, deserialize_with = "length")]
+        deadline: Duration,
         /// `--max-failing`.
         max_failing: Option<u16>,
         /// Required end state of the staged rollout. By default, either is accepted.
@@ -100,6 +113,12 @@ pub enum Action {
         /// The time for which a game uses the version before the harm shows.
         #[serde(default, deserialize_with = "length")]
         after: Duration,
+        /// The percentage of runs that are harmed.
+        #[serde(default = "all")]
+        share: u8,
+        /// The bytes of new, incompressible content.
+        #[serde(default, deserialize_with = "size")]
+        size: u64,
         #[serde(default)]
         by: Author,
         /// Interrupts the command, and runs it again.
@@ -139,13 +158,36 @@ pub enum Action {
     },
 }
 
+fn all() -> u8 {
+    100
+}
+
 /// The options of a staged rollout; see [`Action::Release`].
 #[derive(Clone, Debug)]
 pub(crate) struct StagedOptions {
     pub(crate) steps: String,
     pub(crate) bake: Duration,
+    pub(crate) deadline: Duration,
     pub(crate) max_failing: u16,
     pub(crate) expect: Option<EndState>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EndState {
+    /// The version is live on every host: exit code 0.
+    Completed,
+    /// The leader rolled the version back: exit code 4.
+    RolledBack,
+}
+
+impl fmt::Display for EndState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            EndState::Completed => "completed",
+            EndState::RolledBack => "rolled back",
+        })
+    }
 }
 
 /// The key that a release depends on.
@@ -168,6 +210,9 @@ impl Step {
                 "host = {host}: the last host is {}",
                 scenario.hosts - 1
             );
+        }
+        if let Action::Mute { loss, .. } = self.action {
+            ensure!((1..=100).contains(&loss), "loss = {loss}: 1 to 100 percent");
         }
         self.check_order(scenario)?;
         self.check_deployment(scenario)?;
@@ -238,8 +283,9 @@ impl Step {
                 ensure!(deployment == Deployment::Embedded, "move needs deployment = \"embedded\"");
                 true
             }
-            Action::Release { harm, by, .. } => {
-                layout.has_games() || harm.is_none() && by == Author::Operator
+            Action::Release { harm, by, size, deadline, .. } => {
+                layout.has_games()
+                    || harm.is_none() && by == Author::Operator && size == 0 && deadline.is_zero()
             }
             Action::Back { break_glass, .. } => layout.has_games() || !break_glass,
             Action::Busy { .. } | Action::Edit { .. } => {
@@ -248,6 +294,7 @@ impl Step {
                 true
             }
             Action::Deploy { .. }
+            | Action::Drain { .. }
             | Action::Disable { .. }
             | Action::Enable { .. }
             | Action::Revoke { .. }
@@ -271,15 +318,34 @@ impl Step {
     }
 
     fn check_rollout(&self) -> Result<()> {
-        let Action::Release { steps, bake, max_failing, expect, harm, after, .. } = &self.action
+        let Action::Release {
+            steps,
+            bake,
+            max_failing,
+            deadline,
+            expect,
+            harm,
+            after,
+            share,
+            size,
+            ..
+        } = &self.action
         else {
             return Ok(());
         };
-        ensure!(harm.is_some() || after.is_zero(), "after needs harm = \"crash\" or \"hang\"");
+        ensure!(
+            harm.is_some() || after.is_zero(),
+            "after needs harm = \"crash\", \"fail\" or \"hang\""
+        );
+        ensure!((1..=100).contains(share), "share = {share}: 1 to 100 percent");
+        ensure!(harm.is_some() || *share == 100, "share needs harm, such as \"crash\"");
+        ensure!(*size <= SIZE_MIB_MAX << 20, "size = {size} bytes: at most {SIZE_MIB_MAX} MiB");
+        ensure!(*deadline <= DURATION_MAX, "deadline is longer than an hour");
         ensure!(*after <= DURATION_MAX, "after is longer than an hour");
         let Some(steps) = steps else {
-            let has_options = !bake.is_zero() || max_failing.is_some() || expect.is_some();
-            ensure!(!has_options, "bake, max_failing and expect need steps = \"…\"");
+            let has_options =
+                !bake.is_zero() || !deadline.is_zero() || max_failing.is_some() || expect.is_some();
+            ensure!(!has_options, "bake, deadline, max_failing and expect need steps = \"…\"");
             return Ok(());
         };
         ensure!(!bake.is_zero(), "bake = \"…\" is missing: a staged rollout needs a bake time");
@@ -329,8 +395,11 @@ impl Step {
     pub fn choose(&self, scenario: &Scenario, rng: &mut StdRng) -> Result<Vec<BTreeSet<u8>>> {
         let (layout, count) = (scenario.layout(), scenario.load.publishers);
         let restores = matches!(self.action, Action::Restore { .. });
-        let replaces =
-            restores || matches!(self.action, Action::Replace { .. } | Action::ScaleIn { .. });
+        let replaces = restores
+            || matches!(
+                self.action,
+                Action::Replace { .. } | Action::ScaleIn { .. } | Action::Drain { .. }
+            );
         let is_eligible = |host: &u8| match layout.is_pod(*host) {
             true => !restores,
             false => !replaces || !layout.publishers(count).contains(host),
@@ -390,7 +459,9 @@ impl Action {
     pub fn label(&self) -> &'static str {
         match self {
             Action::Partition { .. } => "partition",
-            Action::Mute { .. } => "mute",
+            Action::Mute { loss: 100, .. } => "mute",
+            Action::Mute { .. } => "one-way loss",
+            Action::Drain { .. } => "drain",
             Action::Isolate { .. } => "isolation",
             Action::Cut { .. } => "cut connections",
             Action::Pause { .. } => "pause",
@@ -426,9 +497,18 @@ impl Action {
     }
 
     pub(crate) fn staged_options(&self) -> Option<StagedOptions> {
-        let Action::Release { steps, bake, max_failing, expect, .. } = self else { return None };
+        let Action::Release { steps, bake, deadline, max_failing, expect, .. } = self else {
+            return None;
+        };
+        let deadline = if deadline.is_zero() { PROGRESS_DEADLINE } else { *deadline };
         let max_failing = max_failing.unwrap_or(0);
-        Some(StagedOptions { steps: steps.clone()?, bake: *bake, max_failing, expect: *expect })
+        Some(StagedOptions {
+            steps: steps.clone()?,
+            bake: *bake,
+            deadline,
+            max_failing,
+            expect: *expect,
+        })
     }
 
     pub(crate) fn host(&self) -> Option<u8> {
@@ -447,7 +527,8 @@ impl Action {
     fn hosts(&self) -> &[Hosts] {
         match self {
             Action::Partition { groups } => groups,
-            Action::Mute { hosts }
+            Action::Mute { hosts, .. }
+            | Action::Drain { hosts }
             | Action::Isolate { hosts }
             | Action::Cut { hosts, .. }
             | Action::Pause { hosts }

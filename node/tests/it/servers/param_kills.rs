@@ -162,14 +162,14 @@ fn a_player_gets_the_end_of_an_event_with_its_value() {
 }
 
 #[test]
-#[ignore = "needs the previous release"]
+#[ignore = "long: needs release 0.6.0"]
 fn older_agent_is_named_and_still_follows_versions_and_rule_kills() {
     let _slot = slot::take();
     let home = folder(&[("rules/a.rules.hcl", RULES)]);
     let home = home.path();
     let controller = Server::agent(home, &solo(home, CHANNEL));
     let seed = controller.process.ready_file()["gossip"].as_str().unwrap().to_owned();
-    let old = cairn().dir(home).program(std::env::var_os("CAIRN_PREVIOUS").unwrap());
+    let old = cairn().dir(home).program(std::env::var_os("CAIRN_BEFORE_0_7").unwrap());
     let old = old.args("agent --api 127.0.0.1:0 --gossip 127.0.0.1:0 --trust keys --name old");
     let old = old.args(&format!("--channel {CHANNEL} --seed {seed} --state old --ready-file"));
     let old = Server::agent(home, &old.arg(home.join("old.json")));

@@ -3,12 +3,12 @@
 use anyhow::Result;
 use cairn_harness::slot;
 
-use super::release::PREVIOUS;
+use super::release::BEFORE_0_7;
 use crate::control::fixture::{Cluster, Node, PROD, Role, assert_contains};
 
 /// Release 0.6 rejects a chain in which a bridge has released the version of a revoked publisher.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the previous release"]
+#[ignore = "long: needs release 0.6.0"]
 async fn a_rollback_reaches_older_agents_after_a_publisher_is_revoked() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
@@ -16,7 +16,7 @@ async fn a_rollback_reaches_older_agents_after_a_publisher_is_revoked() -> Resul
     cluster.add_bridge_key("bridge", "").await?;
     cluster.add(Role::Controller, &[PROD], &[]).await?;
     let old = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
-    cluster.agents[old].set_binary(PREVIOUS.binary().await?);
+    cluster.agents[old].set_binary(BEFORE_0_7.binary().await?);
     cluster.start(old).await?;
     cluster.publish(1).await?;
     cluster.release(PROD, "1.0.0").await?;

@@ -8,8 +8,8 @@ use cairn_harness::Cli;
 use tempfile::TempDir;
 
 use crate::deployment::Layout;
-use crate::game::unit::Unit;
 use crate::record::Journal;
+use crate::unit::Unit;
 use cairn_fixtures::fleet::CHANNEL;
 use cairn_fixtures::network::Network;
 
@@ -18,9 +18,11 @@ pub(crate) const KEYS: &str = "keys";
 const JOIN_FILE: &str = "cairn.join";
 const SEEDS_MAX: u8 = 3;
 
-pub(crate) struct Site {
+pub(crate) struct Testbed {
     pub(crate) layout: Layout,
     pub(crate) journal: Journal,
+    /// Decides the fates of the games.
+    pub(crate) seed: u64,
     /// The `cairn` under test.
     pub(crate) binary: PathBuf,
     /// Empty with an embedded controller.
@@ -31,7 +33,7 @@ pub(crate) struct Site {
     pub(crate) directory: TempDir,
 }
 
-impl Site {
+impl Testbed {
     pub(crate) fn path(&self, relative: impl AsRef<Path>) -> PathBuf {
         self.directory.path().join(relative)
     }

@@ -10,18 +10,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use cairn_harness::Cli;
 use cairn_harness::signal::{self, Signal};
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 use serde_json::Value;
 
-use super::program::Launch;
-use super::{Game, Kind, Report, Source, Version, rules};
+use crate::game::fate::Fate;
+use crate::game::program::Launch;
+use crate::game::{Game, Kind, Report, Source, Version, rules};
 use crate::record::{Ending, GameRun, HEALTH_GRACE, Journal, Place};
 use cairn_fixtures::fleet::CHANNEL;
 
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 const JOB_INTERVAL: Duration = Duration::from_secs(2);
-/// Matches last from this time to half as long again.
-pub(crate) const MATCH_MIN: Duration = Duration::from_secs(16);
-pub(crate) const MATCH_MEAN: Duration = Duration::from_secs(20);
 const FIRST_PORT: u16 = 8_100;
 
 /// The hook creates this file to restart the server, and waits until it is removed.
@@ -42,6 +42,7 @@ pub(crate) struct Unit {
     directory: PathBuf,
     place: Place,
     journal: Journal,
+    rng: StdRng,
     /// Whether its end also ends its pod, instead of causing a restart.
     ends_pod: bool,
     /// The name of the host's agent while the unit is enabled.
@@ -61,6 +62,7 @@ impl Unit {
         host: &Path,
         enter: &Cli,
         journal: Journal,
+        seed: u64,
     ) -> Result<Unit> {
         let directory = host.join(format!("game-{}", place.game));
         let path = match (game.reads, is_in_pod) {
@@ -71,13 +73,16 @@ impl Unit {
             }
         };
         let port = FIRST_PORT + u16::from(place.game);
-        let program = if game.named { format!("game-{}", place.game + 1) } else { String::new() };
+        let program = if game.named { format!("game-{}", game.table + 1) } else { String::new() };
         Ok(Unit {
-            launch: Launch { game, path, port, lasts: None },
+            launch: Launch { game, path, port, fate: Fate::default() },
             command: enter.arg(std::env::current_exe()?).arg("game").env("CAIRN_PROGRAM", program),
             directory,
             place,
             journal,
+            rng: StdRng::seed_from_u64(
+                seed << 16 | u64::from(place.host) << 8 | u64::from(place.game),
+            ),
             ends_pod: is_in_pod && place.game == 0,
             node: None,
             process: None,
@@ -208,18 +213,16 @@ impl Unit {
         let Launch { game, .. } = self.launch;
         let mut record = self.journal.lock();
         let run = record.games.len();
-        let lasts = match game.kind {
-            Kind::Server => None,
-            Kind::Match => Some(MATCH_MIN + MATCH_MIN * (run as u32 * 5 % 9) / 16),
-            Kind::Job => Some(Duration::ZERO),
-        };
-        let launch = serde_json::to_string(&Launch { lasts, ..self.launch.clone() })?;
+        let fate = Fate::draw(game, &mut self.rng);
+        let launch = serde_json::to_string(&Launch { fate, ..self.launch.clone() })?;
         let log = self.directory.with_file_name("games.log");
         let log = File::options().create(true).append(true).open(log)?;
         let mut command = self.command.command(&[launch]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).process_group(0);
         let mut child = command.spawn().context("start a game")?;
-        record.games.push(GameRun::new(self.place, node, game, self.journal.now()));
+        record
+            .games
+            .push(GameRun { fate, ..GameRun::new(self.place, node, game, self.journal.now()) });
         let (output, journal) = (child.stdout.take().context("no stdout")?, self.journal.clone());
         std::thread::spawn(move || record_reports(output, run, &journal));
         self.process = Some((child, run));
@@ -250,6 +253,7 @@ fn record_reports(output: ChildStdout, run: usize, journal: &Journal) {
             Ok(Report::Uses(what)) => run.uses.push((now, what)),
             Ok(Report::Harmed(harm)) => run.harmed = Some((now, harm)),
             Ok(Report::Finishes) => _ = run.ended.get_or_insert((now, Ending::Finished)),
+            Ok(Report::Crashes) => _ = run.ended.get_or_insert((now, Ending::Crashed)),
             Err(_) => break,
         }
     }

@@ -1,0 +1,252 @@
+//! The known limits: the violations that `docs/guarantees.md` admits.
+//!
+//! The checks report every violation, and only this table can keep one from failing a run. An entry describes a
+//! situation by the games and the faults, never by what Cairn could see or by one of its thresholds.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::canary::{Rollout, Truth};
+use super::findings::{DEADLINE, last_absence};
+use super::success::SLACK;
+use crate::fault::Fault;
+use crate::game::{Game, Harm, Kind, Source};
+use crate::record::{Command, Ending, GameRun, Outage, Record};
+use crate::scenario::Action;
+use crate::violation::{Finding, Limit};
+
+/// The time after a restart in which an agent finds its fleet.
+pub(super) const REJOIN: Duration = Duration::from_secs(8);
+
+const SUCCESS: &str = "exit-code-0-means-that-it-happened";
+const CANARIES: &str = "a-harmful-version-stops-at-its-canaries";
+const DURABLE: &str = "decisions-are-durable";
+const VISIBLE: &str = "problems-are-visible";
+
+/// A violation, with the facts by which a limit is recognized.
+#[derive(Clone, Copy)]
+pub(super) enum Case<'a> {
+    HarmPassed(&'a Rollout<'a>),
+    FalseRollback(&'a Rollout<'a>),
+    FalseHold(&'a Rollout<'a>),
+    /// A command succeeded without this host.
+    PassedOver(&'a Command, u8),
+    Undone(&'a Command),
+    /// A host does not follow this command at this time, and no finding says so.
+    Behind(Option<&'a Command>, u8, Duration),
+    UnreportedOutage(&'a Outage),
+    UnreportedCrashes(Game),
+}
+
+type Applies = fn(&Record, Case<'_>) -> bool;
+
+/// The first entry that applies counts.
+pub(super) static LIMITS: [(Limit, Applies); 14] = [
+    (
+        Limit::new("late-harm", CANARIES, "No canary sees harm that begins after the bake time"),
+        |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.truth() == Truth::LateHarm),
+    ),
+    (
+        Limit::new("jobs", VISIBLE, "Jobs are not judged"),
+        |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.victims().all(|run| run.game.kind == Kind::Job)),
+    ),
+    (
+        Limit::new(
+            "small-sample",
+            CANARIES,
+            "A version that crashes only some runs can pass by chance",
+        ),
+        |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.clearly_harmed().next().is_none()),
+    ),
+    (
+        Limit::new(
+            "probed-matches",
+            CANARIES,
+            "A probe cannot tell the end of a match from a crash",
+        ),
+        is_probed_match,
+    ),
+    (
+        Limit::new("young-baseline", CANARIES, "end without an orderly exit, hold a step"),
+        |record, case| matches!(case, Case::FalseHold(rollout) if has_young_baseline(record, rollout)),
+    ),
+    (
+        Limit::new("lost-canary", CANARIES, "The loss of a canary host rolls back"),
+        |_, case| matches!(case, Case::FalseRollback(rollout) if rollout.truth() == Truth::LostCanary),
+    ),
+    (
+        Limit::new("past-grace", CANARIES, "a deploy that outlasts `health_grace`"),
+        |_, case| matches!(case, Case::FalseRollback(rollout) if rollout.truth() == Truth::PastGrace),
+    ),
+    (
+        Limit::new("busy-canary", CANARIES, "More of them hold the step"),
+        |_, case| matches!(case, Case::FalseHold(rollout) if rollout.has_busy_canary()),
+    ),
+    (
+        Limit::new("harmful-baseline", CANARIES, "A server that an earlier version has left down"),
+        |_, case| matches!(case, Case::FalseHold(rollout) | Case::FalseRollback(rollout) if rollout.has_harmful_baseline()),
+    ),
+    (
+        Limit::new(
+            "stopped-agent",
+            SUCCESS,
+            "A command does not count an agent that has stopped gracefully",
+        ),
+        is_stopped_agent,
+    ),
+    (
+        Limit::new("not-durable", DURABLE, "is lost if every pod ends before a controller returns"),
+        |record, case| matches!(case, Case::Undone(command) | Case::Behind(Some(command), ..) if has_lost_every_copy(record, command)),
+    ),
+    (
+        Limit::new("silent-pod", VISIBLE, "A sidecar that is cut off looks like a deleted pod"),
+        is_silent_pod,
+    ),
+    (
+        Limit::new("restarted-agent", VISIBLE, "A restarted agent does not know of games"),
+        has_ended_before_agent,
+    ),
+    (Limit::new("shared-name", VISIBLE, "give it its own `CAIRN_PROGRAM`"), has_shared_name),
+];
+
+impl Case<'_> {
+    pub(super) fn limit(self, record: &Record) -> Option<&'static Limit> {
+        LIMITS.iter().find(|(_, applies)| applies(record, self)).map(|(limit, _)| limit)
+    }
+
+    pub(super) fn finding(self, record: &Record, code: &str, message: String) -> Finding {
+        Finding { limit: self.limit(record), ..Finding::new(code, message) }
+    }
+}
+
+/// Returns the match with which a game ends. Every server of a pod ends with the pod's.
+fn ends_with(record: &Record, game: Game) -> Option<Game> {
+    let first_of_pod =
+        record.games.iter().find(|run| record.layout.is_pod(run.place.host) && run.place.game == 0);
+    let mut games = [game].into_iter().chain(first_of_pod.map(|run| run.game));
+    games.find(|other| other.kind == Kind::Match && game.kind != Kind::Job)
+}
+
+/// A probe shows only harm that cuts every match well short of the usual length, so there must be such a length.
+fn is_probed_match(record: &Record, case: Case<'_>) -> bool {
+    let probed =
+        |game: Game| if game.reads == Source::Files { ends_with(record, game) } else { None };
+    let is_irregular = |game| probed(game).is_some_and(|game| game.varied || game.warm);
+    match case {
+        Case::HarmPassed(rollout) => rollout.clearly_harmed().all(|game| {
+            is_irregular(game) || probed(game).is_some() && rollout.version.share < 100
+        }),
+        Case::FalseHold(_) | Case::FalseRollback(_) => {
+            record.games.iter().any(|run| is_irregular(run.game))
+        }
+        Case::UnreportedCrashes(game) => probed(game).is_some(),
+        Case::UnreportedOutage(outage) => {
+            let has_crashed_late = |run: &GameRun| {
+                let Some((at, Harm::Crash | Harm::Fail)) = run.harmed else { return false };
+                let played = at - run.started;
+                run.started > outage.from && run.fate.lasts.is_none_or(|lasts| played * 2 > lasts)
+            };
+            probed(outage.game).is_some() && runs_of(record, outage).any(has_crashed_late)
+        }
+        _ => false,
+    }
+}
+
+/// Whether a game ends without an orderly exit, and some place has not yet done so repeatedly on the baseline.
+fn has_young_baseline(record: &Record, rollout: &Rollout<'_>) -> bool {
+    let began = rollout.command.began;
+    let changes = record.commands.iter().filter(|command| command.ended <= began);
+    let released = changes.map(|command| command.ended).max().unwrap_or_default();
+    let is_unclear = |game: Game| {
+        (!game.closes || game.reads == Source::Files) && ends_with(record, game).is_some()
+    };
+    record.games.iter().filter(|run| is_unclear(run.game)).any(|GameRun { place, .. }| {
+        let since = released.max(last_absence(record, place.host));
+        let runs = record.games.iter().filter(|run| run.place == *place);
+        runs.filter(|run| (since..began).contains(&run.played_until())).count() < 3
+    })
+}
+
+fn is_stopped_agent(record: &Record, case: Case<'_>) -> bool {
+    let Case::PassedOver(command, host) = case else { return false };
+    let from = command.ended.saturating_sub(REJOIN);
+    let to = command.ended + SLACK;
+    record.faults.iter().filter(|fault| fault.hosts.contains(&host)).any(|fault| {
+        match fault.action {
+            // The agent runs normally between the backup and the restore.
+            Action::Restore { .. } => {
+                [fault.from, fault.to].iter().any(|at| (from..=to + SLACK).contains(at))
+            }
+            Action::Reboot { .. } | Action::ScaleIn { .. } | Action::Upgrade { .. } => {
+                fault.overlaps(from, to)
+            }
+            _ => false,
+        }
+    })
+}
+
+/// Whether a command said that its decision is not durable, and every pod that had it ended before the
+/// controller was back.
+pub(super) fn has_lost_every_copy(record: &Record, command: &Command) -> bool {
+    let holders = record.games.iter().filter(|run| run.started <= command.ended);
+    let holders = BTreeSet::from_iter(holders.map(|run| &run.node));
+    let outlasts_them = |fault: &Fault| {
+        let is_reached = |host| record.paths([fault]).connect(command.host, host);
+        let mut runs = record
+            .games
+            .iter()
+            .filter(|run| holders.contains(&run.node) && is_reached(run.place.host));
+        (fault.disables(0) || !is_reached(0))
+            && runs.all(|run| run.ended.is_some_and(|(at, _)| at < fault.to.saturating_add(REJOIN)))
+    };
+    let mut faults =
+        record.faults.iter().filter(|fault| fault.overlaps(command.began, command.ended));
+    record.layout.is_pod(command.host)
+        && command.output.contains("not durable")
+        && faults.any(outlasts_them)
+}
+
+/// A deleted pod may be a finding only up to the deadline, so one of several that is silent for longer is none.
+fn is_silent_pod(record: &Record, case: Case<'_>) -> bool {
+    let (host, at) = match case {
+        Case::PassedOver(command, host) => (host, command.ended),
+        Case::Behind(_, host, at) => (host, at),
+        _ => return false,
+    };
+    let silences = |fault: &Fault, pod| {
+        record.takes_down(fault, pod) && !matches!(fault.action, Action::Fill { .. })
+    };
+    let faults = || record.faults_in(at, at);
+    let mut pods = record.layout.controllers()..record.layout.hosts;
+    record.layout.is_pod(host)
+        && faults().any(|fault| silences(fault, host) && fault.to.min(at) >= fault.from + DEADLINE)
+        && pods.any(|pod| !faults().any(|fault| silences(fault, pod)))
+}
+
+fn runs_of<'a>(record: &'a Record, outage: &'a Outage) -> impl Iterator<Item = &'a GameRun> {
+    record.games.iter().filter(|run| run.place == outage.place)
+}
+
+fn has_ended_before_agent(record: &Record, case: Case<'_>) -> bool {
+    let Case::UnreportedOutage(outage) = case else { return false };
+    let restarted = last_absence(record, outage.place.host);
+    outage.game.reads == Source::Sdk
+        && runs_of(record, outage)
+            .all(|run| run.ended.is_some_and(|(at, _)| at <= restarted + SLACK))
+}
+
+/// Whether the game is one of several processes of a program that also plays matches, where one fewer is normal.
+fn has_shared_name(record: &Record, case: Case<'_>) -> bool {
+    let Case::UnreportedOutage(outage) = case else { return false };
+    let plays_on = |run: &GameRun| {
+        let is_alike =
+            !(run.game.named || outage.game.named) || run.game.table == outage.game.table;
+        is_alike
+            && (run.game.reads, run.game.kind, run.place.host)
+                == (Source::Sdk, Kind::Match, outage.place.host)
+            && run.ended.is_some_and(|(at, ending)| ending == Ending::Finished && at > outage.from)
+    };
+    let is_hung = runs_of(record, outage)
+        .any(|run| run.ended.is_none() && matches!(run.harmed, Some((_, Harm::Hang))));
+    outage.game.reads == Source::Sdk && !is_hung && record.games.iter().any(plays_on)
+}
