@@ -12,6 +12,8 @@ use super::schedule::{Fault, InjectedFault};
 pub struct SimConfig {
     /// Number of nodes, 1 to 10,000.
     pub nodes: u32,
+    /// The nodes from this index on can only dial out, as behind NAT. The others are their seeds.
+    pub dial_out_from: Option<u32>,
     /// Virtual duration of fault injection. Up to [`SimConfig::settle_max`] without faults follows.
     pub duration: Duration,
     /// Virtual time in which the fleet must converge after faults end (I10).
@@ -40,6 +42,7 @@ impl Default for SimConfig {
     fn default() -> SimConfig {
         SimConfig {
             nodes: 5,
+            dial_out_from: None,
             duration: Duration::from_secs(600),
             settle_max: Duration::from_secs(30),
             epoch: None,

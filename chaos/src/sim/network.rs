@@ -142,13 +142,15 @@ pub(crate) struct Network {
     pub(crate) side: Vec<u8>,
     /// If set, only traffic from side 1 to side 0 is blocked.
     pub(crate) one_way: bool,
+    /// The nodes from this index on accept no connections.
+    dial_out_from: Option<u32>,
     pub(crate) traffic: Traffic,
 }
 
 impl Network {
-    pub(crate) fn new(nodes: usize) -> Network {
+    pub(crate) fn new(nodes: usize, dial_out_from: Option<u32>) -> Network {
         let (side, traffic) = (vec![0; nodes], Traffic::default());
-        Network { connections: Vec::new(), side, one_way: false, traffic }
+        Network { connections: Vec::new(), side, one_way: false, dial_out_from, traffic }
     }
 
     /// Accounts for a frame sent from `side` of connection `number`, and returns its arrival time.
@@ -173,6 +175,11 @@ impl Network {
     pub(crate) fn is_blocked(&self, from: usize, to: usize) -> bool {
         let (from, to) = (self.side[from], self.side[to]);
         from != to && (!self.one_way || from > to)
+    }
+
+    /// Whether `to` accepts connections from `from`, apart from partitions.
+    pub(crate) fn is_dialable(&self, from: usize, to: usize) -> bool {
+        from == to || self.dial_out_from.is_none_or(|first| to < first as usize)
     }
 
     /// Whether no connection can be opened between two nodes.

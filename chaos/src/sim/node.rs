@@ -264,6 +264,10 @@ impl World {
             return;
         }
         let mut config = config(index, self.nodes.len(), &self.faults, self.config.bug);
+        if let Some(first) = self.config.dial_out_from {
+            let seeds = (0..self.nodes.len()).take(first as usize);
+            config.gossip.seeds = seeds.filter(|seed| *seed != index).map(address).collect();
+        }
         config.gossip.started_ms = if self.has(Bug::NoEras) { 0 } else { self.wall_ms(index) };
         if self.config.has_disasters {
             config.cursor_lost_after = Duration::from_secs(90);

@@ -20,7 +20,7 @@ const DECODED_EVERY: u64 = 32;
 pub(super) const RESET_DELAY: (Duration, Duration) =
     (Duration::from_micros(10), Duration::from_millis(30));
 
-/// A dial fails if the other process stays paused for this long.
+/// A dial fails if the other process does not answer for this long.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Idle time after which a connection is closed.
@@ -68,10 +68,13 @@ impl World {
     pub(super) fn dial(&mut self, node: usize, addr: &Address, expected: Option<Peer>) {
         let (to, boot) = (index_of(addr).min(self.nodes.len() - 1), self.nodes[node].boot);
         let latency = self.latency(node, to);
-        // A dial across a partition fails only after a timeout.
-        let delay = match self.network.is_separated(node, to) {
-            true => self.rng.around(Duration::from_millis(1_500)),
-            false => latency * 3,
+        // A dial to a dial-out host or across a partition fails only after a timeout.
+        let delay = if !self.network.is_dialable(node, to) {
+            HANDSHAKE_TIMEOUT
+        } else if self.network.is_separated(node, to) {
+            self.rng.around(Duration::from_millis(1_500))
+        } else {
+            latency * 3
         };
         self.after(delay, SimEvent::Dialled { node, boot, to, expected });
     }
@@ -90,6 +93,7 @@ impl World {
         let accepts = self.nodes[to].is_up()
             && self.nodes[to].paused_until.since(self.now) < HANDSHAKE_TIMEOUT
             && !self.network.is_separated(node, to)
+            && self.network.is_dialable(node, to)
             && self.handshake(node, to);
         if accepts && node != to {
             self.establish(node, to);

@@ -71,7 +71,7 @@ fn short() -> Config {
     Config { duration: Duration::from_secs(45), ..Config::default() }
 }
 
-fn sweep(seeds: impl Iterator<Item = u64>, config: &Config) -> Coverage {
+pub(crate) fn sweep(seeds: impl Iterator<Item = u64>, config: &Config) -> Coverage {
     let mut coverage = Coverage::default();
     for seed in seeds {
         let report = run(seed, config);

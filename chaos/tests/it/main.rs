@@ -5,8 +5,10 @@
 
 mod control;
 mod defects;
+mod dial_out;
 mod elastic;
 mod invariants;
+mod matches;
 mod month;
 mod node_hours;
 mod overload;

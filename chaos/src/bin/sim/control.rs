@@ -22,6 +22,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
         duration: options.duration.unwrap_or(default.duration),
         verbose: options.config.verbose,
         has_games: options.has_games,
+        dial_out_from: options.config.dial_out_from,
         bug: None,
     };
     let is_ok = if options.task == Task::Defects {
@@ -47,7 +48,7 @@ fn check(options: &Options, config: &Config) -> bool {
     });
     let seconds = started.elapsed().as_secs_f64();
     println!("{coverage}{seeds_count} seeds in {seconds:.1} s, {failed_count} with violations");
-    if config.has_games && !options.is_single {
+    if coverage.of("good versions") > 0 && !options.is_single {
         print_false_alarms(&coverage);
     }
     failed_count == 0
@@ -100,7 +101,8 @@ fn replay_flags(options: &Options) -> String {
     let minutes =
         options.duration.map(|duration| format!(" --minutes {}", duration.as_secs() / 60));
     let defect = options.control_defect.map(|seeded| format!(" --defect {}", seeded.name));
-    [nodes, minutes, defect].into_iter().flatten().collect()
+    let dial_out = options.config.dial_out_from.map(|first| format!(" --dial-out {first}"));
+    [nodes, dial_out, minutes, defect].into_iter().flatten().collect()
 }
 
 /// Prints the first seed that detects each seeded defect, and returns whether all were detected.

@@ -29,6 +29,7 @@ options:
   --disasters     lose zones and every disk, with small logs, sidecars and a timer, on 6 nodes
   --jobs N        threads for --seeds (default 2)
   --nodes N       nodes of the fleet (default 5)
+  --dial-out N    with --seed or --seeds: all but the first N nodes can only dial out
   --minutes N     virtual minutes with faults (default 10)
   --days N        days of restarts and replaced hosts instead, with epochs as in the agent
   --only A,B      inject only these faults of the seed's schedule
@@ -145,6 +146,7 @@ fn parse_option(
         }
         "--jobs" => options.jobs = number(value)?.clamp(1, 256),
         "--nodes" => options.nodes = Some(number(value)?.clamp(1, 10_000) as u32),
+        "--dial-out" => options.config.dial_out_from = Some(number(value)?.clamp(1, 10_000) as u32),
         "--minutes" => {
             options.config.duration = Duration::from_secs(number(value)? * 60);
             options.duration = Some(options.config.duration);
@@ -354,6 +356,9 @@ fn replay_flags(options: &Options) -> String {
     let mut text = String::new();
     if let Some(nodes) = options.nodes {
         text += &format!(" --nodes {nodes}");
+    }
+    if let Some(first) = options.config.dial_out_from {
+        text += &format!(" --dial-out {first}");
     }
     if options.config.has_disasters {
         text += " --disasters";

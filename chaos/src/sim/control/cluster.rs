@@ -179,7 +179,8 @@ impl Cluster {
     /// Creates a cluster without machines, faults or workload.
     pub(super) fn vacant(seed: u64, config: &Config, environment: Faults, mut rng: Rng) -> Cluster {
         let nodes = config.nodes_max.max(1) + 1;
-        let sizes = SimConfig { nodes, ..SimConfig::default() };
+        let sizes =
+            SimConfig { nodes, dial_out_from: config.dial_out_from, ..SimConfig::default() };
         let mut world = World::with_stopped_nodes(seed, &sizes, environment, Rng::new(seed, 1));
         world.tap = Some(Default::default());
         world.ignores_fleets = config.bug == Some(Bug::HandshakeIgnoresFleet);

@@ -201,6 +201,7 @@ impl Cluster {
     /// Returns the running agents whose addresses a node knows.
     fn seeds_of(&self, slot: usize) -> Vec<usize> {
         let mut seeds = self.running();
+        seeds.retain(|seed| self.world.network.is_dialable(slot, *seed));
         if self.world.now < self.unlisted_until {
             seeds.retain(|seed| self.is_controller(*seed) == self.is_controller(slot));
         }

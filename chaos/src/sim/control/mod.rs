@@ -48,7 +48,10 @@ use std::time::Duration;
 use cairn_gossip::Time;
 
 pub use self::bugs::{BUGS, Bug, SeededDefect};
-pub use self::game_rollout::{DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT};
+pub use self::game_rollout::{
+    DEFERRAL_SEEDS, HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS, LATE_CRASH_SEEDS,
+    MATCH_SCENARIOS_COUNT, MATCH_SEEDS, SCENARIOS_COUNT, match_scenario,
+};
 pub use self::large::{Stage, large};
 pub use self::overload::overload;
 pub use self::search::{run_with_defect, run_without_defect};
@@ -62,6 +65,8 @@ const CHANNELS: [&str; 3] = ["arena/prod", "hunt/prod", "hunt/test"];
 pub struct Config {
     /// Maximum number of concurrent nodes. The fleet starts with three quarters of them.
     pub nodes_max: u32,
+    /// The nodes from this index on can only dial out, as behind NAT. The others are their seeds.
+    pub dial_out_from: Option<u32>,
     /// Virtual duration of fault injection. A fault-free period follows.
     pub duration: Duration,
     /// Whether to run one rollout among simulated games, instead of the workload and its faults.
@@ -82,6 +87,7 @@ impl Default for Config {
     fn default() -> Config {
         Config {
             nodes_max: 8,
+            dial_out_from: None,
             duration: Duration::from_secs(180),
             has_games: false,
             bug: None,

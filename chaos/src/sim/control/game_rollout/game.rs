@@ -11,7 +11,7 @@ use crate::sim::rng::Rng;
 /// The period at which games act.
 pub(super) const FRAME: Duration = Duration::from_millis(100);
 /// The period at which an SDK reports progress.
-const REPORT_PERIOD: Duration = Duration::from_secs(1);
+pub(super) const REPORT_PERIOD: Duration = Duration::from_secs(1);
 /// The time that a supervisor takes to restart a process. A probe would miss a shorter one.
 pub(super) const RESTART: (Duration, Duration) =
     (Duration::from_millis(1_100), Duration::from_secs(2));

@@ -14,15 +14,15 @@ const PROBE_PERIOD: Duration = Duration::from_secs(1);
 const TOLERANCE: Tolerance = Tolerance { grace: Duration::from_secs(60), threshold: None };
 const JOB_PERIOD: Duration = Duration::from_secs(2);
 /// The length of an outage, and of each run during it.
-const OUTAGE: Duration = Duration::from_secs(15);
-const OUTAGE_RUN: Duration = Duration::from_secs(2);
+pub(super) const OUTAGE: Duration = Duration::from_secs(15);
+pub(super) const OUTAGE_RUN: Duration = Duration::from_secs(2);
 /// The time that a server is down in a deploy.
 const DEPLOY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(20));
 /// Number of ended processes that an agent lists.
-const ENDED_MAX: usize = 16;
+pub(super) const ENDED_MAX: usize = 16;
 
 /// Returns whether this frame is the first at or after `at`.
-fn is_reached(at: Time, now: Time) -> bool {
+pub(super) fn is_reached(at: Time, now: Time) -> bool {
     at <= now && now.since(at) < FRAME
 }
 

@@ -5,6 +5,7 @@
 mod deferral;
 mod game;
 mod host;
+mod matches;
 mod regression;
 mod scenario;
 
@@ -15,6 +16,9 @@ use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{BundleRef, Step, Time};
 
 use self::game::{FRAME, Game, RESTART};
+pub use self::matches::row::{
+    HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS, MATCH_SCENARIOS_COUNT, MATCH_SEEDS, match_scenario,
+};
 use self::scenario::{Behavior, Disturbance, Regression, Scenario};
 pub use self::scenario::{DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT};
 use super::client::{Intent, Request};
@@ -51,6 +55,8 @@ struct GameRollout {
     onset: Duration,
     bake: Duration,
     canaries_count: usize,
+    /// Whether passing the first step counts as completion.
+    stops_at_second_step: bool,
     /// The start of the scenario's disturbance, once it is known.
     disturbed_at: Option<Time>,
     started_at: Time,
@@ -58,7 +64,11 @@ struct GameRollout {
 }
 
 pub(super) fn run(seed: u64, config: &Config) -> Report {
-    let mut rollout = GameRollout::new(seed, config);
+    if let Some(report) = matches::run(seed, config) {
+        return report;
+    }
+    let config = Config { nodes_max: config.nodes_max.max(NODES_MIN), ..config.clone() };
+    let mut rollout = GameRollout::new(seed, &config);
     rollout.start_fleet();
     rollout.roll_out();
     rollout.record_result();
@@ -68,9 +78,8 @@ pub(super) fn run(seed: u64, config: &Config) -> Report {
 impl GameRollout {
     fn new(seed: u64, config: &Config) -> GameRollout {
         let (scenario, mut rng) = (Scenario::of(seed), Rng::new(seed, 32));
-        let config = Config { nodes_max: config.nodes_max.max(NODES_MIN), ..config.clone() };
         let environment = faults::environment(&mut rng);
-        let mut cluster = Cluster::vacant(seed, &config, environment, Rng::new(seed, 31));
+        let mut cluster = Cluster::vacant(seed, config, environment, Rng::new(seed, 31));
         let bake_ms = rng.between(25_000, 45_000);
         let onset_ms = match scenario.regression {
             Some(Regression::CrashLoop | Regression::FailuresAroundRestart) => {
@@ -95,6 +104,7 @@ impl GameRollout {
             onset: Duration::from_millis(onset_ms),
             bake: Duration::from_millis(bake_ms),
             canaries_count: 0,
+            stops_at_second_step: scenario.harms_all(),
             disturbed_at: None,
             started_at: Time::ZERO,
             cluster,
@@ -115,14 +125,19 @@ impl GameRollout {
         self.cluster.start_on_new_disk(slot);
     }
 
-    /// Starts the agents and their games, and runs them on the baseline for a while.
-    fn start_fleet(&mut self) {
-        self.canaries_count = if self.tolerates_a_failure() { 2 } else { 1 + self.rng.below(2) };
+    /// Starts the agents, and releases the first version.
+    fn release_baseline(&mut self) {
         self.cluster.slots().for_each(|slot| self.start_host(slot));
         self.run_for(SETTLING);
         let target = self.cluster.versions.build(CHANNEL, None, &mut self.rng);
         self.submit(Intent::Release { target, strategy: None, watch: false });
         self.run_for(SETTLING);
+    }
+
+    /// Starts the agents and their games, and runs them on the baseline for a while.
+    fn start_fleet(&mut self) {
+        self.canaries_count = if self.tolerates_a_failure() { 2 } else { 1 + self.rng.below(2) };
+        self.release_baseline();
         let is_observed = self.scenario.behavior != Behavior::Unobserved;
         let count = match self.scenario.regression {
             _ if !is_observed => 0,
@@ -233,6 +248,10 @@ impl GameRollout {
 
     /// Runs for a period, or until the rollout has ended.
     fn run_for(&mut self, period: Duration) {
+        self.run_frames(period, Self::run_frame);
+    }
+
+    fn run_frames(&mut self, period: Duration, mut run_frame: impl FnMut(&mut Self, usize)) {
         let end = self.cluster.world.now.plus(period);
         while self.cluster.world.now < end && self.ending().is_none() {
             let frame = self.cluster.world.now.plus(FRAME);
@@ -249,7 +268,7 @@ impl GameRollout {
                     self.cluster.observe();
                 }
             }
-            self.cluster.slots().skip(CONTROLLERS).for_each(|slot| self.run_frame(slot));
+            self.cluster.slots().skip(CONTROLLERS).for_each(|slot| run_frame(self, slot));
             self.cluster.observe();
         }
     }
@@ -259,7 +278,7 @@ impl GameRollout {
         let write = self.cluster.observer.timeline.writes.last()?;
         let directive = &write.directive;
         let has_spread =
-            self.scenario.harms_all() && directive.rollout.as_ref().is_some_and(|one| one.step > 0);
+            self.stops_at_second_step && directive.rollout.as_ref().is_some_and(|one| one.step > 0);
         let has_ended = matches!(write.writer, Writer::Controller(_))
             && (directive.rollout.is_none() || has_spread);
         let is_live = directive.target == self.target;
@@ -267,13 +286,18 @@ impl GameRollout {
         has_ended.then(|| (ending, directive.reason.clone()))
     }
 
-    fn record_result(&mut self) {
-        let (ending, reason) = self.ending().unwrap_or_else(|| {
+    /// As [`Self::ending`], but a rollout that still runs counts as held.
+    fn final_ending(&mut self) -> (Ending, String) {
+        self.ending().unwrap_or_else(|| {
             let progress = self.cluster.node(0).map(|Node { process, core, now }| {
                 process.control.progress(core, CHANNEL, now).detail
             });
             (Ending::Held, progress.unwrap_or_default())
-        });
+        })
+    }
+
+    fn record_result(&mut self) {
+        let (ending, reason) = self.final_ending();
         let elapsed = self.cluster.world.now.since(self.started_at);
         if self.scenario.behavior == Behavior::RareCrashes
             && self.is_large()

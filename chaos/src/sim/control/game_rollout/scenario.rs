@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::match_scenario;
 use crate::timeline::Ending;
 
 /// Baseline behavior of games under every version.
@@ -161,6 +162,10 @@ impl Scenario {
             has_pods: false,
             has_one_step: false,
         };
+        // These seeds bring their own games.
+        if match_scenario(seed).is_some() {
+            return scenario;
+        }
         if DEFERRAL_SEEDS.contains(&seed) {
             scenario.deferral = Some(DEFERRALS[seed as usize % DEFERRALS.len()]);
             return scenario;

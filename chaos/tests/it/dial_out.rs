@@ -1,0 +1,51 @@
+//! Fleets with hosts that can only dial out, as behind NAT.
+
+use std::time::Duration;
+
+use cairn_chaos::sim::{Report, SimConfig, control, run};
+
+use crate::control::sweep;
+
+/// Runs hosts around one seed node without faults, and then releases a version.
+fn around_one_seed(hosts_count: u32, dial_out_from: Option<u32>) -> Report {
+    let config = SimConfig {
+        nodes: hosts_count + 1,
+        dial_out_from,
+        duration: Duration::from_secs(60),
+        script: Some([].into()),
+        ..SimConfig::default()
+    };
+    run(1, &config)
+}
+
+#[test]
+fn a_few_dial_out_hosts_get_versions_and_events() {
+    let report = around_one_seed(4, Some(1));
+    assert!(report.violations.is_empty(), "{report}");
+    assert!(report.counts.activated > 0 && report.counts.delivered > 0, "{}", report.counts);
+}
+
+#[test]
+#[ignore = "slow: a sweep of seeds"]
+fn dial_out_canaries_pass_a_good_version_and_stop_a_harmful_one() {
+    let config = control::Config { has_games: true, dial_out_from: Some(2), ..Default::default() };
+    let coverage = sweep([0, 7].into_iter(), &config);
+    assert_eq!(coverage.of("good version, Steady: Completed"), 1, "{coverage}");
+    assert_eq!(coverage.of("CrashLoop, Steady: RolledBack"), 1, "{coverage}");
+}
+
+/// An expected failure: the seed serves only its neighbors, and the other hosts cannot dial each other.
+#[test]
+#[ignore = "slow: a large fleet"]
+fn many_dial_out_hosts_are_not_all_served() {
+    let reachable = around_one_seed(24, None);
+    assert!(reachable.violations.is_empty(), "{reachable}");
+    let report = around_one_seed(24, Some(1));
+    let unserved = report.violations.iter().filter(|found| found.message.contains("serves None"));
+    let unserved_count = unserved.count();
+    println!("{unserved_count} of 24 hosts have no version");
+    assert!(
+        unserved_count > 0,
+        "every host is served: assert that there is no violation\n{report}"
+    );
+}
