@@ -125,7 +125,7 @@ impl<'a> Monitor<'a> {
                 && (layout.is_pod(observer.number)
                     || record
                         .faults_in(now, now)
-                        .any(|fault| fault.hosts.contains(&observer.number)));
+                        .any(|fault| record.touches(fault, observer.number)));
             let is_shown = status
                 .shown
                 .iter()

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use cairn_harness::{Cli, Output, eventually_within, exit};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
@@ -61,7 +61,7 @@ impl<'a> Operator<'a> {
         let publish = cli.arg("publish").arg(self.source(version)?);
         let number = format!("--version {version}");
         eventually_within(timeout, async || publish.ok(&number).await).await?;
-        cli.run(&format!("rollout {version} --reason first --timeout {}s", timeout.as_secs())).await
+        roll_out(&cli, &format!("{version} --reason first --timeout {}s", timeout.as_secs())).await
     }
 
     /// Runs a step's command. A new version gets `value`. Returns `None` if there was nothing to do.
@@ -419,6 +419,19 @@ impl<'a> Operator<'a> {
         }
         if self.has_games() {
             sleep(SLACK).await;
+        }
+    }
+}
+
+/// Runs a `rollout` in a new fleet, which refuses it until some host of the channel has joined. It may time out.
+pub(crate) async fn roll_out(cli: &Cli, arguments: &str) -> Result<Output> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let output = cli.arg("rollout").run(arguments).await?;
+        match output.code() {
+            Some(exit::OK | exit::TIMEOUT) => return Ok(output),
+            Some(exit::USAGE) if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
+            _ => bail!("{output}"),
         }
     }
 }

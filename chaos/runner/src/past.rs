@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::fleet::Fleet;
 use crate::game::{Version, rules};
+use crate::operator::roll_out;
 use crate::scenario::Past;
 use crate::testbed::KEYS;
 
@@ -22,10 +23,7 @@ pub(crate) async fn create(past: Past, fleet: &Fleet) -> Result<()> {
         let publish = cli.arg("publish").arg(&folder);
         eventually(async || publish.ok(&format!("--version 0.0.{number}")).await).await?;
         // A host that lags must still get the first version, which is checked.
-        let output = cli.run(&format!("rollout 0.0.{number} --reason past --timeout 3s")).await?;
-        if output.code() != Some(cairn_harness::exit::TIMEOUT) {
-            output.try_exits(cairn_harness::exit::OK)?;
-        }
+        roll_out(&cli, &format!("0.0.{number} --reason past --timeout 3s")).await?;
     }
     let endpoint = controller.api.borrow().clone().context("the controller is not running")?;
     for first in (0..past.events).step_by(BATCH_COUNT as usize) {

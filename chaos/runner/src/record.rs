@@ -12,7 +12,7 @@ use crate::fault::{Fault, Paths};
 use crate::game::fate::Fate;
 use crate::game::{Game, Harm, Kind, Use, Version};
 use crate::network::Topology;
-use crate::scenario::StagedOptions;
+use crate::scenario::{Action, StagedOptions};
 
 /// The time that a probed server has to start.
 pub(crate) const HEALTH_GRACE: Duration = Duration::from_secs(30);
@@ -250,6 +250,19 @@ impl Record {
     /// Whether a fault makes a host's agent unable to work, or cuts it off from the controllers.
     pub(crate) fn takes_down(&self, fault: &Fault, host: u8) -> bool {
         fault.disables(host) || self.paths([fault]).cut_off(host)
+    }
+
+    /// Whether a fault acts on a host. A partition names every host, but acts only on those that it cuts off from
+    /// a controller, or from etcd.
+    pub(crate) fn touches(&self, fault: &Fault, host: u8) -> bool {
+        if !matches!(fault.action, Action::Partition { .. }) {
+            return fault.hosts.contains(&host);
+        }
+        let mut controllers = 0..self.layout.controllers();
+        if host == self.layout.hosts {
+            return self.layout.has_etcd() && controllers.any(|other| fault.loss(other, host) > 0);
+        }
+        controllers.any(|other| !self.paths([fault]).connect(host, other))
     }
 
     /// Whether no fault and no outage touches a period.

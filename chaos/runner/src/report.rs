@@ -71,7 +71,7 @@ fn summary(runs: &[Result<Outcome, Unfinished>]) -> Markup {
             @if violated > 0 {
                 strong class="bad" { "✗ Invariants were violated" }
                 " in " (violated) " of " (scenarios(finished)) ". "
-            } @else if expected > 0 {
+            } @else if expected + known > 0 {
                 strong class="good" { "✓ No new violation" } " in " (scenarios(finished)) "; "
                 (expected) " failed as expected. "
             } @else if finished > 0 {
@@ -305,7 +305,8 @@ mod tests {
             delivered: 5,
             idle_bytes: Some(100.0),
             findings,
-            rollouts: Vec::new(),
+            within_limits: Vec::new(),
+            coverage: Default::default(),
             logs: String::new(),
         }
     }

@@ -221,7 +221,6 @@ async fn release_first(operator: &Operator<'_>, fleet: &Fleet) -> Result<Option<
     let failure = if output.code() == Some(exit::TIMEOUT) {
         Some(output.stderr.trim().to_owned())
     } else {
-        output.try_exits(exit::OK)?;
         // The command has waited only for the members that its controller knew.
         let served = eventually_within(limit, async || {
             for host in fleet.hosts().iter().filter(|host| layout.serves_channel(host.number)) {

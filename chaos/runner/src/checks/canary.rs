@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use cairn_harness::exit;
 
-use super::limits::Case;
+use super::limits::{Case, REJOIN};
 use super::sample::Sample;
 use super::success::SLACK;
 use super::{Coverage, Judged};
 use crate::fault::Fault;
+use crate::game::program::CLEANUP;
 use crate::game::{Game, Harm, Kind, Source, Version};
 use crate::record::{Command, Ending, GameRun, HEALTH_GRACE, Intent, RECOVERY, Record};
 use crate::scenario::{Action, CANARY_STEP, StagedOptions};
@@ -84,13 +85,16 @@ pub(super) struct Rollout<'a> {
     record: &'a Record,
     pub(super) command: &'a Command,
     pub(super) version: Version,
-    staged: &'a StagedOptions,
+    pub(super) staged: &'a StagedOptions,
 }
 
 impl Rollout<'_> {
     fn judge(&self) -> Judged {
         let Rollout { record, command, .. } = self;
-        let message = |problem| format!("{command} {problem}: {}", command.output);
+        let message = |problem| match self.verdict() {
+            Verdict::Completed => format!("{command} {problem}"),
+            _ => format!("{command} {problem}: {}", command.output),
+        };
         let has_harmed = self.harmed_until(Duration::MAX).next().is_some();
         let (case, code, problem) = match self.verdict() {
             _ if has_harmed && self.has_left_canaries() => (
@@ -138,10 +142,7 @@ impl Rollout<'_> {
             Truth::Harmful
         } else if self.version.harm.is_some() {
             Truth::LateHarm
-        } else if self
-            .faults()
-            .any(|fault| self.canaries_during(fault).any(|host| self.loses(fault, host)))
-        {
+        } else if self.lost_canaries() > self.staged.max_failing.into() {
             Truth::LostCanary
         } else if self.is_past_grace() {
             Truth::PastGrace
@@ -156,6 +157,29 @@ impl Rollout<'_> {
 
     fn faults(&self) -> impl Iterator<Item = &Fault> {
         self.record.faults_in(self.command.began, self.command.ended)
+    }
+
+    /// Whether no game was harmed during the first step, which the delay of the harm explains.
+    pub(super) fn is_harm_late(&self) -> bool {
+        let Version { harm, after, .. } = self.version;
+        let cleanup = if harm == Some(Harm::Fail) { CLEANUP } else { Duration::ZERO };
+        // A match may end just before its harm, so that only the next one shows it.
+        self.truth() == Truth::LateHarm && after * 2 + cleanup + SLACK > self.staged.bake
+    }
+
+    pub(super) fn has_harmed_only_jobs(&self) -> bool {
+        self.truth() == Truth::Harmful && self.victims().all(|run| run.game.kind == Kind::Job)
+    }
+
+    /// A pod's host may lose one pod after another, so losses are counted and not hosts.
+    fn lost_canaries(&self) -> usize {
+        let faults =
+            self.faults().filter(|fault| fault.to.saturating_add(REJOIN) >= self.command.began);
+        faults
+            .map(|fault| {
+                self.canaries_during(fault).filter(|host| self.loses(fault, *host)).count()
+            })
+            .sum()
     }
 
     /// Whether a fault is the loss of a host: its agent fails, or is silent for good or up to the operator's deadline.
@@ -239,7 +263,7 @@ impl Rollout<'_> {
         self.faults().any(|fault| {
             let mut needed =
                 (0..layout.controllers()).chain([layout.hosts]).chain(self.canaries_during(fault));
-            needed.any(|host| fault.hosts.contains(&host))
+            needed.any(|host| self.record.touches(fault, host))
         })
     }
 
@@ -293,7 +317,7 @@ impl Rollout<'_> {
     }
 
     /// Returns the runs that the version harmed during the first step.
-    pub(super) fn victims(&self) -> impl Iterator<Item = &GameRun> {
+    fn victims(&self) -> impl Iterator<Item = &GameRun> {
         self.harmed_until(self.observed_until())
     }
 

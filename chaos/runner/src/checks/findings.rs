@@ -9,7 +9,7 @@ use super::limits::Case;
 use super::sample::Sample;
 use super::success::Decision;
 use crate::fault::Fault;
-use crate::game::{Game, Kind as GameKind, Source};
+use crate::game::{Kind as GameKind, Source};
 use crate::record::{Command, Ending, HEALTH_GRACE, Intent, Record};
 use crate::scenario::Action;
 use crate::violation::Limit;
@@ -17,7 +17,7 @@ use crate::violation::Limit;
 /// The time within which a problem must become a finding, by C11.
 pub(super) const DEADLINE: Duration = Duration::from_secs(60);
 /// A version's crashes need a finding if chance explains them less often than this.
-const CHANCE_MAX: f64 = 1e-6;
+pub(super) const CHANCE_MAX: f64 = 1e-6;
 /// The time in which a timer is retried, its event is delivered, and the monitor looks again.
 const TIMER_RESUMPTION: Duration = Duration::from_secs(15);
 /// The time within which a finding must end.
@@ -78,8 +78,12 @@ impl Problem {
         let faults = || record.faults_in(now, now);
         let paths = record.paths(faults());
         let Some(host) = self.host else {
-            let is_blind = self.kind == Kind::Timer || paths.cut_off(observer);
-            return has_code(self.kind.finding_codes()) || is_blind && has_code(&NO_CONTROLLER);
+            let is_blind = (0..record.layout.hosts).any(|host| {
+                !paths.connect(observer, host) || faults().any(|fault| fault.disables(host))
+            });
+            return has_code(self.kind.finding_codes())
+                || (self.kind == Kind::Timer || is_blind) && has_code(&NO_CONTROLLER)
+                || self.kind == Kind::Crashes && is_blind && has_code(&["member_down"]);
         };
         let layout = record.layout;
         let is_apart = !paths.connect(observer, host);
@@ -89,7 +93,7 @@ impl Problem {
             || shown.words.contains(&format!("host-{host}"))
             || self.kind == Kind::Host
                 && faults()
-                    .any(|fault| fault.hosts.contains(&observer) && fault.hosts.contains(&host));
+                    .any(|fault| record.touches(fault, observer) && record.touches(fault, host));
         is_named && (has_code(self.kind.finding_codes()) || is_silent && has_code(&["member_down"]))
             || (layout.is_controller(host) || is_apart) && has_code(&NO_CONTROLLER)
     }
@@ -100,7 +104,7 @@ impl Kind {
     fn finding_codes(self) -> &'static [&'static str] {
         match self {
             Kind::GameDown | Kind::Crashes => {
-                &["crash_loop", "probe_failing", "game_gone", "game_hung"]
+                &["crash_loop", "probe_failing", "game_gone", "game_hung", "rollout_stalled"]
             }
             Kind::WrongVersion => {
                 &["member_lagging", "game_stuck", "drift", "version_rejected", "disk_full"]
@@ -169,9 +173,22 @@ pub(crate) fn due(record: &Record, now: Duration) -> Vec<Problem> {
         );
     }
     if let Some(Decision { value, since: decided, command }) = Decision::last(record) {
-        for game in crashing_matches(record, value, now.saturating_sub(DEADLINE)) {
-            let text = format!("clearly more matches of game {} crash", game.table + 1);
-            add(Kind::Crashes, None, decided, Some(Case::UnreportedCrashes(game)), text);
+        let matches = record.games.iter().filter(|run| run.game.kind == GameKind::Match);
+        for (table, game) in BTreeMap::from_iter(matches.map(|run| (run.game.table, run.game))) {
+            let until = now.saturating_sub(DEADLINE);
+            let live =
+                Sample::of(record, table, until, |used| used.value == value && used.harm.is_some());
+            let baseline = Sample::of(record, table, until, |used| used.harm.is_none());
+            if live.chance(Sample::expected(game)) < CHANCE_MAX {
+                let text = format!("clearly more matches of game {} crash", table + 1);
+                add(
+                    Kind::Crashes,
+                    None,
+                    decided,
+                    Some(Case::UnreportedCrashes(game, live, baseline)),
+                    text,
+                );
+            }
         }
         for run in record.games.iter().filter(|run| run.played_until() > now) {
             let Some((since, what)) = run.last_use(now) else { continue };
@@ -247,20 +264,6 @@ pub(crate) fn lone_hung_disk(record: &Record, from: Duration, to: Duration) -> O
     let hang = record.faults.iter().filter(is_hang).find(|fault| fault.overlaps(from, from))?;
     let host = hang.hosts.iter().copied().find(|host| !record.layout.is_pod(*host));
     host.filter(|_| record.faults_in(hang.from, to).count() == 1)
-}
-
-/// Returns the games of which clearly more matches had crashed on a harmful version by `until`.
-fn crashing_matches(record: &Record, value: u32, until: Duration) -> impl Iterator<Item = Game> {
-    let matches = record.games.iter().filter(|run| run.game.kind == GameKind::Match);
-    BTreeMap::from_iter(matches.map(|run| (run.game.table, run.game))).into_values().filter(
-        move |game| {
-            let live = Sample::of(record, game.table, until, |used| {
-                used.value == value && used.harm.is_some()
-            });
-            live.chance(Sample::of(record, game.table, until, |used| used.harm.is_none()))
-                < CHANCE_MAX
-        },
-    )
 }
 
 /// Returns the end of the last fault that stopped a host's agent, which is [`Duration::MAX`] while it lasts.

@@ -1,16 +1,17 @@
 //! The known limits: the violations that `docs/guarantees.md` admits.
 //!
-//! The checks report every violation, and only this table can keep one from failing a run. An entry describes a
-//! situation by the games and the faults, never by what Cairn could see or by one of its thresholds.
+//! The checks report every violation, and only this table can keep one from failing a run. An entry describes
+//! its situation by the games and the faults, in the terms of the guarantees.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::canary::{Rollout, Truth};
-use super::findings::{DEADLINE, last_absence};
+use super::findings::{CHANCE_MAX, DEADLINE, last_absence};
+use super::sample::Sample;
 use super::success::SLACK;
 use crate::fault::Fault;
-use crate::game::{Game, Harm, Kind, Source};
+use crate::game::{Game, Harm, Kind, Source, Use};
 use crate::record::{Command, Ending, GameRun, Outage, Record};
 use crate::scenario::Action;
 use crate::violation::{Finding, Limit};
@@ -35,7 +36,8 @@ pub(super) enum Case<'a> {
     /// A host does not follow this command at this time, and no finding says so.
     Behind(Option<&'a Command>, u8, Duration),
     UnreportedOutage(&'a Outage),
-    UnreportedCrashes(Game),
+    /// The runs of a game on the live version, and on harmless ones.
+    UnreportedCrashes(Game, Sample, Sample),
 }
 
 type Applies = fn(&Record, Case<'_>) -> bool;
@@ -44,11 +46,11 @@ type Applies = fn(&Record, Case<'_>) -> bool;
 pub(super) static LIMITS: [(Limit, Applies); 14] = [
     (
         Limit::new("late-harm", CANARIES, "No canary sees harm that begins after the bake time"),
-        |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.truth() == Truth::LateHarm),
+        |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.is_harm_late()),
     ),
     (
         Limit::new("jobs", VISIBLE, "Jobs are not judged"),
-        |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.victims().all(|run| run.game.kind == Kind::Job)),
+        |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.has_harmed_only_jobs()),
     ),
     (
         Limit::new(
@@ -56,7 +58,7 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
             CANARIES,
             "A version that crashes only some runs can pass by chance",
         ),
-        |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.clearly_harmed().next().is_none()),
+        is_small_sample,
     ),
     (
         Limit::new(
@@ -133,38 +135,61 @@ fn is_probed_match(record: &Record, case: Case<'_>) -> bool {
         |game: Game| if game.reads == Source::Files { ends_with(record, game) } else { None };
     let is_irregular = |game| probed(game).is_some_and(|game| game.varied || game.warm);
     match case {
-        Case::HarmPassed(rollout) => rollout.clearly_harmed().all(|game| {
-            is_irregular(game) || probed(game).is_some() && rollout.version.share < 100
-        }),
+        Case::HarmPassed(rollout) => {
+            rollout.truth() == Truth::Harmful
+                && rollout.clearly_harmed().all(|game| {
+                    is_irregular(game) || probed(game).is_some() && rollout.version.share < 100
+                })
+        }
         Case::FalseHold(_) | Case::FalseRollback(_) => {
             record.games.iter().any(|run| is_irregular(run.game))
         }
-        Case::UnreportedCrashes(game) => probed(game).is_some(),
+        Case::UnreportedCrashes(game, ..) => probed(game).is_some(),
         Case::UnreportedOutage(outage) => {
-            let has_crashed_late = |run: &GameRun| {
-                let Some((at, Harm::Crash | Harm::Fail)) = run.harmed else { return false };
-                let played = at - run.started;
-                run.started > outage.from && run.fate.lasts.is_none_or(|lasts| played * 2 > lasts)
-            };
-            probed(outage.game).is_some() && runs_of(record, outage).any(has_crashed_late)
+            let matches = record.games.iter().filter(|run| run.game.kind == Kind::Match);
+            let shortest = matches.filter_map(|run| run.fate.lasts).min().unwrap_or_default();
+            let used = runs_of(record, outage).filter_map(|run| run.uses.last()).last();
+            probed(outage.game).is_some()
+                && used.is_some_and(|(_, Use { version, .. })| {
+                    version.harm != Some(Harm::Hang) && version.after * 2 > shortest
+                })
         }
         _ => false,
     }
 }
 
-/// Whether a game ends without an orderly exit, and some place has not yet done so repeatedly on the baseline.
+/// Whether matches end within the bake time and without an orderly exit, and had not done so repeatedly in each
+/// place on the baseline when the step stalled.
 fn has_young_baseline(record: &Record, rollout: &Rollout<'_>) -> bool {
-    let began = rollout.command.began;
-    let changes = record.commands.iter().filter(|command| command.ended <= began);
-    let released = changes.map(|command| command.ended).max().unwrap_or_default();
-    let is_unclear = |game: Game| {
-        (!game.closes || game.reads == Source::Files) && ends_with(record, game).is_some()
-    };
-    record.games.iter().filter(|run| is_unclear(run.game)).any(|GameRun { place, .. }| {
-        let since = released.max(last_absence(record, place.host));
-        let runs = record.games.iter().filter(|run| run.place == *place);
-        runs.filter(|run| (since..began).contains(&run.played_until())).count() < 3
-    })
+    let Rollout { command, staged, .. } = rollout;
+    let uses = record.games.iter().filter_map(|run| run.last_use(command.began));
+    let baseline = uses.max_by_key(|(since, _)| *since).map(|(_, what)| what.version);
+    let unclear = record.games.iter().filter(|GameRun { game, .. }| {
+        (!game.closes || game.reads == Source::Files) && ends_with(record, *game).is_some()
+    });
+    let endings = unclear.clone().filter(|run| {
+        run.ended
+            .is_some_and(|(at, how)| how != Ending::Restarted && at + staged.bake < command.ended)
+            && run.uses.last().map(|(_, what)| what.version) == baseline
+    });
+    let servers = record.games.iter().filter(|run| run.game.kind != Kind::Job);
+    unclear.clone().any(|run| run.played_until() - run.started < staged.bake)
+        && endings.count() < 2 * BTreeSet::from_iter(servers.map(|run| run.place)).len()
+}
+
+fn is_small_sample(record: &Record, case: Case<'_>) -> bool {
+    match case {
+        Case::HarmPassed(rollout) => {
+            let spares_some = rollout.version.share < 100
+                || record.games.iter().any(|run| run.game.varied || run.game.warm);
+            spares_some && rollout.clearly_harmed().next().is_none()
+        }
+        Case::UnreportedCrashes(_, live, baseline) => {
+            let spares_none = live.clean == 0 && live.crashed > 5;
+            !spares_none && live.chance(baseline) >= CHANCE_MAX
+        }
+        _ => false,
+    }
 }
 
 fn is_stopped_agent(record: &Record, case: Case<'_>) -> bool {
@@ -238,13 +263,11 @@ fn has_ended_before_agent(record: &Record, case: Case<'_>) -> bool {
 /// Whether the game is one of several processes of a program that also plays matches, where one fewer is normal.
 fn has_shared_name(record: &Record, case: Case<'_>) -> bool {
     let Case::UnreportedOutage(outage) = case else { return false };
-    let plays_on = |run: &GameRun| {
-        let is_alike =
-            !(run.game.named || outage.game.named) || run.game.table == outage.game.table;
-        is_alike
-            && (run.game.reads, run.game.kind, run.place.host)
-                == (Source::Sdk, Kind::Match, outage.place.host)
-            && run.ended.is_some_and(|(at, ending)| ending == Ending::Finished && at > outage.from)
+    let outages = record.outages();
+    let plays_on = |GameRun { game, place, .. }: &GameRun| {
+        (!(game.named || outage.game.named) || game.table == outage.game.table)
+            && (game.reads, game.kind, place.host) == (Source::Sdk, Kind::Match, outage.place.host)
+            && !outages.iter().any(|other| other.place == *place && other.to == Duration::MAX)
     };
     let is_hung = runs_of(record, outage)
         .any(|run| run.ended.is_none() && matches!(run.harmed, Some((_, Harm::Hang))));

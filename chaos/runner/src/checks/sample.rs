@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::game::Version;
+use crate::game::{Game, Version};
 use crate::record::{Ending, Record};
 
 /// The runs of one `[[game]]` that ended by themselves.
@@ -13,6 +13,12 @@ pub(super) struct Sample {
 }
 
 impl Sample {
+    /// Returns a thousand runs with the share of crashes that the scenario injects, and at least a few.
+    pub(super) fn expected(game: Game) -> Sample {
+        let crashed = u32::from(game.crashes.max(1)) * 10;
+        Sample { crashed, clean: 1_000 - crashed }
+    }
+
     /// Counts the runs that ended by `until` on one of the selected versions.
     pub(super) fn of(
         record: &Record,

@@ -78,11 +78,10 @@ pub(crate) fn check(record: &Record, now: Duration, coverage: &mut Coverage) -> 
         }
         let served = run.uses.first().map(|(at, _)| *at).or(run.ended.map(|(at, _)| at));
         let until = served.unwrap_or(now);
-        let touches = |fault: &Fault| {
-            fault
-                .hosts
-                .iter()
-                .any(|host| *host == run.place.host || record.layout.is_controller(*host))
+        let touches = |fault| {
+            (0..record.layout.controllers())
+                .chain([run.place.host])
+                .any(|host| record.touches(fault, host))
         };
         if until > run.started + RECOVERY + record.transfer_time
             && !record.faults_in(until.saturating_sub(REJOIN), until).any(touches)
@@ -184,7 +183,8 @@ fn revoked_key_accepted(
     let revocation =
         earlier.iter().find(is_revocation).ok_or("followed a revocation that failed")?;
     let mut faults = record.faults_in(revocation.began, command.ended);
-    if faults.any(|fault| fault.hosts.iter().any(|host| record.layout.is_controller(*host))) {
+    if faults.any(|fault| (0..record.layout.controllers()).any(|host| record.touches(fault, host)))
+    {
         return Err("ran while a controller may have lacked the revocation");
     }
     let message = format!("{command} depends on a revoked key, but was not refused");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::canary::{self, Truth, Verdict};
-use super::findings::{self, Kind, Shown};
+use super::findings::{self, Shown};
 use super::limits::LIMITS;
 use super::{Coverage, success};
 use crate::deployment::{Deployment, Layout};
@@ -238,7 +238,11 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
             record =
                 record.start(2, start, OLD).game(2, |run| (run.game, run.ended) = (game, ended));
         }
-        record.start(2, count * 20, OLD).game(2, |run| run.game = game).stage(NEW, 5, 1)
+        record
+            .start(2, count * 20, OLD)
+            .game(2, |run| run.game = game)
+            .stage(NEW, 5, 1)
+            .staged(|staged| staged.bake = s(21))
     };
     let some = Version { share: 30, ..BAD };
     let crashing =
@@ -250,7 +254,9 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
     let held_with_probe = || {
         let record = held_after_matches(0).game(2, |run| run.game.closes = true).start(2, 0, OLD);
         let record = record.game(1, |run| run.game.kind = crate::game::Kind::Match);
-        record.game(2, |run| (run.place.game, run.game.reads) = (1, Source::Files))
+        record
+            .game(2, |run| (run.place.game, run.game.reads) = (1, Source::Files))
+            .game(2, |run| run.ended = Some((s(20), Ending::Shutdown)))
     };
     let deployed = |reads, at, gate| {
         let mut record = fails();
@@ -321,7 +327,12 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
             (Harmful, RolledBack),
             "C9.harm_passed",
         ),
-        (fleet().stage(BAD, 0, 2).crash(1, 115), (LateHarm, Completed), "late-harm"),
+        (
+            fleet().stage(Version { after: s(14), ..BAD }, 0, 2).crash(1, 115),
+            (LateHarm, Completed),
+            "late-harm",
+        ),
+        (fleet().stage(BAD, 0, 2).crash(1, 115), (LateHarm, Completed), "C9.harm_passed"),
     ] {
         let mut coverage = Coverage::default();
         canary::check(&record, &mut coverage);
@@ -382,6 +393,7 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
         ),
         (looping().fault("reboot", 1, 20, 21), 200, "GameDown"),
         (some_crash(3), 200, ""),
+        (some_crash(8), 200, "small-sample"),
         (some_crash(20), 199, ""),
         (some_crash(20), 200, "Crashes"),
         (beside(dead(), "server"), 70, "GameDown"),

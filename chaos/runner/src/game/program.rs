@@ -16,7 +16,7 @@ use cairn_fixtures::fleet::CHANNEL;
 use cairn_harness::signal::{self, Signal};
 
 const FRAME: Duration = Duration::from_millis(100);
-const CLEANUP: Duration = Duration::from_secs(3);
+pub(crate) const CLEANUP: Duration = Duration::from_secs(3);
 
 /// The argument of `cairn-chaos game`, as JSON.
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -114,9 +114,14 @@ fn json(value: DeValue<'_>) -> Result<Value> {
         }
         DeValue::Table(table) => {
             let entries = table.into_iter().map(|(name, value)| {
-                Ok((name.into_inner().into_owned(), json(value.into_inner())?))
+                let name = name.into_inner().into_owned();
+                let value = json(value.into_inner()).context(name.clone())?;
+                Ok((name, value))
             });
             Value::Object(entries.collect::<Result<_>>()?)
+        }
+        DeValue::Float(number) => {
+            bail!("{} is not a whole number; write 3 for 3 percent", number.as_str())
         }
         other => bail!("unsupported value type: {}", other.type_str()),
     })

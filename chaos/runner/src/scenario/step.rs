@@ -411,7 +411,9 @@ impl Step {
             let end = if layout.has_games() { "last" } else { "first" };
             chosen = chosen.context(match layout.deployment {
                 Deployment::Sidecars => "pods are never restored".to_owned(),
-                _ => format!("the {end} {count} publish and are never replaced or restored"),
+                _ => {
+                    format!("the {end} {count} publish and are never replaced, drained or restored")
+                }
             });
         }
         let chosen = chosen?;

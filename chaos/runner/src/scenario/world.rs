@@ -11,7 +11,8 @@ use serde::Deserialize;
 use super::{Hosts, Scenario, length};
 use crate::network::{Topology, Uplink};
 
-const DELAY_MAX: Duration = Duration::from_secs(1);
+/// More than any route on land has.
+const DELAY_MAX: Duration = Duration::from_millis(250);
 /// TCP hardly works beyond this.
 const LOSS_PERCENT_MAX: u8 = 20;
 const KBIT_MIN: u32 = 64;
