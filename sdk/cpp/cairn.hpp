@@ -428,7 +428,7 @@ public:
     }
     Rules(const Rules&) = delete;
     Rules& operator=(const Rules&) = delete;
-    /// Also runs after an error, so it counts as a crash if the process ends within two seconds. Call `close` first.
+    /// Also runs after an error, so it counts as a crash if the process then fails. Call `close` first.
     ~Rules() { cairn_release(rules_, !is_pinned_ && std::uncaught_exceptions() > 0); }
 
     /// Closes the rules now. With `failed`, health gates count a crash; otherwise an orderly exit.

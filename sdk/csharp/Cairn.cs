@@ -213,7 +213,7 @@ namespace Cairn
         }
 
         /// <summary>Closes the handle. It also runs after an exception, so health gates count a crash if the
-        /// process ends within two seconds: see Finish.</summary>
+        /// process then fails: see Finish.</summary>
         public void Dispose() { handle.Dispose(); }
 
         /// <summary>Closes the handle and reports an orderly exit. Call it where the game ends normally, not in

@@ -8,7 +8,7 @@ use crate::factory::EvaluatorFactory;
 use crate::follower::{Command, Follower, lock};
 use crate::fork::{self, Section};
 use crate::reporter::Reporter;
-use crate::{Error, Result};
+use crate::{Error, Result, exit};
 
 /// Dropping it stops the thread.
 #[derive(Debug)]
@@ -29,6 +29,7 @@ impl Background {
             follower.state = state;
         }
         fork::disown_in_child(Arc::downgrade(&follower.reporter));
+        exit::watch(&follower.reporter);
         let (factory, reporter) = (Arc::clone(&follower.factory), Arc::clone(&follower.reporter));
         let state = (!follower.is_standalone).then(|| follower.state.clone());
         let (channel, follower) = (follower.channel.clone(), Arc::new(Mutex::new(follower)));

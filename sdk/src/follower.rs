@@ -19,7 +19,7 @@ use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
 use crate::map::GenerationWord;
 use crate::permissions::{self, FileKind};
 use crate::reporter::{self, Reporter};
-use crate::{Error, Evaluator, ImageBytes, Result, Version, kills};
+use crate::{Error, Evaluator, ImageBytes, Result, Version, exit, kills};
 
 /// Poll interval when the reader requests no poll.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const STARTUP_INTERVAL: Duration = Duration::from_millis(200);
 /// Base of the exponential backoff after a failed poll.
 const BACKOFF_BASE: Duration = Duration::from_millis(50);
-/// Dropping a reader counts as an orderly close, not a crash, if the process keeps running for this long.
+/// Where no exit status follows, dropping a reader is no crash if the process keeps running for this long.
 const CRASH_WINDOW: Duration = Duration::from_secs(2);
 
 /// A prepared version for the game to swap in.
@@ -190,7 +190,8 @@ impl Follower {
             drop(section);
             std::thread::sleep(CRASH_WINDOW);
             let _section = Section::enter();
-            lock(&reporter).end(true);
+            lock(&reporter).release(exit::IS_REPORTED);
+            exit::retain(reporter);
         }
     }
 

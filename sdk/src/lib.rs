@@ -93,7 +93,7 @@
 //! feature `wasmtime` on a host that cannot map executable memory.
 //!
 //! `unsafe` is confined to `map.rs` (mapping files), `code/machine.rs` (loading machine code),
-//! `fork.rs` (installing fork handlers) and `runner.rs` (the address of an instance's memory).
+//! `fork.rs` and `exit.rs` (installing handlers) and `runner.rs` (the address of an instance's memory).
 
 pub mod agent;
 mod background;
@@ -109,6 +109,7 @@ pub mod engine;
 mod error;
 mod evaluator;
 pub mod events;
+mod exit;
 mod factory;
 mod follower;
 mod fork;

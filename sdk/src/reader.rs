@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// frame. In the child of a fork, an inherited reader restarts its thread, and reports as a game of its own.
 ///
 /// End with [`Reader::close`]. A drop cannot tell a normal return from `?`, so it counts as a crash if the thread
-/// is panicking or the process ends within two seconds.
+/// is panicking or the process then exits with an error. Without an exit status, it must live for two more seconds.
 #[derive(Debug)]
 pub struct Reader {
     /// `None` until there is an agent.

@@ -33,6 +33,10 @@ pub(crate) struct Reporter {
     pub(crate) progress: Arc<Progress>,
     /// Whether the last report has been sent.
     is_ended: bool,
+    /// Whether the agent still awaits the exit status, although the last report has been sent.
+    is_released: bool,
+    /// The process that it reports for.
+    pid: u32,
     /// Whether a forked child has inherited the reporter, and has not used its reader yet.
     is_inherited: bool,
     /// Whether to report counts and progress, and whether to sample inputs. Signals are always sent.
@@ -88,6 +92,8 @@ impl Reporter {
             dir: dir.to_owned(),
             progress: Arc::default(),
             is_ended: false,
+            is_released: false,
+            pid: std::process::id(),
             is_inherited: false,
             alarms_count: 0,
             pins: Vec::new(),
@@ -108,6 +114,7 @@ impl Reporter {
         self.meters.iter().for_each(|meter| drop(meter.collect()));
         (self.state.game.reader, self.state.game.process) = ids();
         self.is_inherited = false;
+        self.pid = std::process::id();
         self.report();
     }
 
@@ -179,6 +186,39 @@ impl Reporter {
         self.send_counts();
         // Pins may keep the reporter alive.
         self.link = None;
+    }
+
+    /// Sends the last report of a dropped reader. An agent before 0.8 takes it for an orderly exit.
+    pub(crate) fn release(&mut self, has_exit_status: bool) {
+        if has_exit_status && !self.is_ended {
+            self.is_released = true;
+            self.progress.set(Activity::Released);
+            self.report();
+        }
+        self.end(true);
+        self.meters.clear();
+    }
+
+    /// Reports the exit status, unless the game has said how it ended. While the agent is connected this allocates
+    /// nothing, because games call `exit` from signal handlers.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    pub(crate) fn exit(&mut self, activity: Activity) {
+        if self.pid != std::process::id() || !(self.is_released || self.needs_final_report()) {
+            return;
+        }
+        self.is_ended = true;
+        if std::mem::take(&mut self.is_released) {
+            self.connect_and_flush();
+        }
+        self.flush();
+        let mut buffer = [0; 2_048];
+        if self.unsent.is_empty()
+            && let Some(link) = &mut self.link
+            && let Some(frame) = self.state.game.activity_frame(activity, &mut buffer)
+        {
+            // If the socket is full, the agent sees an ending without a status.
+            let _ = link.write_all(frame);
+        }
     }
 
     /// Whether a connected agent still expects this reader's final report.

@@ -138,7 +138,10 @@ impl<'a> Monitor<'a> {
         } else if let Some(host) = host.filter(|_| problem.kind == Kind::GameDown) {
             let view = doctor(host).await?;
             // Like `status --check` without `--strict`, `doctor` only warns of a game that is gone or hung.
-            if !view.has_failed && !words(&view.text).contains(&host.name()) {
+            if !view.has_failed
+                && !words(&view.text).contains(&host.name())
+                && !view.text.contains("crash_rate")
+            {
                 self.report_missing("C11.doctor", problem, &view).await;
             }
         }
@@ -242,7 +245,9 @@ async fn doctor(host: &Host) -> Result<View> {
     let output = doctor.run(&[host.path("cairn.toml")]).await?;
     let report = output.try_json().unwrap_or_default();
     let failed = items(&report["checks"]).iter().filter(|check| check["result"] != "ok");
-    let is_down = |one: &&Value| one["code"] == "game_gone" || one["code"] == "game_hung";
+    let is_down = |one: &&Value| {
+        matches!(one["code"].as_str(), Some("game_gone" | "game_hung" | "crash_rate"))
+    };
     let warnings = items(&report["warnings"]).iter().filter(is_down);
     Ok(View {
         shown: Vec::new(),

@@ -13,19 +13,6 @@ use crate::control::sweep;
 ///
 /// To save time, the search for a failure skips the given number of the scenario's seeds.
 const EXPECTED_FAILURES: &[(&str, usize)] = &[
-    // An exit with 0 looks like a crash, unless the SDK was closed.
-    ("Harmless, Unclosed, hosts", 0),
-    ("SomeMatches, Unclosed, hosts", 0),
-    ("SomeMatches, Unclosed, pods", 1),
-    // The share of crashed runs is not compared with the baseline's.
-    ("SomeMatches, Closing, hosts", 0),
-    ("SomeMatches, Closing, pods", 13),
-    ("Harmless, Closing, Outage, hosts", 5),
-    // An error that closes the SDK looks like a clean ending.
-    ("SlowCleanup, Closing, hosts", 1),
-    ("SlowCleanup, Closing, pods", 0),
-    ("SlowCleanup, Persistent, hosts", 0),
-    ("SlowCleanup, Persistent, pods", 0),
     // A drained host that vanishes counts as a failed canary.
     ("Harmless, Closing, Drain, hosts", 0),
 ];
@@ -68,12 +55,10 @@ fn exactly_the_expected_scenarios_fail() {
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
-fn samples_count_the_outcome_of_a_step_with_about_ten_runs() {
-    let harmless = sweep(HARMLESS_SAMPLE_SEEDS.take(4), &config());
-    assert_eq!(harmless.of("sample: PassedFirstStep"), 4, "{harmless}");
-    assert!((30..80).contains(&harmless.of("runs ended on the new version")), "{harmless}");
-    let harmful = sweep(HARMFUL_SAMPLE_SEEDS.take(4), &config());
-    let outcomes = ["PassedFirstStep", "RolledBack", "Held"];
-    let counts = outcomes.map(|outcome| harmful.of(&format!("sample: {outcome}")));
-    assert_eq!(counts.iter().sum::<u64>(), 4, "{harmful}");
+fn a_step_with_about_ten_runs_tells_30_percent_of_crashes_from_2() {
+    let harmless = sweep(HARMLESS_SAMPLE_SEEDS.take(40), &config());
+    assert_eq!(harmless.of("sample: PassedFirstStep"), 40, "{harmless}");
+    assert!((300..800).contains(&harmless.of("runs ended on the new version")), "{harmless}");
+    let harmful = sweep(HARMFUL_SAMPLE_SEEDS.take(40), &config());
+    assert!(harmful.of("sample: RolledBack") >= 30, "{harmful}");
 }

@@ -1,7 +1,8 @@
 //! Golden files for status reports and kill notices.
 
 use cairn_games::{
-    Adoption, GameHealth, GameState, History, Hold, LastRun, Lengths, Measurements, Servers, Tally,
+    Adoption, Counts, GameHealth, GameState, History, Hold, LastRun, Lengths, Measurements, Runs,
+    Servers, Tally, Verdict,
 };
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{NodeId, Notice, Signature};
@@ -27,11 +28,33 @@ pub(crate) fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
     bytes
 }
 
+pub(crate) fn runs() -> Runs {
+    let record = cairn_games::Record {
+        counts: Counts {
+            clean: 501,
+            crashed: 502,
+            failed: 503,
+            lost: 504,
+            played: 505,
+            played_ms: 506,
+        },
+        servers: 507,
+        proven: 508,
+        unclosed_ms: Some((509, 510)),
+        early_exits: 512,
+        longest_ms: 511,
+        has_baked: true,
+    };
+    Runs(vec![(Digest([5; 32]), [("match".into(), record)].into())])
+}
+
 /// Returns a report of release 0.5.1 with every field set. Its booleans are the bits of `flags`.
 fn report(flags: u16) -> Report {
     let flag = |bit: u8| flags & (1 << bit) != 0;
     let rejection = |code: &str| Some(Rejection { code: code.into(), reason: "too slow".into() });
     Report {
+        runs: Default::default(),
+        verdicts: Default::default(),
         name: "game-1".into(),
         channels: vec![ChannelReport {
             channel: "hunt/prod".into(),
@@ -234,6 +257,21 @@ fn status_report_with_game_health() {
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     report.rollouts[1].lengths = Lengths { usual_ms: 416, usual_count: 9, longest_ms: 417 };
     let bytes = golden("report-lengths.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+    let verdict = Verdict {
+        summary: Some("counts".into()),
+        wait: Some("waiting".into()),
+        passes_at_deadline: true,
+        alarm: Some("crashes".into()),
+        compared: ["a".into()].into(),
+        normal: ["b".into()].into(),
+        finishing: ["c".into()].into(),
+        outages: ["d".into()].into(),
+        failures: Default::default(),
+    };
+    report.runs = [("hunt/prod".into(), runs())].into();
+    report.verdicts = [("hunt/beta".into(), verdict)].into();
+    let bytes = golden("report-runs.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -8,7 +8,7 @@ pub(crate) mod details;
 #[cfg(test)]
 mod tests;
 
-use cairn_games::{GameHealth, LastRun, Lengths, Measurements, Servers};
+use cairn_games::{GameHealth, LastRun, Lengths, Measurements, Runs, Servers, Verdict};
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
@@ -22,6 +22,7 @@ use cairn_types::status::{
 use cairn_types::traffic::{ANY_TRIGGER, Usage};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::archive::digests::StateDigests;
@@ -40,8 +41,10 @@ pub(crate) const LEVEL_GAMES: u8 = 4;
 pub(crate) const LEVEL_TARGETING: u8 = 5;
 /// The feature level of release 0.7: reports on each server, and rollbacks of stalled steps.
 pub(crate) const LEVEL_SERVERS: u8 = 6;
+/// The feature level of release 0.8: counts of clean and crashed runs.
+pub(crate) const LEVEL_RUNS: u8 = 7;
 /// The feature level of this release.
-pub(crate) const LEVEL: u8 = LEVEL_SERVERS;
+pub(crate) const LEVEL: u8 = LEVEL_RUNS;
 
 /// Returns the reporting interval for fast-changing counts, so that a fleet sends at most 50 reports a
 /// second.
@@ -129,6 +132,10 @@ pub(crate) struct Report {
     pub(crate) last_runs: Vec<LastRun>,
     /// Set by a controller: the channel and last server of each crash loop that spans pods.
     pub(crate) pod_loops: Vec<(String, String)>,
+    /// The node's runs, by channel. Not reported before 0.8, like `verdicts`.
+    pub(crate) runs: BTreeMap<String, Runs>,
+    /// Set by a controller: what the fleet's runs say about each channel's version.
+    pub(crate) verdicts: BTreeMap<String, Verdict>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -326,6 +333,8 @@ impl Report {
                     || self.overrides.pop().is_some()
                     || self.refusals.pop().is_some()
                     || self.usage.pop().is_some()
+                    || self.verdicts.pop_last().is_some()
+                    || self.runs.pop_last().is_some()
                     || self.games.pop().is_some()
                     || self.last_runs.pop().is_some()
                     || self.pod_loops.pop().is_some()
@@ -416,7 +425,9 @@ impl Report {
             &self.last_runs,
             &self.pod_loops,
         );
-        let mut bytes = postcard::to_extend(&(fields, tail, &lengths), bytes).unwrap_or_default();
+        let mut bytes =
+            postcard::to_extend(&(fields, tail, &lengths, &self.runs, &self.verdicts), bytes)
+                .unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
         let are_empty = [
             self.deviations.is_empty(),
@@ -436,6 +447,8 @@ impl Report {
             self.last_runs.is_empty(),
             self.pod_loops.is_empty(),
             lengths.is_empty(),
+            self.runs.is_empty(),
+            self.verdicts.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -506,6 +519,8 @@ impl Report {
         report.is_embedded = take_or_default(rest);
         (report.last_runs, report.pod_loops) = (take_or_default(rest), take_or_default(rest));
         let lengths: Vec<Lengths> = take_or_default(rest);
+        report.runs = take_or_default(rest);
+        report.verdicts = take_or_default(rest);
         report.rollouts.iter_mut().zip(lengths).for_each(|(part, one)| part.lengths = one);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);

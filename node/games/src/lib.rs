@@ -2,12 +2,9 @@
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
-mod lengths;
-mod monitor;
-mod pods;
 pub mod probe;
-mod slot;
-mod tally;
+mod runs;
+mod timing;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,10 +14,14 @@ use cairn_types::error_rate::ErrorSample;
 use cairn_types::liveness::{Lag, Liveness, Server};
 use serde::{Deserialize, Serialize};
 
-pub use self::lengths::Lengths;
-pub use self::monitor::{CanaryStep, Monitor, Observation};
-pub use self::pods::{LastRun, Pods};
-pub use self::tally::Tally;
+pub use self::runs::counter::{Counter, Snapshot};
+pub use self::runs::ledger::{Ledger, Membership};
+pub use self::runs::watch::{Subject, Verdict, Watch};
+pub use self::runs::{Counts, Record, Runs};
+pub use self::timing::lengths::Lengths;
+pub use self::timing::monitor::{CanaryStep, Monitor, Observation};
+pub use self::timing::pods::{LastRun, Pods};
+pub use self::timing::tally::Tally;
 
 /// A run is short below this length, whatever the bake time.
 pub const SHORT_MAX: Duration = Duration::from_secs(60);

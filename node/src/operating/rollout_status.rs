@@ -130,12 +130,15 @@ pub(super) async fn follow(
         {
             plan = Some(rollout.to_plan().map_err(Failure::internal)?);
             let line = describe(&progress);
-            if line != last {
+            // The counts of runs change with every match.
+            let state: String =
+                line.split("; ").filter(|part| !part.contains(" crashed, baseline ")).collect();
+            if state != last {
                 match format {
                     Format::Json => output::json(&progress)?,
                     Format::Table => output::note(&line),
                 }
-                last = line;
+                last = state;
             }
             // A step that has recovered after its deadline gets its bake time.
             healthy_since =

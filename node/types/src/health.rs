@@ -80,6 +80,7 @@ codes! {
         Drift = "drift",
     }
     GameWarning {
+        CrashRate = "crash_rate",
         GameGone = "game_gone",
         GameHung = "game_hung",
         GameSignal = "game_signal",

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_merkle::Digest;
+
 /// A snapshot. Games that report neither progress nor exits, such as those with a 0.5 SDK, are not in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Liveness {
@@ -26,6 +28,14 @@ pub struct Server {
     pub name: String,
     pub is_probed: bool,
     pub state: ServerState,
+    /// Whether the process's exit status decided `state`, and not an explicit close or a lost connection.
+    pub has_exit_status: bool,
+    /// The version that the game last reported; `None` if the agent evaluates for it.
+    pub loaded: Option<Digest>,
+    /// The versions that it has pinned.
+    pub pinned: Vec<Digest>,
+    /// The time from its first evaluation to its last.
+    pub evaluated_for: Duration,
     /// The length of the run so far. That of a probed server ends at its last success.
     pub age: Duration,
     /// The time since the last progress, up to the end of the run; zero while a game is declared idle.
@@ -46,7 +56,9 @@ pub enum ServerState {
     Up,
     /// A probe fails, below a threshold that the operator has set.
     Stalled,
-    /// The run has ended with an orderly exit.
+    /// The process lives on without its SDK. Its exit status may still make the run `Closed` or `Ended`.
+    Released,
+    /// The run has closed its SDK, or has exited with 0.
     Closed,
     /// The run has ended in any other way.
     Ended,
@@ -55,7 +67,7 @@ pub enum ServerState {
 impl Server {
     #[must_use]
     pub fn is_running(&self) -> bool {
-        !matches!(self.state, ServerState::Closed | ServerState::Ended)
+        !matches!(self.state, ServerState::Released | ServerState::Closed | ServerState::Ended)
     }
 
     /// Returns the length of the run up to its last progress.

@@ -21,6 +21,19 @@ pub const ANY_TRIGGER: &str = "*";
 /// Counts by name.
 pub type Tally = BTreeMap<String, u64>;
 
+/// The ended runs of one program on one version.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProgramRuns {
+    pub channel: String,
+    pub version: String,
+    pub program: String,
+    /// The runs that closed their SDK or exited with 0.
+    pub clean: u64,
+    pub crashed: u64,
+    /// Whether most runs end without reporting how, so that only their timing tells a crash.
+    pub depends_on_timing: bool,
+}
+
 /// The games of one channel on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {

@@ -691,7 +691,7 @@ void cairn_close(struct cairn_rules *rules);
 
 /**
  * Frees a handle like `cairn_close`, for error paths, finalizers and exit handlers. Health gates count a
- * crash if `failed` is set, or if the process ends within two seconds.
+ * crash if `failed` is set, or if the process then fails; see docs/games-reference.md.
  */
 void cairn_release(struct cairn_rules *rules,
                    bool failed);

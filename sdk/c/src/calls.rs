@@ -152,7 +152,7 @@ pub unsafe extern "C" fn cairn_close(rules: *mut cairn_rules) {
 }
 
 /// Frees a handle like `cairn_close`, for error paths, finalizers and exit handlers. Health gates count a
-/// crash if `failed` is set, or if the process ends within two seconds.
+/// crash if `failed` is set, or if the process then fails; see docs/games-reference.md.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_release(rules: *mut cairn_rules, failed: bool) {
     // SAFETY: The handle is open or null, and is not used again.

@@ -1,7 +1,7 @@
 import { named } from "./question.js";
 
 /** The game's activities; see docs/socket.md. @internal */
-export const Activity = { quiet: 0, active: 1, idle: 2, closed: 3 } as const;
+export const Activity = { quiet: 0, active: 1, idle: 2, closed: 3, exited: 4, failed: 5 } as const;
 
 /** The kinds of reads, in the order of a progress frame. @internal */
 export const Read = { param: 0, table: 1, file: 2 } as const;
@@ -36,29 +36,45 @@ export class Reads {
 /** How long a process must outlive `close` for that to count as orderly without an exit code. */
 const SURVIVAL_MS = 2000;
 
-/** The callbacks of `whenSettled` that have not run yet. */
-const unsettled = new Set<(isOrderly: boolean) => void>();
+/** The exit codes that stand for SIGINT and SIGTERM. */
+const SIGNALLED = [130, 143];
+
+/** Returns the activity that reports an exit code. @internal */
+export function ending(exitCode: number, isClosed: boolean): number {
+  if (exitCode === 0) {
+    return isClosed ? Activity.closed : Activity.exited;
+  }
+  return SIGNALLED.includes(exitCode) ? Activity.quiet : Activity.failed;
+}
+
+/** The callbacks of `atExit`. They share one listener, because Node warns of more than ten. */
+const unsettled = new Set<(exitCode: number) => void>();
 
 function settle(exitCode: number): void {
   unsettled.forEach((end) => {
-    end(exitCode === 0);
+    end(exitCode);
   });
 }
 
-/**
- * Calls `end` after `SURVIVAL_MS`, or at an earlier exit. By then, an error that was passing through `finally`
- * blocks has set the exit code, even if they await other cleanup. An exit handler is too late to call this.
- * @internal
- */
-export function whenSettled(end: (isOrderly: boolean) => void): void {
-  if (unsettled.add(end).size === 1) {
+/** Calls `end` when the process exits. @internal */
+export function atExit(end: (exitCode: number) => void): void {
+  if (unsettled.size === 0) {
     process.on("exit", settle);
   }
+  unsettled.add(end);
+}
+
+/**
+ * Calls a callback of `atExit` after `SURVIVAL_MS` instead, unless the process exits before. By then, an error that
+ * was passing through `finally` blocks has set the exit code, even if they await other cleanup.
+ * @internal
+ */
+export function settleSoon(end: (exitCode: number) => void): void {
   setTimeout(() => {
     unsettled.delete(end);
     if (unsettled.size === 0) {
       process.off("exit", settle);
     }
-    end(Number(process.exitCode ?? 0) === 0);
+    end(Number(process.exitCode ?? 0));
   }, SURVIVAL_MS).unref();
 }

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { type Answer, answers, type Rolled, rolled } from "./answer.js";
 import { Broken, Link, post, Problem, type Reply } from "./link.js";
-import { Activity, whenSettled } from "./progress.js";
+import { Activity, atExit, ending, settleSoon } from "./progress.js";
 import { playerId } from "./player.js";
 import { type Asked, type Misses, missesOf, named, pack, packSeed, triggerOf } from "./question.js";
 import type { Values } from "./values.js";
@@ -138,22 +138,25 @@ export class Rules {
     }
   }
 
+  /** Sends the last report. */
+  readonly #end = (exitCode: number): void => {
+    if (this.#link?.socket.destroyed === false) {
+      this.#activity = ending(exitCode, this.#closed);
+      this.#report();
+      this.#link.socket.destroy();
+    }
+  };
+
   /**
    * Closes the rules, so that they no longer keep the process alive. It reports an orderly exit, unless the
-   * process fails within two seconds or an exit handler calls it.
+   * process fails within two seconds.
    */
   close(): void {
     this.#closed = true;
     clearTimeout(this.#retry);
     clearInterval(this.#reporting);
     this.#link?.release();
-    whenSettled((isOrderly) => {
-      if (this.#link?.socket.destroyed === false) {
-        this.#activity = isOrderly ? Activity.closed : Activity.quiet;
-        this.#report();
-        this.#link.socket.destroy();
-      }
-    });
+    settleSoon(this.#end);
     this.#wake();
   }
 
@@ -262,6 +265,7 @@ export class Rules {
       throw new Broken("the connection to the agent ended");
     } else {
       this.#link = link;
+      atExit(this.#end);
       this.#report();
       this.#reporting ??= setInterval(() => {
         this.#report();

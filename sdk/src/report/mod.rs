@@ -113,13 +113,20 @@ pub enum Activity {
     Idle = 2,
     /// The game has closed the reader cleanly.
     Closed = 3,
+    /// The process exits with 0, and has not closed the reader. Agents before 0.8 ignore this and the later ones.
+    Exited = 4,
+    /// The process exits with an error status that does not stand for SIGINT or SIGTERM.
+    Failed = 5,
+    /// The reader was dropped, and the process lives on. Its exit status may follow on another connection.
+    Released = 6,
 }
 
 impl Activity {
     /// `None` for a number of a later release.
     #[must_use]
     pub fn from_code(code: u32) -> Option<Activity> {
-        let all = [Activity::Quiet, Activity::Active, Activity::Idle, Activity::Closed];
+        use Activity::{Active, Closed, Exited, Failed, Idle, Quiet, Released};
+        let all = [Quiet, Active, Idle, Closed, Exited, Failed, Released];
         all.into_iter().find(|activity| *activity as u32 == code)
     }
 }
@@ -184,12 +191,34 @@ pub enum Field {
     Text(String),
 }
 
+impl Game {
+    /// Encodes a frame that states only an activity, without allocating. `None` if `buffer` is too small.
+    pub fn activity_frame<'a>(&self, activity: Activity, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
+        let counts: &[_] = &[(Count::ACTIVITY, "", activity as u32)];
+        let inputs: &[()] = &[];
+        let batch = (Digest::default(), counts, None::<()>, inputs);
+        let (head, body) = buffer.split_first_chunk_mut()?;
+        let length = postcard::to_slice(&(FORMAT, self, None::<()>, batch), body).ok()?.len();
+        *head = (length as u32).to_le_bytes();
+        Some(&buffer[..4 + length])
+    }
+}
+
 impl Report {
     /// The reader's activity, if this frame states it.
     #[must_use]
     pub fn activity(&self) -> Option<Activity> {
         let stated = self.batch.counts.iter().rfind(|one| one.kind == Count::ACTIVITY)?;
         Activity::from_code(stated.count)
+    }
+
+    /// Whether the game has evaluated a rule or rolled loot since its previous report.
+    #[must_use]
+    pub fn has_evaluations(&self) -> bool {
+        self.batch
+            .counts
+            .iter()
+            .any(|count| matches!(count.kind, Count::EVALUATIONS | Count::DROPS))
     }
 
     /// The digests and names of the pinned versions, if this frame states an activity.
@@ -299,10 +328,11 @@ mod tests {
 
     #[test]
     fn activity_and_read_codes_are_stable() {
-        use Activity::{Active, Closed, Idle, Quiet};
+        use Activity::{Active, Closed, Exited, Failed, Idle, Quiet, Released};
         assert_eq!([Count::READS, Count::READ_ERRORS, Count::ACTIVITY], [4, 5, 6]);
-        let known = [Some(Quiet), Some(Active), Some(Idle), Some(Closed), None];
-        assert_eq!([0, 1, 2, 3, 4].map(Activity::from_code), known);
+        let known = [Quiet, Active, Idle, Closed, Exited, Failed, Released].map(Some);
+        assert_eq!([0, 1, 2, 3, 4, 5, 6].map(Activity::from_code), known);
+        assert_eq!(Activity::from_code(7), None);
         assert_eq!(Read::ALL.map(Read::name), ["parameter reads", "table reads", "file reads"]);
         assert_eq!(Report::decode(&GOLDEN[4..]).unwrap().unwrap().activity(), None);
     }

@@ -88,8 +88,9 @@ impl Problem {
         let layout = record.layout;
         let is_apart = !paths.connect(observer, host);
         let is_silent = is_apart || faults().any(|fault| fault.disables(host));
-        // Pods come and go, and a host that is cut off sees the others as down.
+        // Pods come and go, a share of crashes is the fleet's, and a host that is cut off sees the others as down.
         let is_named = layout.is_pod(host)
+            || shown.code.as_deref() == Some("crash_rate")
             || shown.words.contains(&format!("host-{host}"))
             || self.kind == Kind::Host
                 && faults()
@@ -103,9 +104,14 @@ impl Kind {
     /// Returns the codes of the findings that lead an operator to it.
     fn finding_codes(self) -> &'static [&'static str] {
         match self {
-            Kind::GameDown | Kind::Crashes => {
-                &["crash_loop", "probe_failing", "game_gone", "game_hung", "rollout_stalled"]
-            }
+            Kind::GameDown | Kind::Crashes => &[
+                "crash_loop",
+                "crash_rate",
+                "probe_failing",
+                "game_gone",
+                "game_hung",
+                "rollout_stalled",
+            ],
             Kind::WrongVersion => {
                 &["member_lagging", "game_stuck", "drift", "version_rejected", "disk_full"]
             }

@@ -49,7 +49,7 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
         |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.is_harm_late()),
     ),
     (
-        Limit::new("jobs", VISIBLE, "Jobs are not judged"),
+        Limit::new("jobs", VISIBLE, "Jobs are judged only by their"),
         |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.has_harmed_only_jobs()),
     ),
     (
@@ -69,7 +69,7 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
         is_probed_match,
     ),
     (
-        Limit::new("young-baseline", CANARIES, "end without an orderly exit, hold a step"),
+        Limit::new("young-baseline", CANARIES, "end by a signal, hold a step"),
         |record, case| matches!(case, Case::FalseHold(rollout) if has_young_baseline(record, rollout)),
     ),
     (
@@ -158,14 +158,14 @@ fn is_probed_match(record: &Record, case: Case<'_>) -> bool {
     }
 }
 
-/// Whether matches end within the bake time and without an orderly exit, and had not done so repeatedly in each
+/// Whether probed matches end within the bake time, and had not done so repeatedly in each
 /// place on the baseline when the step stalled.
 fn has_young_baseline(record: &Record, rollout: &Rollout<'_>) -> bool {
     let Rollout { command, staged, .. } = rollout;
     let uses = record.games.iter().filter_map(|run| run.last_use(command.began));
     let baseline = uses.max_by_key(|(since, _)| *since).map(|(_, what)| what.version);
     let unclear = record.games.iter().filter(|GameRun { game, .. }| {
-        (!game.closes || game.reads == Source::Files) && ends_with(record, *game).is_some()
+        game.reads == Source::Files && ends_with(record, *game).is_some()
     });
     let endings = unclear.clone().filter(|run| {
         run.ended

@@ -231,7 +231,7 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         fleet().in_pods().stage(NEW, 2, 0).game(1, |run| run.ended = ended)
     };
     let held_after_matches = |count: u64| {
-        let game = serde_json::from_str(r#"{"reads": "sdk", "kind": "match", "closes": false}"#);
+        let game = serde_json::from_str(r#"{"reads": "files", "kind": "match"}"#);
         let (game, mut record): (Game, _) = (game.unwrap(), fleet());
         for start in (0..count).map(|index| index * 20) {
             let ended = Some((s(start + 20), Ending::Finished));
@@ -252,7 +252,8 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
     };
     let in_percent = || fails().staged(|staged| staged.steps = "50%,100%".to_owned());
     let held_with_probe = || {
-        let record = held_after_matches(0).game(2, |run| run.game.closes = true).start(2, 0, OLD);
+        let record =
+            held_after_matches(0).game(2, |run| run.game.reads = Source::Sdk).start(2, 0, OLD);
         let record = record.game(1, |run| run.game.kind = crate::game::Kind::Match);
         record
             .game(2, |run| (run.place.game, run.game.reads) = (1, Source::Files))

@@ -62,6 +62,7 @@ impl Cluster {
             lost_revocations: Default::default(),
             history: BTreeMap::new(),
             host_list: None,
+            runs: Default::default(),
             floor: None,
             has_crashed: false,
             canary_crashes: BTreeSet::new(),
@@ -84,6 +85,7 @@ impl Cluster {
             machine.history.clear();
             machine.kills_seen.clear();
             (machine.host_list, machine.floor) = (None, None);
+            machine.runs.clear();
         }
         self.absent.take_if(|absent| *absent == slot);
         self.world.last_host += 1;
@@ -148,6 +150,7 @@ impl Cluster {
         };
         let started = node.clock(now);
         let mut control = Control::new(profile, kills, started);
+        control.load_runs(&machine.runs);
         machine.host_list.iter().for_each(|hosts| control.load_census(hosts, started));
         if role == NodeRole::Embedded && machine.host_list.is_none() {
             control.load_census(&[], started);

@@ -41,6 +41,8 @@ pub(super) struct Machine {
     pub(super) history: BTreeMap<String, BTreeMap<u64, SignedDirective>>,
     /// The saved list of the fleet's hosts, which `cairn-control` calls the census.
     pub(super) host_list: Option<Bytes>,
+    /// The saved counts of runs.
+    pub(super) runs: Bytes,
     /// The saved lower bound for generations after a recovery.
     pub(super) floor: Option<u64>,
     /// Whether the last agent process ended without a graceful shutdown.

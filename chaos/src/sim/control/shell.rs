@@ -238,6 +238,9 @@ impl Cluster {
                         .iter_mut()
                         .for_each(|one| one.host_list = Some(census.clone()));
                 }
+                Effect::SaveRuns(runs) => {
+                    self.machines[slot].iter_mut().for_each(|machine| machine.runs = runs.clone());
+                }
                 Effect::SaveFloor(floor) => {
                     self.machines[slot].iter_mut().for_each(|one| one.floor = Some(floor));
                 }

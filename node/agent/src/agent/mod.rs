@@ -68,6 +68,7 @@ mod request;
 mod restore;
 mod retention;
 mod retry;
+mod runs_file;
 mod sleeper;
 mod survey_requests;
 mod surveys;

@@ -138,6 +138,9 @@ fn handle_report(report: Report, table: &LiveTable, presence: &mut Option<Presen
             sdk: game.sdk.clone(),
             version: Some((game.digest, game.version.clone())),
         });
+        if report.has_evaluations() {
+            presence.note_evaluation();
+        }
         if let Some(activity) = report.activity() {
             presence.set_pins(report.pins());
             presence.report(activity);

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cairn_types::health::{Code, Finding};
 use cairn_types::status::{ChannelStatus, Progress, Rejection, is_reload_fault};
+use cairn_types::traffic::ProgramRuns;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -32,6 +33,8 @@ pub(crate) struct NodeState {
     /// Each webhook, with its numbers of queued and of dropped messages.
     pub(crate) webhooks: Vec<(String, usize, u64)>,
     pub(crate) findings: Vec<Finding>,
+    /// The fleet's, on a controller. A sidecar is gone before its only run could be scraped.
+    pub(crate) runs: Vec<ProgramRuns>,
 }
 
 /// Collects the latest [`NodeState`]. Exports nothing until the first snapshot is set.
@@ -65,6 +68,25 @@ impl Collector for State {
                 let count = state.findings.iter().filter(|one| one.code == code.name()).count();
                 ([("code", code.name()), ("severity", code.severity().name())], count as u64)
             }),
+        )?;
+        encode_gauges(
+            &mut encoder,
+            ("game_runs", "Runs of games that have ended in the fleet, on recent versions."),
+            state.runs.iter().flat_map(
+                |ProgramRuns { channel, version, program, clean, crashed, .. }| {
+                    [("clean", *clean), ("crashed", *crashed)].map(|(result, count)| {
+                        (
+                            [
+                                ("channel", &**channel),
+                                ("version", version),
+                                ("program", program),
+                                ("result", result),
+                            ],
+                            count,
+                        )
+                    })
+                },
+            ),
         )?;
         let role = if state.is_controller { "controller" } else { "agent" };
         let fleet = state.fleet.as_deref().unwrap_or_default();

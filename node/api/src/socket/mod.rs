@@ -294,7 +294,11 @@ fn handle_frame(
     body: &[u8],
 ) -> Result<(), Problem> {
     let staleness_ms = session.live().staleness_ms();
-    match frame::read(kind, body)? {
+    let frame = frame::read(kind, body)?;
+    if let (Some(presence), ClientFrame::Evaluate(_) | ClientFrame::Roll(..)) = (presence, &frame) {
+        presence.note_evaluation();
+    }
+    match frame {
         ClientFrame::Evaluate(batch) => {
             let mut writer = Writer::new(outbox, frame::RESULTS);
             writer.staleness(staleness_ms);

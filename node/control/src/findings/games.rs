@@ -37,7 +37,19 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
         let fix = format!("read that pod's log{}", last_change(&channel));
         Finding::new(Code::CrashLoop, message, fix).on_channel(&channel)
     });
-    loops.chain(inputs.reports.iter().flat_map(|(_, report)| of_node(report))).collect()
+    let verdicts = inputs.reports.iter().flat_map(|(_, report)| &report.verdicts);
+    let alarms = verdicts.filter_map(|(channel, verdict)| Some((channel, verdict.alarm.as_ref()?)));
+    let alarms = BTreeMap::from_iter(alarms).into_iter().map(|(channel, alarm)| {
+        let fix = format!(
+            "read the game's log, and roll back if the version is the cause{}",
+            last_change(channel)
+        );
+        Finding::new(Code::CrashRate, format!("{channel}: {alarm}"), fix).on_channel(channel)
+    });
+    loops
+        .chain(alarms)
+        .chain(inputs.reports.iter().flat_map(|(_, report)| of_node(report)))
+        .collect()
 }
 
 /// Returns the channel, code, description and fix of each trouble of a node's games.

@@ -108,7 +108,7 @@ fn an_older_member_is_a_problem_only_on_a_channel_that_it_cannot_read() {
     let mut fleet = Fleet::new();
     let limits = cairn_gossip::Limits { rolls_back_on_stall: true, ..Default::default() };
     let directive = crate::admission::tests::staged(limits);
-    fleet.reports[1].level = LEVEL - 1;
+    fleet.reports[1].level = crate::report::LEVEL_TARGETING;
     fleet.records.insert("h/other", vec![directive.clone()]);
     assert_eq!(fleet.findings(), []);
     fleet.records.insert("h/p", vec![directive.clone()]);

@@ -8,7 +8,7 @@ mod vanished;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_games::{History, LastRun, Tally};
+use cairn_games::{History, LastRun, Membership, Runs, Tally};
 use cairn_gossip::status::Down;
 use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
 use cairn_merkle::Digest;
@@ -113,6 +113,20 @@ impl Member {
     }
 }
 
+/// A node's counts of runs, by channel.
+#[derive(Debug)]
+pub(crate) struct ReportedRuns {
+    pub(crate) name: String,
+    pub(crate) is_ephemeral: bool,
+    pub(crate) runs: BTreeMap<String, Runs>,
+}
+
+impl ReportedRuns {
+    pub(crate) fn of(report: &Report, is_ephemeral: bool) -> ReportedRuns {
+        ReportedRuns { name: report.name.clone(), is_ephemeral, runs: report.runs.clone() }
+    }
+}
+
 /// The replica's membership, updated incrementally and indexed so that an idle node does no work per member.
 #[derive(Debug, Default)]
 pub(crate) struct Fleet {
@@ -126,6 +140,8 @@ pub(crate) struct Fleet {
     departed: BTreeMap<String, History>,
     /// The names and runs of the sidecars that have stopped since [`Fleet::take_last_runs`].
     last_runs: Vec<(String, LastRun)>,
+    /// On a controller: the counts that were reported since [`Fleet::take_runs`]. A pod may be gone by then.
+    runs: Option<BTreeMap<NodeId, ReportedRuns>>,
     vanished: Vanished,
     /// Number of the replica's changes that have been applied.
     changes_count: u64,
@@ -151,8 +167,8 @@ impl Fleet {
 
     /// Returns a fleet that omits the ephemeral members until the first [`Fleet::refresh`]. Steady-state
     /// decisions never depend on them, and most sidecars are never asked about their thousands of siblings.
-    pub(crate) fn lazy() -> Fleet {
-        Fleet { is_partial: true, ..Fleet::default() }
+    pub(crate) fn lazy(is_controller: bool) -> Fleet {
+        Fleet { is_partial: true, runs: is_controller.then(BTreeMap::new), ..Fleet::default() }
     }
 
     pub(crate) fn changes_count(&self) -> u64 {
@@ -224,6 +240,11 @@ impl Fleet {
             self.last_runs.extend(last_runs.iter().map(|run| (name.clone(), run.clone())));
         }
         let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
+        if let (Some(runs), Some(report)) = (&mut self.runs, &report)
+            && !report.runs.is_empty()
+        {
+            runs.insert(node, ReportedRuns::of(report, is_ephemeral));
+        }
         let member = Member { node, live, down, report, is_ephemeral, version, details };
         let down_at = down.map(|down| down.since());
         self.vanished.update(&member, was_active, down_at, |name| replica.channel(name).is_some());
@@ -259,6 +280,18 @@ impl Fleet {
     /// Returns the game statistics of earlier boots and departed members on a version.
     pub(crate) fn departed(&self, channel: &str, version: Digest) -> Tally {
         self.departed.get(channel).map(|history| history.of(version)).unwrap_or_default()
+    }
+
+    pub(crate) fn take_runs(&mut self) -> BTreeMap<NodeId, ReportedRuns> {
+        self.runs.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    pub(crate) fn membership(&self, node: &NodeId) -> Membership {
+        match self.members.get(node) {
+            Some(member) if member.live.is_some() && !member.is_leaving() => Membership::Live,
+            Some(_) => Membership::Listed,
+            None => Membership::Former,
+        }
     }
 
     pub(crate) fn take_last_runs(&mut self) -> Vec<(String, LastRun)> {

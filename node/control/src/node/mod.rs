@@ -5,6 +5,7 @@ mod membership;
 mod messages;
 mod reporting;
 mod rollouts;
+mod runs;
 mod scans;
 mod status;
 mod storage;
@@ -101,6 +102,8 @@ pub enum Effect {
     CreateFleetId,
     /// Keep this on disk, for [`Control::load_census`] at the next start.
     SaveCensus(Bytes),
+    /// Keep this on disk, for [`Control::load_runs`] at the next start.
+    SaveRuns(Bytes),
     /// Store this recovery floor, for [`Start::Resumed`].
     SaveFloor(u64),
 }
@@ -124,6 +127,7 @@ pub struct Control {
     monitors: BTreeMap<String, Monitor>,
     /// A controller's record of each channel's sidecars.
     pods: BTreeMap<String, Pods>,
+    runs: runs::RunCounts,
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
     last_scan: scans::Scan,
@@ -175,10 +179,11 @@ impl Control {
             record: Record::default(),
             encoded: None,
             profile,
-            fleet: Fleet::lazy(),
+            fleet: Fleet::lazy(is_controller),
             own: Report::default(),
             monitors: BTreeMap::new(),
             pods: BTreeMap::new(),
+            runs: runs::RunCounts::default(),
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
             last_scan: scans::Scan::default(),

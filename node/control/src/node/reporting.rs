@@ -60,6 +60,12 @@ impl Control {
             true => self.rollouts.traffic(),
             false => self.own.traffic.clone(),
         };
+        let verdicts = if now >= self.games_due || was_activated {
+            self.reported_verdicts()
+        } else {
+            self.own.verdicts.clone()
+        };
+        let runs = self.reported_runs(&rollouts, was_activated || facts.leaving, replica, now);
         let usage = self.usage(core, host, now);
         let is_overloaded = self.is_overloaded(replica, now);
         let census = self.save_census(replica, facts.leaving, now);
@@ -88,6 +94,8 @@ impl Control {
             kills,
             overrides,
             traffic,
+            runs,
+            verdicts,
             needs_whole_reports: self.needs_whole_reports(),
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
@@ -127,6 +135,7 @@ impl Control {
         let mut effects = self.set_report(report, replica, now);
         effects.extend(is_awaited.then_some(Effect::Gossip(Input::ExpediteStatus)));
         effects.extend(census);
+        effects.extend(self.save_runs(facts.leaving, now));
         // Sent before the activation: if the version crashes this node, others must know that it was a canary.
         effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
         effects

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use cairn_core::Agent;
-use cairn_games::CanaryStep;
+use cairn_games::{CanaryStep, Snapshot};
 use cairn_gossip::Time;
-use cairn_types::liveness::{Server, ServerState};
+use cairn_types::liveness::{Liveness, Server, ServerState};
 
 use super::scans::{self, Scan};
 use super::{Control, NodeRole};
 use crate::host::Host;
 use crate::report::details::confirmation_delay;
-use crate::report::{Participation, report_interval};
+use crate::report::{LEVEL_RUNS, Participation, report_interval};
 use crate::rollout::{
     Action, Agenda, Decision, Evidence, GateContext, Leader, Query, Reading, View,
 };
@@ -26,6 +26,9 @@ impl Control {
         now: Time,
     ) -> Vec<Participation> {
         let context = GateContext { core, host, fleet: &self.fleet, is_leaving, now };
+        let mut controllers =
+            self.fleet.priority_reports().filter(|(member, _)| member.is_controller());
+        let has_older_controller = controllers.any(|(_, report)| report.level < LEVEL_RUNS);
         let mut parts = Vec::new();
         for channel in &self.profile.channels {
             let mut liveness = host.liveness(channel);
@@ -47,7 +50,24 @@ impl Control {
                 index: one.step,
                 bake: Duration::from_millis(one.bake_ms.into()),
             });
-            let mut games = monitor.observe(&liveness, version, step, is_quarantined, now);
+            let for_older = has_older_controller.then(|| without_exit_statuses(&liveness));
+            let mut games = monitor.observe(
+                for_older.as_ref().unwrap_or(&liveness),
+                version,
+                step,
+                is_quarantined,
+                now,
+            );
+            if let Some(version) = version {
+                let snapshot = Snapshot {
+                    servers: &liveness.servers,
+                    vacated: &games.vacated,
+                    version,
+                    bake: step.map(|step| step.bake),
+                    is_quarantined: &is_quarantined,
+                };
+                self.runs.counters.entry(channel.clone()).or_default().observe(&snapshot, now);
+            }
             // An SDK before 0.6 is connected, and reports neither progress nor exits.
             games.servers.is_up |= step.is_some()
                 && !liveness.servers.iter().any(Server::is_running)
@@ -160,7 +180,9 @@ impl Control {
     /// Brings the fleet and the rollouts up to date with the replica.
     pub(super) fn observe(&mut self, core: &Agent, now: Time) {
         self.fleet.refresh(core.replica());
+        self.observe_runs(core.replica(), now);
         let view = View {
+            runs: &self.runs.verdicts,
             boot: (self.profile.node, core.replica().own().boot),
             own: &self.own,
             fleet: &self.fleet,
@@ -176,4 +198,13 @@ impl Control {
         };
         self.rollouts.observe(core.replica(), &view);
     }
+}
+
+/// Returns the view for a leader before 0.8. It reads no counts, so it would pass a server that keeps exiting with 0.
+fn without_exit_statuses(liveness: &Liveness) -> Liveness {
+    let mut liveness = liveness.clone();
+    for server in liveness.servers.iter_mut().filter(|server| server.has_exit_status) {
+        server.state = ServerState::Ended;
+    }
+    liveness
 }

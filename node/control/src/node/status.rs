@@ -61,6 +61,7 @@ impl Control {
             members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),
             channels: self.channels(core, host),
             usage: self.profile.channels.iter().filter_map(|name| host.usage(name)).collect(),
+            runs: self.program_runs(core.replica()),
             trials: self.own.rollouts.iter().map(Into::into).collect(),
             kills: kills.collect(),
             coordinator: self.election.status(),

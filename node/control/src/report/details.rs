@@ -90,6 +90,7 @@ fn without_details(new: &Report, old: &Report) -> Option<Report> {
         }
         health.history = known;
     }
+    record.runs.clone_from(&old.runs);
     let none = Measurements::default();
     for part in &mut record.rollouts {
         let known = old.rollout(&part.channel);

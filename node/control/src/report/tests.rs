@@ -26,6 +26,8 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
     rollouts[channels_count - 1].failed =
         Some(Rejection { code: "gate.slow".to_owned(), reason: "slow".to_owned() });
     Report {
+        runs: Default::default(),
+        verdicts: Default::default(),
         name: "game-1".to_owned(),
         api: None,
         stored: None,

@@ -37,7 +37,7 @@ pub(super) struct StepClock {
     pub(super) waited: Duration,
     /// The bake time that the first restart discarded.
     discarded: Duration,
-    /// Whether only servers that bake again, or the wait for a full match, hold the step.
+    /// Whether only servers that bake again, or the wait for more runs, hold the step.
     pub(super) is_baking_again: bool,
     /// The time since which a dead or hung server has held the step.
     pub(super) held_since: Option<Time>,

@@ -3,7 +3,7 @@
 //! The leader stores them with the coordinator. Counters are kept per agent boot and merged by maximum, so a
 //! report or a stored copy can be applied any number of times.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_games::{Adoption, GameState, Tally};
 use cairn_gossip::NodeId;
@@ -101,6 +101,10 @@ impl Evidence {
             Ok(((FORMAT, of, evidence), _later)) if of == channel => Ok(evidence),
             _ => Err(format!("not a record of format {FORMAT} for {channel}")),
         }
+    }
+
+    pub(crate) fn failed_nodes(&self) -> BTreeSet<NodeId> {
+        self.failures.keys().copied().collect()
     }
 
     pub(crate) fn has_failures(&self) -> bool {

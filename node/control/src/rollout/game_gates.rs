@@ -1,7 +1,8 @@
 //! The gates on servers: a step passes if the canaries' servers stay up, and fails if they do not come back.
 //!
 //! Each canary reports on its own [servers](cairn_games::Servers). The leader adds what no node sees: the
-//! baseline, which says what is normal, and servers that are replaced together with their sidecar.
+//! baseline, which says what is normal, and servers that are replaced together with their sidecar. These rules go by
+//! timing. Where the [counts of runs](cairn_games::Verdict) explain an ending, they leave it to those.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +60,9 @@ pub(super) struct GameGates {
     was_routine: bool,
     full_match: FullMatch,
     /// Set while the canaries' endings count as matches, although none of their runs is as long as one.
-    pub(super) wait: Option<String>,
+    wait: Option<String>,
+    /// Set before each observation.
+    pub(super) runs: cairn_games::Verdict,
 }
 
 #[derive(Debug, Default)]
@@ -87,6 +90,8 @@ pub(super) struct Verdict {
     /// Whether the canaries' servers are matches, which need no replacement.
     pub(super) is_routine: bool,
     pub(super) is_silence_normal: bool,
+    /// The programs that are known to play matches, from their clean endings.
+    pub(super) matches: BTreeSet<String>,
 }
 
 impl Verdict {
@@ -96,7 +101,10 @@ impl Verdict {
             let (is_normal, text) = match hold {
                 Hold::Dead => (false, "is down"),
                 Hold::Hung => (self.is_silence_normal, "has stopped making progress"),
-                Hold::Ended => (self.is_normal && self.is_routine, "has ended, and is not back"),
+                Hold::Ended => (
+                    self.is_normal && self.is_routine || self.matches.contains(name),
+                    "has ended, and is not back",
+                ),
                 Hold::Baking => (self.is_normal, "is back, and bakes again"),
                 Hold::Inherited => (false, "is down or hung since an earlier version: restart it"),
                 Hold::Starting => (false, "has not passed its health probe yet"),
@@ -110,6 +118,14 @@ impl GameGates {
     pub(super) fn begin_step(&mut self) {
         (self.generations, self.replacements) = Default::default();
         self.was_routine = self.is_routine;
+    }
+
+    /// Returns the evidence that the step still needs after its bake time.
+    pub(super) fn wait(&self, is_at_deadline: bool) -> Option<&String> {
+        if is_at_deadline && self.runs.passes_at_deadline {
+            return self.wait.as_ref();
+        }
+        self.runs.wait.as_ref().or(self.wait.as_ref())
     }
 
     /// Judges the current reports. `history` is the fleet's whole record on the baseline, `total` the
@@ -158,7 +174,7 @@ impl GameGates {
             let trials = live(true).count().max(1) as u64;
             self::baseline(history, concurrent).shows_loop(servers, streak, total, trials)
         };
-        let mut failures = BTreeMap::new();
+        let mut failures = self.runs.failures.clone();
         for one in witnesses.iter().filter(|one| one.is_canary) {
             let Measurements { canary, probe_error, .. } = one.measured;
             let reason = match (probe_error, &one.servers.streak) {
@@ -167,7 +183,9 @@ impl GameGates {
                 {
                     format!("its health probe failed: {error} (gate.probe)")
                 }
-                (_, Some((server, streak))) if is_loop(*streak, *canary, 1) => {
+                (_, Some((server, streak)))
+                    if is_loop(*streak, *canary, 1) && !self.runs.outages.contains(server) =>
+                {
                     let count = streak.exits.saturating_add(1);
                     format!("{server} crashed {count} times in a row (gate.crashed)")
                 }
@@ -192,6 +210,7 @@ impl GameGates {
             is_observed: canaries + others > 0 || total.exits > 0,
             is_normal: is_normal(|one| one.exits, is_routine) && is_normal(|one| one.stalls, true),
             is_routine,
+            matches: self.runs.compared.clone(),
             is_silence_normal: baseline.allows_silence(count(true, |one| one.hung_count), canaries),
         }
     }
@@ -216,12 +235,19 @@ impl GameGates {
             self.pod_size = self.pod_size.max(canary.exits.min(one.servers.count.into()));
             let run = Duration::from_millis(canary.game_ms.saturating_sub(canary.silent_ms));
             let run = run / one.servers.count.max(1);
-            departed = (run < bake).then(|| one.name.to_owned()).or(departed);
+            let is_in = |programs: &BTreeSet<String>| {
+                let mut names = one.servers.holds.values();
+                canary.exits == 1 && names.any(|name| programs.contains(name))
+            };
+            if run < bake && !is_in(&self.runs.normal) {
+                departed = Some(one.name.to_owned());
+            }
             let is_before =
                 |at: &&Time| **at <= since.plus(REPORT_SKEW) && now.since(**at) > REPORT_SKEW;
             let generation = self.generations.iter().take_while(is_before).count();
-            if run >= early_limit(bake) {
-                // A server can stay up on the version, so only this ending may begin a streak.
+            if run >= early_limit(bake) || is_in(&self.runs.finishing) || is_in(&self.runs.outages)
+            {
+                // A server can stay up or finish on the version, so only this ending may begin a streak.
                 (self.generations, self.replacements) = (vec![now], BTreeMap::new());
             } else {
                 self.generations.extend((generation == self.generations.len()).then_some(now));

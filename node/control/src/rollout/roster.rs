@@ -34,6 +34,8 @@ pub(crate) struct View<'a> {
     pub(crate) boot: (NodeId, u64),
     pub(crate) own: &'a Report,
     pub(crate) fleet: &'a Fleet,
+    /// What the counts of runs say, by channel.
+    pub(crate) runs: &'a BTreeMap<String, cairn_games::Verdict>,
     pub(crate) is_leader: bool,
     pub(crate) metric_gates: &'a BTreeMap<String, MetricGate>,
     pub(crate) defects: Defects,
@@ -233,6 +235,7 @@ impl Roster {
         let total: Tally = self.evidence.passing().map(|(_, stats)| stats.games).sum();
         let is_usable = |node: &NodeId| !is_ignored && !broken.contains(node);
         let bake = Duration::from_millis(rollout.bake_ms.into());
+        self.games.runs = view.runs.get(channel).cloned().unwrap_or_default();
         self.games.judge(witnesses, (self.evidence.baseline, total), is_usable, bake, view.now)
     }
 

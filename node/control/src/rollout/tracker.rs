@@ -335,7 +335,13 @@ impl RolloutState {
         }
         self.count_traffic(directive, rollout, view);
         self.has_traffic |= defects.pass_without_traffic.is_on();
-        if let Some(wait) = self.roster.games.wait.as_ref().filter(|_| self.step.is_baked(rollout))
+        if let Some(summary) = &self.roster.games.runs.summary
+            && self.health != Health::Failing
+        {
+            self.detail += &format!("; {summary}");
+        }
+        let is_news = self.step.is_baked(rollout) || self.roster.games.runs.wait.is_some();
+        if let Some(wait) = self.wait(rollout).cloned().filter(|_| is_news)
             && self.health != Health::Failing
         {
             self.detail += &format!("; {wait}");
@@ -376,8 +382,8 @@ impl RolloutState {
                 || (hold.is_down() && !are_few_down)
         });
         let worst = holding.clone().map(|(_, hold)| hold).min();
-        self.step.is_baking_again =
-            worst.map_or(self.roster.games.wait.is_some(), |(hold, _)| *hold == Hold::Baking);
+        self.step.is_baking_again = worst
+            .map_or(self.roster.games.wait(false).is_some(), |(hold, _)| *hold == Hold::Baking);
         let Some(worst) = worst.filter(|_| self.health != Health::Failing) else { return false };
         let names: Vec<_> =
             holding.filter(|(_, hold)| *hold == worst).map(|(one, _)| &one.name).collect();
@@ -429,9 +435,13 @@ impl RolloutState {
         }
     }
 
+    fn wait(&self, rollout: &Rollout) -> Option<&String> {
+        self.roster.games.wait(self.step.waited >= deadline(rollout))
+    }
+
     /// Returns whether only the confirmation is outstanding.
     fn is_ready(&self, rollout: &Rollout) -> bool {
-        self.step.is_baked(rollout) && self.has_traffic && self.roster.games.wait.is_none()
+        self.step.is_baked(rollout) && self.has_traffic && self.wait(rollout).is_none()
     }
 
     /// Compares the canaries' evaluations with the plan's minimum. Bake time runs meanwhile.

@@ -27,6 +27,8 @@ pub(super) struct LivenessTracker {
     runs: BTreeMap<Process, Run>,
     /// The latest runs that have ended, oldest first.
     ended: VecDeque<(Instant, Server)>,
+    /// The latest runs whose processes live on without their SDK, oldest first.
+    released: VecDeque<(Process, Server)>,
     runs_count: u64,
 }
 
@@ -35,13 +37,28 @@ struct Run {
     id: u64,
     program: String,
     started: Instant,
+    loaded: Option<Digest>,
+    /// A match may drop its pin just before it closes, so the final report does not count.
+    pinned: BTreeMap<u64, Vec<Digest>>,
+    /// The first and the last evaluation.
+    evaluated: Option<(Instant, Instant)>,
 }
 
 impl Run {
     fn server(&self, state: ServerState, progressed_at: Instant, now: Instant) -> Server {
         let (name, age) = (self.program.clone(), now.duration_since(self.started));
         let quiet_for = now.duration_since(progressed_at);
-        Server { id: self.id, name, state, age, quiet_for, ..Server::default() }
+        Server {
+            id: self.id,
+            name,
+            state,
+            age,
+            quiet_for,
+            loaded: self.loaded,
+            pinned: self.pinned.values().flatten().copied().collect(),
+            evaluated_for: self.evaluated.map(|(first, last)| last - first).unwrap_or_default(),
+            ..Server::default()
+        }
     }
 }
 
@@ -62,41 +79,119 @@ impl LivenessTracker {
         now: Instant,
     ) {
         let process = process.ok_or(connection);
+        match activity {
+            Activity::Quiet | Activity::Active | Activity::Idle => {}
+            Activity::Closed => return self.close(connection, ServerState::Closed, now),
+            Activity::Released => return self.close(connection, ServerState::Released, now),
+            Activity::Exited => return self.exit(connection, process, ServerState::Closed, now),
+            Activity::Failed => return self.exit(connection, process, ServerState::Ended, now),
+        }
         let new = Reader { process, progressed_at: Some(now), orphaned_at: None };
         let reader = self.readers.entry(connection).or_insert(new);
         reader.orphaned_at.take_if(|at| now.duration_since(*at) >= REPORTS_IN_FLIGHT);
+        reader.progressed_at = match activity {
+            Activity::Active => Some(now),
+            Activity::Idle => None,
+            _ => reader.progressed_at.or(Some(now)),
+        };
         let process = reader.process;
         if reader.orphaned_at.is_none() && !self.runs.contains_key(&process) {
             self.runs_count += 1;
             let program = if program.is_empty() { "a game" } else { program }.to_owned();
-            self.runs.insert(process, Run { id: self.runs_count, program, started: now });
+            let run = Run {
+                id: self.runs_count,
+                program,
+                started: now,
+                loaded: None,
+                pinned: BTreeMap::new(),
+                evaluated: None,
+            };
+            self.runs.insert(process, run);
+            self.settle_release(process, ServerState::Closed, now);
         }
-        match activity {
-            Activity::Quiet => reader.progressed_at = reader.progressed_at.or(Some(now)),
-            Activity::Active => reader.progressed_at = Some(now),
-            Activity::Idle => reader.progressed_at = None,
-            Activity::Closed => {
-                self.readers.remove(&connection);
-                if self.readers.values().all(|other| other.process != process) {
-                    self.end(process, ServerState::Closed, now, now);
-                }
-            }
+    }
+
+    /// Records what the game of a connection that has just reported is using.
+    pub(super) fn note_use(
+        &mut self,
+        connection: u64,
+        loaded: Option<Digest>,
+        has_evaluated: bool,
+        now: Instant,
+    ) {
+        let pinned = self.pins_of(connection).map(|(digest, _)| *digest).collect();
+        let reader = self.readers.get(&connection);
+        let Some(run) = reader.and_then(|reader| self.runs.get_mut(&reader.process)) else {
+            return;
+        };
+        run.loaded = loaded;
+        run.pinned.retain(|id, _| self.readers.contains_key(id));
+        run.pinned.insert(connection, pinned);
+        if has_evaluated {
+            run.evaluated.get_or_insert((now, now)).1 = now;
         }
     }
 
     pub(super) fn disconnect(&mut self, connection: u64, now: Instant) {
         self.pins.remove(&connection);
-        let Some(gone) = self.readers.remove(&connection) else { return };
-        let readers = self.readers.values().filter(|reader| reader.process == gone.process);
-        let progress = readers.chain([&gone]).filter_map(|reader| reader.progressed_at).max();
-        self.end(gone.process, ServerState::Ended, progress.unwrap_or(now), now);
-        let others = self.readers.values_mut().filter(|reader| reader.process == gone.process);
-        others.for_each(|reader| reader.orphaned_at = Some(now));
+        if let Some(server) = self.take_run(connection, now) {
+            self.list(server, now);
+        }
     }
 
-    fn end(&mut self, process: Process, state: ServerState, progressed_at: Instant, now: Instant) {
-        let server = self.runs.remove(&process).map(|run| run.server(state, progressed_at, now));
-        self.ended.extend(server.map(|server| (now, server)));
+    /// Ends one reader, and with the last one its run.
+    fn close(&mut self, connection: u64, state: ServerState, now: Instant) {
+        let Some(Reader { process, .. }) = self.readers.remove(&connection) else { return };
+        if self.readers.values().any(|other| other.process == process) {
+            return;
+        }
+        let Some(run) = self.runs.remove(&process) else { return };
+        let server = run.server(state, now, now);
+        if state == ServerState::Released {
+            self.released.push_back((process, server.clone()));
+            self.released.drain(..self.released.len().saturating_sub(ENDED_MAX));
+        }
+        self.list(server, now);
+    }
+
+    fn exit(&mut self, connection: u64, process: Process, state: ServerState, now: Instant) {
+        if let Some(server) = self.take_run(connection, now) {
+            self.list(Server { state, has_exit_status: true, ..server }, now);
+        } else {
+            self.settle_release(process, state, now);
+        }
+    }
+
+    /// A process that has lived on without its rules, and then reopens them or exits with 0, has closed them on purpose.
+    fn settle_release(&mut self, process: Process, state: ServerState, now: Instant) {
+        if let Some(index) = self.released.iter().position(|(known, _)| *known == process)
+            && let Some((_, server)) = self.released.remove(index)
+        {
+            self.list(
+                Server { state, has_exit_status: state == ServerState::Ended, ..server },
+                now,
+            );
+        }
+    }
+
+    /// Ends the run of a connection's process, whatever other readers it has.
+    fn take_run(&mut self, connection: u64, now: Instant) -> Option<Server> {
+        let gone = self.readers.remove(&connection)?;
+        let mut progress = gone.progressed_at;
+        for reader in self.readers.values_mut().filter(|reader| reader.process == gone.process) {
+            progress = progress.max(reader.progressed_at);
+            reader.orphaned_at = Some(now);
+        }
+        Some(self.runs.remove(&gone.process)?.server(
+            ServerState::Ended,
+            progress.unwrap_or(now),
+            now,
+        ))
+    }
+
+    fn list(&mut self, server: Server, now: Instant) {
+        self.ended.retain(|(_, listed)| listed.id != server.id);
+        self.ended.push_back((now, server));
         self.ended.drain(..self.ended.len().saturating_sub(ENDED_MAX));
     }
 
@@ -171,7 +266,7 @@ impl LiveTable {
 
 #[cfg(test)]
 mod tests {
-    use cairn_sdk::report::Activity::{Active, Closed, Idle, Quiet};
+    use cairn_sdk::report::Activity::{Active, Closed, Exited, Failed, Idle, Quiet, Released};
 
     use super::*;
 
@@ -264,6 +359,41 @@ mod tests {
         assert_eq!(tracker.snapshot(now).servers.len(), 1, "the report was in flight");
         tracker.report(2, (Some(1), "game"), Active, now + REPORTS_IN_FLIGHT);
         assert_eq!(tracker.snapshot(now).servers.len(), 2, "the process lives on");
+    }
+
+    #[test]
+    fn the_exit_status_decides_unless_the_game_has_closed() {
+        for (reports, state, has_exit_status) in [
+            (&[(1, Exited)][..], ServerState::Closed, true),
+            (&[(1, Failed)], ServerState::Ended, true),
+            (&[(2, Active), (1, Exited), (2, Exited)], ServerState::Closed, true),
+            (&[(1, Closed), (2, Failed)], ServerState::Closed, false),
+            (&[(1, Released), (1, Closed)], ServerState::Released, false),
+            (&[(1, Released), (1, Closed), (2, Failed)], ServerState::Ended, true),
+            (&[(1, Released), (1, Closed), (2, Exited)], ServerState::Closed, false),
+        ] {
+            let (mut tracker, now) = (LivenessTracker::default(), Instant::now());
+            for (connection, activity) in [(1, Active)].iter().chain(reports) {
+                tracker.report(*connection, (Some(1), "game"), *activity, now);
+            }
+            (1..=2).for_each(|connection| tracker.disconnect(connection, now));
+            let seen = tracker
+                .snapshot(now)
+                .servers
+                .into_iter()
+                .map(|run| (run.state, run.has_exit_status));
+            assert_eq!(Vec::from_iter(seen), [(state, has_exit_status)], "{reports:?}");
+        }
+    }
+
+    #[test]
+    fn reopening_the_rules_ends_the_released_run_cleanly() {
+        let (mut tracker, now) = (LivenessTracker::default(), Instant::now());
+        for (connection, activity) in [(1, Active), (1, Released), (2, Active)] {
+            tracker.report(connection, (Some(1), "game"), activity, now);
+        }
+        let states = tracker.snapshot(now).servers.into_iter().map(|run| run.state);
+        assert_eq!(Vec::from_iter(states), [ServerState::Closed, ServerState::Up]);
     }
 
     #[test]

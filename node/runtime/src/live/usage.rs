@@ -2,6 +2,7 @@
 //! inputs. Games are not trusted, so everything here is bounded.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -57,6 +58,8 @@ pub struct Game {
 pub struct Presence {
     usage: Arc<ChannelUsage>,
     connection: u64,
+    /// Whether the game has evaluated rules since its last report.
+    has_evaluated: AtomicBool,
 }
 
 /// Truncates untrusted text and escapes its control characters.
@@ -80,17 +83,25 @@ impl Presence {
         self.usage.state().liveness.pins.insert(self.connection, pins.collect());
     }
 
-    /// Records the game's activity. Unless the last one is `Closed`, dropping the guard counts as a crash.
+    pub fn note_evaluation(&self) {
+        self.has_evaluated.store(true, Ordering::Relaxed);
+    }
+
+    /// Records the game's activity. Unless the last one is an ending, dropping the guard counts as a crash.
     pub fn report(&self, activity: Activity) {
         let state = &mut *self.usage.state();
         let game = state.games.get(&self.connection).map(|(game, _)| game);
         let process = game.map_or((None, ""), |game| (game.process, game.program.as_str()));
-        state.liveness.report(self.connection, process, activity, Instant::now());
+        let loaded = game.and_then(|game| Some(game.version.as_ref()?.0));
+        let now = Instant::now();
+        state.liveness.report(self.connection, process, activity, now);
+        let has_evaluated = self.has_evaluated.swap(false, Ordering::Relaxed);
+        state.liveness.note_use(self.connection, loaded, has_evaluated, now);
     }
 
-    /// Records that the agent is closing the connection, so that it does not count as a crash.
+    /// Records that the agent is closing the connection, so that the run counts neither as clean nor as crashed.
     pub fn close(&self) {
-        self.report(Activity::Closed);
+        self.report(Activity::Released);
     }
 }
 
@@ -115,7 +126,11 @@ impl ChannelUsage {
     pub fn connect(self: &Arc<ChannelUsage>) -> Presence {
         let mut state = self.state();
         state.last_connection_id += 1;
-        Presence { usage: self.clone(), connection: state.last_connection_id }
+        Presence {
+            usage: self.clone(),
+            connection: state.last_connection_id,
+            has_evaluated: AtomicBool::new(false),
+        }
     }
 
     /// Returns the games' totals since the agent started.

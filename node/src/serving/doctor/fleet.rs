@@ -1,10 +1,13 @@
 //! The fleet's findings as checks, and this host's clock. Pure: derives both from the agent's status.
 
+use std::collections::BTreeSet;
+
 use cairn_types::blocker::BlockerKind;
 use cairn_types::channels::Channel;
 use cairn_types::durability::Durability;
 use cairn_types::health::{Code, Finding, Severity, by_cause};
 use cairn_types::status::{ChannelStatus, CoordinatorStatus, LogStatus, MemberStatus, Status};
+use cairn_types::text::name_list;
 
 use super::Check;
 
@@ -28,11 +31,24 @@ pub(super) fn run(status: &Status, records: &[Channel]) -> (Vec<Check>, Vec<Find
     let alive = status.members.iter().filter(|member| member.down_ms.is_none()).count();
     checks.push(Check::ok("members", format!("{alive} others")));
     checks.extend([clock(&status.members), log(&status.log)]);
+    checks.extend(endings(status));
     checks.extend(leader(&status.coordinator));
     checks.extend(status.durability.as_ref().map(durability));
     checks.retain(|check| found.iter().all(|finding| finding.check != check.check));
     checks.extend(found);
     (checks, warnings)
+}
+
+/// Remarks on the programs whose crashes can only be guessed.
+fn endings(status: &Status) -> Option<Check> {
+    let guessed = status.runs.iter().filter(|runs| runs.depends_on_timing);
+    let programs = Vec::from_iter(BTreeSet::from_iter(guessed.map(|runs| &runs.program)));
+    let remark = format!(
+        "most runs of {} end without an exit status, so only their timing tells a crash; close the SDK \
+         when a run ends normally, also on SIGTERM",
+        name_list(&programs)
+    );
+    (!programs.is_empty()).then(|| Check::ok("endings", remark))
 }
 
 fn list(name: &'static str, group: &[&Finding]) -> Vec<Check> {

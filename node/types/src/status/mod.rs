@@ -12,7 +12,7 @@ use crate::durability::Durability;
 use crate::health::Finding;
 use crate::kills::KillStatus;
 use crate::overrides::RunningOverride;
-use crate::traffic::Usage;
+use crate::traffic::{ProgramRuns, Usage};
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Status {
@@ -95,6 +95,9 @@ pub struct Status {
     /// The games on this node, for each channel that has any.
     #[serde(default)]
     pub usage: Vec<Usage>,
+    /// The ended runs on recent versions: the fleet's on a controller, and otherwise this node's.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub runs: Vec<ProgramRuns>,
     /// The pinned games of all live nodes, including this one.
     #[serde(default)]
     pub pins: Vec<Pins>,

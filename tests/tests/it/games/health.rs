@@ -8,7 +8,7 @@ use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 const STAGED: &str = "rollout 2.0.0 --steps label=node-1,100% --reason test";
 
-async fn await_games(cluster: &Cluster, count: u32) -> Result<()> {
+pub(super) async fn await_games(cluster: &Cluster, count: u32) -> Result<()> {
     eventually(async || {
         let connected = cluster.metric(1, "cairn_games{").await?;
         ensure!(connected == f64::from(count), "node-1 has {connected} games");

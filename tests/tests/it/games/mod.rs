@@ -4,6 +4,8 @@ mod gates;
 mod health;
 mod preview;
 mod reports;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod runs;
 
 use std::path::Path;
 

@@ -59,6 +59,10 @@ pub(super) fn check_cases(
         };
         let end = frames.last().and_then(|frame| frame.0).context("no activity was reported")?;
         ensure!((end == Activity::Closed) == is_clean, "{last}: {frames:?}");
+        ensure!(end != Activity::Exited, "{last}: {frames:?}");
+        // Go has no exit handlers.
+        let is_go = requests.windows(3).any(|three| three == b"go ");
+        ensure!(last != "fail exiting" || is_go || end == Activity::Failed, "{last}: {frames:?}");
         let failed: u32 = frames.iter().map(|frame| frame.1).sum();
         ensure!(!is_clean || failed == 1, "{frames:?}");
     }

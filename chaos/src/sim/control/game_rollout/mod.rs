@@ -17,7 +17,8 @@ use cairn_gossip::{BundleRef, Step, Time};
 
 use self::game::{FRAME, Game, RESTART};
 pub use self::matches::row::{
-    HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS, MATCH_SCENARIOS_COUNT, MATCH_SEEDS, match_scenario,
+    HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS, MATCH_SCENARIOS_COUNT, MATCH_SEEDS,
+    YOUNG_FLEET_SEEDS, match_scenario,
 };
 use self::scenario::{Behavior, Disturbance, Regression, Scenario};
 pub use self::scenario::{DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT};

@@ -15,7 +15,7 @@ use super::EventLoop;
 use crate::agent::archive::Archiver;
 use crate::agent::completion::Completion;
 use crate::agent::error::{AddBundleError, Ended, RenewKeysError};
-use crate::agent::{census_file, floor_file};
+use crate::agent::{census_file, floor_file, runs_file};
 use crate::telemetry::release_context;
 
 /// Maximum number of records that the span of a repair names.
@@ -45,6 +45,7 @@ impl EventLoop {
                 .for_each(|archiver| archiver.request_restore(digest)),
             Effect::FallBack(channel) => fx.input(cairn_core::Input::Unavailable { channel }),
             Effect::SaveFloor(floor) => floor_file::save(self.shared.store.dir(), floor),
+            Effect::SaveRuns(runs) => io.disk.save(runs_file::FILE, runs),
             Effect::SaveCensus(census) => io.disk.save(census_file::FILE, census),
             Effect::CreateFleetId => {
                 let fleet = self

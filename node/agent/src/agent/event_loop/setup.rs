@@ -49,7 +49,7 @@ use crate::agent::retention::Retention;
 use crate::agent::surveys::Surveys;
 use crate::agent::uploads::Uploads;
 use crate::agent::webhooks::Webhooks;
-use crate::agent::{census_file, floor_file};
+use crate::agent::{census_file, floor_file, runs_file};
 use crate::link::{LinkLimits, Links};
 
 /// Capacity of the queue from the connections to the loop. Each event is at most 64 KiB.
@@ -123,6 +123,7 @@ pub(in crate::agent) fn launch(
     };
     // Only a controller with a new disk depends on etcd for the list of hosts.
     let is_local = role == NodeRole::Embedded || fleet.id().is_some();
+    let runs = runs_file::read(&store);
     let census = census_file::read(&store).or_else(|| is_local.then(Vec::new));
     let api = config.api.map(|api| api_url(api, &advertised));
     let hello = Hello {
@@ -250,6 +251,11 @@ pub(in crate::agent) fn launch(
     };
     if let Some(census) = census.filter(|_| role != NodeRole::Agent) {
         event_loop.control.load_census(&census, clock.now());
+    }
+    if !event_loop.control.load_runs(&runs) {
+        tracing::warn!(
+            "the state directory's file `runs` is damaged, so the counts of crashed runs start from zero"
+        );
     }
     event_loop.start(games);
     let starts = cairn_gossip::id::starts(boot);

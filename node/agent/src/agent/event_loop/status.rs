@@ -163,6 +163,7 @@ impl EventLoop {
             findings,
             desired: desired.collect(),
             webhooks: webhooks.collect(),
+            runs: if is_controller { self.control.program_runs(replica) } else { Vec::new() },
         }
     }
 }

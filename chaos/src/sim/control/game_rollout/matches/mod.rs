@@ -9,6 +9,7 @@ mod run;
 use std::time::Duration;
 
 use cairn_control::command::plan;
+use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{Step, Time};
 
 use self::row::{Row, Workload};
@@ -18,8 +19,6 @@ use super::{CONTROLLERS, Config, GameRollout, Intent, LABEL, ROLLOUT_MAX, Report
 use crate::timeline::{Ending, REPORT_LATENCY, RolloutResult};
 
 const SERVERS_PER_HOST: usize = 4;
-/// The number of runs that end before the rollout.
-const BASELINE_ENDINGS: usize = 40;
 const BAKE: Duration = Duration::from_secs(60);
 /// The time in which about ten runs end on a sample's canary.
 const SAMPLE_BAKE: Duration = Duration::from_secs(28);
@@ -71,7 +70,7 @@ impl Matches {
     fn warm_up(&mut self, fleet: &mut GameRollout) {
         let limit = if self.row.workload == Workload::Persistent { BAKE } else { ROLLOUT_MAX };
         for _ in 0..limit.as_millis() / FRAME.as_millis() {
-            if self.baseline_endings_count >= BASELINE_ENDINGS {
+            if self.baseline_endings_count >= self.row.baseline_endings {
                 return;
             }
             self.run_for(fleet, FRAME);
@@ -86,7 +85,13 @@ impl Matches {
         while fleet.cluster.observer.timeline.writes.len() == writes_count
             && !fleet.cluster.world.done
         {
-            let strategy = plan::strategy(vec![Step::Label(LABEL.to_owned())], fleet.bake).ok();
+            // In a single step, the baseline does not grow.
+            let first = if self.row.is_young() {
+                Step::BasisPoints(FULL_SHARE)
+            } else {
+                Step::Label(LABEL.to_owned())
+            };
+            let strategy = plan::strategy(vec![first], fleet.bake).ok();
             fleet.submit(Intent::Release { target: fleet.target.clone(), strategy, watch: false });
             self.run_for(fleet, SETTLING / 2);
         }

@@ -11,6 +11,10 @@ pub const HARMLESS_SAMPLE_SEEDS: Range<u64> = 4_000_000..5_000_000;
 /// As [`HARMLESS_SAMPLE_SEEDS`], for a version that crashes 30% of the matches.
 pub const HARMFUL_SAMPLE_SEEDS: Range<u64> = 5_000_000..6_000_000;
 
+/// As [`MATCH_SEEDS`], with one step and only 0, 1 or 5 ended runs on the baseline, by turns.
+pub const YOUNG_FLEET_SEEDS: Range<u64> = 6_000_000..7_000_000;
+const BASELINE_ENDINGS: usize = 40;
+
 /// What the fleet runs on every version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Workload {
@@ -77,12 +81,19 @@ pub(super) struct Row {
     pub(super) harm: Option<Harm>,
     pub(super) incident: Option<Incident>,
     pub(super) has_pods: bool,
+    /// The number of runs that end before the rollout.
+    pub(super) baseline_endings: usize,
     /// Whether the ending is counted instead of judged.
     pub(super) is_sample: bool,
 }
 
 impl Row {
     pub(super) fn of(seed: u64) -> Option<Row> {
+        if YOUNG_FLEET_SEEDS.contains(&seed) {
+            let index = seed - YOUNG_FLEET_SEEDS.start;
+            let baseline_endings = [0, 1, 5][(index / MATCH_SCENARIOS_COUNT % 3) as usize];
+            return Some(Row { baseline_endings, ..Row::of(MATCH_SEEDS.start + index)? });
+        }
         if MATCH_SEEDS.contains(&seed) {
             let index = (seed - MATCH_SEEDS.start) as usize;
             let (workload, harm, incident) = ROWS[index / 2 % ROWS.len()];
@@ -91,13 +102,25 @@ impl Row {
                 harm,
                 incident,
                 has_pods: index % 2 == 1,
+                baseline_endings: BASELINE_ENDINGS,
                 is_sample: false,
             });
         }
         let harm = HARMFUL_SAMPLE_SEEDS.contains(&seed).then_some(Harm::SomeMatches);
         let is_sample = harm.is_some() || HARMLESS_SAMPLE_SEEDS.contains(&seed);
         let workload = Workload::Closing;
-        is_sample.then_some(Row { workload, harm, incident: None, has_pods: false, is_sample })
+        is_sample.then_some(Row {
+            workload,
+            harm,
+            incident: None,
+            has_pods: false,
+            baseline_endings: BASELINE_ENDINGS,
+            is_sample,
+        })
+    }
+
+    pub(super) fn is_young(self) -> bool {
+        self.baseline_endings < BASELINE_ENDINGS
     }
 
     pub(super) fn name(self) -> String {

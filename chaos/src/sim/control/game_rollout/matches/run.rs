@@ -26,7 +26,7 @@ pub(super) enum Exit {
     Closed,
     /// The process exits with 0, without closing the SDK.
     Unclosed,
-    /// An error closes the SDK as it unwinds. The process cleans up, and then exits with 1.
+    /// An error releases the SDK as it unwinds. The process cleans up, and then exits with 1.
     ErrorAfterCleanup,
     Signal,
 }
@@ -36,6 +36,8 @@ pub(super) struct Run {
     program: &'static str,
     /// The start, which also identifies the run.
     pub(super) started: Time,
+    /// The time from which it evaluates rules.
+    allocated: Option<Time>,
     /// The ending on a harmless version.
     planned: Option<(Time, Exit)>,
     /// The ending if the host serves the new version at that time.
@@ -47,13 +49,21 @@ pub(super) struct Run {
 impl Run {
     /// Draws a run. A companion is the lobby or the spare server, if the workload has one.
     pub(super) fn draw(row: Row, is_companion: bool, started: Time, rng: &mut Rng) -> Run {
-        let mut run = Run { program: "game", started, planned: None, harm: None, stopped: None };
+        let mut run = Run {
+            program: "game",
+            started,
+            allocated: None,
+            planned: None,
+            harm: None,
+            stopped: None,
+        };
         let allocated = match row.workload {
             Workload::Lobby if is_companion => return Run { program: "lobby", ..run },
             Workload::Warm if is_companion => return run,
             Workload::Warm => started.plus(rng.duration(ALLOCATION_DELAY)),
             _ => started,
         };
+        run.allocated = Some(allocated);
         let full = if row.is_sample { SAMPLE_MATCH } else { MATCH };
         let lengths = if rng.percent(ABANDONED_PERCENT) { ABANDONED } else { full };
         let length = rng.duration(lengths);
@@ -96,13 +106,14 @@ impl Run {
     }
 
     /// Translates the ground truth into the agent's view. It is called in every frame, up to that of the exit.
-    ///
-    /// The agent learns only whether the SDK was closed, and never the exit status.
     pub(super) fn as_seen_by_agent(&self, now: Time) -> Server {
         let (until, state) = match self.stopped {
             None => (now, ServerState::Up),
-            Some((at, Exit::Closed | Exit::ErrorAfterCleanup)) => (at, ServerState::Closed),
-            Some((at, Exit::Unclosed | Exit::Signal)) => (at, ServerState::Ended),
+            Some((at, Exit::Closed | Exit::Unclosed)) => (at, ServerState::Closed),
+            Some((at, Exit::ErrorAfterCleanup)) if !self.has_exited(now) => {
+                (at, ServerState::Released)
+            }
+            Some((at, Exit::ErrorAfterCleanup | Exit::Signal)) => (at, ServerState::Ended),
         };
         let age = until.since(self.started);
         let since_report = Duration::from_nanos((age.as_nanos() % REPORT_PERIOD.as_nanos()) as u64);
@@ -113,6 +124,9 @@ impl Run {
             state,
             age,
             quiet_for,
+            has_exit_status: self.has_exited(now)
+                && matches!(self.stopped, Some((_, Exit::Unclosed | Exit::ErrorAfterCleanup))),
+            evaluated_for: self.allocated.map(|at| until.since(at)).unwrap_or_default(),
             ..Server::default()
         }
     }

@@ -298,7 +298,7 @@ public final class Rules implements AutoCloseable {
 
     /**
      * Releases the channel. Any thread may call it, more than once. Answers and pinned content stay valid. It also
-     * runs after an exception, so health gates count a crash if the process ends within two seconds: see
+     * runs after an exception, so health gates count a crash if the process then fails: see
      * {@link #finish}.
      */
     @Override

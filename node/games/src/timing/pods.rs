@@ -8,7 +8,7 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::tally::START_MS;
+use super::tally::START_MS;
 use crate::{SHORT_MAX, Tally};
 
 /// The successive generations of pods that make a loop. One deploy or scale-in ends only one.

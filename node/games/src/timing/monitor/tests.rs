@@ -452,3 +452,30 @@ fn the_longest_run_on_the_version_is_that_of_the_matches_and_not_of_a_lobby() {
         assert_eq!(node.last.lengths.longest_ms, 19_000);
     }
 }
+
+#[test]
+fn a_server_that_crashes_at_each_start_is_no_job_after_an_agent_restart() {
+    let servers = Node::with(&["lobby", "world"]).monitor.servers();
+    let mut node = Node { version: Some(OLD), ..Node::default() };
+    node.monitor.expect(servers);
+    node.start("lobby");
+    node.run(40);
+    assert_eq!(node.troubles(), [], "it may have closed while no agent ran");
+    (0..4).for_each(|_| node.run_and_end("world", 0));
+    assert_eq!(node.troubles(), [Trouble::CrashLoop]);
+}
+
+#[test]
+fn a_release_of_the_sdk_leaves_the_streak_to_the_exit_status() {
+    let mut node = Node::with(&[]);
+    node.serve(NEW);
+    let streaks = [ServerState::Ended, ServerState::Ended, ServerState::Closed].map(|last| {
+        let id = node.start("game");
+        for state in [ServerState::Up, ServerState::Released, last] {
+            node.end(id, state);
+            node.run(3);
+        }
+        node.streak()
+    });
+    assert_eq!(streaks, [0, 1, 0]);
+}

@@ -1,4 +1,4 @@
-//! Assigns the runs of a channel's servers on this node to [slots](crate::slot), and sums up their state.
+//! Assigns the runs of a channel's servers on this node to [slots](super::slot), and sums up their state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,9 +8,9 @@ use cairn_merkle::Digest;
 use cairn_types::liveness::{Liveness, Server, ServerState};
 use cairn_types::text::name_list;
 
-use crate::lengths::{Lengths, Recorder};
-use crate::slot::{RESTART_MAX, SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
-use crate::tally::START_MS;
+use super::lengths::{Lengths, Recorder};
+use super::slot::{RESTART_MAX, SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
+use super::tally::START_MS;
 use crate::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
 
 /// Time for which the jobs of a program are remembered.
@@ -32,6 +32,8 @@ pub struct CanaryStep {
 pub struct Observation {
     /// The change since the previous snapshot.
     pub delta: Tally,
+    /// The runs that have left their slots since the previous snapshot. Jobs have none.
+    pub vacated: BTreeSet<u64>,
     pub servers: Servers,
     pub lengths: Lengths,
     pub adoption: Adoption,
@@ -52,6 +54,9 @@ pub struct Monitor {
     ended: BTreeSet<u64>,
     /// For each program with short processes beside the servers: their longest run, and the latest ending.
     jobs: BTreeMap<String, (Duration, Time)>,
+    /// The programs that were servers under an earlier agent, and have not run since.
+    expected: BTreeSet<String>,
+    vacated: BTreeSet<u64>,
     signal: Option<String>,
     busy_error: Option<String>,
     lengths: Recorder,
@@ -107,7 +112,8 @@ impl Monitor {
         }
         self.signal.clone_from(&liveness.signal);
         self.busy_error.clone_from(&liveness.busy_error);
-        Observation { delta, adoption: Adoption::of(liveness), ..self.summary(now) }
+        let vacated = std::mem::take(&mut self.vacated);
+        Observation { delta, vacated, adoption: Adoption::of(liveness), ..self.summary(now) }
     }
 
     fn update_slots(&mut self, servers: &[Server], is_new_step: bool, now: Time) -> Tally {
@@ -126,6 +132,9 @@ impl Monitor {
             .collect::<Vec<_>>()
         {
             let known = self.slots.iter().position(|slot| is_same(&slot.server, server));
+            if known.is_none() && server.state == ServerState::Released {
+                continue;
+            }
             let Some(index) = known.or_else(|| self.assign(server, is_new_step, now)) else {
                 self.note_job(server, survives, now);
                 continue;
@@ -146,6 +155,9 @@ impl Monitor {
                 }
                 self.note_job(server, survives, now);
                 continue;
+            }
+            if !server.is_running() && !server.is_probed {
+                self.vacated.insert(server.id);
             }
             incidents = incidents + new;
             if new.exits > 0 {
@@ -173,7 +185,8 @@ impl Monitor {
             self.slots.retain(|slot| !slot.has_only_run_briefly());
         }
         let ended = servers.iter().filter(|one| !one.is_probed && !one.is_running());
-        self.ended = ended.map(|one| one.id).collect();
+        self.ended =
+            ended.filter(|one| one.state != ServerState::Released).map(|one| one.id).collect();
         // A busy instance is not listed, and a free slot may still be baking.
         for slot in self.slots.iter_mut().filter(|slot| slot.status != Status::Missing) {
             if !servers.iter().any(|one| is_same(one, &slot.server)) {
@@ -200,6 +213,12 @@ impl Monitor {
     /// Finds the slot of a process that has none, unless it is an extra, short one.
     fn assign(&mut self, server: &Server, is_new_step: bool, now: Time) -> Option<usize> {
         let Server { name, is_probed, .. } = server;
+        if !is_probed && self.expected.remove(name) {
+            let mut slot = Slot::new(false, now);
+            slot.mark_as_server();
+            self.slots.push(slot);
+            return Some(self.slots.len() - 1);
+        }
         // A process that hangs may be a server. Once it has been killed, only its work shows what it was.
         let age = &if server.is_running() { server.age } else { server.worked_for() };
         if !is_probed && self.job_limit(name).is_some_and(|limit| *age < limit) {
@@ -219,7 +238,9 @@ impl Monitor {
         };
         let is_own = |slot: &Slot| slot.server.name == *name;
         // The next match may crash as it starts.
-        let is_next = |slot: &Slot| server.state == ServerState::Ended && slot.awaits_match(now);
+        let is_next = |slot: &Slot| {
+            (server.state == ServerState::Ended || server.has_exit_status) && slot.awaits_match(now)
+        };
         // A job that hangs grows as old as a server.
         let may_rename =
             is_server && server.worked_for() >= self.job_limit(name).unwrap_or_default();
@@ -245,6 +266,7 @@ impl Monitor {
     /// Remembers a short process that has ended, so that the next one is not taken for a replacement.
     fn note_job(&mut self, server: &Server, survives: impl Fn(&Slot) -> bool, now: Time) {
         let is_job = server.state == ServerState::Ended
+            || server.has_exit_status
             || (server.state == ServerState::Closed && server.age < STEADY_MIN);
         let has_room = self.jobs.len() < ENTRIES_MAX;
         if is_job
@@ -307,6 +329,21 @@ impl Monitor {
         }
     }
 
+    /// Returns the programs that only run as servers here.
+    pub fn servers(&self) -> BTreeSet<String> {
+        let slots = self
+            .slots
+            .iter()
+            .filter(|slot| slot.is_server() && !slot.is_abandoned(self.observed_at));
+        let names = slots.map(|slot| &slot.server.name).chain(&self.expected);
+        names.filter(|name| !self.jobs.contains_key(*name)).take(ENTRIES_MAX).cloned().collect()
+    }
+
+    /// Takes over the [servers](Monitor::servers) of an earlier agent, so that one that crashes at each start is no job.
+    pub fn expect(&mut self, servers: BTreeSet<String>) {
+        self.expected = servers;
+    }
+
     /// Returns whether no server runs or is expected back.
     pub fn is_absent(&self) -> bool {
         self.slots.iter().all(|slot| slot.status == Status::Free)
@@ -352,7 +389,7 @@ impl Monitor {
         // make no server a match.
         let is_between_matches = |gone: &Slot| {
             let mut alike = slots().filter(|one| one.server.name == gone.server.name);
-            let routine = alike.clone().filter(|one| one.runs().is_routine(2));
+            let routine = alike.clone().filter(|one| one.endings().is_routine(2));
             routine.filter_map(Slot::match_length).max().is_some_and(|length| {
                 let is_supervised = alike.clone().any(Slot::is_supervised);
                 let pause = if is_supervised { RESTART_MAX } else { length * 4 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_gossip::Time;
 use cairn_types::liveness::{Server, ServerState};
 
-use crate::tally::START_MS;
+use super::tally::START_MS;
 use crate::{Hold, Tally, early_limit};
 
 /// A server without progress for this long is hung.
@@ -69,6 +69,8 @@ pub(crate) struct Slot {
     record: Tally,
     /// The runs of `record` that got past their start, however they ended.
     finished_count: u64,
+    /// The runs of `record` that ended cleanly.
+    clean_count: u64,
     /// The [finished runs](Slot::finished) of the program's other slots, which show what is usual too.
     pub(crate) siblings: Tally,
     /// The replacements that have ended early in succession. `None` once one has stayed up.
@@ -106,7 +108,7 @@ impl Slot {
 
     /// Returns the mean length of the slot's runs, if they end as matches do.
     pub(crate) fn match_length(&self) -> Option<Duration> {
-        let all = self.runs();
+        let all = self.endings();
         all.is_routine(1).then(|| Duration::from_millis(all.game_ms / all.exits))
     }
 
@@ -129,10 +131,12 @@ impl Slot {
             ServerState::Starting => Status::Starting,
             ServerState::Up if server.quiet_for < SILENCE_TIMEOUT => Status::Up,
             ServerState::Up | ServerState::Stalled => Status::Hung,
-            ServerState::Closed => Status::Free,
+            ServerState::Closed | ServerState::Released => Status::Free,
             ServerState::Ended => Status::Missing,
         };
-        let is_change = status != self.status || server.id != self.server.id;
+        let is_change = status != self.status
+            || server.id != self.server.id
+            || (self.server.state == ServerState::Released && server.state == ServerState::Closed);
         let enters = |other| is_change && status == other;
         let is_baked = now.since(self.baking_since) >= bake + server.quiet_for;
         let is_incident = enters(Status::Missing) || enters(Status::Hung);
@@ -143,7 +147,9 @@ impl Slot {
             self.is_baking_again &= !is_baked;
         }
         self.blips += u64::from(server.follows_blip && server.id != self.server.id);
-        if server.id != self.server.id && self.status == Status::Missing {
+        let was_vacant =
+            self.status == Status::Missing || self.status == Status::Free && self.clean_count > 0;
+        if server.id != self.server.id && was_vacant {
             let step = if self.vacancy(now) <= PROMPT_MAX { 1 } else { -1 };
             self.promptness = (self.promptness + step).clamp(-PROMPTNESS_MAX, PROMPTNESS_MAX);
         }
@@ -163,6 +169,8 @@ impl Slot {
             && self.fails_to_start()
             && self.has_outlived_loop(2);
         match &mut self.streak {
+            // The exit status is still to come.
+            _ if server.state == ServerState::Released => {}
             Some(streak) if enters(Status::Missing) && is_short && !is_usual && !is_unlike => {
                 *streak = *streak + Tally { exits: 1, ..run }
             }
@@ -170,6 +178,7 @@ impl Slot {
                 self.end_streak();
                 self.record = self.record + run;
                 self.finished_count += u64::from(run.game_ms >= START_MS);
+                self.clean_count += u64::from(enters(Status::Free) && !server.is_probed);
                 self.streak = enters(Status::Missing).then(Tally::default);
             }
             _ if has_stayed_up => self.end_streak(),
@@ -328,6 +337,23 @@ impl Slot {
     pub(crate) fn runs(&self) -> Tally {
         let current = self.server.is_running().then(|| self.run());
         self.record + self.streak.unwrap_or_default() + current.unwrap_or_default()
+    }
+
+    /// Returns the slot's runs, with the clean endings as exits too.
+    pub(crate) fn endings(&self) -> Tally {
+        self.runs() + Tally { exits: self.clean_count, ..Tally::default() }
+    }
+
+    /// Returns whether a process in this slot has got past its start, and has not ended cleanly since.
+    pub(crate) fn is_server(&self) -> bool {
+        self.status != Status::Free
+            && !self.server.is_probed
+            && self.longest_run >= Duration::from_millis(START_MS)
+    }
+
+    /// Records that an earlier agent saw the program get past its start.
+    pub(crate) fn mark_as_server(&mut self) {
+        self.longest_run = Duration::from_millis(START_MS);
     }
 
     pub(crate) fn streak(&self) -> Option<Tally> {

@@ -1,0 +1,255 @@
+//! The counts of runs: this node's own, and on a controller the fleet's with their verdicts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_games::{Counter, Ledger, Membership, Runs, Subject, Verdict, Watch};
+use cairn_gossip::{Replica, Time};
+use cairn_types::traffic::ProgramRuns;
+use serde::{Deserialize, Serialize};
+
+use super::{Control, Effect, NodeRole};
+use crate::report::{Participation, report_interval};
+
+const FORMAT: u8 = 1;
+/// Outside rollouts, counts are reported once in so many reporting intervals.
+const IDLE_INTERVALS: u32 = 10;
+/// An agent that crashes loses the counts of this time.
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Each map is by channel.
+#[derive(Debug, Default)]
+pub(super) struct RunCounts {
+    pub(super) counters: BTreeMap<String, Counter>,
+    watches: BTreeMap<String, Watch>,
+    /// A controller's own verdicts, and on an agent the leader's.
+    pub(super) verdicts: BTreeMap<String, Verdict>,
+    /// Whether this node's report has counts that the watches lack.
+    has_news: bool,
+    /// The sum of the channels' generations at the last verdicts.
+    generations: u64,
+    reported_at: Time,
+    saved: Saved,
+    save_at: Time,
+}
+
+/// The content of `STATE/runs`, by channel. Later releases may append fields.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Saved {
+    own: BTreeMap<String, Runs>,
+    servers: BTreeMap<String, BTreeSet<String>>,
+    departed: BTreeMap<String, Ledger>,
+}
+
+impl Saved {
+    fn encode(&self) -> Vec<u8> {
+        // Serialising these types into memory cannot fail.
+        postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Saved> {
+        let (saved, _later) = postcard::take_from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
+        Some(saved)
+    }
+}
+
+impl Control {
+    /// Continues from the last [`Effect::SaveRuns`]. Returns false if that is damaged: the counts then start from zero.
+    pub fn load_runs(&mut self, bytes: &[u8]) -> bool {
+        let saved = Saved::decode(bytes);
+        let is_intact = saved.is_some() || bytes.is_empty();
+        let Saved { mut own, mut servers, departed } = saved.unwrap_or_default();
+        for channel in &self.profile.channels {
+            let counter = Counter::resume(own.remove(channel).unwrap_or_default());
+            self.runs.counters.insert(channel.clone(), counter);
+            let monitor = self.monitors.entry(channel.clone()).or_default();
+            monitor.expect(servers.remove(channel).unwrap_or_default());
+        }
+        if self.profile.role != NodeRole::Agent {
+            for (channel, ledger) in departed {
+                self.runs.watches.entry(channel).or_default().ledger = ledger;
+            }
+        }
+        is_intact
+    }
+
+    pub(super) fn save_runs(&mut self, is_leaving: bool, now: Time) -> Option<Effect> {
+        if now < self.runs.save_at && !is_leaving {
+            return None;
+        }
+        self.runs.save_at = now.plus(SAVE_INTERVAL);
+        let servers = self.monitors.iter().map(|(name, monitor)| (name.clone(), monitor.servers()));
+        let watches = self.runs.watches.iter();
+        let saved = Saved {
+            own: self.runs.own(),
+            servers: servers.filter(|(_, names)| !names.is_empty()).collect(),
+            departed: watches
+                .map(|(name, watch)| (name.clone(), watch.ledger.without_live_nodes()))
+                .collect(),
+        };
+        let is_new = std::mem::replace(&mut self.runs.saved, saved) != self.runs.saved;
+        is_new.then(|| Effect::SaveRuns(Bytes::from(self.runs.saved.encode())))
+    }
+
+    /// Returns the counts for this node's report. They are refreshed by time and not by crashes, or the fleet's
+    /// total would lack more clean runs than crashed ones. A confirmation covers every ending before it.
+    pub(super) fn reported_runs(
+        &mut self,
+        parts: &[Participation],
+        is_urgent: bool,
+        replica: &Replica,
+        now: Time,
+    ) -> BTreeMap<String, Runs> {
+        let confirms = parts.iter().any(|part| {
+            self.own
+                .rollout(&part.channel)
+                .is_none_or(|known| known.measured.confirmed != part.measured.confirmed)
+        });
+        let interval = report_interval(replica) * if parts.is_empty() { IDLE_INTERVALS } else { 1 };
+        if !is_urgent && !confirms && now.since(self.runs.reported_at) < interval {
+            return self.own.runs.clone();
+        }
+        let own = self.runs.own();
+        self.runs.has_news |= own != self.own.runs;
+        self.runs.reported_at = now;
+        own
+    }
+
+    /// Returns the verdicts for a controller's report. Only the leader explains rollouts.
+    pub(super) fn reported_verdicts(&self) -> BTreeMap<String, Verdict> {
+        if self.profile.role == NodeRole::Agent {
+            return BTreeMap::new();
+        }
+        let mut verdicts = self.runs.verdicts.clone();
+        verdicts.retain(|_, verdict| {
+            if !self.election.is_leader() {
+                *verdict = Verdict { alarm: verdict.alarm.take(), ..Verdict::default() };
+            }
+            verdict.alarm.is_some() || verdict.summary.is_some() || verdict.wait.is_some()
+        });
+        verdicts
+    }
+
+    /// Brings the verdicts up to date with the fleet's reports.
+    pub(super) fn observe_runs(&mut self, replica: &Replica, now: Time) {
+        if self.profile.role == NodeRole::Agent {
+            let mut reports = self.fleet.priority_reports().map(|(_, report)| report);
+            let leader = reports.find(|report| report.reachability.is_some_and(|it| it.is_leader));
+            self.runs.verdicts = leader.map(|report| report.verdicts.clone()).unwrap_or_default();
+            return;
+        }
+        let generations =
+            replica.channels().map(|name| replica.generation(name)).fold(0, u64::wrapping_add);
+        let has_changed = std::mem::replace(&mut self.runs.generations, generations) != generations;
+        let may_expire = self.runs.verdicts.values().any(|verdict| verdict.alarm.is_some());
+        if !self.record_runs(replica) && !has_changed && !may_expire && self.rollouts.is_empty() {
+            return;
+        }
+        self.runs.verdicts.clear();
+        for (channel, watch) in &mut self.runs.watches {
+            let Some(directive) = replica.directive(channel) else { continue };
+            let rollout = directive.rollout.as_ref();
+            let evidence = rollout.and(self.rollouts.evidence(channel));
+            let subject = Subject {
+                version: directive.target.digest,
+                baseline: rollout
+                    .map(|it| &it.baseline)
+                    .or(directive.prior.first())
+                    .map(|it| it.digest),
+                step: rollout.map(|it| (it.step, Duration::from_millis(it.bake_ms.into()))),
+                failed: &evidence.map(|evidence| evidence.failed_nodes()).unwrap_or_default(),
+            };
+            let own = self.profile.node;
+            watch.ledger.update_members(|node| {
+                if *node == own { Membership::Live } else { self.fleet.membership(node) }
+            });
+            self.runs.verdicts.insert(channel.clone(), watch.observe(&subject, now));
+        }
+    }
+
+    /// Passes the counts that have changed to the watches, and returns whether there were any.
+    fn record_runs(&mut self, replica: &Replica) -> bool {
+        let mut reports = self.fleet.take_runs();
+        if std::mem::take(&mut self.runs.has_news) {
+            reports.insert(self.profile.node, crate::fleet::ReportedRuns::of(&self.own, false));
+        }
+        let has_news = !reports.is_empty();
+        for (node, report) in reports {
+            for (channel, runs) in
+                report.runs.into_iter().filter(|(name, _)| replica.channel(name).is_some())
+            {
+                let watch = self.runs.watches.entry(channel).or_default();
+                watch.record(node, report.name.clone(), runs, report.is_ephemeral);
+            }
+        }
+        has_news
+    }
+
+    /// Returns the ended runs on each channel's desired and recent versions: the fleet's on a controller, and
+    /// otherwise this node's.
+    pub fn program_runs(&self, replica: &Replica) -> Vec<ProgramRuns> {
+        let mut all = Vec::new();
+        for directive in replica.channels().filter_map(|name| replica.directive(name)) {
+            let channel = &directive.channel;
+            let baseline = directive.rollout.as_ref().map(|rollout| &rollout.baseline);
+            let quarantined = directive.quarantined.first().map(|entry| &entry.version);
+            let versions =
+                [Some(&directive.target), baseline.or(directive.prior.first()), quarantined];
+            for (version, digest) in BTreeMap::from_iter(
+                versions.into_iter().flatten().map(|it| (&it.version, it.digest)),
+            ) {
+                let records =
+                    match (self.runs.watches.get(channel), self.runs.counters.get(channel)) {
+                        (Some(watch), _) => watch.ledger.totals(digest, &BTreeSet::new()),
+                        (_, Some(own)) => own
+                            .runs()
+                            .on(digest)
+                            .map(|(name, record)| (name.clone(), *record))
+                            .collect(),
+                        _ => continue,
+                    };
+                all.extend(records.into_iter().map(|(program, record)| ProgramRuns {
+                    channel: channel.clone(),
+                    version: version.clone(),
+                    program,
+                    clean: record.counts.clean,
+                    crashed: record.counts.crashed,
+                    depends_on_timing: record.counts.depends_on_timing(),
+                }));
+            }
+        }
+        all.retain(|runs| runs.clean > 0 || runs.crashed > 0);
+        all
+    }
+}
+
+impl RunCounts {
+    fn own(&self) -> BTreeMap<String, Runs> {
+        let all =
+            self.counters.iter().map(|(name, counter)| (name.clone(), counter.runs().clone()));
+        all.filter(|(_, runs)| !runs.0.is_empty()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_gossip::NodeId;
+
+    use super::*;
+    use crate::golden::{golden, runs};
+
+    #[test]
+    fn format_1_is_stable_and_a_torn_file_is_ignored() {
+        let mut ledger = Ledger::default();
+        ledger.record(NodeId([7; 16]), "pod-7".into(), runs());
+        let saved = Saved {
+            own: [("hunt/prod".into(), runs())].into(),
+            servers: [("hunt/prod".into(), ["world".into()].into())].into(),
+            departed: [("hunt/beta".into(), ledger)].into(),
+        };
+        let bytes = golden("runs.bin", &saved.encode());
+        assert_eq!(Saved::decode(&bytes), Some(saved));
+        assert!((0..bytes.len()).all(|length| Saved::decode(&bytes[..length]).is_none()));
+    }
+}

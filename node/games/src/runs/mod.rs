@@ -1,0 +1,153 @@
+//! Counts how runs end, by program and version, and compares a version with its baseline.
+//!
+//! A run is clean if it closed its SDK or exited with 0, and has crashed otherwise. Each node has a
+//! [`Counter`](counter::Counter) and reports its [`Runs`]. Each controller adds them up in a [`Ledger`](ledger::Ledger), from which a
+//! [`Watch`](watch::Watch) derives both the gate and the finding.
+
+mod comparison;
+pub(crate) mod counter;
+pub(crate) mod ledger;
+mod streak;
+#[cfg(test)]
+mod tests;
+pub(crate) mod watch;
+
+use std::collections::BTreeMap;
+use std::ops::Add;
+
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+/// A shorter run says nothing about the length of matches.
+const PLAYED_MS_MIN: u64 = 2_000;
+/// A program whose runs last longer on average is a long-lived server, which is restarted now and then.
+const PLAYED_MS_MAX: u64 = 2 * 3_600_000;
+/// Further programs of one version are counted together, because games are not trusted.
+const PROGRAMS_MAX: usize = 16;
+const OTHER_PROGRAMS: &str = "other programs";
+/// The versions that were least recently served are forgotten.
+const VERSIONS_MAX: usize = 4;
+
+/// Numbers of ended runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    pub clean: u64,
+    pub crashed: u64,
+    /// The part of `crashed` that exited with an error status. A deploy may have killed the others.
+    pub failed: u64,
+    /// The part of `crashed` that has failed, or was no job.
+    pub lost: u64,
+    /// The part of `clean` that lasted long enough to be a match, and its total length.
+    pub played: u64,
+    pub played_ms: u64,
+}
+
+impl Counts {
+    pub fn ended(self) -> u64 {
+        self.clean.saturating_add(self.crashed)
+    }
+
+    /// Returns whether most runs end cleanly, or none has ended.
+    pub fn is_mostly_clean(self) -> bool {
+        self.crashed <= self.clean
+    }
+
+    /// Returns whether runs normally end without reporting how, so that only their timing tells a crash.
+    pub fn depends_on_timing(self) -> bool {
+        let unexplained = self.crashed.saturating_sub(self.failed);
+        unexplained >= 3 && unexplained > self.ended() / 2
+    }
+
+    fn share(self) -> f64 {
+        self.crashed as f64 / self.ended().max(1) as f64
+    }
+
+    fn mean_ms(self) -> Option<u64> {
+        self.played_ms.checked_div(self.played)
+    }
+
+    fn is_long_lived(self) -> bool {
+        self.mean_ms().is_some_and(|ms| ms >= PLAYED_MS_MAX)
+    }
+
+    fn without(self, earlier: Counts) -> Counts {
+        self.combine(earlier, u64::saturating_sub)
+    }
+
+    fn combine(self, other: Counts, with: fn(u64, u64) -> u64) -> Counts {
+        Counts {
+            clean: with(self.clean, other.clean),
+            crashed: with(self.crashed, other.crashed),
+            failed: with(self.failed, other.failed),
+            lost: with(self.lost, other.lost),
+            played: with(self.played, other.played),
+            played_ms: with(self.played_ms, other.played_ms),
+        }
+    }
+}
+
+impl Add for Counts {
+    type Output = Counts;
+
+    fn add(self, other: Counts) -> Counts {
+        self.combine(other, u64::saturating_add)
+    }
+}
+
+/// One program on one version. The fields after `servers` are measured only on canaries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    pub counts: Counts,
+    /// The most processes that have run at once.
+    pub servers: u64,
+    /// The running processes that began on the version, and have evaluated rules for a bake time.
+    pub proven: u64,
+    /// The shortest and the longest run of a server that exited with 0 without closing its SDK.
+    pub unclosed_ms: Option<(u64, u64)>,
+    /// The number of such runs that were shorter than the bake time.
+    pub early_exits: u64,
+    /// The longest run that began on the version, up to the bake time.
+    pub longest_ms: u64,
+    /// Whether any run has stayed up on the version for a bake time.
+    pub has_baked: bool,
+}
+
+impl Record {
+    /// Adds another node's record.
+    fn merge(&mut self, other: Record) {
+        self.counts = self.counts + other.counts;
+        self.servers = self.servers.saturating_add(other.servers);
+        self.proven = self.proven.saturating_add(other.proven);
+        let ranges = self.unclosed_ms.into_iter().chain(other.unclosed_ms);
+        self.unclosed_ms = ranges.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+        self.early_exits = self.early_exits.saturating_add(other.early_exits);
+        self.longest_ms = self.longest_ms.max(other.longest_ms);
+        self.has_baked |= other.has_baked;
+    }
+
+    /// Returns what remains once its node has left.
+    fn departed(self) -> Record {
+        Record { servers: 0, proven: 0, ..self }
+    }
+}
+
+/// The records of one channel by version and program, the most recently served version first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Runs(pub Vec<(Digest, BTreeMap<String, Record>)>);
+
+impl Runs {
+    pub fn on(&self, version: Digest) -> impl Iterator<Item = (&String, &Record)> {
+        self.0.iter().filter(move |(digest, _)| *digest == version).flat_map(|(_, all)| all)
+    }
+
+    /// Returns a program's record, and makes its version the most recent.
+    fn entry(&mut self, version: Digest, program: &str) -> &mut Record {
+        let known = self.0.iter().position(|(digest, _)| *digest == version);
+        let entry = known.map_or((version, BTreeMap::new()), |index| self.0.remove(index));
+        self.0.truncate(VERSIONS_MAX - 1);
+        self.0.insert(0, entry);
+        let programs = &mut self.0[0].1;
+        let has_room = programs.len() < PROGRAMS_MAX || programs.contains_key(program);
+        programs.entry(if has_room { program } else { OTHER_PROGRAMS }.to_owned()).or_default()
+    }
+}

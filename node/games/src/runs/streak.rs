@@ -1,0 +1,112 @@
+//! A program's crashes on all nodes, without a clean ending between them. They count where the baseline is too
+//! small for a [comparison](super::comparison), as when most servers idle until they are allocated.
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+
+use super::Counts;
+
+/// So many crashes in a row are a finding.
+const CRASHES_MIN: u64 = 5;
+/// Crashes within this time have one cause, as in a deploy.
+const BURST: Duration = Duration::from_secs(2);
+/// The finding ends after three times the usual interval without a crash, within these bounds.
+const QUIET_MIN: Duration = Duration::from_secs(60);
+pub(super) const QUIET_MAX: Duration = Duration::from_secs(600);
+/// So many clean endings show that a program plays matches.
+const MATCHES_MIN: u64 = 3;
+/// A streak that is likelier than this on the baseline is no finding.
+const CHANCE_MAX: f64 = 1e-5;
+
+#[derive(Debug)]
+pub(super) struct Streak {
+    pub(super) crashed: u64,
+    failed: u64,
+    bursts: u32,
+    /// Whether it has crashes whose times are unknown, as on a controller that has restarted.
+    pub(super) is_inherited: bool,
+    first_at: Time,
+    burst_at: Time,
+    pub(super) last_at: Time,
+    /// The baseline before it.
+    baseline: Counts,
+}
+
+fn plays_matches(baseline: Counts) -> bool {
+    baseline.played >= MATCHES_MIN && !baseline.is_long_lived()
+}
+
+impl Streak {
+    pub(super) fn new(baseline: Counts, now: Time) -> Streak {
+        Streak {
+            crashed: 0,
+            failed: 0,
+            bursts: 1,
+            is_inherited: false,
+            first_at: now,
+            burst_at: now,
+            last_at: now,
+            baseline,
+        }
+    }
+
+    pub(super) fn add(&mut self, crashed: u64, failed: u64, now: Time) {
+        self.crashed = self.crashed.saturating_add(crashed);
+        self.failed = self.failed.saturating_add(failed);
+        self.last_at = now;
+        if now.since(self.burst_at) >= BURST {
+            self.bursts = self.bursts.saturating_add(1);
+            self.burst_at = now;
+        }
+    }
+
+    /// Returns whether most runs have crashed on the baseline too since it began.
+    pub(super) fn is_outage(&self, baseline: Counts) -> bool {
+        let concurrent = baseline.without(self.baseline);
+        concurrent.crashed >= 2 && !concurrent.is_mostly_clean()
+    }
+
+    /// Returns the share of the baseline's runs that crash in the same way, unless that is how they normally end.
+    pub(super) fn usual_share(&self, baseline: Counts, servers: u64) -> Option<f64> {
+        if baseline.is_mostly_clean() {
+            return (!self.is_outage(baseline)).then(|| baseline.share());
+        }
+        // Endings by a signal excuse no error status, and a scale-in excuses nothing.
+        let is_unlike = if self.failed > self.crashed / 2 {
+            baseline.without(self.baseline).failed < 2
+        } else {
+            baseline.crashed < servers.min(MATCHES_MIN) && !self.is_outage(baseline)
+        };
+        let share = baseline.failed as f64 / baseline.ended() as f64;
+        (is_unlike && share <= 0.5).then_some(share)
+    }
+
+    /// Returns whether a bake time without a crash is not enough, because the replacements may only be idle. One
+    /// deploy of long-lived servers needs no more than that.
+    pub(super) fn needs_proof(&self, baseline: Counts, servers: u64) -> bool {
+        let bursts = if self.is_inherited { self.crashed } else { self.bursts.into() };
+        plays_matches(baseline)
+            || bursts >= CRASHES_MIN
+            || bursts >= 2 && (self.failed >= 2 || self.crashed > servers.saturating_mul(2))
+    }
+
+    /// Outside rollouts, a rolling deploy is the likelier cause of a few crashes.
+    pub(super) fn is_finding(
+        &self,
+        baseline: Counts,
+        servers: u64,
+        is_in_rollout: bool,
+        now: Time,
+    ) -> bool {
+        let interval = self.last_at.since(self.first_at) / self.bursts;
+        let outlasts_deploy = self.crashed >= servers.saturating_add(3)
+            && (plays_matches(baseline) || self.failed >= CRASHES_MIN);
+        self.crashed >= CRASHES_MIN
+            && self
+                .usual_share(baseline, servers)
+                .is_some_and(|share| share.powf(self.crashed as f64) < CHANCE_MAX)
+            && now.since(self.last_at) < (interval * 3).clamp(QUIET_MIN, QUIET_MAX)
+            && (outlasts_deploy || is_in_rollout && u64::from(self.bursts) >= CRASHES_MIN)
+    }
+}

@@ -1,0 +1,251 @@
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cairn_gossip::{NodeId, Time};
+use cairn_types::liveness::{Server, ServerState};
+
+use super::*;
+use crate::{Counter, Membership, Snapshot, Subject, Verdict, Watch};
+
+const OLD: Digest = Digest([1; 32]);
+const NEW: Digest = Digest([2; 32]);
+const BAKE: Duration = Duration::from_secs(60);
+
+/// A canary and a host on the baseline.
+#[derive(Default)]
+struct Fleet {
+    counters: [Counter; 2],
+    running: Vec<Server>,
+    watch: Watch,
+    verdict: Verdict,
+    step: Option<(u8, Duration)>,
+    seconds: u64,
+}
+
+/// `.` closes, `0` exits with 0, `e` does so early, `1` exits with 1, and `x` is killed.
+fn ended(id: u64, symbol: char) -> Server {
+    Server {
+        id,
+        name: "game".to_owned(),
+        state: if "1x".contains(symbol) { ServerState::Ended } else { ServerState::Closed },
+        has_exit_status: "0e1".contains(symbol),
+        age: Duration::from_secs(if symbol == 'e' { 3 } else { 20 }),
+        ..Server::default()
+    }
+}
+
+impl Fleet {
+    fn new(baseline: &str, servers: u64) -> Fleet {
+        let idle = |id| Server { id, name: "game".to_owned(), ..Server::default() };
+        let running = (0..servers).map(idle).collect();
+        let mut fleet = Fleet { running, step: Some((0, BAKE)), ..Fleet::default() };
+        fleet.report("", baseline);
+        fleet.seconds += 30;
+        fleet
+    }
+
+    fn with_matches(servers: u64) -> Fleet {
+        Fleet::new(&".".repeat(40), servers)
+    }
+
+    /// Lets three seconds pass, in which these runs end on each host.
+    fn report(&mut self, canary: &str, baseline: &str) {
+        self.seconds += 3;
+        let now = Time::from_millis(self.seconds * 1_000);
+        for (index, version, endings) in [(0, NEW, canary), (1, OLD, baseline)] {
+            let servers =
+                (self.seconds << 16..).zip(endings.chars()).map(|(id, symbol)| ended(id, symbol));
+            let servers = Vec::from_iter(servers.chain(self.running.clone()));
+            let vacated = &servers.iter().map(|server| server.id).collect();
+            let bake = (version == NEW).then_some(BAKE);
+            let snapshot =
+                Snapshot { servers: &servers, vacated, version, bake, is_quarantined: &|_| false };
+            self.counters[index].observe(&snapshot, now);
+            let runs = self.counters[index].runs().clone();
+            self.watch.record(NodeId([index as u8; 16]), "host".to_owned(), runs, false);
+        }
+        self.watch.ledger.update_members(|_| Membership::Live);
+        let subject = Subject {
+            version: NEW,
+            baseline: Some(OLD),
+            step: self.step,
+            failed: &BTreeSet::new(),
+        };
+        self.verdict = self.watch.observe(&subject, now);
+    }
+
+    /// Ends one of the canary's runs at a time, or for `_` lets a bake time pass. Returns the state of the step.
+    fn play(&mut self, endings: &str) -> &'static str {
+        for symbol in endings.chars() {
+            self.seconds += if symbol == '_' { BAKE.as_secs() } else { 0 };
+            self.report(symbol.to_string().trim_matches('_'), "");
+            if !self.verdict.failures.is_empty() {
+                return "fails";
+            }
+        }
+        match self.verdict.wait {
+            None => "passes",
+            Some(_) if self.verdict.passes_at_deadline => "passes at the deadline",
+            Some(_) => "waits",
+        }
+    }
+
+    fn evaluate(&mut self) {
+        self.running.iter_mut().for_each(|server| server.evaluated_for = BAKE);
+    }
+}
+
+#[test]
+fn a_suspicion_is_confirmed_or_ended_by_later_runs() {
+    for (servers, endings, expected) in [
+        (1, "..00..", "passes"),
+        (1, "..x", "waits"),
+        (1, "..x...........", "passes"),
+        (1, "x.x.x.x.x.x", "fails"),
+        (4, "1111111111", "fails"),
+        (4, "xxxx_", "waits"),
+        (4, "xxxx..._", "passes at the deadline"),
+        (4, "x.x..._", "waits"),
+        (8, "xxxxxxxx...........", "passes"),
+        // A deploy follows a chance crash, or rolls over the servers.
+        (8, "x..xxxxxxxx.................", "passes"),
+        (8, "xx.xx..xx.xx.......................", "passes"),
+        (8, "1_11_11_11_11.......................", "passes"),
+        // The first of many new runs to end are those that crash.
+        (500, "x_1111111111", "waits"),
+    ] {
+        assert_eq!(Fleet::with_matches(servers).play(endings), expected, "{servers} {endings}");
+    }
+}
+
+#[test]
+fn replacements_count_at_the_deadline_only_if_they_evaluate_rules() {
+    let mut fleet = Fleet::with_matches(4);
+    assert_eq!(fleet.play("xxxx__"), "waits");
+    assert_eq!(
+        fleet.verdict.summary.as_deref(),
+        Some("game: canaries 4 of 4 crashed, baseline 0 of 40")
+    );
+    fleet.evaluate();
+    assert_eq!(fleet.play("_"), "passes at the deadline");
+}
+
+#[test]
+fn an_outage_that_hits_the_baseline_too_fails_nothing() {
+    let mut fleet = Fleet::new(&".".repeat(5_000), 4);
+    for _ in 0..30 {
+        fleet.report("1111", "1");
+        assert_eq!((&fleet.verdict.failures, &fleet.verdict.alarm), (&BTreeMap::new(), &None));
+    }
+    assert_eq!(fleet.play(&".".repeat(60)), "passes");
+}
+
+#[test]
+fn without_a_baseline_idle_servers_cancel_no_crash() {
+    for (baseline, endings, expected, has_alarm) in [
+        ("", "x", "waits", false),
+        ("", "xxxx_", "passes", false),
+        ("", "11_", "waits", false),
+        ("", "xxxxx", "waits", true),
+        ("", "xxxxx.", "passes", false),
+        (".....", "x_", "waits", false),
+        ("", "xxxxx_", "waits", false),
+        ("xxxxx", "xxxxx", "passes", false),
+        ("xxxxx", "11111", "waits", true),
+        ("x", "xxxxx", "waits", true),
+        ("1.1..", "11111", "waits", false),
+    ] {
+        let mut fleet = Fleet::new(baseline, 6);
+        assert_eq!(fleet.play(endings), expected, "{baseline} {endings}");
+        assert_eq!(fleet.verdict.alarm.is_some(), has_alarm, "{baseline} {endings}");
+    }
+}
+
+#[test]
+fn an_early_exit_with_0_waits_for_a_full_run_and_never_fails() {
+    for (baseline, endings, expected) in [
+        ("000", "eeeeeeeeeeeeeeeeeeee_", "waits"),
+        ("000", "eee0", "passes"),
+        ("", "0000_", "waits"),
+        ("", "....", "passes"),
+    ] {
+        assert_eq!(Fleet::new(baseline, 1).play(endings), expected, "{baseline} {endings}");
+    }
+}
+
+#[test]
+fn without_a_rollout_harm_is_a_finding_until_it_ends() {
+    let mut fleet = Fleet { step: None, ..Fleet::with_matches(4) };
+    for (endings, count, expected) in [
+        (".", 1_000, false),
+        ("x", 4, false),
+        (".", 30, false),
+        ("x..", 30, true),
+        (".", 35, false),
+    ] {
+        assert_eq!(fleet.play(&endings.repeat(count)), "passes");
+        assert_eq!(fleet.verdict.alarm.is_some(), expected, "{endings} {count}");
+    }
+}
+
+#[test]
+fn a_new_controller_suspects_past_crashes_but_does_not_fail_on_them() {
+    let mut fleet = Fleet::with_matches(4);
+    fleet.play(&("xxxx".to_owned() + &".".repeat(11)).repeat(5));
+    fleet.watch = Watch::default();
+    assert_eq!(fleet.play("__"), "waits");
+}
+
+#[test]
+fn a_run_counts_once_and_only_for_the_version_that_it_ran() {
+    let servers = &[
+        ended(1, 'x'),
+        Server { pinned: vec![OLD], ..ended(2, 'x') },
+        Server { loaded: Some(OLD), ..ended(3, 'x') },
+        Server { is_probed: true, ..ended(4, 'x') },
+        Server { state: ServerState::Released, ..ended(5, '.') },
+    ];
+    let mut counter = Counter::default();
+    let snapshot = Snapshot {
+        servers,
+        vacated: &BTreeSet::new(),
+        version: NEW,
+        bake: None,
+        is_quarantined: &|digest| digest == OLD,
+    };
+    (0..2).for_each(|_| counter.observe(&snapshot, Time::ZERO));
+    assert_eq!(counter.runs().0[0].1["game"].counts, Counts { crashed: 1, ..Counts::default() });
+}
+
+#[test]
+fn departed_pods_stay_in_the_baseline_and_a_broken_host_does_not() {
+    let mut ledger = crate::Ledger::default();
+    for number in 0..=1_000_u128 {
+        let mut runs = Runs::default();
+        let counts = &mut runs.entry(OLD, "game").counts;
+        (counts.clean, counts.crashed) = if number < 1_000 { (1, 0) } else { (0, 900) };
+        ledger.record(NodeId(number.to_le_bytes()), String::new(), runs);
+        ledger.update_members(|_| Membership::Former);
+    }
+    assert_eq!(
+        ledger.without_live_nodes().baseline(OLD, "game"),
+        Counts { clean: 1_000, ..Counts::default() }
+    );
+}
+
+#[test]
+fn a_new_controller_keeps_waiting_after_crashes_beside_idle_servers() {
+    let mut fleet = Fleet::new("", 50);
+    assert_eq!(fleet.play("xxxxx__"), "waits");
+    fleet.watch = Watch::default();
+    assert_eq!(fleet.play("___"), "waits");
+    fleet.evaluate();
+    assert_eq!(fleet.play("_"), "passes");
+}
+
+#[test]
+fn a_server_that_stays_up_does_not_excuse_others_that_keep_exiting() {
+    let mut fleet = Fleet::new("", 1);
+    fleet.running[0].age = BAKE;
+    assert_eq!(["_e", "ee", "_"].map(|endings| fleet.play(endings)), ["passes", "waits", "passes"]);
+}

@@ -1,0 +1,33 @@
+//! Everything that is inferred from the timing of runs.
+//!
+//! [Counting](crate::runs) needs none of this to tell a crash from a clean ending. Timing still decides two things:
+//! which process replaces which, for the rule that servers stay up; and what an ending means where it is not
+//! reported, as with probes, SDKs before 0.8 that do not close, and programs that normally end by a signal.
+//!
+//! A *slot* is one server and the successive runs that replace it. A short process beside older ones is a job,
+//! and gets none.
+//!
+//! | status | the latest run | holds a step | finding |
+//! |---|---|---|---|
+//! | `Starting` | has not passed its probe yet | until it has | |
+//! | `Up` | makes progress, or is declared idle | for a bake time after `Hung` or `Missing` | |
+//! | `Hung` | has stopped making progress | unless the baseline pauses as much | `game_hung` |
+//! | `Missing` | has ended, but not cleanly | unless it was a match | `game_gone` |
+//! | `Free` | has ended cleanly, or released its SDK | only for the rest of such a bake time | |
+//!
+//! Replacements that end early, one after another, are a *streak*. A clean ending or a run that stays up ends it.
+//! If the usual runs do not explain it, it is a `crash_loop`, and fails a canary.
+//!
+//! | module | infers |
+//! |---|---|
+//! | [`monitor`] | the slot of each process, or that it is a job |
+//! | [`slot`] | the status and the streak |
+//! | [`tally`] | whether a rate of endings is usual |
+//! | [`lengths`] | whether a run that ended by a signal was a full match |
+//! | [`pods`] | streaks across pods |
+
+pub(crate) mod lengths;
+pub(crate) mod monitor;
+pub(crate) mod pods;
+mod slot;
+pub(crate) mod tally;
