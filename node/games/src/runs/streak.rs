@@ -83,11 +83,11 @@ impl Streak {
     }
 
     /// Returns whether a bake time without a crash is not enough, because the replacements may only be idle. One
-    /// deploy of long-lived servers needs no more than that.
+    /// deploy of long-lived servers needs no more than that. It ends each once, and may briefly double their number.
     pub(super) fn needs_proof(&self, baseline: Counts, servers: u64) -> bool {
         let bursts = if self.is_inherited { self.crashed } else { self.bursts.into() };
         plays_matches(baseline)
-            || bursts >= CRASHES_MIN
+            || bursts >= CRASHES_MIN && self.crashed.saturating_mul(2) < servers
             || bursts >= 2 && (self.failed >= 2 || self.crashed > servers.saturating_mul(2))
     }
 

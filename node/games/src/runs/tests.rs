@@ -149,7 +149,7 @@ fn without_a_baseline_idle_servers_cancel_no_crash() {
         ("", "xxxxx", "waits", true),
         ("", "xxxxx.", "passes", false),
         (".....", "x_", "waits", false),
-        ("", "xxxxx_", "waits", false),
+        ("", "xxxxxx_", "passes", false),
         ("xxxxx", "xxxxx", "passes", false),
         ("xxxxx", "11111", "waits", true),
         ("x", "xxxxx", "waits", true),

@@ -269,10 +269,14 @@ impl Monitor {
             || server.has_exit_status
             || (server.state == ServerState::Closed && server.age < STEADY_MIN);
         let has_room = self.jobs.len() < ENTRIES_MAX;
-        if is_job
-            && has_room
-            && self.slots.iter().any(|slot| slot.status == Status::Up && survives(slot))
-        {
+        // Beside a longer match, a short one is no job. The limit would otherwise grow until every match is one.
+        let is_server = |slot: &Slot| {
+            let may_be_match = server.has_exit_status || slot.clean_count > 0;
+            slot.status == Status::Up
+                && survives(slot)
+                && (!may_be_match || server.age < STEADY_MIN || slot.server.age >= server.age * 8)
+        };
+        if is_job && has_room && self.slots.iter().any(is_server) {
             let (run, at) = self.jobs.entry(server.name.clone()).or_default();
             (*run, *at) = (server.worked_for().max(*run), now);
         }

@@ -70,7 +70,7 @@ pub(crate) struct Slot {
     /// The runs of `record` that got past their start, however they ended.
     finished_count: u64,
     /// The runs of `record` that ended cleanly.
-    clean_count: u64,
+    pub(crate) clean_count: u64,
     /// The [finished runs](Slot::finished) of the program's other slots, which show what is usual too.
     pub(crate) siblings: Tally,
     /// The replacements that have ended early in succession. `None` once one has stayed up.

@@ -479,3 +479,29 @@ fn a_release_of_the_sdk_leaves_the_streak_to_the_exit_status() {
     });
     assert_eq!(streaks, [0, 1, 0]);
 }
+
+#[test]
+fn matches_of_varying_length_do_not_turn_into_jobs() {
+    let (mut monitor, mut id) = (Monitor::default(), 0);
+    let mut lengths = [30, 1, 28, 29, 3, 2, 5, 3, 9, 6, 17, 11, 25].into_iter().cycle();
+    let mut matches = [(0, 0, 0); 4];
+    for half_seconds in 0..1_200 {
+        let servers = matches.iter_mut().map(|(run, age, length)| {
+            if *age >= *length {
+                id += 1;
+                (*run, *age, *length) = (id, 0, lengths.next().unwrap() * 2 + 1);
+            }
+            *age += 1;
+            let has_exit_status = age == length;
+            let state = if has_exit_status { ServerState::Closed } else { ServerState::Up };
+            let (name, age) = ("match".to_owned(), Duration::from_millis(*age * 500));
+            Server { id: *run, name, state, age, has_exit_status, ..Server::default() }
+        });
+        let liveness = Liveness { servers: servers.collect(), ..Liveness::default() };
+        let now = Time::from_millis(half_seconds * 500);
+        let seen = monitor.observe(&liveness, Some(Digest([1; 32])), None, |_| false, now);
+        let is_playing =
+            liveness.servers.iter().any(|one| one.is_running() && one.age.as_secs() >= 15);
+        assert!(seen.servers.is_up || !is_playing, "{now:?}");
+    }
+}
