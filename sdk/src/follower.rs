@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const STARTUP_INTERVAL: Duration = Duration::from_millis(200);
 /// Base of the exponential backoff after a failed poll.
 const BACKOFF_BASE: Duration = Duration::from_millis(50);
-/// Where no exit status follows, dropping a reader is no crash if the process keeps running for this long.
+/// Without an exit status, dropping a reader is no crash if the process keeps running for this long.
 const CRASH_WINDOW: Duration = Duration::from_secs(2);
 
 /// A prepared version for the game to swap in.

@@ -1,4 +1,4 @@
-//! What chance decides about one run of a game, before it starts.
+//! The random properties of one run of a game, drawn before it starts.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

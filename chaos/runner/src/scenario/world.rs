@@ -1,4 +1,4 @@
-//! What a fleet starts with: its sites, firewalls and clones, and its past.
+//! A fleet's initial state: its sites, firewalls and clones, and its past.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

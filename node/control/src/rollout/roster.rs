@@ -34,7 +34,7 @@ pub(crate) struct View<'a> {
     pub(crate) boot: (NodeId, u64),
     pub(crate) own: &'a Report,
     pub(crate) fleet: &'a Fleet,
-    /// What the counts of runs say, by channel.
+    /// The verdicts from the counts of runs, by channel.
     pub(crate) runs: &'a BTreeMap<String, cairn_games::Verdict>,
     pub(crate) is_leader: bool,
     pub(crate) metric_gates: &'a BTreeMap<String, MetricGate>,

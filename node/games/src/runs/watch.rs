@@ -27,7 +27,7 @@ pub struct Subject<'a> {
     pub failed: &'a BTreeSet<NodeId>,
 }
 
-/// What the runs say about a version. Controllers report it, so that every node can explain it.
+/// The assessment of a version's runs. Controllers report it, so that every node can explain it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
     /// The counts of the canaries and of the baseline, once a canary's run has ended.

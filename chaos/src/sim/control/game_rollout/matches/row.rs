@@ -15,7 +15,7 @@ pub const HARMFUL_SAMPLE_SEEDS: Range<u64> = 5_000_000..6_000_000;
 pub const YOUNG_FLEET_SEEDS: Range<u64> = 6_000_000..7_000_000;
 const BASELINE_ENDINGS: usize = 40;
 
-/// What the fleet runs on every version.
+/// The fleet's games on every version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Workload {
     /// Each process plays one match and closes the SDK.
