@@ -33,6 +33,8 @@ spec:
               env:
                 - {name: CAIRN_GAMES, value: /run/cairn/games}
                 - {name: CAIRN_SOCKET, value: /run/cairn/cairn.sock}
+                # Each process plays one match, so idle replacements do not excuse a crash on a canary.
+                - {name: CAIRN_PROGRAM, value: "match:treasure-hunt"}
               securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
               volumeMounts:
                 - {name: cairn, mountPath: /run/cairn, readOnly: true}

@@ -28,6 +28,22 @@ const OTHER_PROGRAMS: &str = "other programs";
 /// The versions that were least recently served are forgotten.
 const VERSIONS_MAX: usize = 4;
 
+/// The kind that a program declares in its name, which every SDK since 0.7 takes from `CAIRN_PROGRAM`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Kind {
+    /// Only the baseline's endings show what it does. Without any, one crash of each server may be a deploy.
+    #[default]
+    Undeclared,
+    /// `match:NAME`. Each process waits for players, plays and ends cleanly.
+    Match,
+}
+
+impl Kind {
+    fn of(program: &str) -> Kind {
+        if program.starts_with("match:") { Kind::Match } else { Kind::Undeclared }
+    }
+}
+
 /// Numbers of ended runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-use super::Counts;
+use super::{Counts, Kind};
 
 /// So many crashes in a row are a finding.
 const CRASHES_MIN: u64 = 5;
@@ -31,14 +31,11 @@ pub(super) struct Streak {
     pub(super) last_at: Time,
     /// The baseline before it.
     baseline: Counts,
-}
-
-fn plays_matches(baseline: Counts) -> bool {
-    baseline.played >= MATCHES_MIN && !baseline.is_long_lived()
+    kind: Kind,
 }
 
 impl Streak {
-    pub(super) fn new(baseline: Counts, now: Time) -> Streak {
+    pub(super) fn new(kind: Kind, baseline: Counts, now: Time) -> Streak {
         Streak {
             crashed: 0,
             failed: 0,
@@ -48,7 +45,12 @@ impl Streak {
             burst_at: now,
             last_at: now,
             baseline,
+            kind,
         }
+    }
+
+    fn plays_matches(&self, baseline: Counts) -> bool {
+        self.kind == Kind::Match || baseline.played >= MATCHES_MIN && !baseline.is_long_lived()
     }
 
     pub(super) fn add(&mut self, crashed: u64, failed: u64, now: Time) {
@@ -69,7 +71,8 @@ impl Streak {
 
     /// Returns the share of the baseline's runs that crash in the same way, unless that is how they normally end.
     pub(super) fn usual_share(&self, baseline: Counts, servers: u64) -> Option<f64> {
-        if baseline.is_mostly_clean() {
+        // Earlier deploys may have killed more idle servers than matches have ended.
+        if baseline.is_mostly_clean() || self.kind == Kind::Match {
             return (!self.is_outage(baseline)).then(|| baseline.share());
         }
         // Endings by a signal excuse no error status, and a scale-in excuses nothing.
@@ -86,7 +89,7 @@ impl Streak {
     /// deploy of long-lived servers needs no more than that. It ends each once, and may briefly double their number.
     pub(super) fn needs_proof(&self, baseline: Counts, servers: u64) -> bool {
         let bursts = if self.is_inherited { self.crashed } else { self.bursts.into() };
-        plays_matches(baseline)
+        self.plays_matches(baseline)
             || bursts >= CRASHES_MIN && self.crashed.saturating_mul(2) < servers
             || bursts >= 2 && (self.failed >= 2 || self.crashed > servers.saturating_mul(2))
     }
@@ -101,7 +104,7 @@ impl Streak {
     ) -> bool {
         let interval = self.last_at.since(self.first_at) / self.bursts;
         let outlasts_deploy = self.crashed >= servers.saturating_add(3)
-            && (plays_matches(baseline) || self.failed >= CRASHES_MIN);
+            && (self.plays_matches(baseline) || self.failed >= CRASHES_MIN);
         self.crashed >= CRASHES_MIN
             && self
                 .usual_share(baseline, servers)

@@ -15,6 +15,7 @@ const BAKE: Duration = Duration::from_secs(60);
 #[derive(Default)]
 struct Fleet {
     counters: [Counter; 2],
+    program: &'static str,
     running: Vec<Server>,
     watch: Watch,
     verdict: Verdict,
@@ -36,9 +37,13 @@ fn ended(id: u64, symbol: char) -> Server {
 
 impl Fleet {
     fn new(baseline: &str, servers: u64) -> Fleet {
+        Fleet::of_program("game", baseline, servers)
+    }
+
+    fn of_program(program: &'static str, baseline: &str, servers: u64) -> Fleet {
         let idle = |id| Server { id, name: "game".to_owned(), ..Server::default() };
         let running = (0..servers).map(idle).collect();
-        let mut fleet = Fleet { running, step: Some((0, BAKE)), ..Fleet::default() };
+        let mut fleet = Fleet { program, running, step: Some((0, BAKE)), ..Fleet::default() };
         fleet.report("", baseline);
         fleet.seconds += 30;
         fleet
@@ -55,7 +60,8 @@ impl Fleet {
         for (index, version, endings) in [(0, NEW, canary), (1, OLD, baseline)] {
             let servers =
                 (self.seconds << 16..).zip(endings.chars()).map(|(id, symbol)| ended(id, symbol));
-            let servers = Vec::from_iter(servers.chain(self.running.clone()));
+            let mut servers = Vec::from_iter(servers.chain(self.running.clone()));
+            servers.iter_mut().for_each(|server| server.name = self.program.to_owned());
             let vacated = &servers.iter().map(|server| server.id).collect();
             let bake = (version == NEW).then_some(BAKE);
             let snapshot =
@@ -159,6 +165,28 @@ fn without_a_baseline_idle_servers_cancel_no_crash() {
         assert_eq!(fleet.play(endings), expected, "{baseline} {endings}");
         assert_eq!(fleet.verdict.alarm.is_some(), has_alarm, "{baseline} {endings}");
     }
+}
+
+#[test]
+fn a_declared_match_needs_proof_after_any_crash() {
+    for (baseline, endings, expected) in [
+        ("", "__", "passes"),
+        ("", "x__", "waits"),
+        ("", "xxxxxx__", "waits"),
+        ("xxx", "xxxxxx__", "waits"),
+        ("", "xxxxxx_.", "passes"),
+        ("", "x.x__", "waits"),
+    ] {
+        let mut fleet = Fleet::of_program("match:arena", baseline, 6);
+        assert_eq!(fleet.play(endings), expected, "{baseline} {endings}");
+    }
+    let mut fleet = Fleet::of_program("match:arena", "", 6);
+    fleet.report("xxxxx.", "");
+    assert_eq!(fleet.play("__"), "waits");
+    fleet.watch = Watch::default();
+    assert_eq!(fleet.play("___"), "waits");
+    fleet.evaluate();
+    assert_eq!(fleet.play("_"), "passes");
 }
 
 #[test]

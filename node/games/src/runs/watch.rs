@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::comparison::{self, Comparison};
 use super::ledger::Ledger;
 use super::streak::{QUIET_MAX, Streak};
-use super::{Counts, PLAYED_MS_MIN, Record, Runs};
+use super::{Counts, Kind, PLAYED_MS_MIN, Record, Runs};
 
 /// The programs in a summary. Those with the most crashes come first.
 const SHOWN_MAX: usize = 3;
@@ -63,6 +63,7 @@ pub struct Watch {
 
 #[derive(Debug, Default)]
 struct Program {
+    kind: Kind,
     /// The totals at the last observation.
     record: Record,
     baseline: Counts,
@@ -99,7 +100,10 @@ impl Watch {
             let reported = reported.filter(|(program, _)| **program == name);
             let mut old = reported.fold(Counts::default(), |sum, (_, record)| sum + record.counts);
             let baseline = self.ledger.baseline(baseline, &name);
-            let program = self.programs.entry(name).or_default();
+            let program = self
+                .programs
+                .entry(name)
+                .or_insert_with_key(|name| Program { kind: Kind::of(name), ..Program::default() });
             if earlier != Some(key) {
                 old = record.counts;
             }
@@ -180,21 +184,35 @@ impl Program {
         self.servers = self.servers.max(record.servers).max(1);
         self.comparison.add_past(old);
         self.comparison.observe(new, baseline, self.servers, now);
+        let is_declared = self.kind == Kind::Match;
+        let has_finished = if is_declared { new.played } else { new.clean } > 0;
         self.streak.take_if(|streak| {
-            new.clean > 0 || !is_in_rollout && now.since(streak.last_at) >= QUIET_MAX
+            has_finished || !is_in_rollout && now.since(streak.last_at) >= QUIET_MAX
         });
-        // A job with an older SDK seems to crash every time.
-        let crashed = if baseline.clean > 0 { new.crashed } else { new.lost };
-        if crashed > 0 && new.clean == 0 {
-            self.streak.get_or_insert(Streak::new(earlier, now)).add(crashed, new.failed, now);
+        // The order of endings that are reported together is unknown.
+        let crashed = self.crashes_in(new);
+        if crashed > 0 && (is_declared || !has_finished) {
+            let streak = self.streak.get_or_insert(Streak::new(self.kind, earlier, now));
+            streak.add(crashed, new.failed, now);
         }
     }
 
-    /// Crashes of unknown order are a streak if no run has ended cleanly.
+    /// Returns the crashes that count towards a streak. A job with an older SDK seems to crash every time.
+    fn crashes_in(&self, endings: Counts) -> u64 {
+        let ends_cleanly = self.kind == Kind::Match || self.baseline.clean > 0;
+        if ends_cleanly { endings.crashed } else { endings.lost }
+    }
+
+    /// Crashes of unknown order are a streak if no run has ended cleanly. For a declared match, one may have come last.
     fn inherit_streak(&mut self, old: Counts, now: Time) {
-        if old.lost > 0 && self.record.counts.clean == 0 {
-            let streak = self.streak.get_or_insert(Streak::new(self.baseline, now));
-            streak.add(old.lost, old.failed, now);
+        let crashed = match (self.record.counts.clean, self.kind) {
+            (0, _) => self.crashes_in(old),
+            (_, Kind::Match) => old.crashed.min(1),
+            (_, Kind::Undeclared) => 0,
+        };
+        if crashed > 0 {
+            let streak = self.streak.get_or_insert(Streak::new(self.kind, self.baseline, now));
+            streak.add(crashed, old.failed, now);
             streak.is_inherited = true;
         }
     }

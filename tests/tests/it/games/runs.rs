@@ -129,3 +129,22 @@ async fn crashes_between_clean_runs_fail_a_canary_and_are_a_finding_without_one(
     .await?;
     cli.ok("status --check").await.map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_declared_match_that_crashes_holds_a_step_without_any_baseline() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster_with_game().await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    cluster.start_canary(1, "2.0.0").await?;
+    play(&cluster, "match:arena", "exit", 143).await?;
+    await_progress(&cluster, &["waiting until match:arena ends cleanly or evaluates rules"])
+        .await?;
+    play(&cluster, "match:arena", "close", 0).await?;
+    eventually(async || {
+        let status = cluster.cli(0)?.ok("rollout status").await?;
+        assert_contains(&status, &["canaries 1 of 2 crashed"])?;
+        ensure!(!status.contains("waiting until match:arena"), "{status}");
+        Ok(())
+    })
+    .await
+}

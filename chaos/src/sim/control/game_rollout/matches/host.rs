@@ -11,6 +11,8 @@ use super::{CanaryEnding, Matches};
 
 /// The time from a drain until the machine vanishes.
 const DRAIN: Duration = Duration::from_secs(3);
+/// The time between the allocations of one host's servers in a rush.
+const RUSH_GAP: Duration = Duration::from_secs(3);
 
 impl Matches {
     pub(super) fn run_frame(&mut self, fleet: &mut GameRollout, slot: usize) {
@@ -61,8 +63,15 @@ impl Matches {
                     (is_old && (at..at.plus(OUTAGE)).contains(&now)).then_some(Exit::Signal)
                 }
                 Incident::Drain => (slot == CONTROLLERS && at <= now).then_some(Exit::Closed),
+                Incident::Rush => None,
             });
         let has_target = fleet.served_duration(slot).is_some();
+        let rush = fleet.disturbed_at.filter(|_| self.row.incident == Some(Incident::Rush));
+        if has_target
+            && rush.is_some_and(|at| is_reached(at.plus(turn / 2 + RUSH_GAP * index as u32), now))
+        {
+            run.allocate(self.row, now, &mut fleet.rng);
+        }
         let harm = if has_target { run.harmful_exit(now) } else { None };
         let Some(exit) = harm.or(forced).or(run.planned_exit(now)) else { return };
         run.stopped = Some((now, exit));

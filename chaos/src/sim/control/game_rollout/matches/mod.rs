@@ -68,7 +68,8 @@ impl Matches {
     }
 
     fn warm_up(&mut self, fleet: &mut GameRollout) {
-        let limit = if self.row.workload == Workload::Persistent { BAKE } else { ROLLOUT_MAX };
+        let has_endings = !matches!(self.row.workload, Workload::Persistent | Workload::Reserve);
+        let limit = if has_endings { ROLLOUT_MAX } else { BAKE };
         for _ in 0..limit.as_millis() / FRAME.as_millis() {
             if self.baseline_endings_count >= self.row.baseline_endings {
                 return;

@@ -28,6 +28,8 @@ pub(super) enum Workload {
     Lobby,
     /// Servers never end.
     Persistent,
+    /// Servers declare that they play matches, and wait for players, who come only in a [`Incident::Rush`].
+    Reserve,
 }
 
 /// The crashes that only the new version causes.
@@ -55,9 +57,11 @@ pub(super) enum Incident {
     Outage,
     /// One canary's games close and are not replaced. Then its machine vanishes.
     Drain,
+    /// Each of the canaries' servers is allocated once, one after another. Their replacements stay idle.
+    Rush,
 }
 
-const ROWS: [(Workload, Option<Harm>, Option<Incident>); 15] = [
+const ROWS: [(Workload, Option<Harm>, Option<Incident>); 17] = [
     (Workload::Closing, None, None),
     (Workload::Unclosed, None, None),
     (Workload::Warm, None, None),
@@ -73,6 +77,8 @@ const ROWS: [(Workload, Option<Harm>, Option<Incident>); 15] = [
     (Workload::Lobby, Some(Harm::Late), None),
     (Workload::Closing, Some(Harm::SlowCleanup), None),
     (Workload::Persistent, Some(Harm::SlowCleanup), None),
+    (Workload::Reserve, None, Some(Incident::Rush)),
+    (Workload::Reserve, Some(Harm::AtAllocation), Some(Incident::Rush)),
 ];
 
 #[derive(Clone, Copy, Debug)]

@@ -49,34 +49,40 @@ pub(super) struct Run {
 impl Run {
     /// Draws a run. A companion is the lobby or the spare server, if the workload has one.
     pub(super) fn draw(row: Row, is_companion: bool, started: Time, rng: &mut Rng) -> Run {
-        let mut run = Run {
-            program: "game",
-            started,
-            allocated: None,
-            planned: None,
-            harm: None,
-            stopped: None,
+        let program = match row.workload {
+            Workload::Lobby if is_companion => "lobby",
+            Workload::Reserve => "match:game",
+            _ => "game",
         };
-        let allocated = match row.workload {
-            Workload::Lobby if is_companion => return Run { program: "lobby", ..run },
-            Workload::Warm if is_companion => return run,
-            Workload::Warm => started.plus(rng.duration(ALLOCATION_DELAY)),
-            _ => started,
-        };
-        run.allocated = Some(allocated);
+        let mut run =
+            Run { program, started, allocated: None, planned: None, harm: None, stopped: None };
+        match row.workload {
+            Workload::Lobby | Workload::Warm if is_companion => {}
+            Workload::Reserve => {}
+            Workload::Warm => run.allocate(row, started.plus(rng.duration(ALLOCATION_DELAY)), rng),
+            _ => run.allocate(row, started, rng),
+        }
+        run
+    }
+
+    /// Draws the match that begins at `allocated`.
+    pub(super) fn allocate(&mut self, row: Row, allocated: Time, rng: &mut Rng) {
+        self.allocated = Some(allocated);
         let full = if row.is_sample { SAMPLE_MATCH } else { MATCH };
         let lengths = if rng.percent(ABANDONED_PERCENT) { ABANDONED } else { full };
         let length = rng.duration(lengths);
         let crash_after = |delay| (allocated.plus(delay), Exit::Signal);
-        run.planned = match row.workload {
+        self.planned = match row.workload {
             Workload::Persistent => None,
+            // Nothing would follow a chance crash in the last match, and prove the version.
+            Workload::Reserve => Some((allocated.plus(length), Exit::Closed)),
             _ if rng.percent(BACKGROUND_PERCENT) => {
                 Some(crash_after(rng.duration((FRAME, length))))
             }
             Workload::Unclosed => Some((allocated.plus(length), Exit::Unclosed)),
             _ => Some((allocated.plus(length), Exit::Closed)),
         };
-        run.harm = row.harm.and_then(|harm| match harm {
+        self.harm = row.harm.and_then(|harm| match harm {
             Harm::SomeMatches => {
                 rng.percent(30).then(|| crash_after(rng.duration((FRAME, length))))
             }
@@ -87,7 +93,6 @@ impl Run {
                 Some((allocated.plus(Duration::from_secs(3)), Exit::ErrorAfterCleanup))
             }
         });
-        run
     }
 
     /// Returns how the new version ends the run in this frame. A match that is past its fault is spared.
