@@ -190,6 +190,16 @@ fn a_declared_match_needs_proof_after_any_crash() {
 }
 
 #[test]
+fn a_second_attempt_at_a_version_needs_proof_too() {
+    let mut fleet = Fleet::of_program("match:arena", "", 2);
+    fleet.play("xx_");
+    let rolled_back =
+        Subject { version: OLD, baseline: None, step: None, failed: &BTreeSet::new() };
+    fleet.watch.observe(&rolled_back, Time::from_millis(fleet.seconds * 1_000));
+    assert_eq!(["__", "."].map(|endings| fleet.play(endings)), ["waits", "passes"]);
+}
+
+#[test]
 fn an_early_exit_with_0_waits_for_a_full_run_and_never_fails() {
     for (baseline, endings, expected) in [
         ("000", "eeeeeeeeeeeeeeeeeeee_", "waits"),

@@ -108,8 +108,9 @@ impl Watch {
                 old = record.counts;
             }
             program.observe(record, old, baseline, step.is_some(), now);
-            // The crashes before a rollout's start are those of an earlier attempt.
-            if step.is_some() && earlier.is_none_or(|(version, ..)| version == subject.version) {
+            // The crashes before a rollout's start are those of an earlier attempt, which may have met a deploy.
+            let is_same_attempt = earlier.is_none_or(|(version, ..)| version == subject.version);
+            if step.is_some() && (is_same_attempt || program.kind == Kind::Match) {
                 program.inherit_streak(old, now);
             }
         }
