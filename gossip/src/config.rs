@@ -3,8 +3,10 @@
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
+use crate::records::directive::rollout::Selector;
 use crate::types::address::Address;
 use crate::types::defect::Defect;
+use crate::types::id::NodeId;
 
 /// The configuration of a replica. Start from [`Config::new`].
 #[derive(Clone, Debug)]
@@ -30,9 +32,29 @@ pub struct Config {
     /// [era](crate::causality::era).
     pub started_ms: u64,
     pub content: ContentConfig,
+    pub placement: Placement,
     /// Never set outside tests.
     #[doc(hidden)]
     pub defects: Defects,
+}
+
+/// The attributes by which rollouts select this node. They decide which version it fetches first.
+#[derive(Clone, Debug, Default)]
+pub struct Placement {
+    pub zone: Option<String>,
+    pub labels: Vec<String>,
+    pub has_games: bool,
+}
+
+impl Placement {
+    pub(crate) fn selector<'a>(&'a self, node: &'a NodeId) -> Selector<'a> {
+        Selector {
+            node,
+            zone: self.zone.as_deref(),
+            labels: &self.labels,
+            has_games: self.has_games,
+        }
+    }
 }
 
 /// SWIM and the active view.
@@ -183,9 +205,9 @@ pub struct ContentConfig {
     pub fetch_only: Option<Vec<String>>,
     /// Maximum total size of the blobs being reassembled. Further blobs wait.
     pub assembly_bytes_max: u64,
-    /// Maximum number of outstanding chunk requests.
+    /// Maximum number of outstanding chunk requests. Each source's window may allow fewer.
     pub chunk_requests_max: usize,
-    /// Timeout after which a chunk is requested from another peer.
+    /// Shortest timeout after which a chunk is requested from another peer.
     pub chunk_timeout: Duration,
     /// Initial backoff for a bundle without an available source; doubles up to 16 times this value.
     pub retry_period: Duration,
@@ -293,6 +315,7 @@ impl Config {
                 sources_max: 16,
                 waiters_max: 256,
             },
+            placement: Placement::default(),
             defects: Defects::default(),
         }
     }
@@ -329,6 +352,10 @@ impl Config {
 
 /// Maximum number of seeds learned at run time. A few members suffice to discover the rest.
 pub const LEARNED_SEEDS_MAX: usize = 32;
+
+/// Round-trip time below which a peer counts as being in the same region. It also exceeds a busy machine's
+/// response delay.
+pub(crate) const NEAR_RTT: Duration = Duration::from_millis(20);
 
 /// Maximum size of a membership packet.
 pub const SWIM_PACKET_BYTES_MAX: usize = 60_000;

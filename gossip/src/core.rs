@@ -4,10 +4,13 @@ mod broadcast;
 mod events;
 mod ingress;
 mod join;
+mod links;
 mod notices;
 mod records;
 mod retention;
 mod state;
+
+use std::time::Duration;
 
 use cairn_merkle::Digest;
 
@@ -18,7 +21,7 @@ use crate::causality::era;
 use crate::content::diff;
 use crate::interface::effects::{Done, Due, Effects};
 use crate::interface::input::{Input, Token};
-use crate::interface::output::{Class, DuplicateIdentity, Output};
+use crate::interface::output::{Class, DuplicateIdentity};
 use crate::records::event::{BATCH_FORMAT, SignedBatch};
 use crate::types::address::Address;
 use crate::types::fault::Fault;
@@ -39,24 +42,14 @@ impl Core {
             Input::SeedResolved { seed, peer } => {
                 self.overlay.membership.seed_resolved(&seed, peer, fx)
             }
-            Input::Disconnected { peer } => {
-                self.overlay.membership.disconnected(&peer);
-                self.overlay.view.disconnected(peer, fx);
-                self.overlay.trees.disconnected(&peer);
-                self.statuses.trees.disconnected(&peer);
-                self.overlay.echoes.remove(&peer);
-                self.events.receiver.connection_changed(peer);
-                self.sync.anti_entropy.disconnected(peer, fx.now);
-                self.retention.gaps.disconnected(&peer);
-                self.retention.download.disconnected(peer);
-                self.sync.sessions.disconnected(&peer);
-                self.events.forwarder.disconnected(peer, fx.now);
-                self.records.transfer.recipients.disconnected(&peer);
-            }
+            Input::Disconnected { peer } => self.disconnected(peer, fx),
             Input::Received { from, frame } => self.on_frame(from, frame, fx),
             Input::Publish(publish) => self.publish(publish, fx),
             Input::PublishAll(all) => all.into_iter().for_each(|publish| self.publish(publish, fx)),
-            Input::Hosts(hosts) => self.set_hosts(hosts, fx),
+            Input::Hosts(hosts) => {
+                self.overlay.controllers = hosts;
+                self.update_attachments(fx);
+            }
             Input::Persisted { ticket } => match fx.pending.take_ticket(ticket) {
                 Some(Done::Journal) => self.on_log_persisted(fx),
                 Some(Done::Channel(name)) => self.on_channel_persisted(&name, fx),
@@ -159,6 +152,30 @@ impl Core {
         } else if !self.events.join_point.is_known() {
             self.send_heartbeat(peer, fx);
         }
+        self.records.transfer.paths.connected(peer);
+        self.update_attachments(fx);
+    }
+
+    fn disconnected(&mut self, peer: Peer, fx: &mut Effects<'_>) {
+        let was_open = self.overlay.membership.is_open(&peer);
+        self.overlay.membership.disconnected(&peer, fx.now);
+        self.overlay.view.disconnected(peer, &self.overlay.membership, fx);
+        self.overlay.trees.disconnected(&peer);
+        self.statuses.trees.disconnected(&peer);
+        self.overlay.echoes.remove(&peer);
+        self.events.receiver.connection_changed(peer);
+        self.sync.anti_entropy.disconnected(peer, fx.now);
+        self.retention.gaps.disconnected(&peer);
+        self.retention.download.disconnected(peer);
+        self.sync.sessions.disconnected(&peer);
+        self.events.forwarder.disconnected(peer, was_open, fx.now);
+        self.records.transfer.disconnected(peer, &mut self.records.bundles, fx);
+        self.update_attachments(fx);
+    }
+
+    fn record_rtt(&mut self, peer: Peer, round_trip: Duration) {
+        self.overlay.view.record_rtt(peer, round_trip);
+        self.records.transfer.paths.record_rtt(peer, round_trip);
     }
 
     /// Resets a link's graft and prune state.
@@ -197,7 +214,12 @@ impl Core {
             }
             Due::Announce => self.overlay.membership.announce(fx),
             Due::SwimGossip => self.overlay.membership.gossip(fx),
-            Due::Redial(peer) => self.overlay.view.redial(peer, fx),
+            Due::MemberChanges => self.overlay.membership.send_changes(fx),
+            Due::Redial(peer) => {
+                let members = self.overlay.membership.others();
+                let joined = self.overlay.view.redial(peer, self.own.node, members, fx);
+                self.view_changed(Vec::new(), joined, fx);
+            }
             Due::Heartbeat => {
                 for peer in self.overlay.view.sample(1, fx) {
                     self.send_heartbeat(peer, fx);
@@ -214,6 +236,7 @@ impl Core {
                 let nearer =
                     self.overlay.view.optimize(self.own.node, self.overlay.membership.others(), fx);
                 self.view_changed(old_view, nearer, fx);
+                self.update_attachments(fx);
                 let after = fx.jitter(fx.config.anti_entropy.heartbeat_period, 4);
                 fx.arm(after, Due::Heartbeat);
             }
@@ -233,7 +256,10 @@ impl Core {
             }
             Due::Ages => self.checkpoint_ages(fx),
             Due::EpochWait => self.check_joined(fx),
-            Due::Forward => self.events.forwarder.tick(fx),
+            Due::Forward => {
+                self.events.forwarder.tick(&self.overlay.membership, fx);
+                self.update_attachments(fx);
+            }
             Due::Publish => self.events.publisher.on_timer(&self.events.log, fx),
             Due::Repair(peer) => {
                 if self.sync.anti_entropy.check_stalled(peer, fx) {
@@ -261,7 +287,7 @@ impl Core {
         let trace = trace.as_deref();
         self.on_contact(peer, matches!(body, Body::Leave), fx.now);
         if let Some(round_trip) = self.overlay.membership.on_frame(&peer, &body, fx.now) {
-            self.overlay.view.record_rtt(peer, round_trip);
+            self.record_rtt(peer, round_trip);
         }
         // A peer sends the epoch, if there is one, before its digests.
         if let Body::Heartbeat { .. } | Body::Summary { .. } = &body {
@@ -283,6 +309,17 @@ impl Core {
                 }
             }
             Body::Leave => self.overlay.membership.on_leave(peer, fx),
+            Body::Attach(request) => {
+                self.overlay.membership.on_attach(peer, request, fx.now);
+                self.update_attachments(fx);
+            }
+            Body::RoutedProbe { target, path, is_ack } => {
+                if let Some(Member { addr, .. }) =
+                    self.overlay.membership.on_routed_probe((target, path, is_ack), fx)
+                {
+                    self.on_key_conflict(DuplicateIdentity::Running { addr }, fx);
+                }
+            }
             Body::MembersRequest => self.overlay.membership.send_pages(peer, fx),
             Body::Members { after, through, list } => {
                 if self.overlay.membership.on_page(peer, (after, through), &list, fx) {
@@ -325,10 +362,11 @@ impl Core {
             Body::Echo { is_reply: false } => {
                 self.reset_link(peer);
                 fx.send(peer, Body::Echo { is_reply: true }, Class::Directive);
+                self.overlay.membership.reattach(peer, fx);
             }
             Body::Echo { is_reply: true } => {
                 if let Some(sent_at) = self.overlay.echoes.remove(&peer) {
-                    self.overlay.view.record_rtt(peer, fx.now.since(sent_at));
+                    self.record_rtt(peer, fx.now.since(sent_at));
                 }
             }
             Body::RemovedFromView => {
@@ -350,15 +388,23 @@ impl Core {
                 self.records.transfer.on_request(peer, chunk, trace, &self.records.bundles, fx);
             }
             Body::ReferableRequest { digest, offset, length } => {
-                if !self.records.transfer.refer(peer, digest, &self.records.bundles, fx) {
+                // A dependent can probably neither dial other recipients nor be dialed by them.
+                if self.overlay.membership.is_dependent(&peer)
+                    || !self.records.transfer.refer(peer, digest, &self.records.bundles, fx)
+                {
                     let chunk = ((digest, offset, length), None);
                     self.records.transfer.on_request(peer, chunk, trace, &self.records.bundles, fx);
                 }
             }
             Body::Referral { digest, peer: to } => {
+                let membership = &self.overlay.membership;
+                let is_reachable = membership.is_open(&to) || !membership.is_attached();
                 let to =
-                    self.overlay.membership.others().get(&to.node).filter(|one| one.peer == to);
+                    membership.others().get(&to.node).filter(|one| one.peer == to && is_reachable);
                 self.records.transfer.on_referral(peer, digest, to, &self.records.bundles, fx);
+            }
+            Body::Upstream { bundle, rank } => {
+                self.records.transfer.on_upstream(peer, bundle, rank, &mut self.records.bundles, fx)
             }
             Body::PatchRequest { digest, base } => {
                 let first = ((digest, 0, CHUNK_BYTES_MAX), Some(base));
@@ -448,41 +494,6 @@ impl Core {
         self.statuses.on_batch(peer, batch, &peers, self.overlay.membership.others(), fx);
     }
 
-    fn members_changed(&mut self, fx: &mut Effects<'_>) {
-        for trees in [&mut self.overlay.trees, &mut self.statuses.trees] {
-            trees.retain_parents(|peer| self.overlay.membership.is_member(peer));
-        }
-        self.statuses.on_members_changed(
-            self.overlay.membership.take_changed(),
-            self.overlay.membership.others(),
-            fx.now,
-        );
-        let old_view: Vec<_> = self.overlay.view.up().collect();
-        self.statuses.restore_backups(&old_view, self.overlay.membership.others(), fx);
-        let joined = self.overlay.view.update(self.own.node, self.overlay.membership.others(), fx);
-        // A node that responds at this address is using this node's key.
-        for Member { peer, addr } in self.overlay.membership.earlier_boots() {
-            fx.out.push(Output::Connect { peer, addr });
-        }
-        self.view_changed(old_view, joined, fx);
-    }
-
-    /// Notifies the peers that left the view, and syncs with the connected peers that `joined` it.
-    fn view_changed(
-        &mut self,
-        old_view: Vec<Peer>,
-        joined: impl IntoIterator<Item = Peer>,
-        fx: &mut Effects<'_>,
-    ) {
-        for peer in old_view.into_iter().filter(|peer| !self.overlay.view.contains(peer)) {
-            fx.send(peer, Body::RemovedFromView, Class::Event);
-        }
-        for peer in joined {
-            self.send_heartbeat(peer, fx);
-            self.statuses.on_connected(peer, fx);
-        }
-    }
-
     /// Sends the content root and the vector digest to a peer.
     pub(crate) fn send_heartbeat(&mut self, to: Peer, fx: &mut Effects<'_>) {
         let vector = self.vector_digest();
@@ -518,7 +529,7 @@ impl Core {
                 self.sync.anti_entropy.request_repair(peer, ours, &self.events.log, true, fx);
             }
         }
-        // Peers in the view get regular heartbeats. Any other peer needs a reply to learn that it is lagging.
+        // Chosen peers get regular heartbeats. Any other peer needs a reply to learn that it is lagging.
         let differs = !same_root || !same_vector;
         if differs {
             // The repair may be lost, so compare again with exponential backoff.
@@ -526,7 +537,7 @@ impl Core {
             self.schedule_heartbeat(fx);
         }
         let should_notify = differs
-            && !self.overlay.view.contains(&peer)
+            && !self.overlay.view.has_chosen(&peer)
             && self.sync.anti_entropy.may_send_heartbeat(&peer, fx.now);
         // Equal vectors trigger no summary, but a joining peer needs confirmation that it has caught up.
         let should_confirm = same_vector

@@ -9,9 +9,9 @@
 //! # Protocol
 //! - **Links** carry [`Frame`]s of at most 64 KiB. One TLS connection per peer carries both
 //!   directions, whichever side dialled it.
-//! - **Membership** is SWIM (Das, Gupta, Motivala, DSN 2002) as implemented by `foca`, carried in
-//!   Cairn's frames. Each node keeps links to a bounded *view*: ring neighbours by node id and some
-//!   random members.
+//! - **Membership** is SWIM (Das, Gupta, Motivala, DSN 2002), carried in Cairn's frames: `foca` keeps the list,
+//!   and the probes are ours. Each node keeps links to a bounded *view*: ring neighbours by node id and some
+//!   random members. A node that cannot dial a neighbour *attaches* to peers that it can, which add it to theirs.
 //! - **Events** belong to streams, identified by (origin, incarnation), with sequence numbers
 //!   from 1. An origin signs the events of one group commit as a [`Batch`] and pushes it eagerly to
 //!   its view. A node that receives a batch for the first time relays it before its own fsync. A
@@ -67,7 +67,7 @@ pub use causality::{cursor, era, incarnations, vector};
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Defects;
-pub use content::bundles::BundleProgress;
+pub use content::bundles::{BundleProgress, Download};
 pub use content::serve::chunk_response;
 pub use events::log::Located;
 pub use events::position_index::PositionIndex;

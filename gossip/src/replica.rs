@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use crate::causality::incarnations::Incarnations;
 use crate::causality::vector::VersionVector;
 use crate::config::Config;
-use crate::content::bundles::BundleProgress;
+use crate::content::bundles::{BundleProgress, Download};
 use crate::core::Core;
 use crate::events::log::Located;
 use crate::interface::effects::{Effects, Pending};
@@ -259,6 +259,16 @@ impl Replica {
     /// Returns a bundle's download progress, or `None` if no retained record references it.
     pub fn bundle(&self, digest: &Digest) -> Option<BundleProgress> {
         self.core.records.bundles.progress(digest)
+    }
+
+    /// Returns the progress of a bundle's download, from its first chunk until it is complete.
+    pub fn download(&self, digest: &Digest) -> Option<Download> {
+        self.core.records.transfer.download(self.core.records.bundles.retained.get(digest)?)
+    }
+
+    /// Returns the number of times that this process was paused for long enough to be declared down.
+    pub fn freezes_count(&self) -> u32 {
+        self.pending.health.freezes_count
     }
 
     /// Returns the sorted digests of all retained bundles, complete or not.

@@ -15,6 +15,8 @@ const BASELINE_SECTIONS: [&str; 3] = ["decide", "compile", SIM];
 const SPREAD: &str = "spread";
 /// The benchmark of up to 500 processes, which also needs root.
 const SCALE: &str = "scale";
+/// The benchmark in three emulated regions, which also needs root.
+const EDGE: &str = "edge";
 
 /// Bench target and package.
 const BENCHES: [(&str, &str); 9] = [
@@ -45,6 +47,9 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
         Some((first, sections)) if first == BASELINES => return baselines(sections),
         Some((first, parts)) if first == SPREAD => return spread(parts),
         Some((first, arguments)) if first == SCALE => return scale(arguments),
+        Some((first, [])) if first == EDGE => {
+            return record(EDGE, &mut bench_command(EDGE, "cairn-tests")?);
+        }
         // Not recorded, because it would replace the benchmark's other rows.
         Some((first, part)) if first == "api" && part == ["reads"] => {
             return run(first, bench_command(first, "cairn-tests")?.arg("--").args(part));
@@ -55,7 +60,7 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
         let known = known.join(", ");
         return Err(format!(
-            "unknown benchmark `{unknown}`; choose from {known}, {SPREAD}, {SCALE}, {BASELINES}"
+            "unknown benchmark `{unknown}`; choose from {known}, {SPREAD}, {SCALE}, {EDGE}, {BASELINES}"
         ));
     }
     let is_named = |name: &str| names.iter().any(|arg| arg == name);

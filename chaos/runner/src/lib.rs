@@ -10,6 +10,7 @@
     reason = "real processes run on the real clock"
 )]
 
+pub mod benchmark;
 pub mod checks;
 pub mod cli;
 pub mod deployment;

@@ -243,14 +243,10 @@ impl World {
     pub(super) fn with_stopped_nodes(
         seed: u64,
         config: &SimConfig,
-        mut faults: Faults,
+        faults: Faults,
         rng: Rng,
     ) -> World {
         let nodes = config.nodes.max(1) as usize;
-        if config.dial_out_from.is_some() {
-            // The view limits how many such hosts a node serves, so it must have its production size.
-            faults.view_max = Faults::regions().view_max;
-        }
         let mut injections = match &config.script {
             Some(script) => script.to_vec(),
             None => schedule(seed, &faults.intervals, config.duration),

@@ -34,18 +34,19 @@ fn dial_out_canaries_pass_a_good_version_and_stop_a_harmful_one() {
     assert_eq!(coverage.of("CrashLoop, Steady: RolledBack"), 1, "{coverage}");
 }
 
-/// An expected failure: the seed serves only its neighbors, and the other hosts cannot dial each other.
 #[test]
 #[ignore = "slow: a large fleet"]
-fn many_dial_out_hosts_are_not_all_served() {
-    let reachable = around_one_seed(24, None);
-    assert!(reachable.violations.is_empty(), "{reachable}");
-    let report = around_one_seed(24, Some(1));
-    let unserved = report.violations.iter().filter(|found| found.message.contains("serves None"));
-    let unserved_count = unserved.count();
-    println!("{unserved_count} of 24 hosts have no version");
-    assert!(
-        unserved_count > 0,
-        "every host is served: assert that there is no violation\n{report}"
-    );
+fn one_seed_serves_more_dial_out_hosts_than_it_has_neighbors() {
+    let report = around_one_seed(40, Some(1));
+    assert!(report.violations.is_empty(), "{report}");
+}
+
+#[test]
+#[ignore = "slow: a sweep of seeds"]
+fn dial_out_hosts_keep_every_invariant_under_faults() {
+    for seed in 0..20 {
+        let report =
+            run(seed, &SimConfig { nodes: 9, dial_out_from: Some(2), ..SimConfig::default() });
+        assert!(report.violations.is_empty(), "{report}");
+    }
 }

@@ -15,4 +15,5 @@ mod overload;
 mod same_trace;
 mod scripts;
 mod seeds;
+mod silence;
 mod spread;

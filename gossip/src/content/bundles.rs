@@ -15,6 +15,7 @@ use crate::config::Config;
 use cairn_merkle::Digest;
 
 use crate::content::root::{Content, ContentKey};
+use crate::content::upstream::Upstream;
 use crate::interface::effects::{Done, Effects};
 use crate::interface::output::{Output, Write};
 use crate::interface::recovered::StoredBundle;
@@ -36,6 +37,16 @@ const BAN_DOUBLINGS_MAX: u32 = 8;
 /// Threshold of missing bytes for [`Bundle::is_large`]. Such a transfer takes many round trips.
 const LARGE_BYTES: u64 = 1 << 20;
 
+/// The order in which a node fetches the bundles that it wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Priority {
+    /// A channel assigns it to this node.
+    Desired,
+    /// The next step or a rollback would.
+    Standby,
+    Other,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BundleProgress {
     /// The envelope is durable.
@@ -54,6 +65,16 @@ pub struct BundleProgress {
     pub lacks_source: bool,
 }
 
+/// A download that is in progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Download {
+    pub received_bytes: u64,
+    /// The size of the blobs that this node lacked.
+    pub total_bytes: u64,
+    pub first_chunk_at: Time,
+    pub last_chunk_at: Time,
+}
+
 #[derive(Debug)]
 pub(crate) struct Bundle {
     pub(crate) reference: BundleRef,
@@ -65,8 +86,12 @@ pub(crate) struct Bundle {
     /// At least [`LARGE_BYTES`] were missing initially. Such a transfer follows referrals, waits longer for a
     /// busy source, and yields to other bundles.
     pub(crate) is_large: bool,
-    /// Time of each peer's last chunk in a large transfer.
-    pub(crate) last_chunk_at: BTreeMap<Peer, Time>,
+    /// The size of the blobs that were missing initially.
+    pub(crate) download_bytes: u64,
+    /// The times of the first and the latest chunk of the download.
+    pub(crate) chunks_at: Option<(Time, Time)>,
+    pub(crate) upstream: Option<Upstream>,
+    pub(crate) priority: Priority,
     /// Peers that failed a large transfer, which are only a last resort until the given time. Otherwise each
     /// further blob would wait for the same timeout.
     pub(crate) avoided_until: BTreeMap<Peer, Time>,
@@ -98,7 +123,10 @@ impl Bundle {
             blobs: None,
             missing: BTreeSet::new(),
             is_large: false,
-            last_chunk_at: BTreeMap::new(),
+            download_bytes: 0,
+            chunks_at: None,
+            upstream: None,
+            priority: Priority::Other,
             avoided_until: BTreeMap::new(),
             complete: false,
             rejected: None,
@@ -118,9 +146,17 @@ impl Bundle {
     fn set_blobs(&mut self, blobs: Vec<BlobRef>, held: &BTreeMap<Digest, u32>) {
         let is_missing = |blob: &&BlobRef| held.get(&blob.digest) != Some(&blob.length_bytes);
         self.missing = blobs.iter().filter(is_missing).copied().collect();
-        let missing = self.missing.iter().map(|blob| u64::from(blob.length_bytes));
-        self.is_large = missing.sum::<u64>() >= LARGE_BYTES;
+        self.download_bytes = self.missing_bytes();
+        self.is_large = self.download_bytes >= LARGE_BYTES;
         self.blobs = Some(blobs);
+    }
+
+    pub(crate) fn missing_bytes(&self) -> u64 {
+        self.missing.iter().map(|blob| u64::from(blob.length_bytes)).sum()
+    }
+
+    pub(crate) fn upstream_peer(&self) -> Option<Peer> {
+        self.upstream?.peer
     }
 
     pub(crate) fn avoids(&self, peer: &Peer, now: Time) -> bool {
@@ -254,11 +290,12 @@ impl Bundles {
         newest(others.chain([head]), fx.config).contains(&head)
     }
 
-    /// Recomputes the retained set from the bundles that channels reference and the known heads. O(bundles).
+    /// Recomputes the retained set from the bundles that channels reference and the known heads. A bundle
+    /// without a `priority` is not fetched. O(bundles).
     pub(crate) fn retain(
         &mut self,
         referenced: &BTreeMap<Digest, BundleRef>,
-        is_wanted: impl Fn(&Digest) -> bool,
+        priority: impl Fn(&Digest) -> Option<Priority>,
         content: &mut Content,
         fx: &mut Effects<'_>,
     ) {
@@ -272,9 +309,12 @@ impl Bundles {
             if is_new {
                 self.keep(referenced.clone(), content, fx);
             }
-            let wanted = is_wanted(digest);
-            let bundle = self.retained.get_mut(digest);
-            let was_wanted = bundle.map(|bundle| std::mem::replace(&mut bundle.wanted, wanted));
+            let priority = priority(digest);
+            let wanted = priority.is_some();
+            let was_wanted = self.retained.get_mut(digest).map(|bundle| {
+                bundle.priority = priority.unwrap_or(Priority::Other);
+                std::mem::replace(&mut bundle.wanted, wanted)
+            });
             if is_new || new_heads.contains(digest) || was_wanted != Some(wanted) {
                 self.advertise(digest, content);
             }
@@ -311,7 +351,7 @@ impl Bundles {
         bundle.lacks_source = false;
         bundle.sources.clear();
         bundle.holders.clear();
-        bundle.last_chunk_at.clear();
+        (bundle.chunks_at, bundle.upstream) = (None, None);
         bundle.avoided_until.clear();
         let trace = bundle.trace.clone();
         self.advertise(&digest, content);

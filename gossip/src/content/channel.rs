@@ -13,11 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_merkle::Digest;
 
+use crate::content::bundles::Priority;
 use crate::content::bundles::check_lengths;
 use crate::content::root::{Content, ContentKey};
 use crate::interface::effects::{Done, Effects};
 use crate::interface::output::{Output, ProposeError, Write};
 use crate::records::directive::policy::check_anchored;
+use crate::records::directive::rollout::Selector;
 use crate::records::directive::{CHAIN_MAX, ChannelRecord, Directive, SignedDirective, versions};
 use crate::records::head::BundleRef;
 use crate::records::verify::Verify;
@@ -157,6 +159,12 @@ struct Register {
 }
 
 impl Register {
+    /// Returns the durable and the pending records.
+    fn records(&self) -> impl Iterator<Item = &Checked> {
+        let pending = [self.writing.as_ref(), self.next.as_ref()];
+        self.durable.iter().chain(pending.into_iter().flatten().map(|(checked, _)| checked))
+    }
+
     fn highest(&self) -> Option<&Checked> {
         let pending = self.next.as_ref().or(self.writing.as_ref()).map(|(checked, _)| checked);
         pending.or(self.durable.as_ref())
@@ -378,16 +386,43 @@ impl Channels {
         durable.map(|(name, _)| name.as_str())
     }
 
-    /// Returns the bundles that all channels, or those in `only`, reference. Pending records count too, so
+    /// Returns the priority of each bundle that the channels in `only`, or all, need this node to fetch. That excludes
+    /// quarantined versions, which are released again only on purpose.
+    pub(crate) fn priorities(
+        &self,
+        only: Option<&[String]>,
+        selector: &Selector<'_>,
+    ) -> BTreeMap<Digest, Priority> {
+        let mut priorities = BTreeMap::new();
+        for (name, register) in &self.registers {
+            let Some(highest) =
+                register.highest().filter(|_| only.is_none_or(|only| only.contains(name)))
+            else {
+                continue;
+            };
+            let directive = &highest.directive;
+            let is_good = |version: &&BundleRef| {
+                directive.quarantined.iter().all(|one| one.version != **version)
+            };
+            let baseline = directive.rollout.as_ref().map(|rollout| &rollout.baseline);
+            let rollback_target = baseline.or(directive.prior.iter().find(is_good));
+            let standby = rollback_target.into_iter().chain([&directive.target]);
+            let others = register.records().flat_map(|checked| &checked.targets).filter(is_good);
+            let all = std::iter::once((directive.version_for(selector), Priority::Desired))
+                .chain(standby.map(|version| (version, Priority::Standby)))
+                .chain(others.map(|version| (version, Priority::Other)));
+            for (version, priority) in all {
+                let known = priorities.entry(version.digest).or_insert(priority);
+                *known = priority.min(*known);
+            }
+        }
+        priorities
+    }
+
+    /// Returns the bundles that any channel references. Pending records count too, so
     /// their bundles are fetched during the write, and the bundles they drop are retained until it completes.
-    pub(crate) fn referenced(&self, only: Option<&[String]>) -> BTreeMap<Digest, BundleRef> {
-        let registers =
-            self.registers.iter().filter(|(name, _)| only.is_none_or(|only| only.contains(name)));
-        let records = registers.flat_map(|(_, register)| {
-            let pending = [register.writing.as_ref(), register.next.as_ref()];
-            let pending = pending.into_iter().flatten().map(|(checked, _)| checked);
-            register.durable.iter().chain(pending)
-        });
+    pub(crate) fn referenced(&self) -> BTreeMap<Digest, BundleRef> {
+        let records = self.registers.values().flat_map(Register::records);
         let targets = records.flat_map(|checked| &checked.targets);
         targets.map(|target| (target.digest, target.clone())).collect()
     }

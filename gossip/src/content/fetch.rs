@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{Bytes, BytesMut};
 use cairn_merkle::Digest;
 
+use super::path::{Path, Sample, UNIT_BYTES};
 use crate::interface::effects::Effects;
 use crate::interface::output::{Class, Output};
 use crate::records::head::BlobRef;
@@ -36,8 +37,10 @@ pub(crate) struct Fetch {
     pub(crate) contributors: BTreeSet<Peer>,
     digest: Digest,
     trace: Option<String>,
-    chunks: BTreeMap<u32, Bytes>,
-    in_flight: BTreeSet<u32>,
+    /// The received content, in pieces of [`UNIT_BYTES`] by offset.
+    units: BTreeMap<u32, Bytes>,
+    /// The outstanding requests, by offset.
+    in_flight: BTreeMap<u32, Sample>,
     /// Local content that can serve as a patch base. If set, a patch is requested first.
     base: Option<Digest>,
 }
@@ -63,8 +66,8 @@ impl Fetch {
             contributors: BTreeSet::new(),
             digest: blob.digest,
             trace,
-            chunks: BTreeMap::new(),
-            in_flight: BTreeSet::new(),
+            units: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             base: None,
         }
     }
@@ -77,72 +80,104 @@ impl Fetch {
         self.base
     }
 
-    /// Returns the chunk offsets. Empty content has one empty chunk, which is requested like any other.
+    /// Returns the offsets of the units. Empty content has one empty unit, which is requested like any other.
     fn offsets(&self) -> impl Iterator<Item = u32> + use<> {
-        let step = usize::try_from(CHUNK_BYTES_MAX).unwrap_or(usize::MAX);
-        (0..self.total.max(1)).step_by(step)
+        (0..self.total.max(1)).step_by(UNIT_BYTES as usize)
     }
 
     pub(crate) fn in_flight(&self) -> usize {
         self.in_flight.len()
     }
 
-    /// Sends up to `budget` further requests, and returns their number.
-    pub(crate) fn request(&mut self, budget: usize, fx: &mut Effects<'_>) -> usize {
-        if let Some(base) = self.base {
-            if budget == 0 || !self.in_flight.insert(0) {
-                return 0;
-            }
-            let body = Body::PatchRequest { digest: self.digest, base };
-            fx.send_traced(self.source, body, Class::Bulk, self.trace.as_deref());
-            return 1;
-        }
-        let budget = budget.min(IN_FLIGHT_MAX.saturating_sub(self.in_flight.len()));
-        let is_needed =
-            |offset: &u32| !self.chunks.contains_key(offset) && !self.in_flight.contains(offset);
-        let next: Vec<u32> = self.offsets().filter(is_needed).take(budget).collect();
-        for offset in &next {
-            self.in_flight.insert(*offset);
-            let (digest, offset, length) = (self.digest, *offset, CHUNK_BYTES_MAX);
-            let body = match self.is_referable {
-                true => Body::ReferableRequest { digest, offset, length },
-                false => Body::BlobRequest { digest, offset, length },
+    pub(crate) fn in_flight_bytes(&self) -> u32 {
+        self.in_flight.values().map(|request| request.bytes).sum()
+    }
+
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.units.values().map(|unit| unit.len() as u64).sum()
+    }
+
+    /// Returns the offset and length of the first range that is neither received nor requested.
+    fn next_range(&self, bytes_max: u32) -> Option<(u32, u32)> {
+        let is_needed = |offset: &u32| {
+            let request = self.in_flight.range(..=offset).next_back();
+            !self.units.contains_key(offset)
+                && request.is_none_or(|(start, request)| start + request.bytes.max(1) <= *offset)
+        };
+        let mut offsets = self.offsets().skip_while(|offset| !is_needed(offset));
+        let first = offsets.next()?;
+        let more = offsets.take_while(is_needed).take((bytes_max / UNIT_BYTES - 1) as usize).count()
+            as u32;
+        Some((first, (more + 1) * UNIT_BYTES))
+    }
+
+    /// Sends up to `count_max` further requests, while the source's window has room beyond `outstanding_bytes`.
+    pub(super) fn request(
+        &mut self,
+        count_max: usize,
+        path: &Path,
+        mut outstanding_bytes: u32,
+        fx: &mut Effects<'_>,
+    ) {
+        let limit = if self.base.is_some() { 1 } else { IN_FLIGHT_MAX };
+        for _ in 0..count_max.min(limit.saturating_sub(self.in_flight.len())) {
+            let range = self.next_range(path.chunk_bytes());
+            let Some((offset, length)) = range.filter(|_| outstanding_bytes < path.window_bytes)
+            else {
+                return;
             };
+            let digest = self.digest;
+            let body = match self.base {
+                Some(base) => Body::PatchRequest { digest, base },
+                None if self.is_referable => Body::ReferableRequest { digest, offset, length },
+                None => Body::BlobRequest { digest, offset, length },
+            };
+            if self.in_flight.is_empty() {
+                self.last_progress = fx.now;
+            }
+            let bytes = length.min(self.total - offset);
+            outstanding_bytes += bytes;
+            self.in_flight.insert(offset, Sample { sent_at: fx.now, bytes, outstanding_bytes });
             let (frame, at) = (Frame { trace: self.trace.clone(), body }, self.source_addr.clone());
             fx.out.push(Output::Send { to: self.source, at, frame, class: Class::Bulk });
         }
-        next.len()
     }
 
-    /// Stores a chunk, unless its total, offset or length is wrong.
-    pub(crate) fn put(
+    /// Stores a chunk, unless its total, offset or length is wrong. Returns the source's request that it answers.
+    pub(super) fn put(
         &mut self,
         from: Peer,
         total: u32,
         offset: u32,
         bytes: Bytes,
         now: Time,
-    ) -> Result<(), Fault> {
+    ) -> Result<Option<Sample>, Fault> {
         let over_limit = |subject, actual: u32, max: u32| {
             Err(Fault::OverLimit { subject, actual: u64::from(actual), max: u64::from(max) })
         };
         if total != self.total {
             return over_limit("content length", total, self.total);
         }
-        if !offset.is_multiple_of(CHUNK_BYTES_MAX) || offset >= self.total.max(1) {
+        if !offset.is_multiple_of(UNIT_BYTES) || offset >= self.total.max(1) {
             return over_limit("piece offset", offset, self.total);
         }
-        let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        let expected = (self.total - offset).min(CHUNK_BYTES_MAX);
-        if length != expected {
-            return over_limit("piece length", length, expected);
+        let (length, rest) = (u32::try_from(bytes.len()).unwrap_or(u32::MAX), self.total - offset);
+        let is_whole_units = length > 0 && length.is_multiple_of(UNIT_BYTES);
+        if length > rest.min(CHUNK_BYTES_MAX) || !(is_whole_units || length == rest) {
+            return over_limit("piece length", length, rest.min(CHUNK_BYTES_MAX));
         }
-        self.in_flight.remove(&offset);
         self.base = None;
         self.last_progress = now;
         self.contributors.insert(from);
-        self.chunks.entry(offset).or_insert(bytes);
-        Ok(())
+        self.insert(offset, bytes);
+        Ok(self.in_flight.remove(&offset).filter(|_| from == self.source))
+    }
+
+    fn insert(&mut self, offset: u32, mut bytes: Bytes) {
+        for offset in (offset..offset + (bytes.len() as u32).max(1)).step_by(UNIT_BYTES as usize) {
+            let unit = bytes.split_to(bytes.len().min(UNIT_BYTES as usize));
+            self.units.entry(offset).or_insert(unit);
+        }
     }
 
     /// Stores the content that a patch produced, or falls back to requesting chunks if `content` is `None`.
@@ -151,23 +186,21 @@ impl Fetch {
         self.in_flight.clear();
         let Some(content) = content else { return };
         self.contributors.insert(from);
-        let step = usize::try_from(CHUNK_BYTES_MAX).unwrap_or(usize::MAX);
-        let mut rest = content;
-        self.chunks =
-            self.offsets().map(|offset| (offset, rest.split_to(step.min(rest.len())))).collect();
+        self.units.clear();
+        self.insert(0, content);
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        self.chunks.len() == self.offsets().count()
+        self.units.len() == self.total.max(1).div_ceil(UNIT_BYTES) as usize
     }
 
-    /// Concatenates the chunks. Valid only once [`Fetch::is_complete`].
+    /// Concatenates the units. Valid only once [`Fetch::is_complete`].
     pub(crate) fn assemble(&self) -> Bytes {
-        if let (1, Some(only)) = (self.chunks.len(), self.chunks.values().next()) {
+        if let (1, Some(only)) = (self.units.len(), self.units.values().next()) {
             return only.clone();
         }
-        let mut content = BytesMut::with_capacity(self.chunks.values().map(Bytes::len).sum());
-        self.chunks.values().for_each(|chunk| content.extend_from_slice(chunk));
+        let mut content = BytesMut::with_capacity(self.total as usize);
+        self.units.values().for_each(|unit| content.extend_from_slice(unit));
         content.freeze()
     }
 
@@ -179,7 +212,7 @@ impl Fetch {
         self.in_flight.clear();
         self.base = None;
         if !resume {
-            self.chunks.clear();
+            self.units.clear();
             self.contributors.clear();
         }
     }

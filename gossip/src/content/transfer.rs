@@ -3,6 +3,13 @@
 //! Nothing is trusted before it is verified. A chunk must have been requested, and the complete content must
 //! have the announced length and digest (the shell verifies envelopes). Only then is it written, used or
 //! served. Verified content is relayed immediately, before the local fsync.
+//!
+//! Each source has a [window](super::path) that follows its throughput. Bundles are fetched by
+//! [priority](super::bundles::Priority), and from [near sources](super::upstream) where there are any.
+
+mod serving;
+#[cfg(test)]
+mod tests;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,20 +18,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_merkle::Digest;
 
-use crate::content::bundles::{Bundle, Bundles};
+use crate::content::bundles::{Bundle, Bundles, Download};
 use crate::content::fetch::Fetch;
+use crate::content::path::Paths;
 use crate::content::recent::DeltaCache;
 use crate::content::referral::Recipients;
-use crate::content::serve::{Uploads, Waiter, send_chunk};
+use crate::content::serve::Uploads;
+use crate::content::source::{Source, Standing};
+use crate::content::upstream;
 use crate::interface::effects::{Done, Due, Effects};
-use crate::interface::output::{Class, Output, Write};
+use crate::interface::output::{Output, Write};
 use crate::records::head::BlobRef;
 use crate::types::address::Address;
 use crate::types::fault::Fault;
 use crate::types::id::Peer;
 use crate::types::member::Member;
 use crate::types::time::Time;
-use crate::wire::frame::{Body, CHUNK_BYTES_MAX};
+use crate::wire::frame::CHUNK_BYTES_MAX;
 
 /// Maximum number of cached "not found" responses. The cache is cleared when full.
 const REFUSED_MAX: usize = 8_192;
@@ -33,10 +43,10 @@ const REFUSED_MAX: usize = 8_192;
 /// and the time that a directive's write waits behind content.
 const UNWRITTEN_BYTES_MAX: usize = 4 << 20;
 
-/// The timeouts of a large transfer, in multiples of `ContentConfig::chunk_timeout`: for a source that sends
-/// nothing, and for a source that sends only other blobs. On a slow link a chunk queues behind all earlier
-/// requests, and a retry would only lengthen that queue.
+/// Timeouts in multiples of `ContentConfig::chunk_timeout`: for a source that sends nothing of a large transfer, for
+/// an upstream peer, which waits for a distant source itself, and for a source that sends only other blobs.
 const SILENT_TIMEOUTS: u32 = 4;
+const UPSTREAM_TIMEOUTS: u32 = 12;
 const BUSY_TIMEOUTS: u32 = 40;
 
 /// Time for which a peer is deprioritized after failing a large transfer.
@@ -58,46 +68,32 @@ pub(crate) struct Transfer {
     single_source: BTreeSet<Digest>,
     pub(crate) uploads: Uploads,
     pub(crate) cache: DeltaCache,
-    pub(crate) recipients: Recipients,
+    recipients: Recipients,
+    pub(crate) paths: Paths,
     nonce: u64,
     retry_armed: bool,
     retries: u32,
 }
 
 impl Transfer {
-    /// Starts as many fetches as the limits allow.
+    /// Sends as many requests as the limits allow.
     pub(crate) fn pump(&mut self, bundles: &mut Bundles, fx: &mut Effects<'_>) {
         self.fetches
             .retain(|_, fetch| bundles.retained.get(&fetch.bundle).is_some_and(|one| one.wanted));
-        let mut blocked = false;
         let mut incomplete: Vec<_> =
-            bundles.retained.iter_mut().filter(|(_, one)| one.wanted && !one.complete).collect();
-        incomplete.sort_by_key(|(_, one)| one.is_large);
-        for (digest, bundle) in incomplete {
-            if !self.has_capacity(fx) {
-                break;
+            bundles.retained.values_mut().filter(|one| one.wanted && !one.complete).collect();
+        incomplete.sort_by_key(|one| (one.priority, one.is_large));
+        let (mut blocked, mut active) = (false, None);
+        for bundle in incomplete {
+            let of_bundle =
+                self.fetches.iter().filter(|(_, fetch)| fetch.bundle == bundle.reference.digest);
+            for digest in Vec::from_iter(of_bundle.map(|(digest, _)| *digest)) {
+                self.request(&digest, fx);
             }
-            if bundle.blobs.is_none() && !self.opening.contains_key(digest) {
-                let length_bytes = bundle.reference.envelope_bytes;
-                let envelope = BlobRef { digest: *digest, length_bytes };
-                blocked |= !self.start(bundle, envelope, true, fx);
-                continue;
-            }
-            let needed = |blob: &&BlobRef| {
-                !self.fetches.contains_key(&blob.digest)
-                    && !self.verified.contains_key(&blob.digest)
-            };
-            // Fetch the blobs that peers are waiting for first, or their requests would time out.
-            let is_urgent =
-                |blob: &BlobRef| bundle.is_large && self.uploads.is_awaited(&blob.digest);
-            let (urgent, rest): (Vec<BlobRef>, _) =
-                bundle.missing.iter().filter(needed).copied().partition(is_urgent);
-            for mut needed in [urgent, rest] {
-                // Random order lets nodes quickly serve different blobs to each other.
-                while !needed.is_empty() && self.has_capacity(fx) {
-                    let blob = needed.swap_remove(fx.pick(needed.len()));
-                    blocked |= !self.start(bundle, blob, false, fx);
-                }
+            if active.is_none_or(|priority| bundle.priority == priority) {
+                blocked |= !self.start_bundle(bundle, fx);
+                // A bundle that nobody supplies must not hold up the versions that could replace it.
+                active = active.or((!bundle.lacks_source).then_some(bundle.priority));
             }
         }
         if blocked && !self.retry_armed {
@@ -133,28 +129,105 @@ impl Transfer {
         self.fetches.values().map(|fetch| u64::from(fetch.total)).sum()
     }
 
-    /// Starts one fetch. Returns false if no source is eligible.
+    /// Returns the progress of a bundle's download, once a chunk has arrived.
+    pub(crate) fn download(&self, bundle: &Bundle) -> Option<Download> {
+        let (first_chunk_at, last_chunk_at) = bundle.chunks_at?;
+        let received = |blob: &BlobRef| match self.fetches.get(&blob.digest) {
+            Some(fetch) => fetch.received_bytes(),
+            None => self.verified.get(&blob.digest).map_or(0, |bytes| bytes.len() as u64),
+        };
+        let outstanding =
+            bundle.missing_bytes().saturating_sub(bundle.missing.iter().map(received).sum());
+        let total_bytes = bundle.download_bytes.max(outstanding);
+        Some(Download {
+            received_bytes: total_bytes - outstanding,
+            total_bytes,
+            first_chunk_at,
+            last_chunk_at,
+        })
+    }
+
+    fn outstanding_bytes(&self, source: &Peer) -> u32 {
+        self.fetches
+            .values()
+            .filter(|fetch| fetch.source == *source)
+            .map(Fetch::in_flight_bytes)
+            .sum()
+    }
+
+    /// Requests further chunks of a fetch, up to the limit on requests and its source's window.
+    fn request(&mut self, digest: &Digest, fx: &mut Effects<'_>) {
+        let Some(source) = self.fetches.get(digest).map(|fetch| fetch.source) else { return };
+        let count_max = fx.config.content.chunk_requests_max.saturating_sub(self.in_flight());
+        let (path, outstanding_bytes) =
+            (self.paths.get(&source, fx.now), self.outstanding_bytes(&source));
+        if let Some(fetch) = self.fetches.get_mut(digest) {
+            fetch.request(count_max, &path, outstanding_bytes, fx);
+        }
+    }
+
+    /// Starts fetches of a bundle's missing parts. Returns false if some part has no eligible source.
+    fn start_bundle(&mut self, bundle: &mut Bundle, fx: &mut Effects<'_>) -> bool {
+        let digest = bundle.reference.digest;
+        if bundle.blobs.is_none() {
+            let envelope = BlobRef { digest, length_bytes: bundle.reference.envelope_bytes };
+            let is_started =
+                self.opening.contains_key(&digest) || self.fetches.contains_key(&digest);
+            return is_started
+                || !self.has_capacity(fx)
+                || self.start(bundle, envelope, true, fx) != Some(Source::None);
+        }
+        let source = (bundle.is_large && bundle.upstream.is_none())
+            .then(|| self.select_source(bundle, &digest, fx));
+        upstream::offer(bundle, source.and_then(Source::peer), &self.paths, fx);
+        if !self.has_capacity(fx) {
+            return true;
+        }
+        let needed = |blob: &&BlobRef| {
+            !self.fetches.contains_key(&blob.digest) && !self.verified.contains_key(&blob.digest)
+        };
+        // Fetch the blobs that peers are waiting for first, or their requests would time out.
+        let is_urgent = |blob: &BlobRef| bundle.is_large && self.uploads.is_awaited(&blob.digest);
+        let (urgent, rest): (Vec<BlobRef>, _) =
+            bundle.missing.iter().filter(needed).copied().partition(is_urgent);
+        let mut has_sources = true;
+        for mut needed in [urgent, rest] {
+            while !needed.is_empty() && self.has_capacity(fx) {
+                // Random order lets nodes serve different blobs to each other. A region's tree is a pipeline instead.
+                let index = if bundle.upstream.is_some() {
+                    needed.len() - 1
+                } else {
+                    fx.pick(needed.len())
+                };
+                match self.start(bundle, needed.swap_remove(index), false, fx) {
+                    Some(Source::Busy(_)) => return has_sources,
+                    source => has_sources &= source != Some(Source::None),
+                }
+            }
+        }
+        has_sources
+    }
+
+    /// Starts one fetch, if a source is ready. Returns `None` if a patch has supplied the content.
     fn start(
         &mut self,
         bundle: &mut Bundle,
         blob: BlobRef,
         envelope: bool,
         fx: &mut Effects<'_>,
-    ) -> bool {
-        if self.fetches.contains_key(&blob.digest) || !self.has_capacity(fx) {
-            return true;
-        }
+    ) -> Option<Source> {
         if self.apply_piggybacked(bundle.reference.digest, blob, envelope, fx) {
-            return true;
+            return None;
         }
-        let Some(source) = self.select_source(bundle, &blob.digest, fx) else {
+        let selected = self.select_source(bundle, &blob.digest, fx);
+        if selected == Source::None {
             bundle.lacks_source = true;
             // Some peers served corrupt content and the rest served none. Reported once.
             if !bundle.banned.is_empty() {
                 self.reject(bundle, "no remaining peer serves the signed content", fx);
             }
-            return false;
-        };
+        }
+        let Source::Ready(source) = selected else { return Some(selected) };
         self.nonce += 1;
         let base = self.cache.base(&blob.digest, envelope);
         let mut fetch = Fetch::new(
@@ -166,13 +239,11 @@ impl Transfer {
             (self.nonce, fx.now),
         )
         .with_base(base);
-        fetch.is_referable = bundle.is_large && !envelope;
-        fetch.request(fx.config.content.chunk_requests_max.saturating_sub(self.in_flight()), fx);
-        fx.arm(fx.config.content.chunk_timeout, Due::Fetch(blob.digest, self.nonce));
-        let is_complete = fetch.is_complete();
+        fetch.is_referable = bundle.is_large && !envelope && bundle.upstream.is_none();
         self.fetches.insert(blob.digest, fetch);
-        debug_assert!(!is_complete || blob.length_bytes == 0, "only empty blobs start complete");
-        true
+        self.request(&blob.digest, fx);
+        fx.arm(fx.config.content.chunk_timeout, Due::Fetch(blob.digest, self.nonce));
+        Some(selected)
     }
 
     /// Reconstructs content from a piggybacked patch. Relays cannot verify a patch, so an invalid patch bans
@@ -200,28 +271,57 @@ impl Transfer {
         true
     }
 
-    /// Selects the least busy source among the bundle's holders and its first announcer. Other peers are a
-    /// fallback.
-    ///
-    /// The first announcer learned of the bundle before this node, so waiting for it cannot form a cycle. Two
-    /// peers that waited for each other would both time out.
-    fn select_source(&self, bundle: &Bundle, blob: &Digest, fx: &mut Effects<'_>) -> Option<Peer> {
+    /// Selects the least busy of the sources with the best [`Standing`].
+    fn select_source(&self, bundle: &Bundle, blob: &Digest, fx: &mut Effects<'_>) -> Source {
         let now = fx.now;
-        let eligible = |peer: &&Peer| {
+        let eligible = |peer: &Peer| {
             !bundle.banned.contains(peer)
-                && self.refused.get(&(*blob, **peer)).is_none_or(|until| *until <= now)
+                && self.refused.get(&(*blob, *peer)).is_none_or(|until| *until <= now)
         };
-        let first = bundle.sources.first();
         let order = |peer: &Peer| {
-            let is_fallback = Some(peer) != first && !bundle.holders.contains(peer);
+            let path = self.paths.get(peer, now);
+            let is_full = self.outstanding_bytes(peer) >= path.window_bytes;
             let busy = self.fetches.values().filter(|fetch| fetch.source == *peer).count();
-            (bundle.avoids(peer, now), is_fallback, busy)
+            (Standing::of(peer, &path, bundle, now), is_full, busy)
         };
-        let eligible: Vec<_> =
-            bundle.sources.iter().filter(eligible).map(|a| (order(a), *a)).collect();
-        let least = eligible.iter().map(|(order, _)| *order).min()?;
-        let least: Vec<_> = eligible.iter().filter(|(order, _)| *order == least).collect();
-        least.get(fx.pick(least.len())).map(|(_, peer)| *peer)
+        let upstream = bundle.upstream_peer().filter(|peer| !bundle.sources.contains(peer));
+        let all = bundle.sources.iter().copied().chain(upstream);
+        let mut best: Vec<_> = all.filter(eligible).map(|peer| (order(&peer), peer)).collect();
+        let least = best.iter().map(|(order, _)| *order).min();
+        best.retain(|(order, _)| Some(*order) == least);
+        match best.get(fx.pick(best.len())) {
+            Some(((_, false, _), peer)) => Source::Ready(*peer),
+            Some((_, peer)) => Source::Busy(*peer),
+            None => Source::None,
+        }
+    }
+
+    /// Handles a [`Body::Upstream`](crate::Body::Upstream).
+    pub(crate) fn on_upstream(
+        &mut self,
+        from: Peer,
+        digest: Digest,
+        rank: u32,
+        bundles: &mut Bundles,
+        fx: &mut Effects<'_>,
+    ) {
+        let bundle = bundles
+            .retained
+            .get_mut(&digest)
+            .filter(|_| !self.paths.get(&from, fx.now).is_distant());
+        if bundle.is_some_and(|bundle| upstream::on_offer(bundle, from, rank, fx)) {
+            self.pump(bundles, fx);
+        }
+    }
+
+    /// Fails over from a source whose connection has ended, or could not be opened.
+    pub(crate) fn disconnected(&mut self, peer: Peer, bundles: &mut Bundles, fx: &mut Effects<'_>) {
+        self.paths.disconnected(&peer);
+        self.recipients.disconnected(&peer);
+        let affected = self.fetches.iter().filter(|(_, fetch)| fetch.source == peer);
+        for digest in Vec::from_iter(affected.map(|(digest, _)| *digest)) {
+            self.failover(digest, true, bundles, fx);
+        }
     }
 
     pub(crate) fn on_chunk(
@@ -243,30 +343,21 @@ impl Transfer {
         if fetch.source != from && !is_late {
             return;
         }
-        if let Err(fault) = fetch.put(from, total, offset, bytes, fx.now) {
-            bundle.ban([from], fx);
-            fx.fault(from, fault);
-            self.failover(digest, bundles, fx);
-            return;
+        match fetch.put(from, total, offset, bytes, fx.now) {
+            Ok(sample) => self.paths.on_chunk(from, sample, fx.now),
+            Err(fault) => {
+                bundle.ban([from], fx);
+                fx.fault(from, fault);
+                return self.failover(digest, false, bundles, fx);
+            }
         }
         bundle.lacks_source = false;
-        if bundle.is_large {
-            bundle.last_chunk_at.insert(from, fx.now);
-            bundle.avoided_until.remove(&from);
-        }
+        bundle.avoided_until.remove(&from);
+        bundle.chunks_at.get_or_insert((fx.now, fx.now)).1 = fx.now;
         fx.stats.chunks_received += 1;
         self.retries = 0;
         if fetch.is_complete() {
             self.finish(digest, bundles, fx);
-        }
-        self.request_more(bundles, fx);
-    }
-
-    /// Requests further chunks, up to the in-flight limit.
-    fn request_more(&mut self, bundles: &mut Bundles, fx: &mut Effects<'_>) {
-        let mut budget = fx.config.content.chunk_requests_max.saturating_sub(self.in_flight());
-        for fetch in self.fetches.values_mut() {
-            budget -= fetch.request(budget, fx).min(budget);
         }
         self.pump(bundles, fx);
     }
@@ -293,7 +384,7 @@ impl Transfer {
             self.cache.cache_patch(&digest, base, Some(patch));
             self.finish(digest, bundles, fx);
         }
-        self.request_more(bundles, fx);
+        self.pump(bundles, fx);
     }
 
     /// Assembles and verifies a completed fetch.
@@ -339,7 +430,7 @@ impl Transfer {
         }
         bundle.ban(contributors.iter().copied(), fx);
         tracing::warn!(%digest, contributed = ?contributors, reason, "content rejected");
-        if self.select_source(bundle, &digest, fx).is_none() {
+        if self.select_source(bundle, &digest, fx) == Source::None {
             self.reject(bundle, reason, fx);
         }
     }
@@ -405,7 +496,7 @@ impl Transfer {
     ) {
         let is_source = self.fetches.get(&digest).is_some_and(|fetch| fetch.source == from);
         if is_source {
-            self.failover(digest, bundles, fx);
+            self.failover(digest, false, bundles, fx);
         }
     }
 
@@ -420,28 +511,44 @@ impl Transfer {
         let Some(fetch) = self.fetches.get(&digest).filter(|fetch| fetch.nonce == nonce) else {
             return;
         };
-        let timeout = fx.stretch(fx.config.content.chunk_timeout);
-        let after = |since: Time, count| since.plus(timeout.saturating_mul(count));
-        let deadline = match bundles.retained.get(&fetch.bundle).filter(|bundle| bundle.is_large) {
-            Some(bundle) => {
-                let delivered =
-                    bundle.last_chunk_at.get(&fetch.source).copied().unwrap_or_default();
-                let silent = after(delivered.max(fetch.last_progress), SILENT_TIMEOUTS);
-                silent.min(after(fetch.last_progress, BUSY_TIMEOUTS))
-            }
-            None => after(fetch.last_progress, 1),
+        let base = fx.stretch(fx.config.content.chunk_timeout);
+        let count = match bundles.retained.get(&fetch.bundle) {
+            Some(bundle) if bundle.upstream_peer() == Some(fetch.source) => UPSTREAM_TIMEOUTS,
+            Some(bundle) if bundle.is_large => SILENT_TIMEOUTS,
+            _ => 1,
         };
+        let path = self.paths.get(&fetch.source, fx.now);
+        // A fetch without requests is waiting for room in the window.
+        let since = if fetch.in_flight() == 0 { fx.now } else { fetch.last_progress };
+        let silent_at = since.max(path.last_chunk_at).plus(path.timeout(base * count));
+        let deadline = silent_at.min(since.plus(base * BUSY_TIMEOUTS));
         if fx.now < deadline {
             let rest = deadline.since(fx.now).max(Duration::from_millis(1));
             fx.arm(rest, Due::Fetch(digest, nonce));
             return;
         }
         fx.stats.chunk_timeouts += 1;
-        self.failover(digest, bundles, fx);
+        self.paths.on_timeout(fetch.source, fx.now);
+        // A source that sends nothing has failed every part of the bundle, also those that wait for its window.
+        let is_affected = |other: &Fetch| {
+            other.nonce == nonce
+                || fx.now >= silent_at
+                    && (other.source, other.bundle) == (fetch.source, fetch.bundle)
+        };
+        let affected = self.fetches.iter().filter(|(_, other)| is_affected(other));
+        for digest in Vec::from_iter(affected.map(|(digest, _)| *digest)) {
+            self.failover(digest, true, bundles, fx);
+        }
     }
 
-    /// Resumes a fetch from another source.
-    fn failover(&mut self, digest: Digest, bundles: &mut Bundles, fx: &mut Effects<'_>) {
+    /// Resumes a fetch from another source. Without one, a fetch that `may_resume` keeps its source and its chunks.
+    fn failover(
+        &mut self,
+        digest: Digest,
+        may_resume: bool,
+        bundles: &mut Bundles,
+        fx: &mut Effects<'_>,
+    ) {
         let Some(fetch) = self.fetches.remove(&digest) else { return };
         if self.refused.len() >= REFUSED_MAX {
             self.refused.clear();
@@ -456,7 +563,10 @@ impl Transfer {
             }
         }
         let bundle = bundles.retained.get(&fetch.bundle);
-        if let Some(source) = bundle.and_then(|bundle| self.select_source(bundle, &digest, fx)) {
+        let other = bundle.and_then(|bundle| self.select_source(bundle, &digest, fx).peer());
+        if let Some(source) =
+            other.or((may_resume && fetch.received_bytes() > 0).then_some(fetch.source))
+        {
             self.switch(digest, fetch, (source, None), fx);
         }
         self.pump(bundles, fx);
@@ -472,26 +582,9 @@ impl Transfer {
         self.nonce += 1;
         fetch.switch(source, !self.single_source.contains(&digest), self.nonce, fx.now);
         fetch.source_addr = addr;
-        fetch.request(fx.config.content.chunk_requests_max.saturating_sub(self.in_flight()), fx);
-        fx.arm(fx.config.content.chunk_timeout, Due::Fetch(digest, self.nonce));
         self.fetches.insert(digest, fetch);
-    }
-
-    /// Refers `requester` to another peer if the blob was served often enough. Returns whether it did.
-    pub(crate) fn refer(
-        &mut self,
-        requester: Peer,
-        digest: Digest,
-        bundles: &Bundles,
-        fx: &mut Effects<'_>,
-    ) -> bool {
-        let is_local = self.verified.contains_key(&digest) || bundles.holds(&digest) == Some(true);
-        let Some(peer) = is_local.then(|| self.recipients.refer(requester, digest, fx)).flatten()
-        else {
-            return false;
-        };
-        fx.send(requester, Body::Referral { digest, peer }, Class::Bulk);
-        true
+        self.request(&digest, fx);
+        fx.arm(fx.config.content.chunk_timeout, Due::Fetch(digest, self.nonce));
     }
 
     /// Follows a referral. `to` is the referred peer, if it is a member. If that peer is unusable, repeats
@@ -520,181 +613,5 @@ impl Transfer {
     pub(crate) fn clear_backoff(&mut self, peer: Peer) {
         self.refused.retain(|(_, refuser), _| *refuser != peer);
         self.retries = 0;
-    }
-
-    /// Buffers verified content until it is durable, and responds to the parked requests for it.
-    fn serve(&mut self, digest: Digest, bytes: &Bytes, fx: &mut Effects<'_>) {
-        self.unwritten_bytes += bytes.len();
-        self.unwritten_bytes -=
-            self.verified.insert(digest, bytes.clone()).map_or(0, |old| old.len());
-        for waiter in self.uploads.take(&digest) {
-            self.respond(&waiter, digest, bytes, fx);
-        }
-    }
-
-    fn respond(&mut self, waiter: &Waiter, digest: Digest, bytes: &Bytes, fx: &mut Effects<'_>) {
-        let Waiter { to, chunk, base, trace } = waiter;
-        match base.and_then(|base| self.cache.patch(&base, &digest)) {
-            Some(patch) => {
-                fx.stats.chunks_served += 1;
-                fx.send_traced(*to, Body::Patch { digest, patch }, Class::Bulk, trace.as_deref());
-            }
-            None => send_chunk(*to, digest, bytes, *chunk, trace.as_deref(), fx),
-        }
-    }
-
-    /// Handles a request for a chunk, or for a patch against `base`.
-    pub(crate) fn on_request(
-        &mut self,
-        from: Peer,
-        ((digest, offset, length), base): ((Digest, u32, u32), Option<Digest>),
-        trace: Option<&str>,
-        bundles: &Bundles,
-        fx: &mut Effects<'_>,
-    ) {
-        if let Err(fault) = crate::content::fetch::check_length(length) {
-            fx.fault(from, fault);
-            return;
-        }
-        if let Some(bytes) = self.verified.get(&digest).or_else(|| self.cache.get(&digest)).cloned()
-        {
-            let (chunk, trace) = ((offset, length), trace.map(str::to_owned));
-            return self.respond(&Waiter { to: from, chunk, base, trace }, digest, &bytes, fx);
-        }
-        match bundles.holds(&digest) {
-            Some(true) => {
-                fx.stats.chunks_served += 1;
-                let trace = trace.map(str::to_owned);
-                fx.out.push(Output::SendBlob { to: from, digest, offset, length, trace });
-            }
-            // Park the request if the content may arrive from another peer.
-            Some(false) if self.expects_from_other_peer(&digest, from, bundles) => {
-                self.uploads.park(from, digest, ((offset, length), base), trace, fx);
-            }
-            _ => fx.send(from, Body::BlobNotFound { digest }, Class::Bulk),
-        }
-    }
-
-    /// Refuses the parked requests for the content of dropped bundles.
-    pub(crate) fn refuse_unwanted(&mut self, bundles: &Bundles, fx: &mut Effects<'_>) {
-        self.uploads.refuse_all(|digest| bundles.holds(digest).is_none(), fx);
-        self.single_source.retain(|digest| bundles.holds(digest).is_some());
-    }
-
-    fn expects_from_other_peer(&self, digest: &Digest, requester: Peer, bundles: &Bundles) -> bool {
-        if self.opening.contains_key(digest) {
-            return true;
-        }
-        if let Some(fetch) = self.fetches.get(digest) {
-            return fetch.source != requester;
-        }
-        let has_other_source = |bundle: &Bundle| {
-            let is_needed = bundle.reference.digest == *digest
-                || bundle.missing.iter().any(|blob| blob.digest == *digest);
-            is_needed
-                && bundle.rejected.is_none()
-                && bundle.sources.iter().any(|a| *a != requester && !bundle.banned.contains(a))
-        };
-        bundles.retained.values().any(has_other_source)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::content::root::Content;
-    use crate::interface::effects::TestEnv;
-    use crate::records::head::BundleRef;
-    use crate::types::id::NodeId;
-    use crate::wire::frame::Frame;
-
-    fn peer(n: u8) -> Peer {
-        Peer { node: NodeId([n; 16]), boot: 1 }
-    }
-
-    /// Starts fetching a bundle with one two-chunk blob that two peers offer. The envelope is already open.
-    fn setup(content: &Bytes, env: &mut TestEnv) -> (Transfer, Bundles, Digest) {
-        let bundle = Digest::of(b"bundle");
-        let reference = BundleRef { digest: bundle, version: "1.0.0".into(), envelope_bytes: 10 };
-        let mut bundles = Bundles::default();
-        let mut fx = env.fx(Time::ZERO);
-        bundles.retain(
-            &BTreeMap::from([(bundle, reference)]),
-            |_| true,
-            &mut Content::new(),
-            &mut fx,
-        );
-        for n in [1, 2] {
-            bundles.add_source(&bundle, peer(n), None, 16);
-        }
-        let length_bytes = u32::try_from(content.len()).unwrap();
-        let blob = BlobRef { digest: Digest::of(content), length_bytes };
-        bundles.on_opened(bundle, vec![blob]).unwrap();
-        let mut transfer = Transfer::default();
-        transfer.pump(&mut bundles, &mut fx);
-        (transfer, bundles, blob.digest)
-    }
-
-    #[test]
-    fn corrupt_peer_cannot_block_transfer() {
-        let content = Bytes::from(vec![7; 40_000]);
-        let mut env = TestEnv::new();
-        let (mut transfer, mut bundles, digest) = setup(&content, &mut env);
-        let total = u32::try_from(content.len()).unwrap();
-        for round in 0..50_u64 {
-            let now = Time::from_millis(round * 600);
-            let requests: Vec<(Peer, u32)> = (env.out.drain(..))
-                .filter_map(|output| match output {
-                    Output::Send { to, frame: Frame { body, .. }, .. } => Some((to, body)),
-                    _ => None,
-                })
-                .filter_map(|(to, body)| match body {
-                    Body::BlobRequest { offset, .. } => Some((to, offset)),
-                    _ => None,
-                })
-                .collect();
-            let mut fx = env.fx(now);
-            for (to, offset) in requests {
-                let end = (offset + 32 * 1024).min(total);
-                let good = content.slice(offset as usize..end as usize);
-                let bad = Bytes::from(vec![8; good.len()]);
-                // Peer 2 always responds first, even to requests sent to peer 1.
-                transfer.on_chunk(peer(2), digest, total, (offset, bad), &mut bundles, &mut fx);
-                if to == peer(1) {
-                    transfer.on_chunk(
-                        peer(1),
-                        digest,
-                        total,
-                        (offset, good),
-                        &mut bundles,
-                        &mut fx,
-                    );
-                }
-            }
-            transfer.retry(&mut bundles, &mut fx);
-            if transfer.verified.contains_key(&digest) {
-                return;
-            }
-        }
-        panic!("the transfer never completed");
-    }
-
-    #[test]
-    fn dropping_bundle_refuses_parked_requests() {
-        let content = Bytes::from(vec![7; 40_000]);
-        let mut env = TestEnv::new();
-        let (mut transfer, mut bundles, digest) = setup(&content, &mut env);
-        env.out.clear();
-        let mut fx = env.fx(Time::ZERO);
-        let requester = peer(3);
-        transfer.on_request(requester, ((digest, 0, 1_000), None), None, &bundles, &mut fx);
-        assert!(fx.out.is_empty(), "the request is parked");
-        bundles.retain(&BTreeMap::new(), |_| true, &mut Content::new(), &mut fx);
-        transfer.refuse_unwanted(&bundles, &mut fx);
-        let refused = env.out.iter().any(|output| {
-            matches!(output, Output::Send { to, frame: Frame { body: Body::BlobNotFound { .. }, .. }, .. } if *to == requester)
-        });
-        assert!(refused, "{:?}", env.out);
-        assert!(transfer.single_source.is_empty());
     }
 }

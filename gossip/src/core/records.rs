@@ -6,7 +6,7 @@ use cairn_merkle::Digest;
 use super::Core;
 use super::broadcast::{Route, TREE_GRACE};
 use super::state::RecordState;
-use crate::content::bundles::{Publisher, check_lengths};
+use crate::content::bundles::{Priority, Publisher, check_lengths};
 use crate::content::channel::OfferOutcome;
 use crate::content::root::ContentKey;
 use crate::interface::effects::{Done, Due, Effects};
@@ -227,22 +227,17 @@ impl Core {
     pub(crate) fn retain_bundles(&mut self, fx: &mut Effects<'_>) {
         let before = self.records.content.root();
         self.records.bundles.rollback_targets = self.records.channels.rollback_targets();
-        let wanted = fx
-            .config
-            .content
-            .fetch_only
-            .as_deref()
-            .map(|only| self.records.channels.referenced(Some(only)));
-        let is_wanted = |digest: &Digest| {
-            wanted.as_ref().is_none_or(|wanted| wanted.contains_key(digest))
-                || self.records.prefetched.contains(digest)
+        let RecordState { channels, bundles, content, prefetched, relayed, .. } = &mut self.records;
+        let only = fx.config.content.fetch_only.as_deref();
+        let priorities = channels.priorities(only, &fx.config.placement.selector(&self.own.node));
+        relayed.retain(|digest| bundles.retained.contains_key(digest));
+        let priority = |digest: &Digest| {
+            let is_requested = prefetched.contains(digest) || relayed.contains(digest);
+            let requested = is_requested.then_some(Priority::Standby);
+            let kept = only.is_none().then_some(Priority::Other);
+            [priorities.get(digest).copied(), requested, kept].into_iter().flatten().min()
         };
-        self.records.bundles.retain(
-            &self.records.channels.referenced(None),
-            is_wanted,
-            &mut self.records.content,
-            fx,
-        );
+        bundles.retain(&channels.referenced(), priority, content, fx);
         if self.records.content.root() != before {
             self.on_change(fx);
         }
@@ -255,7 +250,7 @@ impl Core {
         check_lengths(&head.bundle, &head.ruleset)?;
         let publisher = Publisher::of(&head, self.verify.as_ref())?;
         let is_kept = publisher == Publisher::Valid
-            || self.records.channels.referenced(None).contains_key(&head.bundle.digest)
+            || self.records.channels.referenced().contains_key(&head.bundle.digest)
             || self.records.bundles.rollback_targets.contains(&head.bundle.digest);
         Ok(is_kept.then_some((head, publisher)))
     }
@@ -374,6 +369,25 @@ impl Core {
         self.records.transfer.pump(&mut self.records.bundles, fx);
     }
 
+    /// Fetches the bundles of other channels that a dependent asks for, because it may have no other source.
+    fn fetch_for_dependent(&mut self, keys: &[Digest], fx: &mut Effects<'_>) {
+        let is_skipped = |digest: &Digest| {
+            self.records
+                .bundles
+                .progress(digest)
+                .is_some_and(|bundle| !bundle.wanted && !bundle.complete)
+        };
+        let skipped: Vec<Digest> = keys
+            .iter()
+            .filter_map(|key| self.records.bundle_of(key).copied())
+            .filter(is_skipped)
+            .collect();
+        if !skipped.is_empty() {
+            self.records.relayed.extend(skipped);
+            self.retain_bundles(fx);
+        }
+    }
+
     /// Responds with the records for the requested trie keys.
     pub(crate) fn on_record_request(&mut self, peer: Peer, keys: &[Digest], fx: &mut Effects<'_>) {
         if keys.len() > fx.config.anti_entropy.record_requests_max {
@@ -381,6 +395,9 @@ impl Core {
                 (keys.len() as u64, fx.config.anti_entropy.record_requests_max as u64);
             fx.fault(peer, Fault::OverLimit { subject: "requested record count", actual, max });
             return;
+        }
+        if self.overlay.membership.is_dependent(&peer) {
+            self.fetch_for_dependent(keys, fx);
         }
         let (mut records, mut bytes) = (Vec::new(), 0);
         for key in keys {

@@ -1,6 +1,6 @@
 //! The state of a replica, and its recovery from storage.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_merkle::Digest;
@@ -32,6 +32,7 @@ use crate::records::notice::Epoch;
 use crate::records::verify::{Sign, Verify};
 use crate::statuses::Statuses;
 use crate::types::id::{Dot, Incarnation, Peer, Stream};
+use crate::types::member::Member;
 use crate::types::paged::Paged;
 use crate::types::time::Time;
 use crate::wire::join_point::JoinPoint;
@@ -82,6 +83,8 @@ pub(crate) struct RetentionState {
 pub(crate) struct Overlay {
     pub(crate) membership: Membership,
     pub(crate) view: View,
+    /// See [`Input::Hosts`](crate::Input::Hosts).
+    pub(super) controllers: Option<Vec<Member>>,
     pub(crate) trees: Trees,
     pub(crate) recent_origins: RecentOrigins,
     /// Send times of the unanswered echo requests to new peers.
@@ -122,6 +125,8 @@ pub(crate) struct RecordState {
     pub(crate) bundles: Bundles,
     /// See [`Input::Prefetch`](crate::Input::Prefetch).
     pub(crate) prefetched: Vec<Digest>,
+    /// The retained bundles that this node fetches only for its dependents.
+    pub(crate) relayed: BTreeSet<Digest>,
     pub(crate) transfer: Transfer,
 }
 
@@ -188,6 +193,7 @@ impl Core {
             overlay: Overlay {
                 membership: Membership::new(config, own, membership::seed(seed)),
                 view: View::default(),
+                controllers: Some(Vec::new()),
                 trees: Trees::new(Kind::Updates, node),
                 recent_origins: RecentOrigins::default(),
                 echoes: BTreeMap::new(),
@@ -217,6 +223,7 @@ impl Core {
                 proposed: BTreeMap::new(),
                 bundles,
                 prefetched: Vec::new(),
+                relayed: BTreeSet::new(),
                 transfer: Transfer::default(),
             },
             statuses: Statuses::new(own, config.is_ephemeral),

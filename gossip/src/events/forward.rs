@@ -70,6 +70,8 @@ pub(crate) struct Forwarder {
     /// the other, which would reorder a batch.
     barrier: Option<u64>,
     is_armed: bool,
+    /// Whether a host could not be dialed. The core then looks for others, and clears this once it reaches one.
+    pub(crate) is_cut_off: bool,
 }
 
 impl Forwarder {
@@ -85,6 +87,7 @@ impl Forwarder {
             confirmed,
             barrier: None,
             is_armed: false,
+            is_cut_off: false,
         }
     }
 
@@ -132,6 +135,9 @@ impl Forwarder {
         hosts: Option<Vec<Member>>,
         fx: &mut Effects<'_>,
     ) -> Vec<Publish> {
+        if self.hosts == hosts {
+            return Vec::new();
+        }
         self.hosts = hosts;
         let hosts = self.hosts.as_deref().unwrap_or_default();
         if self.host.as_ref().is_none_or(|host| !hosts.contains(host)) {
@@ -170,8 +176,9 @@ impl Forwarder {
     }
 
     /// Fails over if the link to the host is lost while publishes are pending.
-    pub(crate) fn disconnected(&mut self, peer: Peer, now: Time) {
+    pub(crate) fn disconnected(&mut self, peer: Peer, was_open: bool, now: Time) {
         if self.is_host(peer) && !self.pending.is_empty() {
+            self.is_cut_off |= !was_open;
             self.fail_over("is unreachable", now);
         }
     }
@@ -223,10 +230,12 @@ impl Forwarder {
     }
 
     /// Expires publishes, and checks that the host is alive.
-    pub(crate) fn tick(&mut self, fx: &mut Effects<'_>) {
+    pub(crate) fn tick(&mut self, membership: &Membership, fx: &mut Effects<'_>) {
         self.is_armed = false;
         let now = fx.now;
         if !self.pending.is_empty() && now.since(self.last_seen) >= HOST_TIMEOUT {
+            self.is_cut_off |=
+                self.host.as_ref().is_some_and(|host| !membership.is_open(&host.peer));
             self.fail_over("does not answer", now);
         }
         let is_unknown = |one: &Pending| one.may_be_stored || one.sent_deps.is_some();

@@ -29,6 +29,8 @@ pub(crate) enum Due {
     Announce,
     /// Gossip membership updates ahead of foca's next period.
     SwimGossip,
+    /// Send the membership changes to the attached peers.
+    MemberChanges,
     /// Reconnect to a peer in the view.
     Redial(Peer),
     /// Persist the ages of the epoch and the log, and evict expired events.

@@ -71,8 +71,8 @@ pub enum Input {
     Publish(Publish),
     /// A local client publishes several events, in order. They share a write.
     PublishAll(Vec<Publish>),
-    /// The long-lived nodes to which an ephemeral node may forward its publishes. `None` if every live one
-    /// runs a release before 0.5, in which case the node publishes on its own stream.
+    /// The controllers: a node that lacks links attaches to them, and an ephemeral one forwards its publishes to
+    /// them. `None` if every live one runs a release before 0.5, in which case it publishes on its own stream.
     Hosts(Option<Vec<Member>>),
     /// The writes of [`crate::Output::Persist`] are on disk and synced.
     Persisted { ticket: u64 },

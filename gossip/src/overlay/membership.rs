@@ -8,10 +8,13 @@
 //! foca trusts every packet, so it receives only those whose sender is the connection's
 //! authenticated peer.
 
+pub(crate) mod attachments;
+mod changes;
 mod dissemination;
 mod lists;
 mod probe;
 mod roster;
+mod routed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -25,6 +28,8 @@ use foca::{
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use self::attachments::Attachments;
+use self::changes::Changes;
 use self::lists::JOIN_PERIOD;
 use self::probe::Probe;
 use self::roster::Roster;
@@ -93,6 +98,15 @@ pub(crate) struct Membership {
     unlisted: BTreeSet<Peer>,
     /// The members that joined a large fleet within [`JOIN_PERIOD`], and so may be missing from peers' lists.
     arrivals: BTreeMap<Peer, Time>,
+    /// The peer whose list [`Self::resync`] has requested.
+    disputed: Option<Peer>,
+    attachments: Attachments,
+    changes: Changes,
+    flooded: routed::Flooded,
+    /// The members without a link that have answered through other nodes, and the time of that answer.
+    indirect: BTreeMap<Peer, Time>,
+    /// The attached members whose link has ended since the last protocol period.
+    detached: BTreeSet<Peer>,
 }
 
 impl Membership {
@@ -121,6 +135,12 @@ impl Membership {
             open: BTreeMap::new(),
             unlisted: BTreeSet::new(),
             arrivals: BTreeMap::new(),
+            disputed: None,
+            attachments: Attachments::default(),
+            changes: Changes::default(),
+            flooded: BTreeMap::new(),
+            indirect: BTreeMap::new(),
+            detached: BTreeSet::new(),
         }
     }
 
@@ -147,6 +167,7 @@ impl Membership {
     /// seeds of its own, it would consider itself alone until that member is declared down.
     pub(crate) fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Effects<'_>) {
         self.open.insert(peer, addr.clone());
+        self.indirect.remove(&peer);
         self.notify_suspect(peer, fx);
         if !self.is_member(&peer) && self.roster.at(&addr).is_some() {
             self.announce_to(peer, addr);
@@ -168,8 +189,11 @@ impl Membership {
         }
     }
 
-    pub(crate) fn disconnected(&mut self, peer: &Peer) {
-        if self.open.remove(peer).is_none() {
+    pub(crate) fn disconnected(&mut self, peer: &Peer, now: Time) {
+        let was_open = self.open.remove(peer).is_some();
+        self.detached.extend((was_open && self.attachments.contains(peer)).then_some(*peer));
+        self.attachments.disconnected(peer, was_open, now);
+        if !was_open {
             // The dial failed, so a seed's name may now lead to another node.
             self.seeds.values_mut().for_each(|responder| _ = responder.take_if(|one| one == peer));
         }
@@ -215,6 +239,7 @@ impl Membership {
         if let Some(addr) = self.open.get(&peer).cloned()
             && self.resyncs.spend(fx.stretch_capped(RESYNC_INTERVAL), fx.now)
         {
+            self.disputed = Some(peer);
             self.announce_to(peer, addr);
             self.drain(fx);
         }
@@ -305,8 +330,9 @@ impl Membership {
             }
             Ok(header) => {
                 if let foca::Message::ForwardedAck { origin, .. } = &header.message {
-                    self.end_probe(&origin.peer);
+                    self.on_indirect_ack(origin.peer, fx.now);
                 }
+                self.changes.is_stale |= reader.len() > 2 || header.src_incarnation > 0;
                 self.handle_packet(peer, packet, (&header.message, reader), fx);
             }
         }
@@ -322,8 +348,10 @@ impl Membership {
             }
         }
         while let Some(notification) = self.runtime.to_notify() {
+            self.changes.is_stale = true;
             self.on_notification(notification, fx);
         }
+        self.schedule_changes(fx);
         !self.roster.changed.is_empty()
     }
 
@@ -363,6 +391,14 @@ impl Membership {
             .spare
             .range(Peer { boot: 0, ..self.own }..self.own)
             .map(|(_, member)| member.clone())
+    }
+
+    /// Returns whether an earlier boot has stayed listed for longer than a stopped one would.
+    pub(crate) fn suspects_clone(&self, fx: &Effects<'_>) -> bool {
+        let config = &fx.config.membership;
+        let detection = (config.probe_period + config.suspect_timeout) * 2;
+        self.earlier_boots().next().is_some()
+            && self.joined_at.is_some_and(|at| fx.now.since(at) >= detection)
     }
 
     /// The nodes that have joined, restarted or gone down since the last call.

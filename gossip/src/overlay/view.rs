@@ -3,14 +3,17 @@
 //! The two ring neighbors by node id keep the overlay connected, and random peers keep its diameter at about
 //! log n. (HyParView, Leitão et al., DSN 2007, uses only random peers and repairs connectivity by shuffles.)
 //! All but [`DISTANT_PEERS`] of the random peers are gradually replaced by lower-latency members, so that updates cross
-//! a region in few hops.
+//! a region in few hops. A random peer that cannot be dialed is replaced too. Where a ring neighbor cannot be, the
+//! [attached](crate::overlay::membership::attachments) peers take its place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::config::NEAR_RTT;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::Output;
-use crate::overlay::membership::ring;
+use crate::overlay::membership::attachments::Links;
+use crate::overlay::membership::{Membership, ring};
 use crate::types::address::Address;
 use crate::types::id::{NodeId, Peer};
 use crate::types::member::Member;
@@ -20,15 +23,18 @@ use crate::types::time::Time;
 const DISTANT_PEERS: usize = 2;
 /// Minimum interval between replacements of a distant peer.
 const OPTIMIZE_INTERVAL: Duration = Duration::from_secs(5);
-/// Round-trip time below which a peer is not replaced. It also exceeds a busy machine's response delay.
-const NEAR_RTT: Duration = Duration::from_millis(20);
 /// Number of measured members at which the search for nearer ones ends. Each costs a handshake.
 const MEASURED_MAX: usize = 64;
+/// Number of failed redials after which a random peer is replaced, although it was connected before.
+const REDIALS_MAX: u32 = 8;
+/// Factor by which the longest redial backoff grows once some member is known to be alive but not dialable.
+const UNDIALABLE_FACTOR: u32 = 10;
 
 #[derive(Debug)]
 struct Link {
     addr: Address,
     up: bool,
+    was_up: bool,
     /// Time of the latest connect.
     since: Time,
     failures: u32,
@@ -40,7 +46,10 @@ struct Link {
 /// The active view and all open connections.
 #[derive(Debug, Default)]
 pub(crate) struct View {
+    /// The peers that this node has chosen.
     peers: BTreeMap<Peer, Link>,
+    /// The attached peers, which are all connected, each with its address and the time at which it was added.
+    attached: BTreeMap<Peer, (Address, Time)>,
     /// All connected peers, including peers outside the view.
     open: BTreeSet<Peer>,
     /// The shortest round-trip times, measured on connect and by probes.
@@ -91,6 +100,35 @@ impl View {
             }
         }
         joined
+    }
+
+    /// Replaces the attached peers. Returns those that are new to the view.
+    pub(crate) fn set_attached<'a>(
+        &mut self,
+        attached: impl Iterator<Item = &'a Member>,
+        now: Time,
+    ) -> Vec<Peer> {
+        let (mut earlier, mut joined) = (std::mem::take(&mut self.attached), Vec::new());
+        for Member { peer, addr } in attached {
+            let known = earlier.remove(peer);
+            joined.extend((known.is_none() && !self.peers.contains_key(peer)).then_some(*peer));
+            self.attached.insert(*peer, known.unwrap_or_else(|| (addr.clone(), now)));
+        }
+        joined
+    }
+
+    pub(crate) fn has_attached(&self) -> bool {
+        !self.attached.is_empty()
+    }
+
+    /// Returns the state of the links to the ring neighbors.
+    pub(crate) fn ring_links(&self, own: NodeId, membership: &Membership) -> Links {
+        let state = |member: &Member| match self.peers.get(&member.peer) {
+            Some(link) if link.up => Links::Complete,
+            Some(link) if link.failures > 0 && !membership.has_left(&member.peer) => Links::Missing,
+            _ => Links::Unknown,
+        };
+        ring(own, membership.others()).into_iter().map(state).max().unwrap_or(Links::Complete)
     }
 
     pub(crate) fn record_rtt(&mut self, peer: Peer, round_trip: Duration) {
@@ -180,8 +218,15 @@ impl View {
         }
         let up = self.open.contains(&peer);
         fx.out.push(Output::Connect { peer, addr: addr.clone() });
-        let link =
-            Link { addr, up, since: fx.now, failures: 0, redialling: false, is_remeasured: false };
+        let link = Link {
+            addr,
+            up,
+            was_up: up,
+            since: fx.now,
+            failures: 0,
+            redialling: false,
+            is_remeasured: false,
+        };
         self.peers.insert(peer, link);
         up.then_some(peer)
     }
@@ -196,7 +241,7 @@ impl View {
         self.open.insert(peer);
         match self.peers.get_mut(&peer) {
             Some(link) => {
-                (link.up, link.since) = (true, now);
+                (link.up, link.was_up, link.since) = (true, true, now);
                 true
             }
             None => false,
@@ -204,48 +249,82 @@ impl View {
     }
 
     /// Handles a closed or failed connection, and schedules a redial with exponential backoff.
-    pub(crate) fn disconnected(&mut self, peer: Peer, fx: &mut Effects<'_>) {
+    pub(crate) fn disconnected(
+        &mut self,
+        peer: Peer,
+        membership: &Membership,
+        fx: &mut Effects<'_>,
+    ) {
         self.open.remove(&peer);
+        self.attached.remove(&peer);
         let Some(link) = self.peers.get_mut(&peer) else { return };
         // An established connection resets the backoff, so that it reconnects quickly.
         link.failures = if link.up { 0 } else { link.failures.saturating_add(1) };
         link.up = false;
         if !link.redialling {
             link.redialling = true;
-            let factor = 2_u32.saturating_pow(link.failures.min(20));
-            let after = fx
-                .config
-                .membership
-                .redial_min
-                .saturating_mul(factor)
-                .min(fx.config.membership.redial_max);
-            let after = fx.jitter(fx.stretch(after), 2);
+            let config = &fx.config.membership;
+            let factor = if membership.has_indirect_members() { UNDIALABLE_FACTOR } else { 1 };
+            let after =
+                config.redial_min.saturating_mul(2_u32.saturating_pow(link.failures.min(20)));
+            let after = fx.jitter(fx.stretch(after.min(config.redial_max * factor)), 2);
             fx.arm(after, Due::Redial(peer));
         }
     }
 
-    pub(crate) fn redial(&mut self, peer: Peer, fx: &mut Effects<'_>) {
-        if let Some(link) = self.peers.get_mut(&peer) {
-            link.redialling = false;
-            if !link.up {
-                fx.out.push(Output::Connect { peer, addr: link.addr.clone() });
-            }
-        }
+    /// Dials a peer again, or another member in place of a random peer that cannot be dialed. Returns that member
+    /// if it is already connected.
+    pub(crate) fn redial(
+        &mut self,
+        peer: Peer,
+        own: NodeId,
+        members: &BTreeMap<NodeId, Member>,
+        fx: &mut Effects<'_>,
+    ) -> Option<Peer> {
+        let link = self.peers.get_mut(&peer)?;
+        link.redialling = false;
+        let Link { up: false, was_up, failures, .. } = *link else { return None };
+        let addr = link.addr.clone();
+        let is_spare = (!was_up || failures >= REDIALS_MAX)
+            && ring(own, members).iter().all(|neighbor| neighbor.peer != peer);
+        let outside = members.values().filter(|member| !self.peers.contains_key(&member.peer));
+        let outside: Vec<&Member> = if is_spare { outside.collect() } else { Vec::new() };
+        let Some(other) = outside.get(fx.pick(outside.len())) else {
+            fx.out.push(Output::Connect { peer, addr });
+            return None;
+        };
+        self.drop_peer(peer, fx);
+        let joined = self.add(other, fx);
+        // The backoff continues, because most members may be just as unreachable.
+        self.peers.entry(other.peer).and_modify(|link| link.failures = failures);
+        joined
     }
 
     pub(crate) fn contains(&self, peer: &Peer) -> bool {
+        self.peers.contains_key(peer) || self.attached.contains_key(peer)
+    }
+
+    /// Returns whether this node has chosen a peer itself, which then gets its share of the heartbeats.
+    pub(crate) fn has_chosen(&self, peer: &Peer) -> bool {
         self.peers.contains_key(peer)
     }
 
-    /// Returns the connected peers in the view, sorted.
+    /// Returns the connected peers in the view, each with the time since which it is.
+    fn up_since(&self) -> impl Iterator<Item = (Peer, Time)> {
+        let chosen = self.peers.iter().filter(|(_, link)| link.up);
+        let attached = self.attached.iter().filter(|(peer, _)| !self.peers.contains_key(peer));
+        let attached = attached.map(|(peer, (_, since))| (*peer, *since));
+        chosen.map(|(peer, link)| (*peer, link.since)).chain(attached)
+    }
+
+    /// Returns the connected peers in the view.
     pub(crate) fn up(&self) -> impl Iterator<Item = Peer> {
-        self.peers.iter().filter(|(_, link)| link.up).map(|(peer, _)| *peer)
+        self.up_since().map(|(peer, _)| peer)
     }
 
     /// Returns the peers in the view that have been connected for at least `time`.
     pub(crate) fn up_for(&self, time: Duration, now: Time) -> impl Iterator<Item = Peer> {
-        let links = self.peers.iter().filter(move |(_, l)| l.up && now.since(l.since) >= time);
-        links.map(|(peer, _)| *peer)
+        self.up_since().filter(move |(_, since)| now.since(*since) >= time).map(|(peer, _)| peer)
     }
 
     /// Returns up to `count` random connected peers in the view.
@@ -265,8 +344,8 @@ impl View {
         count: usize,
         fx: &mut Effects<'_>,
     ) -> Vec<Peer> {
-        let after = self.up().find(|peer| *peer > own).or(self.up().next());
-        let before = self.up().take_while(|peer| *peer < own).last().or(self.up().last());
+        let after = self.up().min_by_key(|peer| (*peer < own, *peer));
+        let before = self.up().max_by_key(|peer| (*peer < own, *peer));
         let mut chosen = BTreeSet::new();
         let peers = after.into_iter().chain(before).chain(self.sample(count, fx));
         peers.filter(|peer| chosen.insert(*peer)).take(count).collect()
@@ -277,7 +356,12 @@ impl View {
         let member = |(peer, link): (&Peer, &Link)| {
             (Member { peer: *peer, addr: link.addr.clone() }, link.up)
         };
-        self.peers.iter().map(member).collect()
+        let attached = self.attached.iter().filter(|(peer, _)| !self.peers.contains_key(peer));
+        let attached =
+            attached.map(|(peer, (addr, _))| (Member { peer: *peer, addr: addr.clone() }, true));
+        let mut all: Vec<_> = self.peers.iter().map(member).chain(attached).collect();
+        all.sort_unstable();
+        all
     }
 }
 

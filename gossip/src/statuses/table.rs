@@ -151,6 +151,12 @@ impl Table {
         let node = status.node;
         let down = self.down.get(&node);
         if down.map_or(self.known.contains_key(&node), |down| down.was_member) {
+            // The node may have reported its stop while this one was cut off.
+            if down.is_some()
+                && self.known.get(&node).is_some_and(|known| known.version() < status.version())
+            {
+                self.insert(status, false, now);
+            }
             return;
         }
         let prior_downtime =

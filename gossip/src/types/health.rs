@@ -16,6 +16,8 @@ const SCORE_MAX: u32 = 7;
 const DECAY: Duration = Duration::from_secs(4);
 /// The lag from which the process counts as having been paused.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
+/// The pause after which peers may have declared the process down.
+const FREEZE_MIN: Duration = Duration::from_secs(6);
 
 #[derive(Debug, Default)]
 pub(crate) struct Health {
@@ -24,6 +26,7 @@ pub(crate) struct Health {
     /// The end of the last pause, and the total length of all pauses.
     pub(crate) resumed_at: Time,
     pub(crate) paused: Duration,
+    pub(crate) freezes_count: u32,
 }
 
 impl Health {
@@ -34,7 +37,9 @@ impl Health {
         self.recovers_at = self.recovers_at.max(now.plus(DECAY * (doublings + 1).min(SCORE_MAX)));
         if lag >= PAUSE_MIN {
             // Every overdue timer reports the same pause.
-            self.paused += lag.min(now.since(self.resumed_at));
+            let pause = lag.min(now.since(self.resumed_at));
+            self.paused += pause;
+            self.freezes_count = self.freezes_count.saturating_add((pause >= FREEZE_MIN).into());
             self.resumed_at = now;
         }
     }

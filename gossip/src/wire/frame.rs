@@ -48,8 +48,8 @@ pub const FLAG_DEFLATED: u8 = 2;
 /// protocol 1.
 pub const PROTOCOL_MIN: u16 = 2;
 /// The newest supported protocol. 3 adds [`Body::PackedStatusBatch`] to 2; 4 adds [`FLAG_DEFLATED`], and the
-/// kinds from [`Body::ReferableRequest`] on.
-pub const PROTOCOL_MAX: u16 = 4;
+/// kinds from [`Body::ReferableRequest`] on; 5 adds those from [`Body::Attach`] on, and the shell's path test.
+pub const PROTOCOL_MAX: u16 = 5;
 /// Maximum total size of the batches in one [`Body::Events`].
 pub const EVENTS_BYTES_MAX: usize = 56 * 1024;
 /// Maximum size of the content in one [`Body::BlobChunk`].
@@ -163,6 +163,15 @@ pub enum Record {
 impl Element for Record {
     const IS_INDEPENDENT: bool = true;
     const NAME: &'static str = "record";
+}
+
+/// The state of a node that asks a peer to keep it in its view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attachment {
+    /// The number of attachments between the sender and a node that lacks a link which it needs.
+    pub distance: u8,
+    /// Whether other nodes are attached to the sender.
+    pub is_relay: bool,
 }
 
 /// The message types. Append-only, since the index is the wire kind; also increment [`KINDS`].
@@ -397,12 +406,28 @@ pub enum Body {
         all: Vec<Details>,
         is_final: bool,
     },
+    /// Asks the receiver to keep the sender in its view, or with `None` ends that. Releases before 0.8 skip this
+    /// kind and the later ones.
+    Attach(Option<Attachment>),
+    /// An indirect probe that follows attachments, or its acknowledgment on the same path back.
+    RoutedProbe {
+        target: Peer,
+        /// The nodes between the prober, which comes first, and the receiver.
+        path: Vec<Peer>,
+        is_ack: bool,
+    },
+    /// Offers the sender to a near peer as its source of a large bundle.
+    Upstream {
+        bundle: Digest,
+        /// Identifies the node through which the sender's region gets the bundle. The lowest wins; 0 is a holder.
+        rank: u32,
+    },
 }
 
 /// Maximum number of incarnations in a [`Body::Gaps`], so that it fits a frame. Longer lists are split.
 pub const GAPS_MAX: usize = 512;
 /// Number of frame kinds in this release.
-pub const KINDS: u8 = 48;
+pub const KINDS: u8 = 51;
 /// The metric label of each frame kind, in the order of [`Body`]. The spellings are stable: `pulse` is the
 /// heartbeat, `ask` a request and `tell` a response.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
@@ -454,6 +479,9 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "lamport",
     "leave",
     "status_details",
+    "attach",
+    "routed_probe",
+    "upstream",
 ];
 /// A keepalive for an idle link. Its kind is reserved, so every decoder skips it.
 pub const KEEPALIVE: [u8; 6] = [2, 0, 0, 0, u8::MAX, 0];

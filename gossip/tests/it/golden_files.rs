@@ -8,7 +8,7 @@ use cairn_gossip::changes::{Change, Details, StatusUpdates};
 use cairn_gossip::directive::Quarantined;
 use cairn_gossip::event::format1::OldSignedBatch;
 use cairn_gossip::evicted::{EvictedPage, Label};
-use cairn_gossip::frame::{Forward, KINDS, Outcome, Record, VectorPage};
+use cairn_gossip::frame::{Attachment, Forward, KINDS, Outcome, Record, VectorPage};
 use cairn_gossip::notice::Signed;
 use cairn_gossip::part::Part;
 use cairn_gossip::rollout::{FULL_SHARE, Gates, Step};
@@ -313,7 +313,7 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
 
 /// One frame of each kind. All later releases must interoperate with these encodings.
 #[test]
-fn frames_of_protocols_2_to_4() {
+fn frames_of_protocols_2_to_5() {
     let (origin, digest) = (NodeId([0xaa; 16]), Digest([3; 32]));
     let (root, bytes_sent) = (Digest([5; 32]), Bytes::from_static(&[1, 9, 0, 40]));
     let peer = Peer { node: origin, boot: id::boot(3, 9) };
@@ -372,6 +372,7 @@ fn frames_of_protocols_2_to_4() {
     let mut evicted = EvictedPage { after, through: 900, keys, summary: Default::default() };
     evicted.summary.record(Label::new("boss", Some("hunt/prod")), 2, 900);
     let stored = Outcome::Stored { dot: Dot { stream: dropped.stream, seq: 17 }, retry: true };
+    let prober = |boot| cairn_gossip::Peer { node: origin, boot };
     let frames = [
         Body::Hello(hello),
         Body::Swim(bytes_sent.clone()),
@@ -446,6 +447,14 @@ fn frames_of_protocols_2_to_4() {
         // Release 0.7.
         Body::Leave,
         Body::StatusDetails { all: vec![details], is_final: true },
+        // Release 0.8.
+        Body::Attach(Some(Attachment { distance: 2, is_relay: true })),
+        Body::RoutedProbe {
+            target: prober(300),
+            path: vec![prober(301), prober(302)],
+            is_ack: true,
+        },
+        Body::Upstream { bundle: digest, rank: 70_000 },
     ];
     let encoded = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let encoded: Vec<String> = encoded.collect();
@@ -453,6 +462,7 @@ fn frames_of_protocols_2_to_4() {
         include_str!("golden/protocol-2.hex"),
         include_str!("golden/protocol-3.hex"),
         include_str!("golden/protocol-4.hex"),
+        include_str!("golden/protocol-5.hex"),
     ];
     let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
     assert_eq!(encoded, samples, "\n{}", encoded.join("\n"));

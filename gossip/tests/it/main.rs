@@ -4,6 +4,7 @@ mod broadcast;
 mod bundles;
 mod catch_up;
 mod delegation;
+mod dial_out;
 mod golden_files;
 mod idle;
 mod lapse;

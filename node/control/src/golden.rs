@@ -53,6 +53,8 @@ fn report(flags: u16) -> Report {
     let flag = |bit: u8| flags & (1 << bit) != 0;
     let rejection = |code: &str| Some(Rejection { code: code.into(), reason: "too slow".into() });
     Report {
+        freezes_count: 0,
+        downloads: Vec::new(),
         runs: Default::default(),
         verdicts: Default::default(),
         name: "game-1".into(),
@@ -272,6 +274,20 @@ fn status_report_with_game_health() {
     report.runs = [("hunt/prod".into(), runs())].into();
     report.verdicts = [("hunt/beta".into(), verdict)].into();
     let bytes = golden("report-runs.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_freezes_and_downloads() {
+    let download = cairn_types::status::Download {
+        channel: "hunt/prod".into(),
+        version: "2.0.0".into(),
+        received_bytes: 601,
+        total_bytes: 602,
+    };
+    let report =
+        Report { level: 7, freezes_count: 603, downloads: vec![download], ..Report::default() };
+    let bytes = golden("report-downloads.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -53,5 +53,6 @@ pub use cairn_types::text::name_list;
 #[doc(hidden)]
 pub use defects::Defects;
 pub use epoch::{EPOCHS_KEPT, epoch_max};
+pub use fleet::{PortCheck, PortState};
 pub use host::{Certificate, Facts, Host};
 pub use node::{Control, Effect, NodeRole, Profile, Snapshot};

@@ -16,8 +16,8 @@ use cairn_types::durability::{ContentUsage, SkippedRecord};
 use cairn_types::health::Refusal;
 use cairn_types::overrides::RunningOverride;
 use cairn_types::status::{
-    CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, NodeRollout, Rejection, TEMPLATE_CODE,
-    is_reload_fault, is_transient,
+    CHECK_CODE, ChannelStatus, Download, MemberChannel, NO_CHANNEL, NodeRollout, Rejection,
+    TEMPLATE_CODE, is_reload_fault, is_transient,
 };
 use cairn_types::traffic::{ANY_TRIGGER, Usage};
 use serde::de::DeserializeOwned;
@@ -41,7 +41,7 @@ pub(crate) const LEVEL_GAMES: u8 = 4;
 pub(crate) const LEVEL_TARGETING: u8 = 5;
 /// The feature level of release 0.7: reports on each server, and rollbacks of stalled steps.
 pub(crate) const LEVEL_SERVERS: u8 = 6;
-/// The feature level of release 0.8: counts of clean and crashed runs.
+/// The feature level of release 0.8: counts of clean and crashed runs, and rollbacks for silent canaries.
 pub(crate) const LEVEL_RUNS: u8 = 7;
 /// The feature level of this release.
 pub(crate) const LEVEL: u8 = LEVEL_RUNS;
@@ -136,6 +136,10 @@ pub(crate) struct Report {
     pub(crate) runs: BTreeMap<String, Runs>,
     /// Set by a controller: what the fleet's runs say about each channel's version.
     pub(crate) verdicts: BTreeMap<String, Verdict>,
+    /// See [`Replica::freezes_count`]. Not reported before 0.8, like `downloads`.
+    pub(crate) freezes_count: u32,
+    /// The long downloads of desired versions that are making progress.
+    pub(crate) downloads: Vec<Download>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -333,6 +337,7 @@ impl Report {
                     || self.overrides.pop().is_some()
                     || self.refusals.pop().is_some()
                     || self.usage.pop().is_some()
+                    || self.downloads.pop().is_some()
                     || self.verdicts.pop_last().is_some()
                     || self.runs.pop_last().is_some()
                     || self.games.pop().is_some()
@@ -425,9 +430,9 @@ impl Report {
             &self.last_runs,
             &self.pod_loops,
         );
+        let since_0_8 = (&self.runs, &self.verdicts, self.freezes_count, &self.downloads);
         let mut bytes =
-            postcard::to_extend(&(fields, tail, &lengths, &self.runs, &self.verdicts), bytes)
-                .unwrap_or_default();
+            postcard::to_extend(&(fields, tail, &lengths, since_0_8), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
         let are_empty = [
             self.deviations.is_empty(),
@@ -449,6 +454,8 @@ impl Report {
             lengths.is_empty(),
             self.runs.is_empty(),
             self.verdicts.is_empty(),
+            self.freezes_count == 0,
+            self.downloads.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -521,6 +528,8 @@ impl Report {
         let lengths: Vec<Lengths> = take_or_default(rest);
         report.runs = take_or_default(rest);
         report.verdicts = take_or_default(rest);
+        report.freezes_count = take_or_default(rest);
+        report.downloads = take_or_default(rest);
         report.rollouts.iter_mut().zip(lengths).for_each(|(part, one)| part.lengths = one);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_gossip::config::Placement;
 use cairn_gossip::{
     BundleRef, Cursor, Directive, NodeId, Replica, Selector, Sign, Time, Verify, VersionVector,
 };
@@ -90,12 +91,23 @@ impl Agent {
             Some((Directive::decode(&newest.body).ok()?, newest.digest()))
         });
         let node = NodeId::of_key(&sign.key());
+        let placement = Placement {
+            zone: config.zone.clone(),
+            labels: config.labels.clone(),
+            has_games: config.has_games,
+        };
         let mut agent = Agent {
             recovered_directives: directives.collect(),
             consumers: Consumers::new(&config, Cursors::new(&config, cursors, &idle, &owners)),
             join_wait_max: config.join_wait_max,
             activation: Activation::new(&config, node, activations, stored),
-            replica: Replica::new(config.gossip, verify, sign, replica, seed),
+            replica: Replica::new(
+                cairn_gossip::Config { placement, ..config.gossip },
+                verify,
+                sign,
+                replica,
+                seed,
+            ),
             log,
             pending_opens: Vec::new(),
             epoch: 0,

@@ -167,7 +167,8 @@ fn describe(progress: &Progress) -> String {
     let Some(rollout) = &progress.rollout else {
         return format!("{channel}: {}; {version} is live", sanitize(&progress.detail));
     };
-    let takes_part = |node: &&Node| !matches!(&*node.stage, "outside" | "silent");
+    let takes_part =
+        |node: &&Node| node.reason.is_some() || !matches!(&*node.stage, "outside" | "silent");
     let included = progress.nodes.iter().filter(takes_part).count();
     let next = match progress.state.as_str() {
         _ if progress.stalled => "; it is stalled".to_owned(),

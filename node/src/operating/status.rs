@@ -151,6 +151,12 @@ fn render(status: &Status, fleet_channels: &[Channel], may_summarize: bool) -> S
     let channels: Vec<Vec<String>> = status.channels.iter().map(channel_row).collect();
     let head = ["CHANNEL", "GENERATION", "DESIRED", "ACTIVE", "PROGRESS", "STALE", "REASON"];
     parts.extend((!channels.is_empty()).then(|| output::table(&head, &channels)));
+    parts.extend(
+        status
+            .downloads
+            .iter()
+            .map(|one| sanitize(&format!("{} is {one}", one.channel)).into_owned()),
+    );
     let row = |one: &Channel| {
         vec![one.channel.clone(), one.generation.to_string(), or_dash(one.version.as_deref())]
     };
@@ -283,7 +289,10 @@ fn member_row(member: &MemberStatus) -> Vec<String> {
             .as_ref()
             .map(|version| format!(" ({})", sanitize(version)))
             .unwrap_or_default();
-        format!("{} @{}{version}", channel.channel, channel.active_generation)
+        let download = member.downloads.iter().find(|download| download.channel == channel.channel);
+        let download =
+            download.map(|one| format!(" ({})", sanitize(&one.to_string()))).unwrap_or_default();
+        format!("{} @{}{version}{download}", channel.channel, channel.active_generation)
     });
     let active: Vec<String> = active.collect();
     let down_for = member.down_ms.map(|ms| duration::show(Duration::from_millis(ms)));

@@ -414,7 +414,7 @@ async fn print_activations(agent: &AgentHandle, format: Format) {
 pub struct Checked {
     state_dir: PathBuf,
     trust: Keyring,
-    credentials: CredentialFiles,
+    pub(super) credentials: CredentialFiles,
     controller: Option<Arc<SecretKey>>,
     controller_file: Option<PathBuf>,
     channels: Vec<String>,

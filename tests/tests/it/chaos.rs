@@ -208,6 +208,25 @@ async fn distant_site_behind_nat_gets_versions_and_past_events() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs root, etcd and ip"]
+async fn fleets_behind_nat_and_with_lost_canaries_pass() -> Result<()> {
+    let _slot = slot::take();
+    let check = async |scenario: &str| {
+        let dir = TempDir::with_prefix("cairn-chaos-")?;
+        let text = output_text(&run(dir.path(), scenario, None).await?.0);
+        // No known limit may excuse a violation.
+        ensure!(text.contains("small: held;"), "{text}");
+        Ok(())
+    };
+    tokio::try_join!(
+        check(include_str!("../../../chaos/scenarios/clones-behind-nat.toml")),
+        check(include_str!("../../../chaos/scenarios/drained-canary.toml")),
+        check(include_str!("../../../chaos/scenarios/site-outage.toml")),
+    )?;
+    check(include_str!("../../../chaos/scenarios/many-behind-nat.toml")).await
+}
+
+#[tokio::test]
 async fn invalid_scenario_starts_nothing() -> Result<()> {
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let file = dir.path().join("wrong.toml");

@@ -6,6 +6,7 @@ mod control;
 mod coordinator_etcd;
 mod dropped;
 mod durability;
+mod edge;
 mod etcd_cluster;
 mod etcd_down;
 mod events;

@@ -18,7 +18,7 @@ use rand::rngs::StdRng;
 use super::Topology;
 use super::links::{Links, Packet};
 
-const DEVICE: &str = "relay";
+pub(crate) const DEVICE: &str = "relay";
 /// More than the MTU. The device offers no offloads, so the kernel segments what it sends there.
 const FRAME_BYTES_MAX: usize = 2_048;
 /// Further frames are dropped while so many are in flight.

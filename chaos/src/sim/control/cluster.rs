@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::sim::config::Faults;
+use cairn_control::PortCheck;
 use cairn_control::disk::Pace;
 use cairn_control::rollout::Query;
 use cairn_gossip::Time;
@@ -84,6 +85,8 @@ pub(super) enum ProcessEvent {
     Pass(Pass),
     /// The process restores a version from the archive.
     Restore(Digest),
+    /// A connection to a member's port has had time to succeed or fail.
+    CheckPort(PortCheck),
     /// A metric gate has been measured.
     Measured(Box<Query>, Measurement),
     Staged {
@@ -286,6 +289,7 @@ impl Cluster {
             ProcessEvent::Watch => self.watch(slot),
             ProcessEvent::Pass(pass) => self.run_pass(slot, pass),
             ProcessEvent::Measured(query, result) => self.on_measured(slot, &query, result),
+            ProcessEvent::CheckPort(check) => self.check_port(slot, &check),
             ProcessEvent::Restore(digest) => self.restore_content(slot, digest),
             ProcessEvent::Staged { channel, generation, digest } => {
                 self.on_staged(slot, channel, generation, digest)

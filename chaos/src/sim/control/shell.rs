@@ -7,7 +7,7 @@ use cairn_control::disk::Pace;
 use cairn_control::election::Candidacy;
 use cairn_control::kill::{Kill, Record, Register};
 use cairn_control::rollout::{Action, Agenda};
-use cairn_control::{Effect, authority};
+use cairn_control::{Effect, PortCheck, PortState, authority};
 use cairn_core::Output;
 use cairn_gossip::{ChannelRecord, Input, Notice};
 use cairn_merkle::Digest;
@@ -18,6 +18,7 @@ use super::keys::{Holder, Key, KeyList};
 use super::process::Node;
 use super::watch::Watch;
 use super::{Bug, CHANNELS};
+use crate::sim::node::index_of;
 use crate::sim::tap::Tapped;
 use crate::sim::trust::sign_epoch;
 use crate::timeline::{Purpose, Writer};
@@ -207,6 +208,23 @@ impl Cluster {
         }
     }
 
+    /// A machine whose agent is down refuses connections. One that is lost, switched off or cut off does not answer.
+    pub(super) fn check_port(&mut self, slot: usize, check: &PortCheck) {
+        let (to, network) = (index_of(&check.addr), &self.world.network);
+        let answers = network.is_dialable(slot, to)
+            && !network.is_separated(slot, to)
+            && self.machines.get(to).is_some_and(Option::is_some)
+            && self.absent != Some(to);
+        let state = match self.processes.get(to) {
+            _ if !answers => PortState::Unknown,
+            Some(Some(_)) => PortState::Open,
+            _ => PortState::Refused,
+        };
+        if let Some(Node { process, now, .. }) = self.node(slot) {
+            process.control.record_port(check, state, now);
+        }
+    }
+
     pub(super) fn perform(&mut self, slot: usize, effects: Vec<Effect>) {
         for effect in effects {
             let Some(process) = self.processes[slot].as_mut() else { return };
@@ -237,6 +255,9 @@ impl Cluster {
                     self.machines[slot]
                         .iter_mut()
                         .for_each(|one| one.host_list = Some(census.clone()));
+                }
+                Effect::CheckPort(check) => {
+                    self.schedule_on(CONNECT, slot, ProcessEvent::CheckPort(check))
                 }
                 Effect::SaveRuns(runs) => {
                     self.machines[slot].iter_mut().for_each(|machine| machine.runs = runs.clone());

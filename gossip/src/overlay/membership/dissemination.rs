@@ -56,8 +56,7 @@ impl Membership {
             let redirected = match decode(&packet) {
                 Some((Header { message: Message::Gossip, .. }, [0, 0])) => continue,
                 Some((header, updates))
-                    if header.message == Message::Gossip
-                        && (self.is_large() || fx.is_overloaded()) =>
+                    if header.message == Message::Gossip && self.avoids_dials(fx) =>
                 {
                     let linked = linked.get_or_insert_with(|| self.responsive().collect());
                     let index = linked.iter().position(|peer| Some(*peer) == first);
@@ -98,6 +97,11 @@ impl Membership {
                 send(to, packet, fx);
             }
         }
+    }
+
+    /// Returns whether dials to arbitrary members are too costly, or likely to fail.
+    pub(super) fn avoids_dials(&self, fx: &Effects<'_>) -> bool {
+        self.is_large() || fx.is_overloaded() || self.is_attached()
     }
 
     /// Spends the budget for connections that neither the view nor failure detection needs.

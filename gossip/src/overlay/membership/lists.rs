@@ -5,6 +5,7 @@
 //! drops the entries that change nothing, keeps a joining node from gossiping the whole list back, and
 //! fetches the rest of the list in pages.
 
+use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::{Bound, RangeBounds as _};
 use std::time::Duration;
@@ -42,6 +43,20 @@ fn entries(mut list: &[u8]) -> impl Iterator<Item = (Entry, &[u8])> {
     })
 }
 
+/// Encodes entries as the updates of as few packets as possible: each a 16-bit count and the entries.
+pub(super) fn pack<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<Vec<u8>> {
+    let mut packets: Vec<(u16, Vec<u8>)> = Vec::new();
+    for entry in entries {
+        if packets.last().is_none_or(|(_, list)| list.len() >= PAGE_BYTES) {
+            packets.push((0, Vec::new()));
+        }
+        if let Some((count, list)) = packets.last_mut() {
+            *count += u16::from(PostcardCodec.encode_member(entry, list).is_ok());
+        }
+    }
+    packets.into_iter().map(|(count, list)| [&count.to_be_bytes(), &list[..]].concat()).collect()
+}
+
 impl Membership {
     /// Passes a packet to foca. `rest` is the part after the header: a count and the entries.
     pub(super) fn handle_packet(
@@ -63,6 +78,7 @@ impl Membership {
                 (Unbounded, Unbounded),
                 entries(list).map(|(one, _)| one.id().peer),
             );
+            self.dispute(peer, list, true, fx);
         }
         let filtered = (list.len() >= FILTERED_BYTES).then(|| {
             let updates =
@@ -100,6 +116,23 @@ impl Membership {
         listed.chain([peer]).chain(recent).for_each(|peer| _ = self.unlisted.remove(&peer));
     }
 
+    /// Sends the peer of a [resync](Self::resync) the verdicts on members that its `list` has as alive. Such a
+    /// member returns here only by rejoining, and this node may be unable to dial it.
+    fn dispute(&mut self, peer: Peer, list: &[u8], is_last: bool, fx: &mut Effects<'_>) {
+        if self.disputed != Some(peer) {
+            return;
+        }
+        self.disputed.take_if(|_| is_last);
+        let alive: BTreeSet<_> =
+            entries(list).map(|(one, _)| (one.id().peer, one.id().rejoins)).collect();
+        let down = self.foca.iter_membership_state().filter(|entry| {
+            entry.state() == State::Down && alive.contains(&(entry.id().peer, entry.id().rejoins))
+        });
+        for updates in pack(down) {
+            self.send_message(peer, Message::Gossip, &updates, fx);
+        }
+    }
+
     /// Returns `false` for an entry that only reports a known member as alive at incarnation 0.
     fn is_update(&self, entry: &Entry) -> bool {
         (entry.state(), entry.incarnation()) != (State::Alive, 0)
@@ -117,6 +150,7 @@ impl Membership {
     }
 
     pub(super) fn apply_entries(&mut self, updates: Vec<Entry>, gossips: bool) {
+        self.changes.is_stale = true;
         if let Err(error) = self.foca.apply_many(updates.into_iter(), gossips, &mut self.runtime) {
             tracing::debug!(%error, "list of members");
         }
@@ -157,6 +191,7 @@ impl Membership {
         }
         let range = (after.map_or(Unbounded, Excluded), through.map_or(Unbounded, Included));
         self.compare_lists(from, range, entries(list).map(|(one, _)| one.id().peer));
+        self.dispute(from, list, through.is_none(), fx);
         self.apply(list, fx);
         self.drain(fx)
     }

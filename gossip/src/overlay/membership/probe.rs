@@ -2,7 +2,8 @@
 //!
 //! foca would probe all members in turn. In a large fleet nearly every probe would then need a TLS handshake,
 //! and a slow handshake would start more of them. A node therefore probes its two ring neighbors, to which it
-//! is already connected, and continues along the ring past those that do not respond.
+//! is already connected, and continues along the ring past those that do not respond. It also probes the
+//! peers that it is [attached](super::attachments) to, and only now and then a neighbor that it cannot dial.
 //!
 //! As in Lifeguard, a suspect is notified directly, and an overloaded node stretches every timeout.
 
@@ -13,7 +14,7 @@ use std::time::Duration;
 use foca::{Codec as _, Header, Message, PostcardCodec, State};
 
 use super::lists::Entry;
-use super::{Membership, decode, encode, send};
+use super::{Membership, decode, encode, ring, send};
 use crate::interface::effects::{Due, Effects};
 use crate::types::id::{NodeId, Peer};
 use crate::types::identity::Identity;
@@ -23,6 +24,9 @@ use crate::wire::frame::Body;
 
 /// Number of peers that relay an indirect probe; at first one under overload.
 const RELAYS: usize = 3;
+/// Interval between probes of a member that answers only indirectly. Its anchors watch it more closely, but may
+/// fail together with it.
+const INDIRECT_INTERVAL: Duration = Duration::from_secs(20);
 
 /// An unanswered probe. There is at most one per member.
 #[derive(Clone, Copy)]
@@ -86,12 +90,25 @@ impl Membership {
             }
         }
         let random = header.dst.peer;
+        self.indirect.retain(|peer, _| self.roster.contains(peer));
         let mut targets = self.optional_targets(random, updates != [0, 0], fx);
         targets.extend(self.ring_targets());
         if !fx.is_overloaded() {
-            targets.extend(measure(&self.roster.members, random));
+            let measured = measure(&self.roster.members, random).into_iter();
+            targets.extend(measured.filter(|peer| self.is_open(peer) || !self.is_attached()));
         } else if self.probes_forward {
             targets.extend(self.shared_seed_target(fx));
+        }
+        targets.retain(|peer| {
+            self.indirect
+                .get(peer)
+                .is_none_or(|at| fx.now.since(*at) >= fx.stretch(INDIRECT_INTERVAL))
+        });
+        targets.extend(self.attached_targets());
+        for clone in self.earlier_boots() {
+            let ring =
+                ring(self.own.node, &self.roster.members).into_iter().map(|member| member.peer);
+            self.probe_routed(clone.peer, ring.chain(self.relays()), fx);
         }
         for peer in targets {
             let is_due = self.probes.get(&peer).is_none_or(|probe| probe.started < fx.now);
@@ -139,6 +156,14 @@ impl Membership {
         targets
     }
 
+    /// Returns half of the attached members in turn, like the ring neighbors, and those whose link has ended.
+    fn attached_targets(&mut self) -> Vec<Peer> {
+        let detached = std::mem::take(&mut self.detached);
+        let has_turn = |peer: &Peer| (peer.node.0[15] & 1 == 0) == self.probes_forward;
+        let attached = self.attached().map(|member| member.peer).filter(has_turn);
+        attached.chain(detached).filter(|peer| !self.probes.contains_key(peer)).collect()
+    }
+
     /// Returns a connected member that was reached through a shared seed name. An overloaded fleet would report
     /// its failure too late for a replaced controller, and its ring neighbors may have reached another member.
     fn shared_seed_target(&self, fx: &Effects<'_>) -> Option<Peer> {
@@ -150,7 +175,8 @@ impl Membership {
 
     /// Returns the other members to probe. Each may need a handshake.
     fn optional_targets(&mut self, random: Peer, has_updates: bool, fx: &Effects<'_>) -> Vec<Peer> {
-        let needs_random = !self.is_member(&random) || has_updates && !self.is_large();
+        let needs_random =
+            !self.is_member(&random) || has_updates && !self.is_large() && !self.is_attached();
         let random = needs_random.then_some(random);
         if random.is_none() && self.unlisted.is_empty() || !self.may_dial(fx) {
             return Vec::new();
@@ -180,6 +206,10 @@ impl Membership {
                 self.track(peer, probe, fx);
                 if !self.is_open(&peer) && !fx.is_overloaded() {
                     self.notify_suspect(peer, fx);
+                }
+                // The attachments that lead to the member may be new.
+                if matches!(probe.stage, Stage::Suspected(..)) {
+                    self.probe_routed(peer, self.relays(), fx);
                 }
             }
             None => {}
@@ -226,7 +256,8 @@ impl Membership {
                 return self.apply_entries(vec![Entry::new(id, incarnation, State::Down)], true);
             }
             // The member has refuted the suspicion, or has rejoined.
-            Stage::Suspected(..) | Stage::Declared | Stage::Asked => return,
+            Stage::Suspected(..) => return self.on_indirect_ack(peer, fx.now),
+            Stage::Declared | Stage::Asked => return,
         };
         let spent = probe.spent + probe.stage.timeout(probe.spent, fx);
         self.track(
@@ -246,6 +277,25 @@ impl Membership {
             let request = Message::PingReq { target: target.clone(), probe_number: 0 };
             self.send_message(relay, request, &[0, 0], fx);
         }
+        self.probe_routed(target.peer, self.relays(), fx);
+    }
+
+    /// Records that a member has answered through other nodes.
+    pub(super) fn on_indirect_ack(&mut self, peer: Peer, now: Time) {
+        self.end_probe(&peer);
+        if self.is_member(&peer) && !self.is_open(&peer) {
+            self.indirect.insert(peer, now);
+        }
+    }
+
+    /// Returns whether some live member is known to answer only through other nodes.
+    pub(crate) fn has_indirect_members(&self) -> bool {
+        !self.indirect.is_empty()
+    }
+
+    /// Returns whether a member has said that it stops.
+    pub(crate) fn has_left(&self, peer: &Peer) -> bool {
+        self.probes.get(peer).is_some_and(|probe| probe.stage == Stage::Left)
     }
 
     /// Sends a member this node's suspicion of it, if any. Gossip alone might not reach it in time.
@@ -287,12 +337,16 @@ impl Membership {
 
     /// Returns whether to check a verdict with the member itself. A large fleet must not dial it all at once.
     fn may_contact(&self, peer: &Peer, fx: &Effects<'_>) -> bool {
-        self.is_open(peer) || !(self.is_large() || fx.is_overloaded())
+        self.is_open(peer) || !self.avoids_dials(fx)
     }
 
-    /// Ends the probe of a peer if the frame acknowledges a ping, and returns the round-trip time. Other frames
-    /// do not count, because a node with a hung disk still sends but no longer reads.
+    /// Ends the probe of a peer if the frame acknowledges a ping, and returns the round-trip time. Content counts
+    /// too, since the acknowledgment may be queued behind it. Frames that answer no request do not, because a node
+    /// with a hung disk still sends but no longer reads.
     pub(crate) fn on_frame(&mut self, peer: &Peer, body: &Body, now: Time) -> Option<Duration> {
+        if matches!(body, Body::BlobChunk { .. }) {
+            self.end_probe(peer);
+        }
         let Body::Swim(packet) = body else { return None };
         let Message::Ack(_) = decode(packet)?.0.message else { return None };
         let probe = self.end_probe(peer).filter(|probe| probe.stage == Stage::Pinged)?;

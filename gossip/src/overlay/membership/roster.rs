@@ -75,13 +75,16 @@ impl Roster {
         self.members.values().find(|member| member.addr == *addr).map(|member| member.peer)
     }
 
+    pub(super) fn get(&self, peer: &Peer) -> Option<&Member> {
+        self.members.get(&peer.node).filter(|member| member.peer == *peer)
+    }
+
     pub(super) fn contains(&self, peer: &Peer) -> bool {
-        self.members.get(&peer.node).is_some_and(|member| member.peer == *peer)
+        self.get(peer).is_some()
     }
 
     pub(super) fn identity(&self, peer: &Peer) -> Option<Identity> {
-        let member = self.members.get(&peer.node).filter(|member| member.peer == *peer);
-        let addr = member.or_else(|| self.spare.get(peer))?.addr.clone();
+        let addr = self.get(peer).or_else(|| self.spare.get(peer))?.addr.clone();
         Some(Identity { peer: *peer, rejoins: self.rejoins.get(peer).copied().unwrap_or(0), addr })
     }
 }

@@ -248,7 +248,8 @@ pub enum RolloutAction {
     Advance,
     /// Returns all nodes to the baseline, and quarantines the version.
     RollBack,
-    /// Like `RollBack`, without the quarantine. Needs [`Limits::rolls_back_on_stall`].
+    /// Like `RollBack`, without the quarantine. Agents before 0.8 accept it only with
+    /// [`Limits::rolls_back_on_stall`].
     Withdraw,
     /// The same step with more canaries: the new [`Rollout::widened`].
     Widen(u16),
@@ -383,8 +384,7 @@ impl Directive {
                 let quarantined =
                     abandoned.prepend_to(plan.quarantined.clone(), &planned.baseline.digest);
                 let unchanged = unquarantine(plan.quarantined.clone(), &planned.baseline.digest);
-                let is_withdrawal = planned.limits.rolls_back_on_stall
-                    && digests(&self.quarantined) == digests(&unchanged);
+                let is_withdrawal = digests(&self.quarantined) == digests(&unchanged);
                 self.target == planned.baseline
                     && self.prior == prior_versions(plan.prior.clone(), &planned.baseline.digest)
                     && (digests(&self.quarantined) == digests(&quarantined) || is_withdrawal)
@@ -526,10 +526,8 @@ mod tests {
     }
 
     #[test]
-    fn only_a_plan_that_rolls_back_on_a_stall_allows_a_rollback_without_quarantine() {
-        let mut plan = Directive { format: EXTENDED_FORMAT, ..plan() };
-        assert!(successor(&plan, RolloutAction::Withdraw).check_plan(&plan).is_err());
-        plan.rollout.as_mut().unwrap().limits.rolls_back_on_stall = true;
+    fn leader_can_roll_back_without_quarantine() {
+        let plan = plan();
         let withdrawal = successor(&plan, RolloutAction::Withdraw);
         assert_eq!((withdrawal.check_plan(&plan), withdrawal.target), (Ok(()), version(2)));
         assert_eq!(withdrawal.quarantined, []);

@@ -23,6 +23,8 @@ enum SimEvent {
     Input(Box<Input>),
     /// Applies the writes to the disk, and then notifies the replica.
     Synced(u64, Vec<Write>),
+    /// A dial fails, unless the peer has connected meanwhile.
+    TimedOut(Peer),
 }
 
 pub(crate) struct Node {
@@ -72,6 +74,12 @@ pub(crate) struct Net {
     pub(crate) micros_per_kilobyte: u64,
     pub(crate) on_protocol_3: BTreeSet<u8>,
     pub(crate) trace: Vec<u64>,
+    /// Whether one node can open a connection to another. Other dials time out.
+    pub(crate) is_dialable: fn(u8, u8) -> bool,
+    /// The additional one-way delay between two nodes, in microseconds.
+    pub(crate) distance: fn(u8, u8) -> u64,
+    /// The bytes of content that have traveled such a distance.
+    pub(crate) distant_bytes: usize,
 }
 
 pub(crate) fn addr(n: u8) -> Address {
@@ -119,6 +127,9 @@ impl Net {
             micros_per_kilobyte: 0,
             on_protocol_3: BTreeSet::new(),
             trace: Vec::new(),
+            is_dialable: |_, _| true,
+            distance: |_, _| 0,
+            distant_bytes: 0,
         };
         (1..=count).for_each(|n| net.boot(n, Disk::default()));
         net
@@ -226,6 +237,11 @@ impl Net {
             }
             match event {
                 SimEvent::Input(input) => self.input(n, *input),
+                SimEvent::TimedOut(peer) => {
+                    if self.index_of(peer).is_none_or(|to| !self.has_path(n, to)) {
+                        self.input(n, Input::Disconnected { peer });
+                    }
+                }
                 SimEvent::Synced(..) if self.hung_disk == Some(n) => {}
                 SimEvent::Synced(ticket, writes) => {
                     let disk = &mut self.nodes.get_mut(&n).unwrap().disk;
@@ -265,12 +281,19 @@ impl Net {
         }
     }
 
+    /// Returns the time for which content is queued on a node's uplink.
+    pub(crate) fn uplink_backlog(&self, n: u8) -> Duration {
+        self.nodes[&n].uplink_free.since(self.now)
+    }
+
     fn output(&mut self, n: u8, output: Output) {
         match output {
             Output::Send { to, at, frame, .. } => {
                 let dialled = at.map(|at| node_index(&at));
-                if let Some(to) = self.index_of(to).or(dialled) {
-                    self.send(n, to, frame);
+                match self.index_of(to).or(dialled) {
+                    Some(index) if self.has_path(n, index) => self.send(n, index, frame),
+                    Some(index) if dialled.is_some() => self.connect(n, index, Some(to)),
+                    _ => {}
                 }
             }
             Output::SendEvents { to, batches } => {
@@ -303,7 +326,10 @@ impl Net {
             Output::DialSeed { addr } => {
                 let found = node_index(&addr);
                 self.connect(n, found, None);
-                if self.nodes.contains_key(&found) && !self.blocked.contains(&(n, found)) {
+                if self.nodes.contains_key(&found)
+                    && !self.blocked.contains(&(n, found))
+                    && (self.is_dialable)(n, found)
+                {
                     let input = Input::SeedResolved { seed: addr, peer: self.peer(found) };
                     self.schedule(n, 1_001, SimEvent::Input(Box::new(input)));
                 }
@@ -380,8 +406,17 @@ impl Net {
         self.schedule(n, micros, SimEvent::Input(Box::new(Input::Timer(token))));
     }
 
+    fn has_path(&self, n: u8, to: u8) -> bool {
+        (self.is_dialable)(n, to) || self.links.contains(&(n.min(to), n.max(to)))
+    }
+
     /// Dials a node. The `expected` peer may have stopped or changed its address.
     fn connect(&mut self, n: u8, to: u8, expected: Option<Peer>) {
+        if !self.has_path(n, to) {
+            return expected
+                .into_iter()
+                .for_each(|peer| self.schedule(n, 3_000_000, SimEvent::TimedOut(peer)));
+        }
         let reachable = self.nodes.contains_key(&to) && !self.blocked.contains(&(n, to)) && n != to;
         if reachable && self.links.insert((n.min(to), n.max(to))) {
             for (n, other) in [(n, to), (to, n)] {
@@ -405,6 +440,7 @@ impl Net {
             let transmit_time =
                 Duration::from_micros(bytes.len() as u64 * self.micros_per_kilobyte / 1_000);
             node.served_bytes += bytes.len();
+            self.distant_bytes += if (self.distance)(n, to) > 0 { bytes.len() } else { 0 };
             node.uplink_free = node.uplink_free.max(self.now).plus(transmit_time);
             queued = u64::try_from(node.uplink_free.since(self.now).as_micros()).unwrap();
         }
@@ -419,7 +455,8 @@ impl Net {
         let fnv = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
         self.trace.push(bytes.iter().fold(0xcbf2_9ce4_8422_2325, fnv));
         let frame = Frame::decode(&mut bytes[4..].to_vec()).unwrap().unwrap();
-        let lost = self.lose_one_in > 0 && self.random(self.lose_one_in) == 0;
+        let lost =
+            !self.has_path(n, to) || self.lose_one_in > 0 && self.random(self.lose_one_in) == 0;
         if lost || self.blocked.contains(&(n, to)) {
             return;
         }
@@ -428,7 +465,7 @@ impl Net {
         }
         // As on a real link, nothing overtakes a notice: it has the highest priority.
         let jitter = self.random(if matches!(frame.body, Body::Notice(_)) { 1 } else { 500 });
-        let delay = 1_000 + jitter + self.lag.1 + queued;
+        let delay = 1_000 + jitter + self.lag.1 + queued + (self.distance)(n, to);
         let received = Input::Received { from: self.peer(n), frame };
         self.schedule(to, delay, SimEvent::Input(Box::new(received)));
     }
@@ -539,8 +576,17 @@ pub(crate) fn directive(
     generation: u64,
     target: &BundleRef,
 ) -> ChannelRecord {
+    directive_with(base, generation, target, |_| {})
+}
+
+pub(crate) fn directive_with(
+    base: Option<&ChannelRecord>,
+    generation: u64,
+    target: &BundleRef,
+    edit: impl FnOnce(&mut Directive),
+) -> ChannelRecord {
     let previous = base.and_then(ChannelRecord::newest).map(SignedDirective::digest);
-    let directive = Directive {
+    let mut directive = Directive {
         format: cairn_gossip::directive::DIRECTIVE_FORMAT,
         channel: "hunt/prod".into(),
         generation,
@@ -560,6 +606,7 @@ pub(crate) fn directive(
         deleted: false,
         lineage: Default::default(),
     };
+    edit(&mut directive);
     let body = directive.encode().unwrap();
     let key = [8; 32];
     let signature = sign(&key, &body);

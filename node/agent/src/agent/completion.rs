@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_control::survey::Reply;
+use cairn_control::{PortCheck, PortState};
 use cairn_coordinator::{Leadership, NodeRecord, Revision};
 use cairn_core::files::{Changes, Reload};
 use cairn_core::{SessionId, StageFault};
@@ -44,6 +45,7 @@ pub(crate) enum Completion {
         digest: Digest,
         result: Result<Vec<BlobRef>, String>,
     },
+    PortChecked(PortCheck, PortState),
     /// The nodes in the coordinator's registry at startup.
     Registry(Option<Vec<NodeRecord>>),
     /// Writing a record back to the coordinator has ended.

@@ -20,6 +20,9 @@ use super::{LinkError, LinkEvent, LinkLimits, reader};
 
 /// Maximum number of frames in one vectored write.
 const SLICES_MAX: usize = 64;
+/// The unsent bytes that the kernel accepts. The rest stay in the queue, where a kill overtakes them.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 16 * 1024;
 
 pub(super) struct Connection {
     pub(super) id: u64,
@@ -36,6 +39,12 @@ pub(super) struct Connection {
 impl Connection {
     /// Runs until either side closes the connection, then sends `Ended` as the final event.
     pub(super) async fn run(self, stream: SecureStream) {
+        #[cfg(target_os = "linux")]
+        if let Err(error) =
+            socket2::SockRef::from(stream.tcp()).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)
+        {
+            tracing::debug!(%error, "cannot limit the socket's queue");
+        }
         let (read, write) = tokio::io::split(stream);
         let peer_active = AtomicBool::new(true);
         let reason = {
@@ -134,8 +143,8 @@ impl Connection {
                 }
                 () = self.stop.notified() => break,
             }
-            let limit = self.limits.connect_timeout;
-            write_all(&mut stream, &mut batch, limit).await?;
+            // On a lossy path, TCP's backoff alone can stop a write for many seconds.
+            write_all(&mut stream, &mut batch, self.limits.idle_timeout / 3).await?;
             batch.clear();
         }
         // Close cleanly so that the peer reads everything. An error means that the peer is already gone.

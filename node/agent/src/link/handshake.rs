@@ -95,8 +95,13 @@ impl Handshaker {
             stream.write_all(&hello).await.map_err(failed)?;
             stream.flush().await.map_err(failed)?;
             let first = reader::next(&mut stream, &mut Vec::new(), self.timeout).await?;
-            let Some(Frame { body: Body::Hello(hello), .. }) = first else {
-                return Err(LinkError::NoHello);
+            let hello = match first.map(|frame| frame.body) {
+                Some(Body::Hello(hello)) => hello,
+                Some(Body::Echo { is_reply: false }) if side == LinkSide::Dialled => {
+                    super::probe::large_echo(&mut stream, true).await?;
+                    return Err(LinkError::Closed);
+                }
+                _ => return Err(LinkError::NoHello),
             };
             let protocol = check(&hello, self.hello.cluster, side.other(), &binding)?;
             if hello.fleet.is_some() && self.waits_for_etcd() {

@@ -61,7 +61,8 @@ use refusals::Refusals;
 pub use error::LinkError;
 pub use handshake::Authenticated;
 pub(crate) use inbox::Inbox;
-pub use probe::probe;
+pub(crate) use probe::check_port;
+pub use probe::{Path, probe, test_path};
 
 /// An event from a link task to the event loop. [`Links::handle_event`] translates it into inputs for the core.
 #[derive(Debug)]
@@ -111,9 +112,10 @@ pub struct LinkLimits {
     pub queue_bytes_max: usize,
     /// Maximum number of links. Further links are refused.
     pub links_count_max: usize,
-    /// Time without a received frame after which a link is closed.
+    /// Time without a received frame after which a link is closed. A third of it limits each write, and the
+    /// arrival of the rest of a frame.
     pub idle_timeout: Duration,
-    /// Timeout for connecting, for the handshake, and for each write.
+    /// Timeout for connecting and for the handshake.
     pub connect_timeout: Duration,
     /// Whether a node without a fleet id waits for its coordinator's before it adopts an inbound peer's.
     pub awaits_etcd: bool,

@@ -75,7 +75,8 @@ fn own(Inputs { status, reports, due, .. }: &Inputs<'_>) -> Vec<Finding> {
     });
     let channels = status.channels.iter().filter_map(|own| {
         let (own, channel) = (MemberChannel::from(own), &own.channel);
-        let (state, detail) = channel_health(&own, *due.get(channel.as_str()).unwrap_or(&0))?;
+        let (state, detail) =
+            channel_health(&own, *due.get(channel.as_str()).unwrap_or(&0), &status.downloads)?;
         of_state("this node", state, &detail, &[own])
     });
     let local = disk.into_iter().chain(channels).map(|one| one.on_node(&status.name));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_gossip::{NodeId, Replica, Time};
 use cairn_types::duration::show;
-use cairn_types::status::{MemberChannel, MemberState, MemberStatus, is_transient};
+use cairn_types::status::{Download, MemberChannel, MemberState, MemberStatus, is_transient};
 
 use super::{Fleet, Lag, Member};
 use crate::channel::{directive, version_name};
@@ -102,6 +102,7 @@ fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
         channels_truncated: report.truncated,
         usage: report.usage.clone(),
         trials: report.rollouts.iter().map(Into::into).collect(),
+        downloads: report.downloads.clone(),
         ..unknown
     }
 }
@@ -167,8 +168,10 @@ fn node_health(
         let detail = format!("its root key is {}, this node's is {root}", report.root);
         return (MemberState::OtherRoot, Some(detail));
     }
-    let health =
-        report.channels.iter().filter_map(|one| channel_health(&one.into(), due(&one.channel)));
+    let health = report
+        .channels
+        .iter()
+        .filter_map(|one| channel_health(&one.into(), due(&one.channel), &report.downloads));
     match health.max_by_key(|(state, _)| *state) {
         // The disk is the likely cause of the lag.
         Some((MemberState::Lagging, late)) if report.disk_full => {
@@ -178,11 +181,16 @@ fn node_health(
             (MemberState::DiskFull, Some(disk_detail(report.disk_hung).to_owned()))
         }
         Some((state, detail)) => (state, Some(detail)),
-        None => (MemberState::Up, None),
+        None => (MemberState::Up, report.downloads.first().map(Download::to_string)),
     }
 }
 
-pub(crate) fn channel_health(served: &MemberChannel, due: u64) -> Option<(MemberState, String)> {
+/// A node whose download is making progress is not lagging, however long that takes.
+pub(crate) fn channel_health(
+    served: &MemberChannel,
+    due: u64,
+    downloads: &[Download],
+) -> Option<(MemberState, String)> {
     let channel = &served.channel;
     match &served.rejected {
         Some(busy) if busy.is_pending() => {
@@ -192,6 +200,7 @@ pub(crate) fn channel_health(served: &MemberChannel, due: u64) -> Option<(Member
             let detail = format!("{channel}: {} ({})", rejected.reason, rejected.code);
             Some((MemberState::Rejecting, detail))
         }
+        None if downloads.iter().any(|download| download.channel == *channel) => None,
         reason if served.active_generation < due => {
             let reason =
                 reason.as_ref().map(|reason| format!(": {}", reason.reason)).unwrap_or_default();
@@ -266,7 +275,7 @@ mod tests {
 
     #[test]
     fn channel_is_rejecting_lagging_or_healthy() {
-        let health = |active: u64, code: Option<&str>| {
+        let with_downloads = |active: u64, code: Option<&str>, downloads: &[Download]| {
             let channel = MemberChannel {
                 channel: "hunt/prod".to_owned(),
                 generation: 5,
@@ -276,8 +285,16 @@ mod tests {
                 rejected: code
                     .map(|code| Rejection { code: code.to_owned(), reason: "why".to_owned() }),
             };
-            channel_health(&channel, 4)
+            channel_health(&channel, 4, downloads)
         };
+        let health = |active, code| with_downloads(active, code, &[]);
+        let download = Download {
+            channel: "hunt/prod".into(),
+            version: "2.0.0".into(),
+            received_bytes: 1,
+            total_bytes: 2,
+        };
+        assert_eq!(with_downloads(3, None, &[download]), None);
         assert_eq!(health(4, None), None);
         assert_eq!(health(4, Some(FETCH_CODE)), None);
         let lagging = |reason: &str| format!("hunt/prod is at generation 3 of 4{reason}");

@@ -2,6 +2,7 @@
 
 mod lag;
 pub(crate) mod members;
+mod ports;
 mod queries;
 mod vanished;
 
@@ -14,6 +15,8 @@ use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
 use cairn_merkle::Digest;
 
 pub(crate) use self::lag::Lag;
+pub(crate) use self::ports::Ports;
+pub use self::ports::{PortCheck, PortState};
 pub(crate) use self::queries::Queries;
 use self::vanished::Vanished;
 use crate::report::{
@@ -320,6 +323,10 @@ impl Fleet {
         Some(member)
     }
 
+    pub(crate) fn get(&self, node: &NodeId) -> Option<&Member> {
+        self.members.get(node)
+    }
+
     pub(crate) fn contains(&self, node: &NodeId) -> bool {
         self.members.contains_key(node)
     }
@@ -349,7 +356,7 @@ impl Fleet {
             .filter_map(|member| Some((member, member.report.as_deref()?)))
     }
 
-    /// Returns the controllers that accept the events of ephemeral nodes; see [`Input::Hosts`].
+    /// Returns the controllers that accept the events of ephemeral nodes, and attachments; see [`Input::Hosts`].
     pub(crate) fn event_hosts(&self) -> Option<Vec<cairn_gossip::Member>> {
         let controllers = || self.priority_reports().filter(|(member, _)| member.is_controller());
         let current = || controllers().filter(|(_, report)| report.level >= LEVEL_CONTENT);

@@ -25,7 +25,7 @@ pub use self::storage::Snapshot;
 use crate::defects::Defects;
 use crate::election::{self, Candidacy, Election};
 use crate::findings::{Leaders, Onsets};
-use crate::fleet::{Fleet, Lag, Queries};
+use crate::fleet::{Fleet, Lag, PortCheck, PortState, Ports, Queries};
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::recovery::Start;
@@ -106,6 +106,8 @@ pub enum Effect {
     SaveRuns(Bytes),
     /// Store this recovery floor, for [`Start::Resumed`].
     SaveFloor(u64),
+    /// Open and close a TCP connection, and pass the result to [`Control::record_port`].
+    CheckPort(PortCheck),
 }
 
 /// The control plane of one node. It reads the node's core and [`Host`], and changes neither.
@@ -124,12 +126,14 @@ pub struct Control {
     encoded: Option<reporting::Encoded>,
     /// The next refresh of the game statistics in `own`.
     games_due: Time,
+    downloads_due: Time,
     monitors: BTreeMap<String, Monitor>,
     /// A controller's record of each channel's sidecars.
     pods: BTreeMap<String, Pods>,
     runs: runs::RunCounts,
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
+    ports: Ports,
     last_scan: scans::Scan,
     leader: Leader,
     election: Election,
@@ -186,6 +190,7 @@ impl Control {
             runs: runs::RunCounts::default(),
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
+            ports: Ports::default(),
             last_scan: scans::Scan::default(),
             leader: Leader::default(),
             candidacy: Candidacy::Follower(None),
@@ -195,6 +200,7 @@ impl Control {
             supply: Supply::default(),
             durability: durability::Tracker::default(),
             games_due: Time::ZERO,
+            downloads_due: Time::ZERO,
             anonymous_since: None,
             ahead_since: BTreeMap::new(),
             overloaded_since: None,
@@ -264,12 +270,8 @@ impl Control {
         self.observe_pods(replica, now);
         self.phase(replica, false, now);
         effects.extend(self.report(core, host, now));
-        if let Some(hosts) = replica
-            .config()
-            .is_ephemeral
-            .then(|| self.fleet.event_hosts())
-            .filter(|hosts| *hosts != self.event_hosts)
-        {
+        let hosts = self.fleet.event_hosts();
+        if hosts != self.event_hosts {
             self.event_hosts.clone_from(&hosts);
             effects.push(Effect::Gossip(Input::Hosts(hosts)));
         }
@@ -280,6 +282,8 @@ impl Control {
         self.observe_leaders(replica, now);
         if self.profile.role != NodeRole::Agent {
             effects.extend(self.startup.recovery.take_unsaved().map(Effect::SaveFloor));
+            let checks = self.ports.poll(&self.fleet, self.rollouts.silent_canaries(), now);
+            effects.extend(checks.into_iter().map(Effect::CheckPort));
         }
         effects.extend(self.kills.take_lapsed(now).into_iter().map(Effect::KillLapsed));
         effects.extend(self.find_missing_versions(core, host, now));
@@ -329,6 +333,11 @@ impl Control {
         ];
         self.next_poll = deadlines.into_iter().flatten().fold(replica.next_tick(now), Time::min);
         effects
+    }
+
+    /// Completes an [`Effect::CheckPort`].
+    pub fn record_port(&mut self, check: &PortCheck, state: PortState, now: Time) {
+        self.ports.record(check, state, now);
     }
 
     /// Chooses the nodes to survey about a channel's games. Previews exclude canaries, to compare with the

@@ -1,9 +1,11 @@
 //! Builds the report that a node gossips about itself.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use cairn_core::Agent;
 use cairn_gossip::{Input, NodeId, Replica, Time};
-use cairn_types::status::ChannelStatus;
+use cairn_types::status::{ChannelStatus, Download};
 use cairn_types::traffic::Usage;
 
 use super::{Control, Effect, JOINING_PERIOD, NodeRole, ROLLOUT_PERIOD, findings};
@@ -14,6 +16,10 @@ use crate::report::{ChannelReport, LEVEL, Report, report_interval};
 
 /// Maximum length of a node's name in its report.
 const NAME_CHARS_MAX: usize = 64;
+/// The length from which a download is reported, and the shortest interval between its updates.
+const DOWNLOAD_INTERVAL: Duration = Duration::from_secs(3);
+/// A download without a chunk for this long is not making progress.
+const DOWNLOAD_STALL: Duration = Duration::from_secs(20);
 
 /// The encodings of this node's report.
 #[derive(Debug)]
@@ -66,6 +72,7 @@ impl Control {
             self.own.verdicts.clone()
         };
         let runs = self.reported_runs(&rollouts, was_activated || facts.leaving, replica, now);
+        let downloads = self.downloads(replica, &channels, now);
         let usage = self.usage(core, host, now);
         let is_overloaded = self.is_overloaded(replica, now);
         let census = self.save_census(replica, facts.leaving, now);
@@ -96,6 +103,8 @@ impl Control {
             traffic,
             runs,
             verdicts,
+            freezes_count: replica.freezes_count(),
+            downloads,
             needs_whole_reports: self.needs_whole_reports(),
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
@@ -139,6 +148,36 @@ impl Control {
         // Sent before the activation: if the version crashes this node, others must know that it was a canary.
         effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
         effects
+    }
+
+    /// Returns the downloads to report. Their progress is rate-limited, and their end is not.
+    fn downloads(
+        &mut self,
+        replica: &Replica,
+        channels: &[ChannelStatus],
+        now: Time,
+    ) -> Vec<Download> {
+        let is_due = now >= self.downloads_due;
+        let download = |status: &ChannelStatus| {
+            let progress = replica.download(&status.desired_digest?).filter(|progress| {
+                now.since(progress.first_chunk_at) >= DOWNLOAD_INTERVAL
+                    && now.since(progress.last_chunk_at) < DOWNLOAD_STALL
+            })?;
+            let (channel, version) = (status.channel.clone(), status.desired.clone()?);
+            let reported = self
+                .own
+                .downloads
+                .iter()
+                .find(|one| (&one.channel, &one.version) == (&channel, &version));
+            let (received_bytes, total_bytes) = (progress.received_bytes, progress.total_bytes);
+            let current = Download { channel, version, received_bytes, total_bytes };
+            Some(reported.filter(|_| !is_due).cloned().unwrap_or(current))
+        };
+        let downloads = channels.iter().filter_map(download).collect();
+        if is_due {
+            self.downloads_due = now.plus(report_interval(replica).max(DOWNLOAD_INTERVAL));
+        }
+        downloads
     }
 
     /// Returns the usage to report. A newly used trigger is reported immediately, because releases are

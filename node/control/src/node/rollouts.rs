@@ -186,6 +186,7 @@ impl Control {
             boot: (self.profile.node, core.replica().own().boot),
             own: &self.own,
             fleet: &self.fleet,
+            ports: &self.ports,
             is_leader: self.election.is_leader(),
             metric_gates: &self.profile.metric_gates,
             defects: self.profile.defects,

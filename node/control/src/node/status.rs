@@ -47,6 +47,7 @@ impl Control {
             labels: Some(selector.labels.to_vec()),
             has_games: selector.has_games,
             controller: self.profile.role != NodeRole::Agent,
+            downloads: self.own.downloads.clone(),
             durability: Some(durability),
             startup,
             joining: self.is_discovering(now),

@@ -28,6 +28,8 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
     Report {
         runs: Default::default(),
         verdicts: Default::default(),
+        freezes_count: 0,
+        downloads: Vec::new(),
         name: "game-1".to_owned(),
         api: None,
         stored: None,

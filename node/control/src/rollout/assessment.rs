@@ -1,9 +1,12 @@
 //! The health of a rollout's current step, from the stages of its nodes.
 
+use std::time::Duration;
+
 use cairn_games::Hold;
 use cairn_gossip::rollout::{FULL_SHARE, rank};
 use cairn_gossip::{NodeId, Rollout, Step};
 use cairn_types::channels::Node;
+use cairn_types::duration::show;
 use cairn_types::text::name_list;
 
 /// A node in a rollout.
@@ -40,11 +43,25 @@ pub(super) enum Stage {
     Pinned,
     /// A canary that serves the version.
     Active,
-    /// Rejected the version, failed a gate or went down.
+    /// A canary that was declared down, and may only be cut off.
+    Silent,
+    /// A canary that has been silent for too long. It counts as failed until it returns.
+    Lost(Duration),
+    /// Rejected the version, failed a gate or crashed.
     Failed(String),
 }
 
 impl Stage {
+    fn failure(&self) -> Option<String> {
+        match self {
+            Stage::Lost(silence) => {
+                Some(format!("it has been silent for {} (node.down)", show(*silence)))
+            }
+            Stage::Failed(reason) => Some(reason.clone()),
+            _ => None,
+        }
+    }
+
     /// Returns the reason why a canary that has the version does not run it. Such a canary is no evidence. It
     /// is not replaced either: it may start the version at any time, and the step would then exceed its share.
     pub(super) fn deferral(&self) -> Option<&'static str> {
@@ -65,7 +82,8 @@ impl From<&Participant> for Node {
             Stage::Pending => ("pending", Stage::Pending.deferral().map(str::to_owned)),
             Stage::Pinned => ("pinned", Stage::Pinned.deferral().map(str::to_owned)),
             Stage::Active => ("active", participant.hold.clone().map(|(_, text)| text)),
-            Stage::Failed(reason) => ("failed", Some(reason.clone())),
+            Stage::Silent => ("silent", Some("it is down or cut off".to_owned())),
+            Stage::Lost(_) | Stage::Failed(_) => ("failed", participant.stage.failure()),
         };
         Node { name: participant.name.clone(), stage: stage.to_owned(), reason }
     }
@@ -95,7 +113,10 @@ pub(super) fn canaries_count(nodes: &[Participant]) -> usize {
 
 fn canaries(nodes: &[Participant]) -> impl Iterator<Item = &Participant> {
     nodes.iter().filter(|node| {
-        matches!(node.stage, Stage::Activating | Stage::Pending | Stage::Pinned | Stage::Active)
+        matches!(
+            node.stage,
+            Stage::Activating | Stage::Pending | Stage::Pinned | Stage::Active | Stage::Silent
+        )
     })
 }
 
@@ -117,9 +138,19 @@ fn deferrals(nodes: &[Participant]) -> Vec<String> {
     [Stage::Pending, Stage::Pinned].into_iter().filter_map(describe).collect()
 }
 
-/// Returns whether some canary serves the version, with a server that is up if the channel has any.
+/// Returns whether some canary serves the version, with a server that is up if the channel has any, and
+/// none is silent.
 pub(super) fn is_served(nodes: &[Participant]) -> bool {
     at_stage(nodes, &Stage::Active).any(|node| node.lacks_evidence.is_none())
+        && at_stage(nodes, &Stage::Silent).next().is_none()
+}
+
+/// Returns whether the step fails only because canaries have stayed silent.
+pub(super) fn fails_by_silence(rollout: &Rollout, nodes: &[Participant]) -> bool {
+    let failed = nodes.iter().filter(|node| matches!(node.stage, Stage::Failed(_))).count();
+    let lost = nodes.iter().filter(|node| matches!(node.stage, Stage::Lost(_))).count();
+    (failed..failed + lost)
+        .contains(&rollout.failing_allowed(canaries_count(nodes) + failed + lost))
 }
 
 /// Returns the assessment of a step that has failed.
@@ -139,10 +170,7 @@ pub(super) fn assess(
         reasons.chain(deferrals(nodes)).collect::<Vec<_>>().join("; ")
     };
     let waiting = |reason: &str| (Health::Waiting, explain(&[reason]));
-    let failure = |node: &Participant| match &node.stage {
-        Stage::Failed(reason) => Some(format!("{}: {reason}", node.name)),
-        _ => None,
-    };
+    let failure = |node: &Participant| Some(format!("{}: {}", node.name, node.stage.failure()?));
     let failures: Vec<String> = nodes.iter().filter_map(failure).collect();
     let included = canaries_count(nodes) + failures.len();
     if failures.len() > rollout.failing_allowed(included) {
@@ -159,9 +187,11 @@ pub(super) fn assess(
     if stopped.is_some() || is_mostly_deferred(nodes) {
         return (Health::Waiting, explain(stopped.as_slice()));
     }
-    for (stage, problem) in
-        [(Stage::Unreported, "no report yet from"), (Stage::Activating, "not active yet:")]
-    {
+    for (stage, problem) in [
+        (Stage::Silent, "down or cut off:"),
+        (Stage::Unreported, "no report yet from"),
+        (Stage::Activating, "not active yet:"),
+    ] {
         let late: Vec<&str> = at_stage(nodes, &stage).map(|node| node.name.as_str()).collect();
         if !late.is_empty() {
             return waiting(&format!("{problem} {}", name_list(&late)));
@@ -189,7 +219,9 @@ pub(super) fn assess(
 /// count. Only percentage steps are refilled, up to their share: zones and labels are the operator's choice
 /// of nodes.
 pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize) -> Option<u16> {
-    if rollout.paused || at_stage(nodes, &Stage::Unreported).next().is_some() {
+    if rollout.paused
+        || nodes.iter().any(|node| matches!(node.stage, Stage::Unreported | Stage::Silent))
+    {
         return None;
     }
     let begun = rollout.steps.iter().take(usize::from(rollout.step) + 1);
@@ -265,6 +297,28 @@ pub(super) mod tests {
         check(&[Active, Activating], Health::Waiting, "not active yet: n1");
         check(&[Baseline], Health::Waiting, "no live node takes part in this step");
         check(&[Unreported, Active, failed()], Health::Failing, "1 of 2 nodes failed, n2: slow");
+    }
+
+    #[test]
+    fn silence_holds_a_step_until_it_counts_as_a_failure() {
+        let lost = || Stage::Lost(Duration::from_secs(120));
+        for (failing_max, stages, health, is_by_silence) in [
+            (0, [Active, Stage::Silent], Health::Waiting, false),
+            (1, [Active, Stage::Silent], Health::Waiting, false),
+            (0, [Active, lost()], Health::Failing, true),
+            (1, [Active, lost()], Health::Healthy, false),
+            (1, [failed(), lost()], Health::Failing, true),
+            (0, [failed(), lost()], Health::Failing, false),
+        ] {
+            let (mut rollout, nodes) = (rollout(Step::BasisPoints(100)), nodes(&stages));
+            rollout.gates.failing_max = failing_max;
+            assert_eq!(assess(&rollout, false, &nodes).0, health, "{failing_max} {stages:?}");
+            assert_eq!(
+                fails_by_silence(&rollout, &nodes),
+                is_by_silence,
+                "{failing_max} {stages:?}"
+            );
+        }
     }
 
     #[test]

@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_games::{Adoption, GameState, Tally};
 use cairn_gossip::NodeId;
+use cairn_merkle::Digest;
 use cairn_types::error_rate::ErrorSample;
 use serde::{Deserialize, Serialize};
 
 use super::Identity;
-use crate::report::{Participation, Report};
+use super::silence::Canary;
+use crate::report::{Participation, Report, take_or_default};
 
 const FORMAT: u8 = 1;
 /// Maximum number of boots to store, and to keep for departed nodes. Node ids are random, so the kept boots
@@ -19,6 +21,8 @@ const FORMAT: u8 = 1;
 const BOOTS_MAX: usize = 4_096;
 /// Maximum number of failures that are stored.
 const FAILURES_MAX: usize = 1_024;
+/// Maximum number of withdrawn versions that a channel remembers. The oldest is forgotten.
+const WITHDRAWN_MAX: usize = 8;
 
 /// The key of a metric gate's breach among the failures, so that it is stored and relayed like them. No node has
 /// this id, and it sorts first, so truncation keeps it.
@@ -65,6 +69,13 @@ pub struct Evidence {
     pub(super) baseline: Tally,
     /// The fleet's evaluation errors on the baseline.
     pub(super) baseline_errors: ErrorSample,
+    /// The silent canaries. This and the next field follow the others, unless both are empty.
+    #[serde(skip)]
+    pub(super) silent: BTreeMap<NodeId, Canary>,
+    /// The versions that were rolled back for silent canaries, by the first generation of that rollout. Each
+    /// rollout of the channel takes them over from the one before.
+    #[serde(skip)]
+    withdrawn: BTreeMap<u64, Digest>,
 }
 
 impl Evidence {
@@ -76,6 +87,8 @@ impl Evidence {
             boots: BTreeMap::new(),
             baseline: Tally::default(),
             baseline_errors: ErrorSample::default(),
+            silent: BTreeMap::new(),
+            withdrawn: BTreeMap::new(),
         }
     }
 
@@ -89,7 +102,12 @@ impl Evidence {
         stored.boots = stored.boots.into_iter().take(BOOTS_MAX).collect();
         stored.failures = stored.failures.into_iter().take(FAILURES_MAX).collect();
         // Serialising these types into memory cannot fail.
-        postcard::to_extend(&(channel, stored), vec![FORMAT]).unwrap_or_default()
+        let bytes = postcard::to_extend(&(channel, stored), vec![FORMAT]).unwrap_or_default();
+        if self.silent.is_empty() && self.withdrawn.is_empty() {
+            return bytes;
+        }
+        let silent = BTreeMap::from_iter(self.silent.iter().take(FAILURES_MAX));
+        postcard::to_extend(&(silent, &self.withdrawn), bytes).unwrap_or_default()
     }
 
     /// Reads the stored form, skipping the fields of later releases.
@@ -98,7 +116,10 @@ impl Evidence {
     /// The record has another format, or belongs to another channel.
     pub fn decode(channel: &str, bytes: &[u8]) -> Result<Evidence, String> {
         match postcard::take_from_bytes::<(u8, &str, Evidence)>(bytes) {
-            Ok(((FORMAT, of, evidence), _later)) if of == channel => Ok(evidence),
+            Ok(((FORMAT, of, evidence), mut rest)) if of == channel => {
+                let (silent, withdrawn) = take_or_default(&mut rest);
+                Ok(Evidence { silent, withdrawn, ..evidence })
+            }
             _ => Err(format!("not a record of format {FORMAT} for {channel}")),
         }
     }
@@ -111,10 +132,30 @@ impl Evidence {
         !self.failures.is_empty()
     }
 
-    /// Returns whether there is a failure that is not in `stored`. Unlike totals, failures are written at
+    /// Returns whether the failures or the silent canaries differ from `stored`. Unlike totals, they are written at
     /// once.
     pub fn has_failures_since(&self, stored: &Evidence) -> bool {
         self.failures != stored.failures
+            || self.silent != stored.silent
+            || self.withdrawn != stored.withdrawn
+    }
+
+    /// Takes over the withdrawn versions of any `stored` rollout of the channel.
+    pub(super) fn inherit_withdrawn(&mut self, stored: &Evidence) {
+        self.withdrawn.extend(&stored.withdrawn);
+    }
+
+    /// Records whether silent canaries end the rollout that began at `generation`. Returns whether they have
+    /// ended an earlier one of the same version.
+    pub(super) fn record_withdrawal(&mut self, generation: u64, is_ending: bool) -> bool {
+        let (version, ..) = self.identity;
+        self.withdrawn.remove(&generation);
+        let is_repeated = self.withdrawn.values().any(|earlier| *earlier == version);
+        self.withdrawn.extend(is_ending.then_some((generation, version)));
+        while self.withdrawn.len() > WITHDRAWN_MAX {
+            self.withdrawn.pop_first();
+        }
+        is_repeated
     }
 
     /// Merges a boot's measurements. Returns whether they have a new exit or stall.
@@ -188,8 +229,6 @@ impl Evidence {
 
 #[cfg(test)]
 mod tests {
-    use cairn_merkle::Digest;
-
     use super::*;
 
     fn evidence() -> Evidence {
@@ -211,6 +250,8 @@ mod tests {
                 .into(),
             baseline: Tally { game_ms: 305, silent_ms: 306, exits: 307, stalls: 308 },
             baseline_errors: crate::golden::error_sample(),
+            silent: BTreeMap::new(),
+            withdrawn: BTreeMap::new(),
         }
     }
 
@@ -219,6 +260,28 @@ mod tests {
         let bytes = crate::golden::golden("evidence.bin", &evidence().encode("hunt/prod"));
         assert_eq!(Evidence::decode("hunt/prod", &bytes), Ok(evidence()));
         assert!(Evidence::decode("hunt/beta", &bytes).is_err());
+    }
+
+    #[test]
+    fn silent_canaries_and_withdrawn_versions_follow_format_1() {
+        let canary = Canary {
+            name: "pod-4".into(),
+            boot: 309,
+            freezes_count: 310,
+            is_ephemeral: true,
+            step: 2,
+        };
+        let mut first = Evidence { silent: [(NodeId([4; 16]), canary)].into(), ..evidence() };
+        assert!(!first.record_withdrawal(300, true) && !first.record_withdrawal(300, true));
+        let bytes = crate::golden::golden("evidence-silent.bin", &first.encode("hunt/prod"));
+        assert!(bytes.starts_with(&evidence().encode("hunt/prod")));
+        assert_eq!(Evidence::decode("hunt/prod", &bytes).as_ref(), Ok(&first));
+
+        for (version, expected) in [(1, true), (9, false)] {
+            let mut second = Evidence::new((Digest([version; 32]), Digest([2; 32]), 7));
+            second.inherit_withdrawn(&first);
+            assert_eq!(second.record_withdrawal(400, true), expected);
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ mod metric_gates;
 mod participation;
 mod restarts;
 mod roster;
-mod suspension;
+mod silence;
 mod tracker;
 
 use cairn_gossip::Directive;

@@ -1,6 +1,6 @@
 //! Detects crashes of canaries that have since restarted.
 //!
-//! A canary that is down fails only while it stays down, because the observer may be the one that is
+//! A canary that is down is only [silent](super::silence), because the observer may be the one that is
 //! partitioned. The crash is certain once the canary's next boot reports it.
 
 use std::collections::BTreeMap;

@@ -8,7 +8,6 @@ use cairn_games::{Adoption, GameState, Hold, Servers, Tally};
 use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::status::Down;
 use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
-use cairn_types::duration::show;
 use cairn_types::error_rate::ErrorRates;
 use cairn_types::status::{Rejection, is_transient};
 
@@ -20,9 +19,9 @@ use super::game_gates::{GameGates, Verdict, Witness};
 use super::metric_gates::MetricGate;
 use super::participation::ERROR_GATE;
 use super::restarts::{Exposure, Restarts};
-use super::suspension::Suspension;
+use super::silence::{self, Silence};
 use crate::defects::Defects;
-use crate::fleet::{Fleet, Member};
+use crate::fleet::{Fleet, Member, Ports};
 use crate::report::{LEVEL_GAMES, LEVEL_SERVERS, Participation, Report};
 
 /// The longest wait for other nodes' error rates before a canary is compared without them.
@@ -34,6 +33,7 @@ pub(crate) struct View<'a> {
     pub(crate) boot: (NodeId, u64),
     pub(crate) own: &'a Report,
     pub(crate) fleet: &'a Fleet,
+    pub(crate) ports: &'a Ports,
     /// The verdicts from the counts of runs, by channel.
     pub(crate) runs: &'a BTreeMap<String, cairn_games::Verdict>,
     pub(crate) is_leader: bool,
@@ -60,14 +60,14 @@ impl View<'_> {
 #[derive(Debug)]
 pub(super) struct Roster {
     /// The earliest generation known to belong to the rollout. Older reports are ignored.
-    first_generation: u64,
+    pub(super) first_generation: u64,
     pub(super) evidence: Evidence,
     /// Whether this node leads, and has merged the stored evidence since it was elected.
     pub(super) is_restored: bool,
     /// The nodes that reported their own failure, and whether the node or a watcher still reports it.
     pub(super) self_reported: BTreeMap<NodeId, bool>,
     restarts: Restarts,
-    suspension: Suspension,
+    pub(super) silence: Silence,
     pub(super) games: GameGates,
     pub(super) nodes: Vec<Participant>,
     /// Whether some canary has had an incident.
@@ -88,7 +88,7 @@ impl Roster {
             is_restored: false,
             self_reported: BTreeMap::new(),
             restarts: Restarts::default(),
-            suspension: Suspension::default(),
+            silence: Silence::default(),
             games: GameGates::default(),
             nodes: Vec::new(),
             has_incident: false,
@@ -99,23 +99,26 @@ impl Roster {
     pub(super) fn update(
         &mut self,
         (directive, rollout): (&Directive, &Rollout),
-        step: &StepClock,
+        step: &mut StepClock,
         stored: Option<Evidence>,
         view: &View<'_>,
     ) -> Option<Restart> {
         self.evidence.generation = directive.generation;
         self.is_restored = view.is_leader && (self.is_restored || stored.is_some());
-        if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten.is_on())
-            && stored.identity == self.evidence.identity
-            && stored.generation >= self.first_generation
-        {
-            self.evidence.merge(stored);
+        if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten.is_on()) {
+            self.evidence.inherit_withdrawn(&stored);
+            if stored.identity == self.evidence.identity
+                && stored.generation >= self.first_generation
+            {
+                self.silence.restore(&stored.silent, view.now);
+                self.evidence.merge(stored);
+            }
         }
         if view.defects.forget_failures.is_on() {
             self.evidence.failures.clear();
         }
         self.record_failures(directive, view);
-        let unheard = self.record_crashes(directive, step, view);
+        let unheard = self.record_losses((directive, rollout), step, view);
         let [crashed, troubled] = self.record_boots(directive, view);
         let witnesses = self.witnesses(directive, view);
         let mut verdict = self.judge(&witnesses, (directive, rollout), view);
@@ -134,7 +137,7 @@ impl Roster {
             self.evidence.failures.clone_from(&failures);
         }
         failures.remove(&BREACH);
-        self.nodes = self.participants(directive, step, &failures, view);
+        self.nodes = self.participants((directive, rollout), step, &failures, view);
         if view.defects.deferred_is_evidence.is_on() {
             let deferred = self.nodes.iter_mut().filter(|one| one.stage.deferral().is_some());
             deferred.for_each(|one| one.stage = Stage::Active);
@@ -289,7 +292,7 @@ impl Roster {
     /// Returns every node that may take part in the rollout.
     fn participants(
         &self,
-        directive: &Directive,
+        (directive, rollout): (&Directive, &Rollout),
         step: &StepClock,
         failures: &BTreeMap<NodeId, (String, String)>,
         view: &View<'_>,
@@ -324,18 +327,20 @@ impl Roster {
         let others = fleet
             .serving(&directive.channel)
             .map(|member| live(member.node, member.name(), member.report.as_deref()));
-        let dead = fleet.all().filter_map(|member| {
-            let down = member.down?;
-            (self.exposure(directive, step, member, now) == Exposure::Down).then(|| {
-                let reason =
-                    format!("it has been down for {} (node.down)", show(down.downtime(now)));
-                participant(member.node, member.name(), None, Stage::Failed(reason))
-            })
+        let is_stalled = step.is_stalled(rollout, Duration::ZERO);
+        let silent = self.silence.silent().map(|(node, canary)| {
+            let stage =
+                self.silence.overdue(&node, is_stalled, now).map_or(Stage::Silent, Stage::Lost);
+            participant(node, canary.name.clone(), None, stage)
         });
         let failed = failures.iter().map(|(node, (name, reason))| {
             participant(*node, name.clone(), None, Stage::Failed(reason.clone()))
         });
-        let rest = own.into_iter().chain(others).chain(dead);
+        let rest = own
+            .into_iter()
+            .chain(others)
+            .filter(|one| !self.evidence.silent.contains_key(&one.node))
+            .chain(silent);
         failed.chain(rest.filter(|one| !failures.contains_key(&one.node))).collect()
     }
 
@@ -385,33 +390,48 @@ impl Roster {
         }
     }
 
-    /// Records crashes now, because a member's state stops showing them once it restarts or expires. Returns
-    /// a sidecar whose loss a [`Suspension`] has just excused.
-    fn record_crashes(
+    /// Records losses and crashes now, because a member's state stops showing them once it restarts or expires.
+    /// Returns a sidecar whose loss an outage has just excused.
+    fn record_losses(
         &mut self,
-        directive: &Directive,
-        step: &StepClock,
+        (directive, rollout): (&Directive, &Rollout),
+        step: &mut StepClock,
         view: &View<'_>,
     ) -> Option<String> {
         let View { fleet, now, .. } = *view;
-        let mut unheard = None;
-        self.suspension.observe(|node| fleet.is_down(node), view.scan_period, now);
+        let down = fleet
+            .all()
+            .filter(|member| self.exposure(directive, step, member, now) == Exposure::Down);
+        let down: Vec<_> = down
+            .filter_map(|member| {
+                Some((member, member.report.as_ref()?.rollout(&directive.channel)?))
+            })
+            .collect();
+        let state = silence::Step {
+            index: step.index,
+            canaries_count: step.canaries_peak,
+            is_stalled: step.is_stalled(rollout, Duration::ZERO),
+        };
+        let outcome = self.silence.observe(down.into_iter(), state, view);
+        if outcome.has_new_silence {
+            step.baked = step.baked.saturating_sub(silence::DETECTION_TIME);
+        }
+        let mut failures = outcome.failures;
         for member in fleet.all().filter(|member| member.report.is_some()) {
             let exposure = self.exposure(directive, step, member, now);
-            // The record of an ephemeral node expires within a minute, and the node does not come back.
-            let is_gone = member.is_ephemeral && exposure == Exposure::Down;
-            if is_gone && self.suspension.excuse(member.node, now) {
-                unheard = Some(member.name());
-                continue;
-            }
             let crash = self.restarts.observe(member.node, member.boot_after_crash(), exposure);
-            if let Some(reason) = crash.or(is_gone.then_some("it went down")) {
-                let failure = || (member.name(), format!("{reason} (node.down)"));
-                self.evidence.failures.entry(member.node).or_insert_with(failure);
-            }
+            failures.extend(crash.map(|reason| (member.node, member.name(), reason)));
         }
         self.restarts.retain(|node| fleet.contains(node));
-        unheard
+        for (node, name, reason) in failures {
+            self.evidence
+                .failures
+                .entry(node)
+                .or_insert_with(|| (name, format!("{reason} (node.down)")));
+        }
+        self.evidence.silent =
+            self.silence.silent().map(|(node, canary)| (node, canary.clone())).collect();
+        outcome.excused
     }
 
     /// Returns whether a member's crash counts against the version. It counts only during the step that added
@@ -434,7 +454,7 @@ impl Roster {
             part.step == Some(added_by) && down.downtime(now) <= now.since(step.started_at)
         };
         match member.down {
-            _ if self.suspension.has_excused(&member.node) => Exposure::Exempt,
+            _ if self.silence.is_left_out(&member.node) => Exposure::Exempt,
             None if is_own_step => Exposure::Live,
             // Ignore second-hand reports about nodes that were never members here.
             Some(down) if down.was_member() && (is_own_step || was_noticed_late(down)) => {

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use cairn_games::Hold;
 use cairn_gossip::rollout::RolloutAction;
-use cairn_gossip::{Directive, Replica, Rollout, Time};
+use cairn_gossip::{Directive, NodeId, Replica, Rollout, Time};
 use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
 use cairn_types::duration::{format_exact, show};
 use cairn_types::text::name_list;
 
 use super::assessment::{
-    Health, Stage, assess, at_stage, canaries_count, failing, is_mostly_deferred, is_served,
-    replacement,
+    Health, Stage, assess, at_stage, canaries_count, failing, fails_by_silence, is_mostly_deferred,
+    is_served, replacement,
 };
 use super::clock::{StepClock, deadline};
 use super::confirmation::Challenge;
@@ -22,7 +22,7 @@ use super::game_gates::is_few;
 use super::identity;
 use super::metric_gates::{GateState, MetricGate, Query, Reading};
 use super::roster::{Roster, View};
-use crate::report::RelayedFailure;
+use crate::report::{LEVEL_RUNS, RelayedFailure};
 
 /// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and
 /// the coordinator.
@@ -100,6 +100,13 @@ impl Rollouts {
 
     pub(crate) fn has_incident(&self) -> bool {
         self.running.values().any(|tracked| tracked.roster.has_incident)
+    }
+
+    pub(crate) fn silent_canaries(&self) -> impl Iterator<Item = NodeId> {
+        self.running
+            .values()
+            .flat_map(|tracked| tracked.roster.silence.silent())
+            .map(|(node, _)| node)
     }
 
     pub(crate) fn evidence(&self, channel: &str) -> Option<&Evidence> {
@@ -309,7 +316,7 @@ impl RolloutState {
             self.step = StepClock::new(rollout.step, now);
             self.roster.games.begin_step();
         }
-        let restart_cause = self.roster.update((directive, rollout), &self.step, stored, view);
+        let restart_cause = self.roster.update((directive, rollout), &mut self.step, stored, view);
         let nodes = &self.roster.nodes;
         (self.health, self.detail) = match self.roster.evidence.failures.get(&BREACH) {
             Some((gate, reason)) => {
@@ -360,13 +367,33 @@ impl RolloutState {
         let is_stuck =
             view.is_leader && !is_paused && self.step.is_stalled(rollout, Duration::ZERO);
         self.ending = RolloutAction::RollBack;
-        let is_decided =
-            self.health == Health::Failing || (self.health == Health::Healthy && self.is_confirmed);
+        self.apply_silence(rollout, view);
+        // At the deadline, silent canaries count as failed in the next observation.
+        let is_decided = self.health == Health::Failing
+            || (self.health == Health::Healthy && self.is_confirmed)
+            || at_stage(&self.roster.nodes, &Stage::Silent).next().is_some();
         if rollout.limits.rolls_back_on_stall && is_stuck && !is_decided {
             self.ending = if is_down { RolloutAction::RollBack } else { RolloutAction::Withdraw };
             self.health = Health::Failing;
             let waited = format_exact(deadline(rollout));
             self.detail = format!("the step stalled for {waited}: {}", self.detail);
+        }
+    }
+
+    /// Spares the quarantine the first time that a version fails only by silence, unless some member would refuse
+    /// such a rollback.
+    fn apply_silence(&mut self, rollout: &Rollout, view: &View<'_>) {
+        let Roster { evidence, nodes, first_generation, .. } = &mut self.roster;
+        let is_ending =
+            !evidence.failures.contains_key(&BREACH) && fails_by_silence(rollout, nodes);
+        let is_repeated = evidence.record_withdrawal(*first_generation, is_ending);
+        let mut reports = view.fleet.all().filter_map(|member| member.report.as_ref());
+        if is_ending && is_repeated {
+            self.detail += "; canaries were lost in an earlier attempt too";
+        } else if is_ending
+            && (rollout.limits.rolls_back_on_stall || reports.all(|one| one.level >= LEVEL_RUNS))
+        {
+            self.ending = RolloutAction::Withdraw;
         }
     }
 

@@ -1,10 +1,11 @@
 //! `cairn doctor`: diagnoses a host that runs an agent, and reports the cause and fix of each problem.
 //!
-//! It contacts only the agent and the configured coordinator, and changes nothing.
+//! It contacts only the agent, its members and the configured coordinator, and changes nothing.
 
 mod files;
 mod fleet;
 mod host;
+mod network;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -119,7 +120,7 @@ struct Document<'a> {
 /// Runs all checks and prints the results. Findings result in exit code 3.
 pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
     let mut checks = host::run(&args.agent, settings);
-    let (of_agent, warnings) = check_agent(args).await;
+    let (of_agent, warnings) = check_agent(args, settings).await;
     checks.extend(of_agent);
     checks.extend(host::check_etcd(&args.agent, settings, args.timeout).await);
     let checks = dedup_findings(checks);
@@ -131,7 +132,7 @@ pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exi
     Ok(if findings == 0 { Exit::Ok } else { Exit::Findings })
 }
 
-async fn check_agent(args: &Args) -> (Vec<Check>, Vec<Finding>) {
+async fn check_agent(args: &Args, settings: &Settings) -> (Vec<Check>, Vec<Finding>) {
     let addr = args.addr.as_ref().map_or_else(|| address(&args.agent), |all| all.current().clone());
     let mut node = NodeArgs::of(addr, args.timeout, args.token.clone(), args.agent.trust.clone());
     node.keys = args.keys.clone();
@@ -141,7 +142,11 @@ async fn check_agent(args: &Args) -> (Vec<Check>, Vec<Finding>) {
             // Without the records, any version may be quarantined, so none is offered for rollback.
             let request = async { node.client()?.read::<Channels>("/v1/channels").await };
             let records = request.await.map(|list| list.channels).unwrap_or_default();
-            fleet::run(&status, &records)
+            let (mut checks, warnings) = fleet::run(&status, &records);
+            let credentials =
+                agent::check(&args.agent, settings).ok().map(|checked| checked.credentials);
+            checks.extend(network::run(&status, credentials).await);
+            (checks, warnings)
         }
         Err(failure) => {
             let reason = "the agent is unreachable";

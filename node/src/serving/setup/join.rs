@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -137,7 +138,14 @@ fn add_settings(host: &mut Host, args: &Args, join: &mut JoinString) -> Result<(
         return Err(conflict(message).hint("remove that line"));
     }
     let is_ipv6 = join.seeds.iter().filter_map(Address::socket_addr).any(|seed| seed.is_ipv6());
-    host.enable_gossip(is_ipv6).map(drop)
+    host.enable_gossip(is_ipv6 || is_ipv6_only()).map(drop)
+}
+
+/// Returns whether an agent here would find an address to advertise only if it listened on IPv6.
+fn is_ipv6_only() -> bool {
+    let address = |any: IpAddr| cairn_agent::agent::host_address(SocketAddr::new(any, 1));
+    address(Ipv4Addr::UNSPECIFIED.into()).is_err()
+        && address(Ipv6Addr::UNSPECIFIED.into()).is_ok_and(|own| own.is_ipv6())
 }
 
 fn list(addresses: &[Address]) -> String {

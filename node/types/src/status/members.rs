@@ -120,6 +120,32 @@ pub struct MemberStatus {
     /// The peer's status in each running staged rollout.
     #[serde(default)]
     pub trials: Vec<NodeRollout>,
+    /// The long downloads that are making progress.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub downloads: Vec<Download>,
+}
+
+/// A node's download of a channel's desired version.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Download {
+    /// `<ruleset>/<name>`.
+    pub channel: String,
+    pub version: String,
+    pub received_bytes: u64,
+    /// The size of the parts that the node lacked.
+    pub total_bytes: u64,
+}
+
+impl std::fmt::Display for Download {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let percent = self.received_bytes.saturating_mul(100) / self.total_bytes.max(1);
+        write!(
+            f,
+            "downloading {}: {percent}% of {}",
+            self.version,
+            crate::size::show(self.total_bytes)
+        )
+    }
 }
 
 impl MemberStatus {

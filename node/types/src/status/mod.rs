@@ -6,7 +6,7 @@ mod members;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-pub use self::members::{MemberChannel, MemberState, MemberStatus};
+pub use self::members::{Download, MemberChannel, MemberState, MemberStatus};
 use crate::blocker::Blocker;
 use crate::durability::Durability;
 use crate::health::Finding;
@@ -92,6 +92,9 @@ pub struct Status {
     pub seeds: Vec<SeedStatus>,
     /// One entry per configured channel, in that order.
     pub channels: Vec<ChannelStatus>,
+    /// This node's long downloads that are making progress.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub downloads: Vec<Download>,
     /// The games on this node, for each channel that has any.
     #[serde(default)]
     pub usage: Vec<Usage>,

@@ -36,6 +36,7 @@ impl GameRollout {
                 self.report_ending(slot, index, state);
             }
         }
+        self.cut_off_site();
         self.apply_disturbance(slot);
         self.apply_regression(slot);
         self.apply_deferral(slot);

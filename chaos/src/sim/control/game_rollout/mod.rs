@@ -1,6 +1,6 @@
 //! One staged rollout on a fleet whose games crash, hang and exit, while controllers restart.
 //!
-//! No operator intervenes, and the network and etcd are healthy, so the correct outcome is known.
+//! No operator intervenes, and etcd and the network fail only as the scenario says, so the correct outcome is known.
 
 mod deferral;
 mod game;
@@ -8,6 +8,7 @@ mod host;
 mod matches;
 mod regression;
 mod scenario;
+mod silence;
 
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ pub use self::matches::row::{
 };
 use self::scenario::{Behavior, Disturbance, Regression, Scenario};
 pub use self::scenario::{DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT};
+pub use self::silence::{LOST_HOST_SEEDS, PARTITION_SEEDS};
 use super::client::{Intent, Request};
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
@@ -72,6 +74,7 @@ pub(super) fn run(seed: u64, config: &Config) -> Report {
     let mut rollout = GameRollout::new(seed, &config);
     rollout.start_fleet();
     rollout.roll_out();
+    rollout.retry_after_loss();
     rollout.record_result();
     rollout.cluster.into_report()
 }
@@ -81,6 +84,10 @@ impl GameRollout {
         let (scenario, mut rng) = (Scenario::of(seed), Rng::new(seed, 32));
         let environment = faults::environment(&mut rng);
         let mut cluster = Cluster::vacant(seed, config, environment, Rng::new(seed, 31));
+        if scenario.has_pods && (PARTITION_SEEDS.contains(&seed) || LOST_HOST_SEEDS.contains(&seed))
+        {
+            cluster.world.faults.ephemeral_from = CONTROLLERS;
+        }
         let bake_ms = rng.between(25_000, 45_000);
         let onset_ms = match scenario.regression {
             Some(Regression::CrashLoop | Regression::FailuresAroundRestart) => {
@@ -200,6 +207,10 @@ impl GameRollout {
                 strategy: strategy.clone(),
                 watch: false,
             });
+            // The end of an earlier attempt would stop `run_for`.
+            if self.ending().is_some() {
+                self.cluster.run_to(self.cluster.world.now.plus(SETTLING / 2));
+            }
             self.run_for(SETTLING / 2);
         }
         if !self.tolerates_a_failure() && !self.is_large() && self.rng.percent(40) {

@@ -48,6 +48,7 @@ impl GameRollout {
             Regression::AgentCrash if is_first => self.crash_agent(slot),
             Regression::AgentCrashLoop if slot == VICTIM => self.crash_agent(slot),
             Regression::FailuresAroundRestart => self.fail_around_restart(slot),
+            loss if loss.takes_hosts_down() => self.take_down(slot, loss),
             _ => {}
         }
     }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::match_scenario;
+use super::{match_scenario, silence};
 use crate::timeline::Ending;
 
 /// Baseline behavior of games under every version.
@@ -48,6 +48,18 @@ pub(super) enum Regression {
     AgentCrashLoop,
     /// Two canaries fail a gate that tolerates one failure. Every agent restarts between the two failures.
     FailuresAroundRestart,
+    /// Every host that runs the version vanishes.
+    HostDies,
+    /// Every agent that runs the version dies and is not restarted, so its port refuses connections.
+    AgentDies,
+    /// Every host that runs the version freezes for long enough to be declared down.
+    HostFreezes,
+}
+
+impl Regression {
+    pub(super) fn takes_hosts_down(self) -> bool {
+        matches!(self, Regression::HostDies | Regression::AgentDies | Regression::HostFreezes)
+    }
 }
 
 /// An event of ordinary life, which has nothing to do with the version.
@@ -67,6 +79,10 @@ pub(super) enum Disturbance {
     EarlierOutage,
     /// Only the last two hosts have games, and the first step is 1%.
     EmptyHosts,
+    /// The canaries are cut off from all other nodes for up to a minute.
+    CanariesCutOff,
+    /// The controllers and etcd are cut off from all hosts for up to a minute.
+    ControllersCutOff,
 }
 
 /// The reason why hosts do not run the new version at once.
@@ -166,6 +182,9 @@ impl Scenario {
         if match_scenario(seed).is_some() {
             return scenario;
         }
+        if let Some(scenario) = silence::scenario(seed, scenario) {
+            return scenario;
+        }
         if DEFERRAL_SEEDS.contains(&seed) {
             scenario.deferral = Some(DEFERRALS[seed as usize % DEFERRALS.len()]);
             return scenario;
@@ -212,7 +231,7 @@ impl Scenario {
         matches!(
             self.regression,
             Some(Regression::CrashLoop | Regression::CrashLater | Regression::CrashLateInMatch)
-        )
+        ) || self.regression.is_some_and(Regression::takes_hosts_down)
     }
 
     pub(super) fn allowed_endings(self) -> &'static [Ending] {
@@ -223,7 +242,10 @@ impl Scenario {
                 Regression::CrashLoop
                 | Regression::CrashLater
                 | Regression::AgentCrashLoop
-                | Regression::FailuresAroundRestart,
+                | Regression::FailuresAroundRestart
+                | Regression::HostDies
+                | Regression::AgentDies
+                | Regression::HostFreezes,
             ) => &[Ending::RolledBack],
             Some(Regression::CrashPermanently | Regression::OneOfTwoDies | Regression::Hang) => {
                 if self.is_probed {

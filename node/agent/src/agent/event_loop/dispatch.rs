@@ -259,6 +259,7 @@ impl EventLoop {
             Completion::EnvelopeOpened { digest, result } => {
                 fx.input(Input::EnvelopeOpened { digest, result })
             }
+            Completion::PortChecked(check, state) => control.record_port(&check, state, fx.now()),
             Completion::Registry(nodes) => {
                 if let Some(nodes) = nodes {
                     nodes.iter().for_each(|node| io.coordination.add_seed(node, fx));

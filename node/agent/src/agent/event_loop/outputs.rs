@@ -45,6 +45,10 @@ impl EventLoop {
                 .for_each(|archiver| archiver.request_restore(digest)),
             Effect::FallBack(channel) => fx.input(cairn_core::Input::Unavailable { channel }),
             Effect::SaveFloor(floor) => floor_file::save(self.shared.store.dir(), floor),
+            Effect::CheckPort(check) => fx.spawn(async move {
+                let state = crate::link::check_port(&check.addr).await;
+                Some(Completion::PortChecked(check, state))
+            }),
             Effect::SaveRuns(runs) => io.disk.save(runs_file::FILE, runs),
             Effect::SaveCensus(census) => io.disk.save(census_file::FILE, census),
             Effect::CreateFleetId => {

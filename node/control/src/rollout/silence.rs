@@ -1,0 +1,246 @@
+//! The canaries that were declared down. Silence is unknown: it holds the step, and is no evidence of harm.
+//!
+//! | a lost canary | result |
+//! |---|---|
+//! | returns, and its agent has kept running or was stopped gracefully | excused |
+//! | had only games that ended in order, and is one of a few | left out, like one that has stopped |
+//! | is a sidecar, and was lost while this node was suspended or a partition lasted | left out; the step bakes again |
+//! | returns from a crash or a freeze, or its port is [closed](crate::fleet::Ports) | fails |
+//! | stays silent for [`SILENCE_MAX`], or past the progress deadline | counts as failed while it does |
+//!
+//! A sidecar that stops during a partition cannot report that, and never returns.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::{NodeId, Time};
+use serde::{Deserialize, Serialize};
+
+use super::roster::View;
+use crate::fleet::Member;
+use crate::report::Participation;
+
+const SILENCE_MAX: Duration = Duration::from_secs(120);
+/// The time from a loss until the member is declared down.
+pub(super) const DETECTION_TIME: Duration = Duration::from_secs(10);
+/// The gap between observations after which peers may have given up on this node.
+const SUSPENSION_MIN: Duration = Duration::from_secs(5);
+/// The time within which all losses of one partition or suspension are detected.
+const DETECTION_MAX: Duration = Duration::from_secs(60);
+/// Maximum number of lost canaries that are remembered. Those hold or fail the step, so further ones are ignored.
+const LOST_MAX: usize = 4_096;
+
+/// A canary at its last report. The leader stores this with the evidence, because a sidecar is listed as down for
+/// only a minute.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Canary {
+    pub(super) name: String,
+    pub(super) boot: u64,
+    pub(super) freezes_count: u32,
+    pub(super) is_ephemeral: bool,
+    /// The step in which it was lost.
+    pub(super) step: u8,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Silent,
+    Drained,
+    Excused,
+    /// It stays watched, because the report of a freeze may arrive after the member.
+    Returned,
+}
+
+#[derive(Debug)]
+struct Lost {
+    canary: Canary,
+    state: State,
+    since: Time,
+    /// Whether the step was past its deadline already, which then does not end the silence.
+    was_stalled: bool,
+}
+
+/// The state of the step.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Step {
+    pub(super) index: u8,
+    pub(super) canaries_count: usize,
+    pub(super) is_stalled: bool,
+}
+
+/// The changes of one observation.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Outcome {
+    /// The name and the reason of each canary that fails.
+    pub(super) failures: Vec<(NodeId, String, &'static str)>,
+    /// A sidecar that was excused, so that the step must bake again.
+    pub(super) excused: Option<String>,
+    pub(super) has_new_silence: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Silence {
+    lost: BTreeMap<NodeId, Lost>,
+    /// The boot of each member that was down at the last observation, and the time since which it is.
+    down: BTreeMap<NodeId, (u64, Time)>,
+    observed_at: Option<Time>,
+    /// The first and the last time at which the latest partition or suspension can have cost a member.
+    outage: Option<(Time, Time)>,
+}
+
+/// Returns whether a canary had games, and all of them had ended in order at its last report.
+fn is_drained(part: &Participation) -> bool {
+    let had_games = part.measured.canary.game_ms > 0 || part.measured.baseline.game_ms > 0;
+    had_games && part.servers.count == 0 && part.servers.holds.is_empty()
+}
+
+impl Silence {
+    /// Continues the silences that an earlier leader has stored. Their time begins again.
+    pub(super) fn restore(&mut self, stored: &BTreeMap<NodeId, Canary>, now: Time) {
+        for (node, canary) in stored {
+            let lost = Lost {
+                canary: canary.clone(),
+                state: State::Silent,
+                since: now,
+                was_stalled: false,
+            };
+            self.lost.entry(*node).or_insert(lost);
+        }
+    }
+
+    /// `down` has the members that are down and whose loss counts against the step.
+    pub(super) fn observe<'a>(
+        &mut self,
+        down: impl Iterator<Item = (&'a Member, &'a Participation)>,
+        step: Step,
+        view: &View<'_>,
+    ) -> Outcome {
+        let mut outcome = Outcome::default();
+        self.find_outage(view);
+        self.lost.retain(|node, lost| {
+            let report = view.fleet.get(node).and_then(|member| member.report.as_ref());
+            let is_current = lost.canary.step == step.index || lost.state != State::Silent;
+            is_current && !report.is_some_and(|report| report.is_leaving)
+        });
+        for (member, part) in down {
+            outcome.has_new_silence |= self.add(member, part, step, view.now);
+        }
+        for (node, lost) in &mut self.lost {
+            let was_in_outage =
+                self.outage.is_some_and(|(from, until)| (from..=until).contains(&lost.since));
+            if lost.state == State::Silent
+                && lost.canary.is_ephemeral
+                && was_in_outage
+                && !is_back(node, view)
+            {
+                lost.state = State::Excused;
+                outcome.excused = Some(lost.canary.name.clone());
+            }
+            let failure = lost.follow(node, view);
+            outcome
+                .failures
+                .extend(failure.map(|reason| (*node, lost.canary.name.clone(), reason)));
+        }
+        self.lost.retain(|node, lost| lost.state == State::Silent || view.fleet.contains(node));
+        outcome
+    }
+
+    /// Records a member that is down, and returns whether it has just gone silent.
+    fn add(&mut self, member: &Member, part: &Participation, step: Step, now: Time) -> bool {
+        let is_new = match self.lost.get(&member.node) {
+            Some(known) => known.state == State::Returned,
+            None => self.lost.len() < LOST_MAX,
+        };
+        let (Some(report), Some(boot), true) = (&member.report, member.boot(), is_new) else {
+            return false;
+        };
+        let drained_count = self.lost.values().filter(|lost| lost.state == State::Drained).count();
+        let is_left_out = is_drained(part) && drained_count < (step.canaries_count / 10).max(1);
+        let canary = Canary {
+            name: member.name(),
+            boot,
+            freezes_count: report.freezes_count,
+            is_ephemeral: member.is_ephemeral,
+            step: step.index,
+        };
+        let state = if is_left_out { State::Drained } else { State::Silent };
+        self.lost
+            .insert(member.node, Lost { canary, state, since: now, was_stalled: step.is_stalled });
+        !is_left_out
+    }
+
+    /// A gap in the observations shows a suspension. A member that returns with the same boot shows a partition.
+    fn find_outage(&mut self, view: &View<'_>) {
+        let now = view.now;
+        if self
+            .observed_at
+            .replace(now)
+            .is_some_and(|at| now.since(at) >= SUSPENSION_MIN + view.scan_period)
+        {
+            self.outage = Some((now, now.plus(DETECTION_MAX)));
+        }
+        let down = view.fleet.all().filter(|member| !member.is_leaving());
+        let down =
+            down.filter_map(|member| Some((member.node, (member.boot()?, member.down?.since()))));
+        let earlier = std::mem::replace(&mut self.down, down.collect());
+        let returned = earlier.iter().filter(|(node, (boot, _))| {
+            view.fleet
+                .get(node)
+                .and_then(|member| member.live.as_ref())
+                .is_some_and(|(peer, _)| peer.boot == *boot)
+        });
+        if let Some(since) = returned.map(|(_, (_, since))| *since).min() {
+            let from = Time::ZERO.plus(since.since(Time::ZERO).saturating_sub(DETECTION_MAX));
+            self.outage = Some((from, now.plus(DETECTION_TIME * 2)));
+        }
+    }
+
+    /// Returns whether a member's loss and its return do not count.
+    pub(super) fn is_left_out(&self, node: &NodeId) -> bool {
+        self.lost
+            .get(node)
+            .is_some_and(|lost| matches!(lost.state, State::Drained | State::Excused))
+    }
+
+    /// Returns the silent canaries.
+    pub(super) fn silent(&self) -> impl Iterator<Item = (NodeId, &Canary)> {
+        let silent = self.lost.iter().filter(|(_, lost)| lost.state == State::Silent);
+        silent.map(|(node, lost)| (*node, &lost.canary))
+    }
+
+    /// Returns the length of a canary's silence, if it counts as a failure by now.
+    pub(super) fn overdue(&self, node: &NodeId, is_stalled: bool, now: Time) -> Option<Duration> {
+        let lost = self.lost.get(node)?;
+        let silence = now.since(lost.since) + DETECTION_TIME;
+        (silence >= SILENCE_MAX || is_stalled && !lost.was_stalled).then_some(silence)
+    }
+}
+
+fn is_back(node: &NodeId, view: &View<'_>) -> bool {
+    view.fleet.get(node).is_some_and(|member| member.live.is_some())
+}
+
+impl Lost {
+    /// Follows the member's return, and returns the reason why it has failed, if it has.
+    fn follow(&mut self, node: &NodeId, view: &View<'_>) -> Option<&'static str> {
+        let member = view.fleet.get(node).filter(|member| member.live.is_some());
+        let Some((member, report)) =
+            member.and_then(|member| Some((member, member.report.as_ref()?)))
+        else {
+            let is_closed = self.state == State::Silent
+                && !is_back(node, view)
+                && view.ports.is_closed(node, view.now);
+            return is_closed.then_some("it went down, and its address refuses connections");
+        };
+        let is_same_boot = member.boot() == Some(self.canary.boot);
+        let has_crashed =
+            self.state == State::Silent && member.boot_after_crash() > Some(self.canary.boot);
+        if is_same_boot || self.state == State::Silent {
+            self.state = State::Returned;
+        }
+        let was_frozen = is_same_boot && report.freezes_count > self.canary.freezes_count;
+        has_crashed
+            .then_some("it went down and restarted")
+            .or(was_frozen.then_some("it was frozen"))
+    }
+}
