@@ -194,7 +194,7 @@ impl Regions {
     async fn time_event(&self, round: u32) -> Result<Duration> {
         let (hosts, path) = (
             &self.fleet.hosts()[1..],
-            format!("/v1/events?consumer=round-{round}&topic=benchmark"),
+            format!("/v1/events?consumer=round-{round}&topics=benchmark"),
         );
         try_join_all(hosts.iter().map(|host| host.get(&path))).await?;
         let api =
