@@ -13,6 +13,9 @@ use crate::timeline::{
 /// the leader waited for another canary's games and then for that canary's report.
 const HEALTH_REPORT_LATENCY: Duration = REPORT_LATENCY.saturating_add(Duration::from_secs(1));
 
+/// The fault of an [`Outage`] in which the agent is frozen too.
+pub(crate) const HOST_FROZE: &str = "the host froze";
+
 /// Adds a violation for every step that passed without a healthy bake time, and every rollout that ended wrongly.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     for step in timeline.writes.iter().filter_map(|write| PassedStep::from_write(timeline, write)) {
@@ -42,7 +45,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
 }
 
 /// Checks a rollback for a canary that is down: during the rollout, that canary or the leader must have stopped,
-/// or have been cut off.
+/// or have been cut off or frozen.
 fn false_downtime(timeline: &Timeline, write: &Write) -> Option<Violation> {
     let (base, reason) = (write.base.as_ref()?, &write.directive.reason);
     if base.rollout.as_ref()?.baseline != write.directive.target || !reason.contains("(node.down)")
@@ -55,7 +58,9 @@ fn false_downtime(timeline: &Timeline, write: &Write) -> Option<Violation> {
     let mut nodes = timeline.at(at)?.nodes.iter();
     let accused = nodes.find(|node| reason.contains(&format!(" {}: ", node.name)))?;
     let was_connected = |process| timeline.always(process, (from, at), |_, node| node.side == 0);
-    (was_connected(accused.process) && was_connected(leader)).then(|| Violation {
+    let freeze = format!("{HOST_FROZE} on {}", accused.name);
+    let was_frozen = timeline.outages.iter().any(|outage| outage.description == freeze);
+    (!was_frozen && was_connected(accused.process) && was_connected(leader)).then(|| Violation {
         invariant: "C9",
         at,
         message: format!("{} was never cut off from the leader, but: {reason}", accused.name),

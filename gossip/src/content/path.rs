@@ -111,6 +111,10 @@ impl Paths {
         self.0.remove(peer);
     }
 
+    pub(super) fn is_open(&self, peer: &Peer) -> bool {
+        self.0.contains_key(peer)
+    }
+
     pub(crate) fn record_rtt(&mut self, peer: Peer, rtt: Duration) {
         self.0
             .entry(peer)

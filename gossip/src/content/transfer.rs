@@ -78,8 +78,9 @@ pub(crate) struct Transfer {
 impl Transfer {
     /// Sends as many requests as the limits allow.
     pub(crate) fn pump(&mut self, bundles: &mut Bundles, fx: &mut Effects<'_>) {
-        self.fetches
-            .retain(|_, fetch| bundles.retained.get(&fetch.bundle).is_some_and(|one| one.wanted));
+        self.fetches.retain(|_, fetch| {
+            bundles.retained.get(&fetch.bundle).is_some_and(|one| one.wanted && !one.complete)
+        });
         let mut incomplete: Vec<_> =
             bundles.retained.values_mut().filter(|one| one.wanted && !one.complete).collect();
         incomplete.sort_by_key(|one| (one.priority, one.is_large));
@@ -282,7 +283,7 @@ impl Transfer {
             let path = self.paths.get(peer, now);
             let is_full = self.outstanding_bytes(peer) >= path.window_bytes;
             let busy = self.fetches.values().filter(|fetch| fetch.source == *peer).count();
-            (Standing::of(peer, &path, bundle, now), is_full, busy)
+            ((!self.paths.is_open(peer), Standing::of(peer, &path, bundle, now)), is_full, busy)
         };
         let upstream = bundle.upstream_peer().filter(|peer| !bundle.sources.contains(peer));
         let all = bundle.sources.iter().copied().chain(upstream);
@@ -318,6 +319,11 @@ impl Transfer {
     pub(crate) fn disconnected(&mut self, peer: Peer, bundles: &mut Bundles, fx: &mut Effects<'_>) {
         self.paths.disconnected(&peer);
         self.recipients.disconnected(&peer);
+        // The node becomes a root. With a new rank it could adopt its own child.
+        for upstream in bundles.retained.values_mut().filter_map(|bundle| bundle.upstream.as_mut())
+        {
+            upstream.peer.take_if(|upstream| *upstream == peer);
+        }
         let affected = self.fetches.iter().filter(|(_, fetch)| fetch.source == peer);
         for digest in Vec::from_iter(affected.map(|(digest, _)| *digest)) {
             self.failover(digest, true, bundles, fx);

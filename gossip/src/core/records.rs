@@ -1,5 +1,7 @@
 //! Merges and gossips the channel and bundle records from peers and operators.
 
+use std::collections::BTreeMap;
+
 use crate::types::member::Member;
 use cairn_merkle::Digest;
 
@@ -229,13 +231,19 @@ impl Core {
         self.records.bundles.rollback_targets = self.records.channels.rollback_targets();
         let RecordState { channels, bundles, content, prefetched, relayed, .. } = &mut self.records;
         let only = fx.config.content.fetch_only.as_deref();
-        let priorities = channels.priorities(only, &fx.config.placement.selector(&self.own.node));
+        let selector = fx.config.placement.selector(&self.own.node);
+        let priorities = channels.priorities(only, &selector);
         relayed.retain(|digest| bundles.retained.contains_key(digest));
+        let of_dependents =
+            if relayed.is_empty() { BTreeMap::new() } else { channels.priorities(None, &selector) };
         let priority = |digest: &Digest| {
-            let is_requested = prefetched.contains(digest) || relayed.contains(digest);
-            let requested = is_requested.then_some(Priority::Standby);
-            let kept = only.is_none().then_some(Priority::Other);
-            [priorities.get(digest).copied(), requested, kept].into_iter().flatten().min()
+            let requested = prefetched.contains(digest).then_some(Priority::Standby);
+            let kept = (only.is_none() || relayed.contains(digest)).then_some(Priority::Other);
+            let passed_on = of_dependents.get(digest).filter(|_| relayed.contains(digest));
+            [priorities.get(digest).copied(), requested, kept, passed_on.copied()]
+                .into_iter()
+                .flatten()
+                .min()
         };
         bundles.retain(&channels.referenced(), priority, content, fx);
         if self.records.content.root() != before {

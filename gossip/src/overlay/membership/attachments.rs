@@ -25,6 +25,11 @@ const ANCHORS_MAX: usize = 3;
 pub(super) const DISTANCE_MAX: u8 = 6;
 /// Time before an anchor whose dial has failed is tried again, while another one works.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// An anchor that closes the link so soon after a request counts as refusing it, as one at its limit of links does.
+const REFUSAL_TIME: Duration = Duration::from_secs(1);
+/// The time for which a request stands before it is weakened or withdrawn. Nodes that attach because of each other
+/// would otherwise oscillate at the speed of the network.
+const HOLD_TIME: Duration = Duration::from_secs(2);
 /// An attachment is soft state, because either end may miss the end of a connection.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(20);
 const DEPENDENT_TTL: Duration = Duration::from_secs(60);
@@ -60,7 +65,11 @@ impl Attachments {
 
     pub(super) fn disconnected(&mut self, peer: &Peer, was_open: bool, now: Time) {
         self.dependents.remove(peer);
-        if self.anchors.remove(peer).is_some() && !was_open {
+        if self
+            .anchors
+            .remove(peer)
+            .is_some_and(|(_, at)| !was_open || now.since(at) < REFUSAL_TIME)
+        {
             self.failed.insert(*peer, now);
         }
     }
@@ -114,8 +123,13 @@ impl Membership {
         for (Member { peer, addr }, request) in chosen.into_iter().zip(request.into_iter().cycle())
         {
             let sent = earlier.remove(&peer);
-            let sent =
-                sent.filter(|(sent, at)| *sent == request && now.since(*at) < REFRESH_INTERVAL);
+            let stands = |(sent, at): &(Attachment, Time)| {
+                let is_stronger =
+                    (request.distance, !request.is_relay) < (sent.distance, !sent.is_relay);
+                let period = if *sent == request { REFRESH_INTERVAL } else { HOLD_TIME };
+                !is_stronger && now.since(*at) < period
+            };
+            let sent = sent.filter(stands);
             if sent.is_none() {
                 // Probes keep the link open, so it needs no `Output::Connect`.
                 let frame = Frame::new(Body::Attach(Some(request)));
@@ -128,6 +142,8 @@ impl Membership {
             }
             self.attachments.anchors.insert(peer, sent.unwrap_or((request, now)));
         }
+        let held = earlier.extract_if(.., |_, (_, at)| now.since(*at) < HOLD_TIME);
+        self.attachments.anchors.extend(held);
         earlier.into_keys().for_each(|peer| fx.send(peer, Body::Attach(None), Class::Directive));
     }
 
@@ -148,10 +164,14 @@ impl Membership {
         let mut chosen = Vec::new();
         self.add_anchors(&mut chosen, controllers.iter().map(through_seed), fx);
         if chosen.iter().all(|controller| !self.is_open(&controller.peer)) {
-            self.add_anchors(&mut chosen, configured.iter().cloned(), fx);
-            let open = self.open.iter().filter(|(peer, _)| !self.is_dependent(peer));
-            let open = open.map(|(peer, addr)| Member { peer: *peer, addr: addr.clone() });
-            self.add_anchors(&mut chosen, open.chain(learned), fx);
+            // A dependent is attached already.
+            let is_useful = |Member { peer, .. }: &Member| {
+                !self.is_dependent(peer) || self.attachments.anchors.contains_key(peer)
+            };
+            self.add_anchors(&mut chosen, configured.iter().cloned().filter(is_useful), fx);
+            let open =
+                self.open.iter().map(|(peer, addr)| Member { peer: *peer, addr: addr.clone() });
+            self.add_anchors(&mut chosen, open.chain(learned).filter(is_useful), fx);
         }
         chosen
     }

@@ -54,7 +54,7 @@ pub(super) async fn large_echo(stream: &mut SecureStream, is_reply: bool) -> Res
 
 /// Like [`probe`], and then exchanges a large frame. Each of the two takes at most `limit`.
 pub async fn test_path(
-    addr: &Address,
+    (node, addr): (&str, &Address),
     credentials: &Credentials,
     cluster: Digest,
     limit: Duration,
@@ -62,6 +62,10 @@ pub async fn test_path(
     let Ok((hello, mut stream)) = greet(addr, credentials, cluster, limit).await else {
         return Path::Unreachable;
     };
+    // A private address of another site may belong to another host here.
+    if cairn_gossip::NodeId::of_key(&hello.key).to_string() != node {
+        return Path::Unreachable;
+    }
     if hello.protocol_max < PATH_TEST_PROTOCOL {
         return Path::Working;
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cairn_games::{History, LastRun, Membership, Runs, Tally};
 use cairn_gossip::status::Down;
-use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
+use cairn_gossip::{Address, Input, NodeId, Peer, Replica, Time};
 use cairn_merkle::Digest;
 
 pub(crate) use self::lag::Lag;
@@ -38,6 +38,8 @@ pub(crate) struct Member {
     pub(crate) report: Option<Box<Report>>,
     /// Whether the member never returns once it is down.
     pub(crate) is_ephemeral: bool,
+    /// The time at which this node first knew the member.
+    pub(crate) known_since: Time,
     /// The boot and sequence number of `report`.
     version: Option<(u64, u64)>,
     /// The number of the details that `report` includes, or 0.
@@ -151,6 +153,8 @@ pub(crate) struct Fleet {
     failure_changes: u64,
     /// Whether ephemeral members are omitted: see [`Fleet::lazy`].
     is_partial: bool,
+    /// The times of the first and the latest [`Fleet::advance`].
+    clock: Option<(Time, Time)>,
 }
 
 impl Fleet {
@@ -162,7 +166,16 @@ impl Fleet {
             let report = Some(Box::new(report));
             (
                 node,
-                Member { node, live, down: None, report, is_ephemeral, version: None, details: 0 },
+                Member {
+                    node,
+                    live,
+                    down: None,
+                    report,
+                    is_ephemeral,
+                    known_since: Time::ZERO,
+                    version: None,
+                    details: 0,
+                },
             )
         });
         Fleet { members: members.collect(), ..Fleet::default() }
@@ -172,6 +185,11 @@ impl Fleet {
     /// decisions never depend on them, and most sidecars are never asked about their thousands of siblings.
     pub(crate) fn lazy(is_controller: bool) -> Fleet {
         Fleet { is_partial: true, runs: is_controller.then(BTreeMap::new), ..Fleet::default() }
+    }
+
+    /// Sets the time at which new members count as first known.
+    pub(crate) fn advance(&mut self, now: Time) {
+        self.clock.get_or_insert((now, now)).1 = now;
     }
 
     pub(crate) fn changes_count(&self) -> u64 {
@@ -228,6 +246,8 @@ impl Fleet {
         let version = status.map(|status| (status.boot, status.seq));
         let boot = status.map(|status| status.boot);
         self.retire(replica, known.as_ref().filter(|known| known.boot() != boot));
+        let known_since =
+            known.as_ref().map_or(self.clock.unwrap_or_default().1, |known| known.known_since);
         let was_leaving = known.as_ref().is_some_and(Member::is_leaving);
         let was_active = known.as_ref().is_some_and(|known| known.live.is_some()) && !was_leaving;
         let decode = |bytes: &[u8]| Report::decode(bytes).map(Box::new);
@@ -248,7 +268,8 @@ impl Fleet {
         {
             runs.insert(node, ReportedRuns::of(report, is_ephemeral));
         }
-        let member = Member { node, live, down, report, is_ephemeral, version, details };
+        let member =
+            Member { node, live, down, report, is_ephemeral, known_since, version, details };
         let down_at = down.map(|down| down.since());
         self.vanished.update(&member, was_active, down_at, |name| replica.channel(name).is_some());
         self.failure_changes += u64::from(member.has_failure());

@@ -68,7 +68,16 @@ mod tests {
         }];
         let report = Some(Box::new(Report { channels, is_leaving, ..Report::default() }));
         let (node, live, down, version) = (NodeId([1; 16]), None, None, None);
-        Member { node, live, down, report, is_ephemeral: true, version, details: 0 }
+        Member {
+            node,
+            live,
+            down,
+            report,
+            is_ephemeral: true,
+            known_since: Time::ZERO,
+            version,
+            details: 0,
+        }
     }
 
     #[test]

@@ -249,6 +249,7 @@ impl Control {
     /// Runs the periodic decisions: the election, gates, bake times, expiring kills and epochs.
     pub fn poll(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
         let (mut effects, facts, replica) = (Vec::new(), host.facts(), core.replica());
+        self.fleet.advance(now);
         match replica.config().is_ephemeral && !self.supply.needs_more_suppliers() {
             true => self.fleet.apply_changes(replica),
             false => self.fleet.refresh(replica),

@@ -97,13 +97,18 @@ impl Control {
             usage,
             games: self.monitors.iter().filter_map(|(name, one)| one.report(name)).collect(),
             challenges: self.rollouts.challenges().map(|(of, one)| (of.clone(), one)).collect(),
+            // Only gates read it. Otherwise a pause of the whole fleet would change every report.
+            freezes_count: if rollouts.iter().any(|part| part.included) {
+                replica.freezes_count()
+            } else {
+                0
+            },
             rollouts,
             kills,
             overrides,
             traffic,
             runs,
             verdicts,
-            freezes_count: replica.freezes_count(),
             downloads,
             needs_whole_reports: self.needs_whole_reports(),
             addr: replica.config().addr.to_string(),

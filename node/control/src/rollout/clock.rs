@@ -98,6 +98,12 @@ impl StepClock {
         (self.waited, self.discarded, self.baked_again) = Default::default();
     }
 
+    /// Counts the last part of the bake time as waiting instead.
+    pub(super) fn take_back(&mut self, time: Duration) {
+        let time = time.min(self.baked);
+        (self.baked, self.waited) = (self.baked - time, self.waited + time);
+    }
+
     /// Starts the bake time again. From the second time on, the lost time counts towards the deadline, so that
     /// recurring incidents stall the step.
     pub(super) fn restart(&mut self, cause: Restart) {

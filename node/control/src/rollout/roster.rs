@@ -414,7 +414,7 @@ impl Roster {
         };
         let outcome = self.silence.observe(down.into_iter(), state, view);
         if outcome.has_new_silence {
-            step.baked = step.baked.saturating_sub(silence::DETECTION_TIME);
+            step.take_back(silence::DETECTION_TIME);
         }
         let mut failures = outcome.failures;
         for member in fleet.all().filter(|member| member.report.is_some()) {

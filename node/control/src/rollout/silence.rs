@@ -4,7 +4,7 @@
 //! |---|---|
 //! | returns, and its agent has kept running or was stopped gracefully | excused |
 //! | had only games that ended in order, and is one of a few | left out, like one that has stopped |
-//! | is a sidecar, and was lost while this node was suspended or a partition lasted | left out; the step bakes again |
+//! | is a sidecar, and was lost in a partition or while this node was suspended | left out; the step bakes again |
 //! | returns from a crash or a freeze, or its port is [closed](crate::fleet::Ports) | fails |
 //! | stays silent for [`SILENCE_MAX`], or past the progress deadline | counts as failed while it does |
 //!
@@ -25,8 +25,12 @@ const SILENCE_MAX: Duration = Duration::from_secs(120);
 pub(super) const DETECTION_TIME: Duration = Duration::from_secs(10);
 /// The gap between observations after which peers may have given up on this node.
 const SUSPENSION_MIN: Duration = Duration::from_secs(5);
-/// The time within which all losses of one partition or suspension are detected.
+/// The time within which all losses of one suspension are detected.
 const DETECTION_MAX: Duration = Duration::from_secs(60);
+/// The time after a return within which a canary's report of a freeze arrives.
+const REPORT_MAX: Duration = Duration::from_secs(30);
+/// The time from a member's arrival until its first report is observed.
+const JOIN_TIME: Duration = Duration::from_secs(3);
 /// Maximum number of lost canaries that are remembered. Those hold or fail the step, so further ones are ignored.
 const LOST_MAX: usize = 4_096;
 
@@ -47,7 +51,7 @@ enum State {
     Silent,
     Drained,
     Excused,
-    /// It stays watched, because the report of a freeze may arrive after the member.
+    /// It stays watched for a while, because the report of a freeze may arrive after the member.
     Returned,
 }
 
@@ -55,6 +59,7 @@ enum State {
 struct Lost {
     canary: Canary,
     state: State,
+    /// The time of the loss, or of the return.
     since: Time,
     /// Whether the step was past its deadline already, which then does not end the silence.
     was_stalled: bool,
@@ -86,6 +91,8 @@ pub(super) struct Silence {
     observed_at: Option<Time>,
     /// The first and the last time at which the latest partition or suspension can have cost a member.
     outage: Option<(Time, Time)>,
+    /// A step, and the number of drained canaries that it has left out.
+    drained: (u8, usize),
 }
 
 /// Returns whether a canary had games, and all of them had ended in order at its last report.
@@ -119,7 +126,11 @@ impl Silence {
         self.find_outage(view);
         self.lost.retain(|node, lost| {
             let report = view.fleet.get(node).and_then(|member| member.report.as_ref());
-            let is_current = lost.canary.step == step.index || lost.state != State::Silent;
+            let is_current = match lost.state {
+                State::Silent => lost.canary.step == step.index,
+                State::Returned => view.now.since(lost.since) < REPORT_MAX,
+                State::Drained | State::Excused => true,
+            };
             is_current && !report.is_some_and(|report| report.is_leaving)
         });
         for (member, part) in down {
@@ -132,6 +143,7 @@ impl Silence {
                 && lost.canary.is_ephemeral
                 && was_in_outage
                 && !is_back(node, view)
+                && !view.ports.is_closed(node, view.now)
             {
                 lost.state = State::Excused;
                 outcome.excused = Some(lost.canary.name.clone());
@@ -154,8 +166,9 @@ impl Silence {
         let (Some(report), Some(boot), true) = (&member.report, member.boot(), is_new) else {
             return false;
         };
-        let drained_count = self.lost.values().filter(|lost| lost.state == State::Drained).count();
+        let drained_count = if self.drained.0 == step.index { self.drained.1 } else { 0 };
         let is_left_out = is_drained(part) && drained_count < (step.canaries_count / 10).max(1);
+        self.drained = (step.index, drained_count + usize::from(is_left_out));
         let canary = Canary {
             name: member.name(),
             boot,
@@ -169,7 +182,8 @@ impl Silence {
         !is_left_out
     }
 
-    /// A gap in the observations shows a suspension. A member that returns with the same boot shows a partition.
+    /// A gap in the observations shows a suspension. A member that returns with the same boot shows a partition at
+    /// the time of its loss. If every pod has ended meanwhile, their replacements show it.
     fn find_outage(&mut self, view: &View<'_>) {
         let now = view.now;
         if self
@@ -183,15 +197,23 @@ impl Silence {
         let down =
             down.filter_map(|member| Some((member.node, (member.boot()?, member.down?.since()))));
         let earlier = std::mem::replace(&mut self.down, down.collect());
-        let returned = earlier.iter().filter(|(node, (boot, _))| {
-            view.fleet
-                .get(node)
-                .and_then(|member| member.live.as_ref())
-                .is_some_and(|(peer, _)| peer.boot == *boot)
+        // The fleet may have forgotten a sidecar meanwhile.
+        let silent = self.lost.iter().filter(|(_, lost)| lost.state == State::Silent);
+        let silent = silent.map(|(node, lost)| (*node, (lost.canary.boot, lost.since)));
+        let returned = earlier.into_iter().chain(silent).filter(|(node, (boot, _))| {
+            let live = view.fleet.get(node).and_then(|member| member.live.as_ref());
+            live.is_some_and(|(peer, _)| peer.boot == *boot)
         });
-        if let Some(since) = returned.map(|(_, (_, since))| *since).min() {
-            let from = Time::ZERO.plus(since.since(Time::ZERO).saturating_sub(DETECTION_MAX));
-            self.outage = Some((from, now.plus(DETECTION_TIME * 2)));
+        let lost_at = Vec::from_iter(returned.map(|(_, (_, since))| since));
+        if let Some((first, last)) = lost_at.iter().min().zip(lost_at.iter().max()) {
+            self.outage = Some((before(*first, DETECTION_TIME), last.plus(DETECTION_TIME)));
+        }
+        if self.silent().next().is_some()
+            && view.fleet.live().any(|member| has_run_unseen(member, now))
+        {
+            let until =
+                self.outage.map_or(Time::ZERO, |(_, until)| until).max(before(now, DETECTION_TIME));
+            self.outage = Some((Time::ZERO, until));
         }
     }
 
@@ -216,6 +238,18 @@ impl Silence {
     }
 }
 
+fn before(time: Time, period: Duration) -> Time {
+    Time::ZERO.plus(time.since(Time::ZERO).saturating_sub(period))
+}
+
+/// Returns whether a sidecar has just joined, although its game has run for a while.
+fn has_run_unseen(member: &Member, now: Time) -> bool {
+    let mut games = member.report.iter().flat_map(|report| &report.games);
+    member.is_ephemeral
+        && now.since(member.known_since) <= JOIN_TIME
+        && games.any(|one| member.game_time(&one.channel) >= DETECTION_TIME)
+}
+
 fn is_back(node: &NodeId, view: &View<'_>) -> bool {
     view.fleet.get(node).is_some_and(|member| member.live.is_some())
 }
@@ -227,7 +261,9 @@ impl Lost {
         let Some((member, report)) =
             member.and_then(|member| Some((member, member.report.as_ref()?)))
         else {
-            let is_closed = self.state == State::Silent
+            // A follower may be the only one that a firewall rejects.
+            let is_closed = view.is_leader
+                && self.state == State::Silent
                 && !is_back(node, view)
                 && view.ports.is_closed(node, view.now);
             return is_closed.then_some("it went down, and its address refuses connections");
@@ -235,8 +271,8 @@ impl Lost {
         let is_same_boot = member.boot() == Some(self.canary.boot);
         let has_crashed =
             self.state == State::Silent && member.boot_after_crash() > Some(self.canary.boot);
-        if is_same_boot || self.state == State::Silent {
-            self.state = State::Returned;
+        if self.state != State::Returned {
+            (self.state, self.since) = (State::Returned, view.now);
         }
         let was_frozen = is_same_boot && report.freezes_count > self.canary.freezes_count;
         has_crashed

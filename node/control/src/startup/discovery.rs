@@ -28,6 +28,8 @@ const ANY_HOST: &str = "*";
 pub(crate) struct Discovery {
     /// The members of the last census that have not reconnected; `None` until a census is loaded.
     absent: Option<Census>,
+    /// The addresses that several of its members had, as behind NAT. They identify no host.
+    shared_addrs: BTreeSet<String>,
     /// Whether the last census had any members.
     had_members: bool,
     /// Whether the census may have been lost, so that an empty one proves nothing.
@@ -43,6 +45,7 @@ impl Discovery {
     pub(crate) fn new(expects_hosts: bool) -> Discovery {
         Discovery {
             absent: None,
+            shared_addrs: BTreeSet::new(),
             had_members: false,
             may_be_lost: false,
             supplied_after: None,
@@ -58,6 +61,14 @@ impl Discovery {
             return false;
         }
         self.had_members = !census.is_empty();
+        let mut seen = BTreeSet::new();
+        self.shared_addrs = census
+            .named
+            .iter()
+            .map(|one| &one.addr)
+            .filter(|addr| !seen.insert(*addr))
+            .cloned()
+            .collect();
         census.unnamed.extend((is_lost && self.expects_hosts).then(|| ANY_HOST.to_owned()));
         self.absent = Some(census);
         true
@@ -107,7 +118,7 @@ impl Discovery {
         self.expects_hosts &= !fleet.live().filter_map(|one| one.report.as_deref()).any(is_host);
         if let Some(absent) = &mut self.absent {
             let awaits_any = absent.unnamed.remove(ANY_HOST);
-            remove_present(&mut absent.named, fleet, own);
+            remove_present(&mut absent.named, &self.shared_addrs, fleet, own);
             // One member does not prove that a channel's others are back, until all have had time to dial.
             absent
                 .unnamed
@@ -218,11 +229,17 @@ fn has_games(report: &Report) -> bool {
 }
 
 /// Removes the entries that are members, or whose address a live node has taken over.
-fn remove_present(absent: &mut Vec<CensusEntry>, fleet: &Fleet, (node, own): (NodeId, &Report)) {
+fn remove_present(
+    absent: &mut Vec<CensusEntry>,
+    shared_addrs: &BTreeSet<String>,
+    fleet: &Fleet,
+    (node, own): (NodeId, &Report),
+) {
     let others = fleet.active().filter_map(|member| member.report.as_deref());
     let taken: BTreeSet<&str> = others.chain([own]).map(|report| report.addr.as_str()).collect();
     absent.retain(|one| {
-        one.node != node && !fleet.contains(&one.node) && !taken.contains(one.addr.as_str())
+        let is_replaced = taken.contains(one.addr.as_str()) && !shared_addrs.contains(&one.addr);
+        one.node != node && !fleet.contains(&one.node) && !is_replaced
     });
 }
 

@@ -28,7 +28,7 @@ pub(super) async fn run(status: &Status, files: Option<CredentialFiles>) -> Opti
         return Some(Check::skipped(CHECK, "the agent's credentials are not readable"));
     };
     let test = async |member: &MemberStatus| match member.addr.parse() {
-        Ok(addr) => link::test_path(&addr, &credentials, cluster, TIMEOUT).await,
+        Ok(addr) => link::test_path((&member.node, &addr), &credentials, cluster, TIMEOUT).await,
         Err(_) => Path::Unreachable,
     };
     let paths = join_all(members.iter().take(DIALS_MAX).map(|member| test(member))).await;

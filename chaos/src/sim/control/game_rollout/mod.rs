@@ -136,7 +136,8 @@ impl GameRollout {
     /// Starts the agents, and releases the first version.
     fn release_baseline(&mut self) {
         self.cluster.slots().for_each(|slot| self.start_host(slot));
-        self.run_for(SETTLING);
+        // A sidecar that starts before its seeds has no registry, and must wait for its dials to time out.
+        self.run_for(SETTLING * if self.cluster.world.is_ephemeral(CONTROLLERS) { 3 } else { 1 });
         let target = self.cluster.versions.build(CHANNEL, None, &mut self.rng);
         self.submit(Intent::Release { target, strategy: None, watch: false });
         self.run_for(SETTLING);
@@ -239,7 +240,9 @@ impl GameRollout {
         if self.ending().is_some() {
             return;
         }
-        let spared = self.rng.below(CONTROLLERS + 1);
+        // A host that is lost together with all controllers only holds its step.
+        let needs_witness = self.scenario.regression.is_some_and(Regression::takes_hosts_down);
+        let spared = self.rng.below(CONTROLLERS + usize::from(!needs_witness));
         for slot in (0..CONTROLLERS).filter(|slot| *slot != spared) {
             self.cluster.observer.coverage.count("controller restarted");
             if self.rng.percent(50) {

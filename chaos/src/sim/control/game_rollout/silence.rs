@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::host::is_reached;
 use super::scenario::{Behavior, Disturbance, Regression, Scenario};
 use super::{CONTROLLERS, GameRollout, SETTLING};
+use crate::invariant::c9_games_healthy::HOST_FROZE;
 use crate::sim::world::SimEvent;
 
 /// The seeds in which a healthy version's rollout meets a network outage.
@@ -65,10 +66,11 @@ impl GameRollout {
         if now < self.cluster.world.nodes[slot].paused_until.plus(FREEZE) {
             return;
         }
-        self.record_outage(slot, "the host went down", None);
         if loss == Regression::HostFreezes {
+            self.record_outage(slot, HOST_FROZE, None);
             return self.cluster.world.pause(slot, FREEZE);
         }
+        self.record_outage(slot, "the host went down", None);
         self.cluster.observer.timeline.crashes.push(now);
         self.games[slot].clear();
         self.cluster.stop(slot, (loss == Regression::AgentDies).then_some(OUT_OF_SERVICE));
