@@ -2,7 +2,7 @@
 //! deadline.
 //!
 //! A report is not enough if the leader could act: in a stable fleet, a step with a healthy canary advances,
-//! and a percentage step that has lost its canaries gets new ones.
+//! and a percentage step that has lost its canaries gets new ones. A silent canary first holds it for two minutes.
 
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ const POLL_LATENCY: Duration = Duration::from_secs(1);
 /// Maximum time for a leader to act after the bake time: its predecessor's lease (5 s), a change of watchers
 /// (5 s), staging (2 s) and a report (3 s).
 const LEADER_LATENCY: Duration = Duration::from_secs(15);
+/// The time for which a silent canary holds its step.
+const SILENCE: Duration = Duration::from_secs(120);
 
 /// Adds a violation for every status check that finds a rollout overdue.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
@@ -77,10 +79,27 @@ fn is_unreported(
     !is_reported && timeline.always(check.agent, (from, check.at), is_same_step)
 }
 
+/// Whether a canary of this step has crashed, and has not returned.
+fn has_lost_canary(timeline: &Timeline, at: Time, directive: &Directive) -> bool {
+    let Some(now) = timeline.at(at) else { return false };
+    let is_lost = |node: &NodeState| {
+        let is_canary =
+            running_rollout(node, &directive.channel).is_some_and(|(known, rollout)| {
+                known.target == directive.target && node.is_canary(&known.channel, rollout)
+            });
+        is_canary && now.nodes.iter().all(|live| live.id != node.id)
+    };
+    let crashes = timeline.crashes.iter().filter(|crash| **crash <= at);
+    let mut fleets =
+        crashes.filter_map(|crash| timeline.at(before(*crash, Duration::from_micros(1))));
+    fleets.any(|fleet| fleet.nodes.iter().any(|node| is_lost(node)))
+}
+
 /// Whether a leader could have advanced the step or replaced its canaries, and has written nothing.
 fn is_stuck(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Rollout) -> bool {
+    let hold = if has_lost_canary(timeline, at, directive) { SILENCE } else { Duration::ZERO };
     let (channel, from) =
-        (&directive.channel, before(at, millis(rollout.bake_ms) + LEADER_LATENCY));
+        (&directive.channel, before(at, millis(rollout.bake_ms) + LEADER_LATENCY + hold));
     let has_percentage = rollout
         .steps
         .iter()
