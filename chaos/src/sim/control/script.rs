@@ -98,7 +98,8 @@ impl Script {
         target
     }
 
-    /// Cuts off a host without games several times while all others bake. Returns whether the rollout completes.
+    /// Cuts off a host without games several times while all others bake. Returns whether the rollout
+    /// completes, and the first controller has kept every other host as a member.
     fn rollout_survives_returns(&mut self, isolated: usize) -> bool {
         self.release();
         let target = self.0.versions.build(CHANNEL, None, &mut self.0.rng);
@@ -111,7 +112,19 @@ impl Script {
             self.0.world.break_links_across();
             self.wait(Duration::from_secs(absence));
             self.0.world.heal();
-            self.wait(Duration::from_secs(15));
+            let end = self.0.world.now.plus(Duration::from_secs(15));
+            let keeps_members = |cluster: &Cluster| {
+                let nodes = &cluster.world.nodes;
+                let mut others =
+                    cluster.running().into_iter().filter(|slot| ![0, isolated].contains(slot));
+                nodes[0].agent.as_ref().is_some_and(|agent| {
+                    others.all(|slot| agent.replica().member(&nodes[slot].own.node).is_some())
+                })
+            };
+            self.until(|cluster| cluster.world.now >= end || !keeps_members(cluster));
+            if !keeps_members(&self.0) {
+                return false;
+            }
         }
         self.wait(Duration::from_secs(180));
         self.0.serves(&target)

@@ -168,7 +168,11 @@ impl Membership {
             let is_useful = |Member { peer, .. }: &Member| {
                 !self.is_dependent(peer) || self.attachments.anchors.contains_key(peer)
             };
-            self.add_anchors(&mut chosen, configured.iter().cloned().filter(is_useful), fx);
+            self.add_anchors(
+                &mut chosen,
+                configured.iter().filter(|seed| is_useful(seed)).cloned(),
+                fx,
+            );
             let open =
                 self.open.iter().map(|(peer, addr)| Member { peer: *peer, addr: addr.clone() });
             self.add_anchors(&mut chosen, open.chain(learned).filter(is_useful), fx);
