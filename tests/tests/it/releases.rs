@@ -195,6 +195,9 @@ async fn incompatible_version_rolls_back_in_first_step() -> Result<()> {
     Ok(())
 }
 
+/// The time for which a dead canary holds its step. Its proxy still accepts connections, so it is only silent.
+const SILENCE: std::time::Duration = std::time::Duration::from_secs(120);
+
 /// The worst case: the canary is also the status aggregator, and dies before its first report.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
@@ -213,12 +216,12 @@ async fn dead_canary_triggers_rollback() -> Result<()> {
     let canaries = activated_by(&fleet, "1.1.0")?;
     ensure!(canaries == [canary], "expected canary {canary}, got {canaries:?}");
     let other = usize::from(canary == 0);
-    let cli = fleet.cli(other)?.timeout(TIMEOUT);
+    let cli = fleet.cli(other)?.timeout(SILENCE + TIMEOUT);
     let stderr = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
-    ensure!(stderr.contains("has been down"), "{stderr}");
+    ensure!(stderr.contains("has been silent"), "{stderr}");
     // A later query reports the same result.
     let stderr = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
-    ensure!(stderr.contains("has been down"), "{stderr}");
+    ensure!(stderr.contains("has been silent"), "{stderr}");
     await_live(&fleet, "1.0.0").await
 }
 
@@ -271,7 +274,7 @@ async fn rollout_continues_after_leader_dies() -> Result<()> {
     let leader = fleet.leader().await?;
     fleet.agents[leader].kill().await?;
     let other = usize::from(leader == 0);
-    fleet.cli(other)?.timeout(TIMEOUT).ok("rollout status --watch").await?;
+    fleet.cli(other)?.timeout(SILENCE + TIMEOUT).ok("rollout status --watch").await?;
     await_live(&fleet, "1.1.0").await?;
     fleet.agents[leader].start().await?;
     await_live(&fleet, "1.1.0").await?;

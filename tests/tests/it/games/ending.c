@@ -17,7 +17,10 @@ int main(int argc, char **argv) {
     }
     const char *how = argv[4];
     int status = atoi(argv[5]);
-    if (strcmp(how, "close") == 0) {
+    if (strcmp(how, "play") == 0) {
+        /* A run of under two seconds is no match. */
+        sleep(3);
+    } else if (strcmp(how, "close") == 0) {
         ((void (*)(void *))dlsym(library, "cairn_close"))(rules);
     } else if (strcmp(how, "fork") == 0) {
         if (fork() == 0) {

@@ -139,7 +139,7 @@ async fn a_declared_match_that_crashes_holds_a_step_without_any_baseline() -> Re
     play(&cluster, "match:arena", "exit", 143).await?;
     await_progress(&cluster, &["waiting until match:arena ends cleanly or evaluates rules"])
         .await?;
-    play(&cluster, "match:arena", "close", 0).await?;
+    play(&cluster, "match:arena", "play", 0).await?;
     eventually(async || {
         let status = cluster.cli(0)?.ok("rollout status").await?;
         assert_contains(&status, &["canaries 1 of 2 crashed"])?;
