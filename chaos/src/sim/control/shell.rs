@@ -208,7 +208,7 @@ impl Cluster {
         }
     }
 
-    /// A machine whose agent is down refuses connections. One that is lost, switched off or cut off does not answer.
+    /// A machine whose agent is down refuses connections. One that is lost, powered off or partitioned does not answer.
     pub(super) fn check_port(&mut self, slot: usize, check: &PortCheck) {
         let (to, network) = (index_of(&check.addr), &self.world.network);
         let answers = network.is_dialable(slot, to)
