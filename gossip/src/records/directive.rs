@@ -199,7 +199,8 @@ impl Directive {
     pub fn encode(&self) -> Result<Bytes, Fault> {
         let encoded = match &self.delegation {
             _ if self.format == EXTENDED_FORMAT => {
-                postcard::to_stdvec(&(self, self.extensions().encode()))
+                let fields = Directive { quarantined: self.encoded_quarantine(), ..self.clone() };
+                postcard::to_stdvec(&(fields, self.extensions().encode()))
             }
             None => postcard::to_stdvec(self),
             Some(delegation) => postcard::to_stdvec(&(self, delegation)),
@@ -270,12 +271,16 @@ impl Directive {
             .map(|rollout| (rollout.limits.clone(), rollout.widened))
             .unwrap_or_default();
         let (delegation, lineage) = (self.delegation.clone(), self.lineage.clone());
-        Extensions { delegation, limits, widened, deleted: self.deleted, lineage }
+        let spares_first = lineage.spared.is_some();
+        Extensions { delegation, limits, widened, deleted: self.deleted, lineage, spares_first }
     }
 
-    fn with_extensions(self, fields: &Fields) -> Result<Directive, Fault> {
-        let Extensions { delegation, limits, widened, deleted, lineage } =
+    fn with_extensions(mut self, fields: &Fields) -> Result<Directive, Fault> {
+        let Extensions { delegation, limits, widened, deleted, mut lineage, spares_first } =
             Extensions::decode("directive", fields)?;
+        if spares_first && !self.quarantined.is_empty() {
+            lineage.spared = Some(Box::new(self.quarantined.remove(0)));
+        }
         let rollout = self.rollout.map(|rollout| Rollout { limits, widened, ..rollout });
         Ok(Directive { rollout, delegation, deleted, lineage, ..self })
     }
@@ -299,7 +304,8 @@ impl Directive {
             return Err(Fault::Malformed { subject: "directive", reason });
         }
         check_limit("previous versions", self.prior.len(), PRIOR_MAX)?;
-        check_limit("quarantined versions", self.quarantined.len(), QUARANTINED_MAX)?;
+        let quarantined_count = self.quarantined.len() + usize::from(self.lineage.spared.is_some());
+        check_limit("quarantined versions", quarantined_count, QUARANTINED_MAX)?;
         if let Some(rollout) = &self.rollout {
             let malformed = |reason| Fault::Malformed { subject: "directive", reason };
             rollout.check(&self.target).map_err(malformed)?;

@@ -302,6 +302,12 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let sample = from_hex(include_str!("golden/directive-4-unreported.hex"));
     assert_eq!(hex(&unreported.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(unreported));
+    let mut withdrawal = staged.clone();
+    let spared = cairn_gossip::directive::Quarantined::new(&staged.target, "silent");
+    withdrawal.lineage.spared = Some(Box::new(spared));
+    let sample = from_hex(include_str!("golden/directive-4-spared.hex"));
+    assert_eq!(hex(&withdrawal.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(withdrawal));
     let tombstone = Directive { format: 4, delegation: None, deleted: true, ..delegated };
     let actual = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
     let samples: Vec<&str> = include_str!("golden/directive-4.hex").lines().collect();

@@ -109,6 +109,16 @@ fn unrequested_rollout_is_withdrawn_at_any_step() {
 }
 
 #[test]
+fn bridge_does_not_retry_a_rollback_without_quarantine() {
+    let mut incident = Incident::after([1]);
+    incident.apply(&staged(2), 2);
+    incident.leader_step(RolloutAction::Withdraw);
+    let current = incident.current();
+    assert_eq!((current.version.as_deref(), &current.quarantined[..]), (Some("1.0.0"), &[][..]));
+    assert!(staged(2).is_recorded(&site(), &current, true));
+}
+
+#[test]
 fn bridge_withdraws_only_running_rollouts_of_its_site() {
     let mut incident = Incident::after([1]);
     incident.apply(&staged(2), 2);

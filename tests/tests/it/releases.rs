@@ -195,8 +195,9 @@ async fn incompatible_version_rolls_back_in_first_step() -> Result<()> {
     Ok(())
 }
 
-/// The time for which a dead canary holds its step. Its proxy still accepts connections, so it is only silent.
-const SILENCE: std::time::Duration = std::time::Duration::from_secs(120);
+/// The progress deadline, until which a dead canary holds its step. Its proxy still accepts connections, so it is
+/// only silent.
+const DEADLINE: [&str; 2] = ["--progress-deadline", "30s"];
 
 /// The worst case: the canary is also the status aggregator, and dies before its first report.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -211,12 +212,12 @@ async fn dead_canary_triggers_rollback() -> Result<()> {
     let canary = aggregator(&fleet).await?;
     let steps = format!("label={},100%", fleet.agents[canary].name());
     let steps = ["--steps", &steps, "--bake", "10m", "--reason", "more"];
-    fleet.cli(canary)?.ok(&[&["rollout", "1.1.0"][..], &steps].concat()).await?;
+    fleet.cli(canary)?.ok(&[&["rollout", "1.1.0"][..], &steps, &DEADLINE].concat()).await?;
     fleet.agents[canary].kill().await?;
     let canaries = activated_by(&fleet, "1.1.0")?;
     ensure!(canaries == [canary], "expected canary {canary}, got {canaries:?}");
     let other = usize::from(canary == 0);
-    let cli = fleet.cli(other)?.timeout(SILENCE + TIMEOUT);
+    let cli = fleet.cli(other)?.timeout(TIMEOUT * 2);
     let stderr = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
     ensure!(stderr.contains("has been silent"), "{stderr}");
     // A later query reports the same result.
@@ -269,12 +270,15 @@ async fn rollout_continues_after_leader_dies() -> Result<()> {
     await_members(&fleet).await?;
     // The leader may be in the current step. Its death then counts as one failure, and one canary remains.
     let steps = ["--steps", "50%,75%,100%", "--max-failing", "1", "--bake", "2s"];
-    fleet.cli(0)?.ok(&[&["rollout", "1.1.0", "--reason", "more"][..], &steps].concat()).await?;
+    fleet
+        .cli(0)?
+        .ok(&[&["rollout", "1.1.0", "--reason", "more"][..], &steps, &DEADLINE].concat())
+        .await?;
 
     let leader = fleet.leader().await?;
     fleet.agents[leader].kill().await?;
     let other = usize::from(leader == 0);
-    fleet.cli(other)?.timeout(SILENCE + TIMEOUT).ok("rollout status --watch").await?;
+    fleet.cli(other)?.timeout(TIMEOUT * 2).ok("rollout status --watch").await?;
     await_live(&fleet, "1.1.0").await?;
     fleet.agents[leader].start().await?;
     await_live(&fleet, "1.1.0").await?;

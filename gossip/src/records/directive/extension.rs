@@ -26,6 +26,7 @@ const EXPECTS_RECEIPT: u16 = 14;
 const ROLLS_BACK_ON_STALL: u16 = 15;
 const UNREPORTED: u16 = 16;
 const REVISION: u16 = 18;
+const SPARES_FIRST: u16 = 20;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -38,6 +39,8 @@ pub(super) struct Extensions {
     pub(super) widened: u16,
     pub(super) deleted: bool,
     pub(super) lineage: Lineage,
+    /// The first entry of the quarantine list is [`Lineage::spared`].
+    pub(super) spares_first: bool,
 }
 
 impl Extensions {
@@ -56,6 +59,7 @@ impl Extensions {
             field(ROLLS_BACK_ON_STALL, self.limits.rolls_back_on_stall.then_some(())),
             field(UNREPORTED, Some(&self.lineage.unreported).filter(|all| !all.is_empty())),
             field(REVISION, self.lineage.revision.as_ref()),
+            field(SPARES_FIRST, self.spares_first.then_some(())),
         ]
         .into_iter()
         .flatten()
@@ -88,6 +92,7 @@ impl Extensions {
                 ROLLS_BACK_ON_STALL => found.limits.rolls_back_on_stall = true,
                 UNREPORTED => found.lineage.unreported = value(subject, bytes)?,
                 REVISION => found.lineage.revision = Some(value(subject, bytes)?),
+                SPARES_FIRST => found.spares_first = true,
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");

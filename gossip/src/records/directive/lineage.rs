@@ -6,7 +6,7 @@
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::records::directive::Directive;
+use crate::records::directive::{Directive, Quarantined};
 use crate::records::head::BundleRef;
 
 /// Maximum rollback history. It exceeds Helm's revision history and the controllers' version retention.
@@ -25,6 +25,9 @@ pub struct Lineage {
     pub unreported: Vec<Unreported>,
     /// The source revision of a released version, from which its content can be published again if it is lost.
     pub revision: Option<String>,
+    /// The version that the leader has rolled back without a quarantine. Agents before 0.8 refuse such a rollback,
+    /// so this is encoded as the first entry of the quarantine list, with a field that they skip.
+    pub spared: Option<Box<Quarantined>>,
 }
 
 /// A rollback whose command has not reported success.
@@ -38,6 +41,11 @@ pub struct Unreported {
 }
 
 impl Directive {
+    /// Returns the quarantine list as it is encoded: see [`Lineage::spared`].
+    pub(super) fn encoded_quarantine(&self) -> Vec<Quarantined> {
+        self.lineage.spared.as_deref().into_iter().chain(&self.quarantined).cloned().collect()
+    }
+
     /// Returns the rollback candidates that precede the target, latest first.
     pub fn line(&self) -> Vec<BundleRef> {
         let plan = self.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());

@@ -248,7 +248,7 @@ pub enum RolloutAction {
     Advance,
     /// Returns all nodes to the baseline, and quarantines the version.
     RollBack,
-    /// Like `RollBack`, without the quarantine. Agents before 0.8 accept it only with
+    /// Like `RollBack`, without the quarantine. Agents before 0.8 see one, unless the plan has
     /// [`Limits::rolls_back_on_stall`].
     Withdraw,
     /// The same step with more canaries: the new [`Rollout::widened`].
@@ -276,8 +276,8 @@ impl Directive {
         let rollout = self.rollout.as_ref()?;
         let plan = self.plan.clone().unwrap_or_else(|| Box::new(signed.clone()));
         let last_generation = Directive::peek(&plan.body)?.1.saturating_add(PLAN_SPAN);
-        let is_extended =
-            self.format == EXTENDED_FORMAT || matches!(action, RolloutAction::Widen(_));
+        let is_extended = self.format == EXTENDED_FORMAT
+            || matches!(action, RolloutAction::Widen(_) | RolloutAction::Withdraw);
         let mut next = Directive {
             format: if is_extended { EXTENDED_FORMAT } else { DIRECTIVE_FORMAT },
             generation: self.generation + 1,
@@ -316,10 +316,13 @@ impl Directive {
                 next.target = rollout.baseline.clone();
                 next.prior = prior_versions(next.prior, &rollout.baseline.digest);
                 next.quarantined = unquarantine(next.quarantined, &rollout.baseline.digest);
-                if action == RolloutAction::RollBack {
+                let is_withdrawal = action == RolloutAction::Withdraw;
+                if !(is_withdrawal && rollout.limits.rolls_back_on_stall) {
                     let abandoned = Quarantined::new(&self.target, &next.reason);
                     next.quarantined =
                         abandoned.prepend_to(next.quarantined, &rollout.baseline.digest);
+                    next.lineage.spared = (is_withdrawal && !next.quarantined.is_empty())
+                        .then(|| Box::new(next.quarantined.remove(0)));
                 }
             }
         }
@@ -353,6 +356,7 @@ impl Directive {
         };
         let same = self.target == plan.target
             && self.prior == plan.prior
+            && self.lineage.spared.is_none()
             && digests(&self.quarantined) == digests(&plan.quarantined);
         // Each canary replacement takes a generation, so the extended format only bounds their number.
         let is_extended = self.format == EXTENDED_FORMAT;
@@ -384,10 +388,12 @@ impl Directive {
                 let quarantined =
                     abandoned.prepend_to(plan.quarantined.clone(), &planned.baseline.digest);
                 let unchanged = unquarantine(plan.quarantined.clone(), &planned.baseline.digest);
-                let is_withdrawal = digests(&self.quarantined) == digests(&unchanged);
+                let encoded = digests(&self.encoded_quarantine());
+                let is_withdrawal =
+                    planned.limits.rolls_back_on_stall && encoded == digests(&unchanged);
                 self.target == planned.baseline
                     && self.prior == prior_versions(plan.prior.clone(), &planned.baseline.digest)
-                    && (digests(&self.quarantined) == digests(&quarantined) || is_withdrawal)
+                    && (encoded == digests(&quarantined) || is_withdrawal)
             }
         };
         if is_valid {
@@ -529,9 +535,16 @@ mod tests {
     fn leader_can_roll_back_without_quarantine() {
         let plan = plan();
         let withdrawal = successor(&plan, RolloutAction::Withdraw);
+        let encoded = withdrawal.encode().unwrap();
+        assert_eq!(Directive::decode(&encoded).unwrap(), withdrawal);
         assert_eq!((withdrawal.check_plan(&plan), withdrawal.target), (Ok(()), version(2)));
         assert_eq!(withdrawal.quarantined, []);
-        assert_eq!(successor(&plan, RolloutAction::RollBack).check_plan(&plan), Ok(()));
+
+        // An agent of 0.7 skips the field, and accepts only the list of an ordinary rollback.
+        let (skipped, _) = postcard::take_from_bytes::<Directive>(&encoded).unwrap();
+        let rollback = successor(&plan, RolloutAction::RollBack);
+        assert_eq!(skipped.quarantined, rollback.quarantined);
+        assert_eq!((skipped.check_plan(&plan), rollback.check_plan(&plan)), (Ok(()), Ok(())));
     }
 
     #[test]

@@ -127,6 +127,7 @@ impl Change {
                     expects_receipt: self.writer == ROLLBACK,
                     unreported: if is_release { Vec::new() } else { receipt::unreported(current) },
                     revision: self.revision.clone().filter(|text| is_release && !text.is_empty()),
+                    spared: None,
                 };
             }
         }

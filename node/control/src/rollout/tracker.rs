@@ -22,13 +22,15 @@ use super::game_gates::is_few;
 use super::identity;
 use super::metric_gates::{GateState, MetricGate, Query, Reading};
 use super::roster::{Roster, View};
-use crate::report::{LEVEL_RUNS, RelayedFailure};
+use crate::report::RelayedFailure;
 
 /// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and
 /// the coordinator.
 const RELAYED_MAX: usize = 64;
 /// Time that a leader has to roll back a stalled step, before the stall is reported.
 const ROLLBACK_MARGIN: Duration = Duration::from_secs(30);
+/// The same for a step that its deadline can fail, because canaries are silent.
+const SILENCE_MARGIN: Duration = Duration::from_secs(5);
 /// Interval at which the leader checks confirmations. A check costs O(members), so it grows with the fleet.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(20);
 const CHECK_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
@@ -273,7 +275,11 @@ impl Rollouts {
             let version = &directive.target.version;
             return Some(format!("the rollout of {version} has failed: {}", tracked.detail));
         }
-        let margin = ROLLBACK_MARGIN * rollout.limits.rolls_back_on_stall.into();
+        let margin = match tracked.roster.silence.silent().next() {
+            _ if rollout.limits.rolls_back_on_stall => ROLLBACK_MARGIN,
+            Some(_) => SILENCE_MARGIN,
+            None => Duration::ZERO,
+        };
         tracked.step.is_stalled(rollout, margin).then(|| {
             let step = cairn_types::channels::Rollout::from(rollout).step_label();
             let unmoved = match tracked.health {
@@ -367,7 +373,7 @@ impl RolloutState {
         let is_stuck =
             view.is_leader && !is_paused && self.step.is_stalled(rollout, Duration::ZERO);
         self.ending = RolloutAction::RollBack;
-        self.apply_silence(rollout, view);
+        self.apply_silence(rollout);
         // At the deadline, silent canaries count as failed in the next observation.
         let is_decided = self.health == Health::Failing
             || (self.health == Health::Healthy && self.is_confirmed)
@@ -380,19 +386,15 @@ impl RolloutState {
         }
     }
 
-    /// Spares the quarantine the first time that a version fails only by silence, unless some member would refuse
-    /// such a rollback.
-    fn apply_silence(&mut self, rollout: &Rollout, view: &View<'_>) {
+    /// Spares the quarantine the first time that a version fails only by silence.
+    fn apply_silence(&mut self, rollout: &Rollout) {
         let Roster { evidence, nodes, first_generation, .. } = &mut self.roster;
         let is_ending =
             !evidence.failures.contains_key(&BREACH) && fails_by_silence(rollout, nodes);
         let is_repeated = evidence.record_withdrawal(*first_generation, is_ending);
-        let mut reports = view.fleet.all().filter_map(|member| member.report.as_ref());
         if is_ending && is_repeated {
             self.detail += "; canaries were lost in an earlier attempt too";
-        } else if is_ending
-            && (rollout.limits.rolls_back_on_stall || reports.all(|one| one.level >= LEVEL_RUNS))
-        {
+        } else if is_ending {
             self.ending = RolloutAction::Withdraw;
         }
     }
