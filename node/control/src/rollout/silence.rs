@@ -31,6 +31,8 @@ const DETECTION_MAX: Duration = Duration::from_secs(60);
 const REPORT_MAX: Duration = Duration::from_secs(30);
 /// The time from a member's arrival until its first report is observed.
 const JOIN_TIME: Duration = Duration::from_secs(3);
+/// The time within which the sidecars of one partition join after it has ended.
+const REJOIN_MAX: Duration = Duration::from_secs(20);
 /// Maximum number of lost canaries that are remembered. Those hold or fail the step, so further ones are ignored.
 const LOST_MAX: usize = 4_096;
 
@@ -91,8 +93,25 @@ pub(super) struct Silence {
     observed_at: Option<Time>,
     /// The first and the last time at which the latest partition or suspension can have cost a member.
     outage: Option<(Time, Time)>,
+    late_joins: LateJoins,
     /// A step, and the number of drained canaries that it has left out.
     drained: (u8, usize),
+}
+
+/// The sidecars that joined long after their start. They suggest a partition, but may be late for other reasons, so
+/// they excuse the losses of each step only once.
+#[derive(Debug, Default)]
+struct LateJoins {
+    /// The step, and the time of its first late join.
+    first: Option<(u8, Time)>,
+}
+
+impl LateJoins {
+    /// Records a late join, and returns whether it belongs to the step's first group.
+    fn admit(&mut self, step: u8, now: Time) -> bool {
+        self.first.take_if(|(earlier, _)| *earlier != step);
+        now.since(self.first.get_or_insert((step, now)).1) <= REJOIN_MAX
+    }
 }
 
 /// Returns whether a canary had games, and all of them had ended in order at its last report.
@@ -123,7 +142,7 @@ impl Silence {
         view: &View<'_>,
     ) -> Outcome {
         let mut outcome = Outcome::default();
-        self.find_outage(view);
+        self.find_outage(step.index, view);
         self.lost.retain(|node, lost| {
             let report = view.fleet.get(node).and_then(|member| member.report.as_ref());
             let is_current = match lost.state {
@@ -183,8 +202,8 @@ impl Silence {
     }
 
     /// A gap in the observations shows a suspension. A member that returns with the same boot shows a partition at
-    /// the time of its loss. If every pod has ended meanwhile, their replacements show it.
-    fn find_outage(&mut self, view: &View<'_>) {
+    /// the time of its loss. If every pod has ended meanwhile, their [replacements](LateJoins) show it.
+    fn find_outage(&mut self, step: u8, view: &View<'_>) {
         let now = view.now;
         if self
             .observed_at
@@ -210,6 +229,7 @@ impl Silence {
         }
         if self.silent().next().is_some()
             && view.fleet.live().any(|member| has_run_unseen(member, now))
+            && self.late_joins.admit(step, now)
         {
             let until =
                 self.outage.map_or(Time::ZERO, |(_, until)| until).max(before(now, DETECTION_TIME));
@@ -278,5 +298,18 @@ impl Lost {
         has_crashed
             .then_some("it went down and restarted")
             .or(was_frozen.then_some("it was frozen"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_joins_excuse_one_outage_of_each_step() {
+        let mut joins = LateJoins::default();
+        let admitted = [(0, 100), (0, 110), (0, 125), (0, 900), (1, 901), (1, 960)]
+            .map(|(step, seconds)| joins.admit(step, Time::from_millis(seconds * 1_000)));
+        assert_eq!(admitted, [true, true, false, false, true, false]);
     }
 }
