@@ -50,3 +50,15 @@ fn dial_out_hosts_keep_every_invariant_under_faults() {
         assert!(report.violations.is_empty(), "{report}");
     }
 }
+
+#[test]
+#[ignore = "slow: a large fleet"]
+fn dial_out_hosts_release_roll_back_and_kill_although_the_leader_dies() {
+    let mut stages = Vec::new();
+    control::large_behind_nat(1, 60, &mut |stage| stages.push(stage.name))
+        .expect("every stage completes");
+    assert_eq!(
+        stages,
+        ["all have joined", "staged rollout without its leader", "rollback", "kill"]
+    );
+}

@@ -29,7 +29,7 @@ options:
   --disasters     lose zones and every disk, with small logs, sidecars and a timer, on 6 nodes
   --jobs N        threads for --seeds (default 2)
   --nodes N       nodes of the fleet (default 5)
-  --dial-out N    with --seed or --seeds: all but the first N nodes can only dial out
+  --dial-out N    all but the first N nodes can only dial out; with --rollout, all but the controllers
   --minutes N     virtual minutes with faults (default 10)
   --days N        days of restarts and replaced hosts instead, with epochs as in the agent
   --only A,B      inject only these faults of the seed's schedule

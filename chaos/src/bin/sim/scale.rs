@@ -29,9 +29,11 @@ pub(crate) fn elastic(options: &Options) -> ExitCode {
 
 pub(crate) fn rollout(options: &Options) -> ExitCode {
     let nodes = options.nodes.unwrap_or(5_000);
-    match sim::control::large(options.first, nodes, &mut |stage| {
-        println!("figure: {nodes} nodes: {stage}")
-    }) {
+    let run = match options.config.dial_out_from {
+        Some(_) => sim::control::large_behind_nat,
+        None => sim::control::large,
+    };
+    match run(options.first, nodes, &mut |stage| println!("figure: {nodes} nodes: {stage}")) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             println!("{failure}");

@@ -1,4 +1,4 @@
-//! A staged rollout and a rollback on a large fleet of sidecars, without faults.
+//! A staged rollout and a rollback on a large fleet of sidecars. The only fault is the death of the leader.
 //!
 //! A timeline of thousands of nodes would not fit into memory, so each result is compared with what the nodes serve.
 
@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use cairn_control::command::plan;
 use cairn_gossip::{BundleRef, Step, Time};
+use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
 
-use super::client::{Intent, Request};
+use super::client::{Intent, RULES, Request};
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
+use super::process::Process;
 use super::{CHANNELS, Config};
 use crate::sim::config::Faults;
 use crate::sim::rng::Rng;
@@ -57,6 +59,40 @@ pub fn large(seed: u64, nodes: u32, completed: &mut dyn FnMut(Stage)) -> Result<
     Ok(())
 }
 
+/// Like [`large`], with sidecars that can only dial out. The leader dies for good during the rollout, and a kill
+/// follows the rollback.
+///
+/// # Errors
+/// See [`large`].
+pub fn large_behind_nat(
+    seed: u64,
+    nodes: u32,
+    completed: &mut dyn FnMut(Stage),
+) -> Result<(), String> {
+    let config = Config { dial_out_from: Some(CONTROLLERS as u32), ..config(nodes) };
+    let (mut cluster, [first, second]) = joined(seed, &config, None, completed)?;
+    let leader = cluster.etcd.leader().and_then(|(process, _)| cluster.slot_of(process));
+    let leader = leader.ok_or("no controller leads")?;
+    let survivor = (leader + 1) % CONTROLLERS;
+    let commands_count = cluster.begin_command(survivor, staged(&second)?);
+    cluster.run_until("first step", |cluster| {
+        cluster.served().any(|digest| digest == Some(second.digest))
+    })?;
+    cluster.crash(leader, true);
+    completed(cluster.end_command("staged rollout without its leader", commands_count, &second)?);
+
+    let commands_count = cluster.begin_command(survivor, ROLLBACK);
+    completed(cluster.end_command("rollback", commands_count, &first)?);
+    let kill = Intent::Kill { rule: RULES[0], lasts_ms: None };
+    let commands_count = cluster.begin_command(survivor, kill);
+    completed(cluster.end_command("kill", commands_count, &first)?);
+    let has_kill = |process: &Process| !process.truth.kills.is_empty();
+    match cluster.processes.iter().flatten().all(has_kill) {
+        true => Ok(()),
+        false => Err("the kill succeeded before every node had it".to_owned()),
+    }
+}
+
 /// Runs the stages of [`large`] before the rollback. Also returns the first version.
 pub(super) fn rolled_out(
     seed: u64,
@@ -64,14 +100,33 @@ pub(super) fn rolled_out(
     bug: Option<crate::sim::Bug>,
     completed: &mut dyn FnMut(Stage),
 ) -> Result<(Cluster, BundleRef), String> {
-    let config = Config { nodes_max: nodes.max(CONTROLLERS as u32 + 1), ..Config::default() };
+    let (mut cluster, [first, second]) = joined(seed, &config(nodes), bug, completed)?;
+    completed(cluster.command("staged rollout", staged(&second)?, &second)?);
+    Ok((cluster, first))
+}
+
+fn config(nodes: u32) -> Config {
+    Config { nodes_max: nodes.max(CONTROLLERS as u32 + 1), ..Config::default() }
+}
+
+fn staged(target: &BundleRef) -> Result<Intent, String> {
+    let strategy = plan::strategy(vec![Step::BasisPoints(100), Step::BasisPoints(2_500)], BAKE)
+        .map_err(|failure| failure.message)?;
+    Ok(Intent::Release { target: target.clone(), strategy: Some(strategy), watch: true })
+}
+
+/// Starts the fleet. Also returns the version that it serves, and another.
+fn joined(
+    seed: u64,
+    config: &Config,
+    bug: Option<crate::sim::Bug>,
+    completed: &mut dyn FnMut(Stage),
+) -> Result<(Cluster, [BundleRef; 2]), String> {
     let environment = Faults { ephemeral_from: CONTROLLERS, ..Faults::regions() };
-    let mut cluster = Cluster::vacant(seed, &config, environment, Rng::new(seed, 31));
+    let mut cluster = Cluster::vacant(seed, config, environment, Rng::new(seed, 31));
     cluster.world.config.bug = bug;
     (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
     cluster.slots().for_each(|slot| cluster.add_machine(slot));
-    let strategy = plan::strategy(vec![Step::BasisPoints(100), Step::BasisPoints(2_500)], BAKE)
-        .map_err(|failure| failure.message)?;
     let [first, second] = [(); 2].map(|()| cluster.versions.build(CHANNEL, None, &mut cluster.rng));
 
     let release = Intent::Release { target: first.clone(), strategy: None, watch: false };
@@ -86,9 +141,7 @@ pub(super) fn rolled_out(
             cluster.has_joined() && cluster.serves(&first)
         })?,
     );
-    let rollout = Intent::Release { target: second.clone(), strategy: Some(strategy), watch: true };
-    completed(cluster.command("staged rollout", rollout, &second)?);
-    Ok((cluster, first))
+    Ok((cluster, [first, second]))
 }
 
 impl Cluster {
@@ -114,22 +167,41 @@ impl Cluster {
             })
     }
 
-    /// Whether every running node serves a version.
-    pub(super) fn serves(&self, version: &BundleRef) -> bool {
-        let mut serving =
-            self.processes.iter().flatten().map(|process| process.host.serving.get(CHANNEL));
-        serving.all(|record| record.is_some_and(|record| record.digest == version.digest))
+    /// Returns the version that each running node serves.
+    fn served(&self) -> impl Iterator<Item = Option<Digest>> {
+        let running = self.processes.iter().flatten();
+        running.map(|process| Some(process.host.serving.get(CHANNEL)?.digest))
     }
 
-    /// Runs a command at a controller. When it exits, every node must serve `expected`.
+    /// Whether every running node serves a version.
+    pub(super) fn serves(&self, version: &BundleRef) -> bool {
+        self.served().all(|digest| digest == Some(version.digest))
+    }
+
+    /// Runs a command at the first controller. When it exits, every node must serve `expected`.
     pub(super) fn command(
         &mut self,
         name: &'static str,
         intent: Intent,
         expected: &BundleRef,
     ) -> Result<Stage, String> {
+        let before = self.begin_command(0, intent);
+        self.end_command(name, before, expected)
+    }
+
+    /// Returns the number of commands that have exited so far.
+    fn begin_command(&mut self, slot: usize, intent: Intent) -> usize {
         let before = self.observer.timeline.commands.len();
-        self.submit(0, Request { holder: Holder::Admin, channel: CHANNEL, intent });
+        self.submit(slot, Request { holder: Holder::Admin, channel: CHANNEL, intent });
+        before
+    }
+
+    fn end_command(
+        &mut self,
+        name: &'static str,
+        before: usize,
+        expected: &BundleRef,
+    ) -> Result<Stage, String> {
         let stage =
             self.run_until(name, |cluster| cluster.observer.timeline.commands.len() > before)?;
         match self.observer.timeline.commands.last() {

@@ -53,7 +53,7 @@ pub use self::game_rollout::{
     MATCH_SCENARIOS_COUNT, MATCH_SEEDS, PARTITION_SEEDS, SCENARIOS_COUNT, YOUNG_FLEET_SEEDS,
     match_scenario,
 };
-pub use self::large::{Stage, large};
+pub use self::large::{Stage, large, large_behind_nat};
 pub use self::overload::overload;
 pub use self::search::{run_with_defect, run_without_defect};
 use crate::invariant::{self, Violation};
