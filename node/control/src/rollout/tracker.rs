@@ -29,7 +29,7 @@ use crate::report::RelayedFailure;
 const RELAYED_MAX: usize = 64;
 /// Time that a leader has to roll back a stalled step, before the stall is reported.
 const ROLLBACK_MARGIN: Duration = Duration::from_secs(30);
-/// The same for a step that its deadline can fail, because canaries are silent.
+/// Time for which a watcher waits beyond a deadline that can fail the step, because canaries are silent.
 const SILENCE_MARGIN: Duration = Duration::from_secs(5);
 /// Interval at which the leader checks confirmations. A check costs O(members), so it grows with the fleet.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(20);
@@ -256,6 +256,9 @@ impl Rollouts {
             Health::Waiting => "waits",
             Health::Failing => "fails",
         };
+        let may_fail = !directive.freeze
+            && tracked.roster.silence.silent().next().is_some()
+            && !tracked.step.is_stalled(rollout, SILENCE_MARGIN);
         Some(Progress {
             channel: directive.channel.clone(),
             generation: directive.generation,
@@ -263,7 +266,7 @@ impl Rollouts {
             rollout: Some(rollout.into()),
             state: state.to_owned(),
             detail: tracked.detail.clone(),
-            stalled: self.stall_reason(directive).is_some(),
+            stalled: self.stall_reason(directive).is_some() && !may_fail,
             nodes: tracked.roster.nodes.iter().map(Into::into).collect(),
         })
     }
@@ -275,11 +278,7 @@ impl Rollouts {
             let version = &directive.target.version;
             return Some(format!("the rollout of {version} has failed: {}", tracked.detail));
         }
-        let margin = match tracked.roster.silence.silent().next() {
-            _ if rollout.limits.rolls_back_on_stall => ROLLBACK_MARGIN,
-            Some(_) => SILENCE_MARGIN,
-            None => Duration::ZERO,
-        };
+        let margin = ROLLBACK_MARGIN * rollout.limits.rolls_back_on_stall.into();
         tracked.step.is_stalled(rollout, margin).then(|| {
             let step = cairn_types::channels::Rollout::from(rollout).step_label();
             let unmoved = match tracked.health {
