@@ -17,12 +17,12 @@ use crate::CoordinatorError;
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 1 + 32;
-/// Maximum file size. The limits on versions and channels keep a valid file far smaller.
+/// Maximum file size. The limit on channels keeps a valid file far smaller.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 
 #[derive(Debug)]
 pub(super) struct File {
-    directory: PathBuf,
+    pub(super) directory: PathBuf,
     path: PathBuf,
     /// Held until drop. The operating system releases the lock if the process dies.
     _lock: fs::File,
@@ -147,7 +147,7 @@ fn decode(bytes: &[u8]) -> Result<Durable, DecodeError> {
     }
 }
 
-fn storage(path: &Path, reason: &str) -> CoordinatorError {
+pub(super) fn storage(path: &Path, reason: &str) -> CoordinatorError {
     CoordinatorError::Storage { path: path.to_owned(), reason: reason.to_owned() }
 }
 

@@ -1,13 +1,14 @@
 //! The in-process coordinator, for `dev`, tests and a single controller (`--embedded`).
 //!
 //! Agents in the process share it through an `Arc`. With a directory, versions and channels survive a
-//! restart: every accepted write replaces one file (temporary file, fsync, rename, directory fsync) before
+//! restart: every accepted write is synced to its [`file`] or to that of the [`versions`] before
 //! it is acknowledged or visible. Node registrations and the election are in memory, because they end with
 //! the process that they describe.
 
 mod election;
 mod file;
 mod state;
+mod versions;
 mod watch;
 
 use std::path::Path;
@@ -22,15 +23,11 @@ use tokio::sync::watch as signal;
 
 use self::file::File;
 use self::state::{Durable, State};
-use crate::codec::{check_channel, check_name, decode, encode};
+use crate::codec::{check_channel, check_name, encode};
 use crate::{
     Coordinator, CoordinatorError, Leadership, NodeRecord, Registered, Registration, Revision,
     VersionRecord, WatchEvent,
 };
-
-/// Maximum number of versions across all rule sets; further registrations fail. Each write rewrites the state
-/// file, so this limits a write to a few megabytes.
-pub const VERSIONS_MAX: usize = 4_096;
 
 /// Maximum number of channels; creating another fails.
 pub const CHANNELS_MAX: usize = 256;
@@ -75,8 +72,9 @@ impl Embedded {
         let (file, mut durable) = File::open(directory)?;
         // Makes this process's terms higher than all earlier terms, without a write per election.
         durable.epoch += 1;
+        let versions = versions::read(directory)?;
         file.replace(&durable)?;
-        Ok(Embedded::with(State::recovered(durable), Some(file)))
+        Ok(Embedded::with(State::recovered(durable, versions), Some(file)))
     }
 
     /// Checks the state in `directory` without locking or changing it, and returns an empty coordinator in
@@ -86,7 +84,8 @@ impl Embedded {
     /// [`CoordinatorError::Storage`] if the state is unreadable or was written by a later release.
     pub fn dry_run(directory: &Path) -> Result<Arc<Embedded>, CoordinatorError> {
         File::check(directory)?;
-        Ok(Embedded::with(State::recovered(Default::default()), None))
+        versions::read(directory)?;
+        Ok(Embedded::in_memory())
     }
 
     fn with(state: State, file: Option<File>) -> Arc<Embedded> {
@@ -106,8 +105,15 @@ impl Embedded {
         &self,
         change: impl FnOnce(&mut Durable) -> Result<Change<T>, CoordinatorError> + Send + 'static,
     ) -> Result<T, CoordinatorError> {
+        self.blocking(move |shared| shared.write(change)).await
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        write: impl FnOnce(&Shared) -> Result<T, CoordinatorError> + Send + 'static,
+    ) -> Result<T, CoordinatorError> {
         let shared = self.shared.clone();
-        let result = tokio::task::spawn_blocking(move || shared.write(change)).await;
+        let result = tokio::task::spawn_blocking(move || write(&shared)).await;
         result.unwrap_or_else(|error| Err(refused("write", error.to_string())))
     }
 }
@@ -132,25 +138,45 @@ impl Shared {
         &self,
         change: impl FnOnce(&mut Durable) -> Result<Change<T>, CoordinatorError>,
     ) -> Result<T, CoordinatorError> {
-        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(error) = &writer.failed {
-            return Err(error.clone());
-        }
+        let mut writer = self.writer()?;
         let mut next = self.state().durable.clone();
         let output = match change(&mut next)? {
             Change::Unchanged(output) => return Ok(output),
             Change::Changed(output) => output,
         };
         // Persist before publishing, so that no reader acts on state that a power failure could lose.
-        if let Some(file) = &writer.file
-            && let Err(error) = file.replace(&next)
-        {
-            writer.failed = Some(error.clone());
-            return Err(error);
-        }
+        writer.persist(|file| file.replace(&next))?;
         self.state().durable = next;
         self.notify();
         Ok(output)
+    }
+
+    fn register(&self, record: VersionRecord) -> Result<Registered, CoordinatorError> {
+        let (value, mut writer) = (encode("version record", &record)?, self.writer()?);
+        match self.state().version(&record.ruleset, &record.version).map(|known| known.digest) {
+            Some(existing) if existing == record.digest => return Ok(Registered::AlreadySame),
+            Some(existing) => return Ok(Registered::Conflict { existing }),
+            None => {}
+        }
+        writer.persist(|file| versions::append(&file.directory, &value))?;
+        self.state().add_version(record);
+        self.notify();
+        Ok(Registered::Created)
+    }
+
+    fn writer(&self) -> Result<MutexGuard<'_, Writer>, CoordinatorError> {
+        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        writer.failed.clone().map_or(Ok(writer), Err)
+    }
+}
+
+impl Writer {
+    fn persist(
+        &mut self,
+        write: impl FnOnce(&File) -> Result<(), CoordinatorError>,
+    ) -> Result<(), CoordinatorError> {
+        let result = self.file.as_ref().map_or(Ok(()), write);
+        result.inspect_err(|error| self.failed = Some(error.clone()))
     }
 }
 
@@ -170,27 +196,7 @@ impl Coordinator for Embedded {
         async move {
             check_name("rule set", &record.ruleset)?;
             check_name("version", &record.version)?;
-            let value = encode("version record", &record)?;
-            self.write(move |durable| {
-                let key = (record.ruleset, record.version);
-                if let Some(existing) = durable.versions.get(&key) {
-                    let existing: VersionRecord =
-                        existing.decode(&format!("{}/{}", key.0, key.1))?;
-                    return Ok(Change::Unchanged(if existing.digest == record.digest {
-                        Registered::AlreadySame
-                    } else {
-                        Registered::Conflict { existing: existing.digest }
-                    }));
-                }
-                if durable.versions.len() >= VERSIONS_MAX {
-                    let reason = format!("the limit of {VERSIONS_MAX} versions is reached");
-                    return Err(refused("register a version", reason));
-                }
-                let stored = durable.store(value);
-                durable.versions.insert(key, stored);
-                Ok(Change::Changed(Registered::Created))
-            })
-            .await
+            self.blocking(move |shared| shared.register(record)).await
         }
         .boxed()
     }
@@ -200,8 +206,7 @@ impl Coordinator for Embedded {
         ruleset: &'a str,
         version: &'a str,
     ) -> BoxFuture<'a, Result<bool, CoordinatorError>> {
-        let key = (ruleset.to_owned(), version.to_owned());
-        let found = self.shared.state().durable.versions.contains_key(&key);
+        let found = self.shared.state().version(ruleset, version).is_some();
         async move { Ok(found) }.boxed()
     }
 
@@ -209,10 +214,7 @@ impl Coordinator for Embedded {
         &'a self,
         ruleset: &'a str,
     ) -> BoxFuture<'a, Result<Vec<VersionRecord>, CoordinatorError>> {
-        let state = self.shared.state();
-        let of_ruleset = state.durable.versions.iter().filter(|(key, _)| key.0 == ruleset);
-        let versions = of_ruleset.filter_map(|(_, stored)| decode(&stored.value).ok()).collect();
-        drop(state);
+        let versions = self.shared.state().versions_of(ruleset);
         async move { Ok(versions) }.boxed()
     }
 

@@ -1,5 +1,6 @@
 //! The state of the embedded coordinator: plain data behind one lock.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 use cairn_gossip::NodeId;
@@ -7,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::decode;
-use crate::{CoordinatorError, NodeRecord, Revision};
+use crate::{CoordinatorError, NodeRecord, Revision, VersionRecord};
 
 /// A value with the sequence number of the write that stored it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +37,8 @@ pub(super) struct Durable {
     /// Number of times that the directory has been opened.
     pub(super) epoch: u32,
     pub(super) last_seq: u64,
-    /// Keyed by rule set and version.
+    /// The versions that releases before 0.8 registered, by rule set and version. Later ones are in a
+    /// [file of their own](super::versions).
     pub(super) versions: BTreeMap<(String, String), Stored>,
     /// Keyed by `<ruleset>/<name>`.
     pub(super) channels: BTreeMap<String, Stored>,
@@ -54,6 +56,10 @@ impl Durable {
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) durable: Durable,
+    /// All versions in order, each with the [`Durable::last_seq`] at its registration in this process, or 0.
+    pub(super) versions: Vec<(u64, VersionRecord)>,
+    /// Indexes into `versions`, by rule set and version.
+    numbers: BTreeMap<(String, String), usize>,
     /// The latest registration of each node, with its ticket. Dropping an older registration has no effect.
     nodes: BTreeMap<NodeId, (u64, NodeRecord)>,
     /// Tickets and names of the candidates, in arrival order. The first is the leader.
@@ -65,8 +71,33 @@ pub(super) struct State {
 }
 
 impl State {
-    pub(super) fn recovered(durable: Durable) -> State {
-        State { durable, ..State::default() }
+    pub(super) fn recovered(durable: Durable, appended: Vec<VersionRecord>) -> State {
+        let mut earlier = Vec::from_iter(durable.versions.values());
+        earlier.sort_by_key(|stored| stored.seq);
+        let mut state = State::default();
+        let earlier = earlier.into_iter().filter_map(|stored| decode(&stored.value).ok());
+        earlier.chain(appended).for_each(|record| state.add_version(record));
+        State { durable, ..state }
+    }
+
+    /// Adds a version, unless its number is taken.
+    pub(super) fn add_version(&mut self, record: VersionRecord) {
+        let key = (record.ruleset.clone(), record.version.clone());
+        if let Entry::Vacant(vacant) = self.numbers.entry(key) {
+            vacant.insert(self.versions.len());
+            self.versions.push((self.durable.last_seq, record));
+        }
+    }
+
+    pub(super) fn version(&self, ruleset: &str, version: &str) -> Option<&VersionRecord> {
+        let index = self.numbers.get(&(ruleset.to_owned(), version.to_owned()))?;
+        Some(&self.versions[*index].1)
+    }
+
+    /// Returns the versions of a rule set, in the order of their names.
+    pub(super) fn versions_of(&self, ruleset: &str) -> Vec<VersionRecord> {
+        let numbers = self.numbers.iter().filter(|(key, _)| key.0 == ruleset);
+        numbers.map(|(_, index)| self.versions[*index].1.clone()).collect()
     }
 
     fn next_ticket(&mut self) -> u64 {

@@ -20,6 +20,7 @@ struct Watcher {
     changes: signal::Receiver<u64>,
     /// Sequence number of the last reported write.
     reported: u64,
+    reported_versions: usize,
     nodes: BTreeMap<NodeId, NodeRecord>,
     pending: VecDeque<WatchEvent>,
     synced: bool,
@@ -31,6 +32,7 @@ pub(super) fn stream(shared: Arc<Shared>) -> BoxStream<'static, WatchEvent> {
         shared,
         changes,
         reported: 0,
+        reported_versions: 0,
         nodes: BTreeMap::new(),
         pending: VecDeque::new(),
         synced: false,
@@ -67,12 +69,6 @@ impl Watcher {
     fn queue_records(&mut self, state: &State) {
         let durable = &state.durable;
         let mut fresh: Vec<(u64, WatchEvent)> = Vec::new();
-        for ((ruleset, version), stored) in &durable.versions {
-            if stored.seq > self.reported {
-                let key = format!("{ruleset}/{version}");
-                fresh.push((stored.seq, event(&key, stored, WatchEvent::Version)));
-            }
-        }
         for (channel, stored) in &durable.channels {
             if stored.seq > self.reported {
                 let revision = stored.revision();
@@ -81,6 +77,10 @@ impl Watcher {
                 fresh.push((stored.seq, event(channel, stored, to_event)));
             }
         }
+        // A version follows the write with its number, which the stable sort preserves.
+        let versions = state.versions[self.reported_versions..].iter();
+        fresh.extend(versions.map(|(seq, record)| (*seq, WatchEvent::Version(record.clone()))));
+        self.reported_versions = state.versions.len();
         fresh.sort_by_key(|(number, _)| *number);
         self.pending.extend(fresh.into_iter().map(|(_, event)| event));
         self.reported = durable.last_seq;
