@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use cairn_control::kill::Kills;
-use cairn_core::{ActivationRecord, Agent, Input, StageFault};
+use cairn_core::{ActivationRecord, Agent, ChannelStatus, Input, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_runtime::live::{LiveTable, used_by_older_sdks};
@@ -146,7 +146,13 @@ impl Activator {
         let goal = self.retries.goal(&channel, generation).unwrap_or(Goal::Stage(digest));
         let fault = match result {
             Ok(staged) => {
-                self.staged.insert(digest, staged);
+                // The image of a superseded candidate may be gone already.
+                let is_wanted = |one: &ChannelStatus| {
+                    one.live.iter().chain(&one.candidate).any(|record| record.digest == digest)
+                };
+                if core.channels().iter().any(is_wanted) {
+                    self.staged.insert(digest, staged);
+                }
                 None
             }
             Err(error) if error.is_transient() => {
@@ -413,7 +419,7 @@ impl Activator {
     }
 
     /// Evicts staged versions from memory, except retained, candidate and prestaged ones. A version with
-    /// content stays only while it is live or a candidate.
+    /// content stays only while it is live or a candidate. Then removes the images that are not needed.
     fn evict_staged(&mut self, core: &Agent) {
         let channels = core.channels();
         let kept = |digest: &Digest| {
@@ -430,6 +436,24 @@ impl Activator {
             true => is_needed(digest),
             false => self.prestaging.keeps(digest) || kept(digest),
         });
+        if !self.prestaging.is_busy() {
+            self.stager.remove_images_except(self.needed_images(&channels, core));
+        }
+    }
+
+    /// Returns the versions that are live, next, a rollback target, or in memory.
+    fn needed_images(&self, channels: &[ChannelStatus], core: &Agent) -> BTreeSet<Digest> {
+        let mut needed: BTreeSet<Digest> =
+            self.staged.keys().chain(self.prestaging.ready()).copied().collect();
+        for channel in channels {
+            needed.extend(channel.live.iter().chain(&channel.candidate).map(|one| one.digest));
+            if let Some(directive) = core.replica().directive(&channel.channel) {
+                let baseline = directive.rollout.as_ref().map(|rollout| rollout.baseline.digest);
+                needed.insert(directive.target.digest);
+                needed.extend(baseline.or_else(|| Some(directive.line().first()?.digest)));
+            }
+        }
+        needed
     }
 
     /// Waits for in-flight staging. Aborting its task does not stop its thread, which may still write.

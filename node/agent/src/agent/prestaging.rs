@@ -54,9 +54,17 @@ impl Prestaging {
         self.ready.insert(ruleset, digest);
     }
 
+    pub(super) fn is_busy(&self) -> bool {
+        self.busy_since.is_some()
+    }
+
+    pub(super) fn ready(&self) -> impl Iterator<Item = &Digest> {
+        self.ready.values()
+    }
+
     /// Returns whether a version is kept in memory although no directive names it.
     pub(super) fn keeps(&self, digest: &Digest) -> bool {
-        self.ready.values().any(|ready| ready == digest)
+        self.ready().any(|ready| ready == digest)
     }
 
     /// Drops the prestaged versions whose bundles are being removed from disk.

@@ -13,6 +13,7 @@
 
 mod compile;
 mod error;
+mod images;
 mod loaded;
 mod recent;
 

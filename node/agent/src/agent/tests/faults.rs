@@ -204,6 +204,26 @@ async fn startup_serves_before_repairing_machine_code() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn old_images_are_removed_and_rebuilt_when_needed() {
+    let mut fleet = Fleet::start(1).await;
+    let agent = fleet.agents.remove(0);
+    let bundles = [1, 2, 3, 4, 5, 6].map(|n| Bundle::new(&fleet.keys, &format!("1.0.{n}"), n));
+    for (generation, bundle) in (1..).zip(bundles.iter().chain(&bundles[..1])) {
+        bundle.publish(&agent).await;
+        fleet.roll_out(&agent, bundle).await;
+        await_active(&agent, generation).await;
+    }
+    agent.shutdown().await;
+
+    let state = fleet.dir.path().join("node-0");
+    let has_image =
+        |bundle: &Bundle| state.join(format!("images/{}.img", bundle.head.bundle.digest)).exists();
+    assert_eq!(bundles.each_ref().map(has_image), [true, false, false, false, true, true]);
+    let reader = cairn_sdk::Reader::open(&state, CHANNEL).unwrap();
+    assert_eq!(reader.pin().digest, bundles[0].head.bundle.digest);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn torn_cache_files_are_rebuilt_after_power_loss() {
     let mut fleet = Fleet::start(1).await;
     let agent = fleet.agents.remove(0);
