@@ -140,8 +140,9 @@ startupProbe:
   httpGet: {{ toJson (merge (dict "path" (ternary "/readyz" "/livez" $holdsGame)) $probe) }}
   periodSeconds: 1
   timeoutSeconds: 5
-  # An agent reads its event log before it responds, and a sidecar may have to wait for the first release.
-  failureThreshold: {{ ternary 3600 300 $holdsGame }}
+  # An agent reads its event log before it responds, and a sidecar may have to wait for the first release. A
+  # restart helps with neither, so the limit is beyond any pod's life.
+  failureThreshold: 1000000000
 readinessProbe:
   httpGet: {{ toJson (merge (dict "path" (or $holdsGame (eq $place "daemonset") | ternary "/readyz" "/livez")) $probe) }}
   periodSeconds: 5

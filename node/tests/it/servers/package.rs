@@ -56,7 +56,7 @@ SuccessAction=exit
 FailureAction=exit
 [Service]
 Type=oneshot
-TimeoutStartSec=5min
+TimeoutStartSec=infinity
 ExecStart=/bin/sh -eux /packages/steps
 WorkingDirectory=/packages
 StandardOutput=file:/packages/log
