@@ -185,6 +185,7 @@ fn reverted_change(
             let is_undone = !std::ptr::eq(old, new)
                 && made(old)? >= decision.decided_at
                 && made(new)? < loss.at
+                && !is_reapplied(timeline, old, pair[1].at)
                 && !has_ended(timeline, decision, pair[1].at);
             let (name, version, subject) = (&node.name, &new.target.version, &decision.subject);
             is_undone.then(|| {
@@ -192,6 +193,15 @@ fn reverted_change(
             })
         })
     })
+}
+
+/// Whether the leader has at once repeated a break-glass rollback that was superseded `at` this time. Such a rollback
+/// cannot see etcd, and this is how it wins over a release there.
+fn is_reapplied(timeline: &Timeline, directive: &Directive, at: Time) -> bool {
+    let soon = timeline.writes.iter().filter(|one| one.at < at.plus(RECOVERY_LATENCY));
+    let mut plans =
+        soon.filter_map(|one| Directive::decode(&one.directive.plan.as_ref()?.body).ok());
+    directive.break_glass && plans.any(|plan| plan == *directive)
 }
 
 /// Whether a node has this decision or a successor, not merely another kill switch on the same rule.

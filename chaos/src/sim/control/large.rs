@@ -74,6 +74,8 @@ pub fn large_behind_nat(
     let leader = cluster.etcd.leader().and_then(|(process, _)| cluster.slot_of(process));
     let leader = leader.ok_or("no controller leads")?;
     let survivor = (leader + 1) % CONTROLLERS;
+    cluster.publish(survivor, second.clone(), None);
+    cluster.run_to(cluster.world.now.plus(BAKE));
     let commands_count = cluster.begin_command(survivor, staged(&second)?);
     cluster.run_until("first step", |cluster| {
         cluster.served().any(|digest| digest == Some(second.digest))
