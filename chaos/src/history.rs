@@ -68,8 +68,8 @@ pub enum Observation {
         count: Option<u64>,
     },
     /// A new consumer replaces games that lost their cursors. It must not receive any event that a
-    /// consumer has received so far.
-    SuccessorAdded { consumer: ConsumerIndex },
+    /// consumer has received so far. While events are in transit, `within` has those that are not.
+    SuccessorAdded { consumer: ConsumerIndex, within: Option<VersionVector> },
     /// A timer came due: every current subscriber must receive an event with this key.
     Due { key: EventKey, topic: String },
     /// A late timer firing was skipped, as the timer's declaration specifies.

@@ -7,6 +7,10 @@ use crate::records::directive::rollout::Selector;
 use crate::types::address::Address;
 use crate::types::defect::Defect;
 use crate::types::id::NodeId;
+use crate::wire::log_limits::LogLimits;
+
+/// Time for which an ephemeral node remembers members that are down, and other nodes remember an ephemeral one.
+pub(crate) const POD_RETENTION: Duration = Duration::from_secs(120);
 
 /// The configuration of a replica. Start from [`Config::new`].
 #[derive(Clone, Debug)]
@@ -23,8 +27,8 @@ pub struct Config {
     pub publish: PublishConfig,
     /// Whether seeds may become known after the start, by [`Input::Seeds`](crate::Input::Seeds).
     pub expects_seeds: bool,
-    /// Whether the previous process had peers. They may hold newer events than this node's log.
-    pub had_peers: bool,
+    /// Whether this node stores no cursor, and so may [skip](crate::events::skip) the events that it would not retain.
+    pub may_skip_history: bool,
     /// Whether this node's disk is discarded when it stops. Such a node opens no event stream, but forwards
     /// its publishes to one of [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
     pub is_ephemeral: bool,
@@ -169,6 +173,12 @@ pub struct RetentionConfig {
     pub log_bytes_max: u64,
 }
 
+impl RetentionConfig {
+    pub(crate) fn log_limits(&self) -> LogLimits {
+        LogLimits { bytes: self.log_bytes_max, events: self.log_events_max, age: self.log_age_max }
+    }
+}
+
 /// Limits and timeouts for publishing events.
 #[derive(Clone, Debug)]
 pub struct PublishConfig {
@@ -242,6 +252,8 @@ pub struct Defects {
     pub ignore_local_health: Defect,
     /// Remove a member as soon as any node declares it down, even one that was itself cut off.
     pub believe_verdicts: Defect,
+    /// Do not wait for former peers after a restart, so that a new sidecar passes for the whole fleet.
+    pub trust_joining_peers: Defect,
 }
 
 impl Config {
@@ -285,12 +297,12 @@ impl Config {
                 journal_write_bytes_max: 4 * 1024 * 1024,
             },
             retention: RetentionConfig {
-                log_age_max: Duration::from_secs(3 * 24 * 3_600),
+                log_age_max: LogLimits::DEFAULT.age,
                 isolation_max: Duration::from_secs(5 * 24 * 3_600),
                 gap_wait: Duration::from_secs(3),
                 keys_max: 1_000_000,
-                log_events_max: 4_000_000,
-                log_bytes_max: 4 * 1024 * 1024 * 1024,
+                log_events_max: LogLimits::DEFAULT.events,
+                log_bytes_max: LogLimits::DEFAULT.bytes,
             },
             publish: PublishConfig {
                 publish_waiting_max: 8_192,
@@ -301,7 +313,7 @@ impl Config {
                 epoch_wait: Duration::from_secs(1),
             },
             expects_seeds: false,
-            had_peers: false,
+            may_skip_history: false,
             is_ephemeral: false,
             started_ms: 0,
             content: ContentConfig {
@@ -324,7 +336,7 @@ impl Config {
     /// in an elastic fleet almost none of them return.
     #[must_use]
     pub fn ephemeral(mut self) -> Config {
-        self.membership.down_retention = Duration::from_secs(120);
+        self.membership.down_retention = POD_RETENTION;
         Config { is_ephemeral: true, ..self }
     }
 

@@ -2,12 +2,14 @@
 
 mod broadcast;
 mod events;
+mod grounds;
 mod ingress;
 mod join;
 mod links;
 mod notices;
 mod records;
 mod retention;
+mod skip;
 mod state;
 
 use std::time::Duration;
@@ -18,6 +20,7 @@ use self::broadcast::Route;
 use self::events::drop_before;
 pub(crate) use self::state::{Core, EpochAge};
 use crate::causality::era;
+use crate::config::POD_RETENTION;
 use crate::content::diff;
 use crate::interface::effects::{Done, Due, Effects};
 use crate::interface::input::{Input, Token};
@@ -29,12 +32,13 @@ use crate::types::id::{Dot, Peer};
 use crate::types::member::Member;
 use crate::wire::changes::StatusUpdates;
 use crate::wire::frame::{Body, CHUNK_BYTES_MAX, Frame};
-use crate::wire::join_point::{JoinState, STALL_TIMEOUT};
+use crate::wire::join_state::JoinState;
 use crate::wire::tree::Kind;
 
 impl Core {
     pub(crate) fn handle(&mut self, input: Input, fx: &mut Effects<'_>) {
         let first_output = fx.out.len();
+        self.events.freshness.advance(&self.events.log.vector, fx.now);
         match input {
             Input::Start => self.start(fx),
             Input::Timer(token) => self.on_timer(token, fx),
@@ -87,7 +91,7 @@ impl Core {
             }
             Input::ExpediteStatus => self.statuses.expedite(fx),
             Input::Stalled(lag) => fx.pending.health.record_lag(lag, fx.now),
-            Input::EventsDropped => self.events.lapse.begin(fx.now.plus(STALL_TIMEOUT)),
+            Input::EventsDropped => self.events.freshness.on_events_dropped(fx.now),
             Input::QueryStatus(node) => {
                 if let Some(member) = self.overlay.membership.others().get(&node) {
                     self.statuses.query(member, fx);
@@ -110,6 +114,9 @@ impl Core {
             }
         }
         self.flush(fx);
+        self.events.freshness.advance(&self.events.log.vector, fx.now);
+        self.advance_skip(fx);
+        self.schedule_forgetting(fx);
         self.events.forwarder.flush(&self.overlay.membership, self.retention.epoch.horizon, fx);
         self.events.forward_host.respond(first_output, fx);
         self.overlay.trees.flush(fx);
@@ -145,11 +152,12 @@ impl Core {
         }
         self.events.receiver.connection_changed(peer);
         self.sync.anti_entropy.connected(peer, fx.now);
+        self.sync.anti_entropy.send_limits(peer, fx);
         self.send_initial_notices(peer, fx);
         if self.overlay.view.connected(peer, fx.now) {
             self.send_heartbeat(peer, fx);
             self.statuses.on_connected(peer, fx);
-        } else if !self.events.join_point.is_known() {
+        } else if !self.events.freshness.has_join_point() {
             self.send_heartbeat(peer, fx);
         }
         self.records.transfer.paths.connected(peer);
@@ -171,6 +179,18 @@ impl Core {
         self.events.forwarder.disconnected(peer, was_open, fx.now);
         self.records.transfer.disconnected(peer, &mut self.records.bundles, fx);
         self.update_attachments(fx);
+    }
+
+    /// Schedules the removal of members that have gone down. A pod never returns, and every membership update
+    /// scans the list.
+    fn schedule_forgetting(&mut self, fx: &mut Effects<'_>) {
+        for identity in self.overlay.membership.take_down() {
+            let mut retention = fx.config.membership.down_retention;
+            if self.statuses.get(&identity.peer.node).is_some_and(|status| status.is_ephemeral) {
+                retention = retention.min(POD_RETENTION);
+            }
+            fx.arm(retention, Due::Swim(foca::Timer::RemoveDown(identity)));
+        }
     }
 
     fn record_rtt(&mut self, peer: Peer, round_trip: Duration) {
@@ -297,7 +317,7 @@ impl Core {
         if let Body::Heartbeat { root, state, .. }
         | Body::Summary { root, state, reply: false, .. } = &body
         {
-            self.events.join_point.has_records |=
+            self.events.freshness.has_records |=
                 *state == JoinState::Current && *root == self.records.content.root();
         }
         match body {
@@ -470,7 +490,15 @@ impl Core {
                 self.on_gaps(peer, incarnations, (lamport, has_keys), fx)
             }
             Body::EvictedRequest(after) => {
-                fx.send(peer, Body::Evicted(self.events.log.evicted_pages(&after)), Class::Event)
+                let is_skipping = self.sync.anti_entropy.is_skipping(&peer);
+                let pages = self.events.log.evicted_pages(&after, is_skipping);
+                fx.send(peer, Body::Evicted(pages), Class::Event)
+            }
+            Body::SmallLog { limits, is_skipping } => {
+                self.on_small_log(peer, limits, is_skipping, fx)
+            }
+            Body::SkipOffer { lamport, incarnations } => {
+                self.on_skip_offer(peer, incarnations, lamport, fx)
             }
             Body::Evicted(pages) => self.on_evicted(peer, pages, fx),
             Body::Lamport(lamport) => self.observe_lamport(lamport, Some(peer), fx),
@@ -522,8 +550,8 @@ impl Core {
             self.vectors_compared(peer, state, fx);
         } else {
             let ours = (root, self.join_state(fx.now));
-            // Bypass the repair lease, which a busy fleet rarely frees: the peer's consumers are waiting.
-            if (state, ours.1) == (JoinState::Joining, JoinState::Current) {
+            // Bypass the repair lease, which a busy fleet rarely frees: the peer's consumers may be waiting.
+            if state != JoinState::Current && ours.1 == JoinState::Current {
                 self.sync.anti_entropy.send_vector(&[peer], ours, &self.events.log, true, fx);
             } else {
                 self.sync.anti_entropy.request_repair(peer, ours, &self.events.log, true, fx);

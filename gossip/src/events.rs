@@ -2,13 +2,14 @@
 
 pub(crate) mod anti_entropy;
 pub(crate) mod forward;
+pub(crate) mod freshness;
 pub(crate) mod frontier;
 pub(crate) mod journal;
 pub(crate) mod key_download;
-pub(crate) mod lapse;
 pub(crate) mod log;
 pub(crate) mod position_index;
 pub(crate) mod publish;
 pub(crate) mod receive;
 pub(crate) mod retention;
+pub(crate) mod skip;
 pub(crate) mod window;

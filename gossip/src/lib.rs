@@ -75,7 +75,7 @@ pub use interface::input::{Input, Level, Publish, Token};
 pub use interface::output::{
     Alarm, Class, DuplicateIdentity, Output, ProposeError, PublishError, Published, Write,
 };
-pub use interface::recovered::{Recovered, StoredBundle};
+pub use interface::recovered::{Recovered, RecoveredBatch, StoredBundle};
 pub use interface::repair::{Repair, RepairOutcome};
 pub use interface::send_queue::SendQueue;
 pub use interface::stats::Stats;
@@ -105,7 +105,8 @@ pub use types::signature::Signature;
 pub use types::time::Time;
 pub use types::{address, id, paged, time};
 pub use wire::frame::{Body, Frame, FrameError, Hello};
-pub use wire::join_point::JoinState;
+pub use wire::join_state::JoinState;
+pub use wire::log_limits::LogLimits;
 pub use wire::{changes, frame, part, tree};
 
 // Former names.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::wire::join_point::JoinState;
 use cairn_merkle::Digest;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -16,7 +15,7 @@ use crate::events::log::Located;
 use crate::interface::effects::{Effects, Pending};
 use crate::interface::input::Input;
 use crate::interface::output::Output;
-use crate::interface::recovered::Recovered;
+use crate::interface::recovered::{Recovered, RecoveredBatch};
 use crate::interface::stats::Stats;
 use crate::records::directive::{ChannelRecord, Directive, SignedDirective};
 use crate::records::event::EventKey;
@@ -58,15 +57,16 @@ pub struct Replica {
 
 impl Replica {
     /// Creates a replica from recovered state. `seed` drives every random choice: the same seed, store and
-    /// inputs give the same outputs in every process.
+    /// inputs give the same outputs in every process. `on_batch` gets each batch of the log, in order.
     pub fn new(
         config: Config,
         verify: Box<dyn Verify + Send>,
         sign: Box<dyn Sign + Send>,
         recovered: Recovered,
         seed: u64,
+        on_batch: &mut dyn FnMut(RecoveredBatch<'_>),
     ) -> Replica {
-        let core = Core::new(&config, verify, sign, recovered, seed);
+        let core = Core::new(&config, verify, sign, recovered, seed, on_batch);
         let rng = StdRng::seed_from_u64(seed);
         Replica { config, pending: Pending::default(), rng, stats: Stats::default(), core }
     }
@@ -395,28 +395,25 @@ impl Replica {
 
     /// Returns whether this node has learned from a peer which events the fleet has, or has no peers.
     pub fn has_join_point(&self) -> bool {
-        self.core.events.join_point.is_known()
+        self.core.events.freshness.has_join_point()
     }
 
     /// Returns whether this node has the events and records that the fleet had when it started. Until then,
     /// data that is absent locally may still exist.
     pub fn is_synchronized(&self) -> bool {
-        let join_point = &self.core.events.join_point;
-        join_point.state(self.vector()) == JoinState::Current
-            && (join_point.has_records || self.others_count() == 0)
+        let freshness = &self.core.events.freshness;
+        freshness.has_caught_up() && (freshness.has_records || self.others_count() == 0)
     }
 
     /// Returns the events that the fleet is known to have, whether or not they have arrived.
     pub fn fleet_vector(&self) -> VersionVector {
-        let mut vector = self.vector().clone();
-        vector.join(&self.ahead());
-        vector.join(self.core.events.join_point.awaited());
-        vector
+        self.core.fleet_vector()
     }
 
     pub fn stats(&self) -> Stats {
         Stats {
             window_bytes: self.core.events.receiver.window_bytes(),
+            member_entries: self.core.overlay.membership.entries_count() as u64,
             assembly_bytes: self.core.records.transfer.assembly_bytes(),
             ..self.stats
         }

@@ -2,7 +2,8 @@
 
 pub mod changes;
 pub mod frame;
-pub(crate) mod join_point;
+pub(crate) mod join_state;
+pub(crate) mod log_limits;
 pub mod part;
 pub(crate) mod patch;
 pub mod tree;

@@ -81,12 +81,15 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             Observation::SessionOpened { session, node, keeping: cursor_mode, .. } => {
                 by_session.insert(*session, (Seen::default(), *node, *cursor_mode));
             }
-            Observation::SuccessorAdded { consumer } => {
+            Observation::SuccessorAdded { consumer, within } => {
                 let mut all = Seen::default();
                 for Seen { dots, keys } in by_consumer.values().cloned() {
                     all.dots.extend(dots);
                     all.keys.extend(keys);
                 }
+                let counts = |dot: &Dot| within.as_ref().is_none_or(|events| events.contains(dot));
+                all.dots.retain(counts);
+                all.keys.retain(|_, dot| counts(dot));
                 by_consumer.insert(*consumer, all);
             }
             Observation::Acked { consumer, node, cursor } => {

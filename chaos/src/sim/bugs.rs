@@ -41,6 +41,7 @@ pub enum Bug {
     NoFencing,
     NoEras,
     ForwardUnordered,
+    TrustJoiningPeers,
     /// Not in [`BUGS`]: only [`overload`](super::control::overload()) has the slow nodes that reveal it.
     IgnoreLocalHealth,
     /// Not in [`BUGS`]: only the control simulation has the gates that reveal it.
@@ -99,7 +100,7 @@ impl SeededDefect {
 }
 
 /// All seeded defects. Those marked `real` once existed in a release or on the main branch.
-pub const BUGS: [SeededDefect; 35] = [
+pub const BUGS: [SeededDefect; 36] = [
     defect(
         Bug::DedupePerConnection,
         "dedupe_per_connection",
@@ -112,7 +113,7 @@ pub const BUGS: [SeededDefect; 35] = [
         "seen_before_fsync",
         "events count as seen when their write begins",
         &["I1", "I2", "I4", "I10"],
-        4,
+        7,
     ),
     defect(
         Bug::AcceptLowerGeneration,
@@ -155,14 +156,14 @@ pub const BUGS: [SeededDefect; 35] = [
         "snapshot_reuses_ids",
         "real: a node restored from a snapshot reuses event ids",
         &["I2", "I4", "I10"],
-        157,
+        460,
     ),
     defect(
         Bug::DamagedCountsAsHeld,
         "damaged_counts_as_held",
         "real: a corrupt fragment counts as stored and is never fetched again",
         &["I10"],
-        381,
+        463,
     ),
     defect(
         Bug::TornImageIsServed,
@@ -250,7 +251,7 @@ pub const BUGS: [SeededDefect; 35] = [
         "causes_are_left_out",
         "a publisher's causal context is ignored",
         &["I3"],
-        3,
+        4,
     ),
     defect(
         Bug::ForwardWithoutKey,
@@ -306,7 +307,7 @@ pub const BUGS: [SeededDefect; 35] = [
         "gap_without_keys",
         "real: a new node never learns the keys of evicted events",
         &["I1"],
-        20,
+        27,
     )
     .in_disasters(),
     defect(
@@ -332,7 +333,15 @@ pub const BUGS: [SeededDefect; 35] = [
         "forward_unordered",
         "real: a restarted sidecar's events overtake its earlier ones",
         &["I3"],
-        13,
+        21,
+    )
+    .in_disasters(),
+    defect(
+        Bug::TrustJoiningPeers,
+        "trust_joining_peers",
+        "real: a new sidecar ends a restarted controller's wait for its former peers",
+        &["I1"],
+        2,
     )
     .in_disasters(),
 ];
@@ -350,6 +359,7 @@ impl Bug {
             ignore_local_health: seeded(Bug::IgnoreLocalHealth),
             believe_verdicts: seeded(Bug::BelieveVerdicts),
             forward_unordered: seeded(Bug::ForwardUnordered),
+            trust_joining_peers: seeded(Bug::TrustJoiningPeers),
         }
     }
 

@@ -147,6 +147,8 @@ pub(crate) struct Faults {
     pub(crate) has_outages: bool,
     /// A log size limit that forces eviction.
     pub(crate) log_events_max: Option<u64>,
+    /// A lower limit for the last node, which therefore skips history.
+    pub(crate) sidecar_events_max: Option<u64>,
     /// Number of initial nodes that never lose their disks and crash only with the whole fleet. An epoch can
     /// end only if some node still knows its age.
     pub(crate) stable_nodes: usize,
@@ -205,6 +207,7 @@ impl Faults {
             loses_disks: false,
             has_outages: false,
             log_events_max: None,
+            sidecar_events_max: None,
             stable_nodes: 0,
             ephemeral_from: usize::MAX,
             shortage_for: millis(rng, 1_000, 30_000),
@@ -256,7 +259,11 @@ impl Faults {
             (Fault::Hang, seconds(25)),
         ];
         if !has_outages {
-            intervals.extend([(Fault::Partition, seconds(150)), (Fault::ReuseKey, seconds(15))]);
+            intervals.extend([
+                (Fault::Partition, seconds(150)),
+                (Fault::ReuseKey, seconds(15)),
+                (Fault::JoinBehind, seconds(100)),
+            ]);
         }
         Faults {
             intervals,
@@ -265,6 +272,7 @@ impl Faults {
             loses_disks: true,
             has_outages,
             log_events_max: rng.percent(50).then(|| rng.between(30, 80)),
+            sidecar_events_max: (!has_outages && rng.percent(50)).then(|| rng.between(5, 30)),
             ephemeral_from: if has_outages { usize::MAX } else { 4 },
             publish_every: seconds(4),
             causal_percent: if has_outages { 0 } else { 10 },
@@ -309,6 +317,7 @@ impl Faults {
             loses_disks: true,
             has_outages: false,
             log_events_max: None,
+            sidecar_events_max: None,
             stable_nodes: 3,
             ephemeral_from: usize::MAX,
             shortage_for: seconds(30),
@@ -364,6 +373,7 @@ impl Faults {
             loses_disks: false,
             has_outages: false,
             log_events_max: None,
+            sidecar_events_max: None,
             stable_nodes: 0,
             ephemeral_from: usize::MAX,
             shortage_for: Duration::ZERO,

@@ -124,9 +124,9 @@ impl World {
         &mut self.consumers[index]
     }
 
-    /// Adds a game that has lost its cursor.
-    pub(super) fn add_successor(&mut self, node: usize) {
-        self.record(Observation::SuccessorAdded { consumer: self.consumers.len() as u32 });
+    /// Adds a game that has lost its cursor. See [`Observation::SuccessorAdded`].
+    pub(super) fn add_successor(&mut self, node: usize, within: Option<VersionVector>) {
+        self.record(Observation::SuccessorAdded { consumer: self.consumers.len() as u32, within });
         self.add_consumer(CursorMode::WithEffect, node, Vec::new()).is_pinned = true;
     }
 

@@ -6,6 +6,7 @@ use cairn_gossip::{Input, Time, VersionVector};
 
 use super::disk::Disk;
 use super::machine::LOSS_INTERVAL;
+use super::node::Node;
 use super::rng::Rng;
 use super::trust::{node_key, sign_epoch};
 use super::world::{SimEvent, World};
@@ -15,6 +16,12 @@ use crate::history::Observation;
 const RESTART_PERIOD: Duration = Duration::from_secs(4);
 /// Longer than nodes wait for missing events, and than new nodes wait for a silent seed.
 const OUTAGE: Duration = Duration::from_secs(130);
+
+/// The node that [`Fault::JoinBehind`](super::Fault::JoinBehind) isolates. It is a seed of the last node.
+pub(super) const CONTROLLER: usize = 0;
+/// The time for which it hears nobody, and then only the new sidecar. The manual gives former peers 15 s.
+const SILENCE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(14));
+const HEAD_START: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(7));
 
 /// The remaining steps of a zone failure.
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +76,7 @@ impl World {
             self.destroy(&nodes);
             // Only while faults last: a later consumer would subscribe with recent events in transit.
             if self.now.plus(OUTAGE / 2) < Time::ZERO.plus(self.config.duration) {
-                self.add_successor(zone);
+                self.add_successor(zone, None);
             }
         } else {
             self.timers.etcd_side = 0;
@@ -87,9 +94,48 @@ impl World {
         if applies {
             self.last_loss = self.now;
             self.destroy(&(0..self.nodes.len()).collect::<Vec<_>>());
-            self.add_successor(rng.below(self.nodes.len()));
+            self.add_successor(rng.below(self.nodes.len()), None);
         }
         applies
+    }
+
+    pub(super) fn isolate_controller(&mut self, rng: &mut Rng) -> bool {
+        let applies = self.may_lose_disks();
+        if applies {
+            (self.network.side[CONTROLLER], self.network.one_way) = (1, false);
+            self.timers.etcd_side = 0;
+            self.break_links_across();
+            // One that has just started would end its wait during the silence, which the manual allows.
+            let Node { agent, boot, .. } = &self.nodes[CONTROLLER];
+            let has_joined = agent.as_ref().is_some_and(|agent| agent.replica().has_join_point());
+            let boot = (rng.percent(40) && has_joined).then_some(*boot);
+            self.after(rng.duration(SILENCE), SimEvent::SidecarJoins { boot });
+        }
+        applies
+    }
+
+    /// Replaces a pod on the isolated controller's side. Its game must get no event that the other side has.
+    pub(super) fn join_isolated_controller(&mut self, boot: Option<u32>) {
+        if self.faults_ended {
+            return;
+        }
+        if !boot.is_some_and(|boot| self.nodes[CONTROLLER].is_running(boot)) {
+            self.stop(CONTROLLER);
+            self.start(CONTROLLER);
+        }
+        let sidecar = self.nodes.len() - 1;
+        let logs: Vec<_> = self.nodes[1..sidecar].iter().map(|node| node.disk.events()).collect();
+        let common = logs[0].iter().map(|(stream, seq)| {
+            (*stream, logs.iter().map(|log| log.get(stream)).fold(*seq, u64::min))
+        });
+        let common = common.filter(|(_, seq)| *seq > 0).collect();
+        self.destroy(&[sidecar]);
+        self.network.side[sidecar] = 1;
+        self.start(sidecar);
+        self.add_successor(sidecar, Some(common));
+        let head_start = self.rng.duration(HEAD_START);
+        self.after(head_start, SimEvent::Heal);
+        self.network.whole_until = self.now.plus(LOSS_INTERVAL);
     }
 
     /// Restarts a sidecar at once, with or without its disk, while its game publishes.

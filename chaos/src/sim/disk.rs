@@ -70,6 +70,8 @@ pub(crate) struct Disk {
     pub(crate) is_full: bool,
     /// For seeded defects: writes are silently discarded.
     pub(crate) drops_writes: bool,
+    /// Whether a process on this disk has had a peer, which the agent records in a file.
+    pub(crate) had_peers: bool,
     start_count: u32,
     /// Headers are cached, because parsing them at every start would dominate a simulated month.
     log: VecDeque<(SignedBatch, BatchHeader)>,
@@ -315,14 +317,17 @@ impl Disk {
         let page_entries = NonZeroU16::MIN.saturating_add(15);
         let mut log = Paged::new(Paging { page_entries, swap: None });
         log.extend(self.log.iter().map(|(_, header)| header.clone()));
+        let mut dropped_keys = Paged::new(log.paging().clone());
+        dropped_keys.extend(self.dropped_keys.iter().cloned());
         let replica = cairn_gossip::Recovered {
+            had_peers: self.had_peers,
             node: self.node(),
             former_ids: self.former_ids.clone(),
             boot: id::boot(self.start_count, nonce),
             epoch_age: self.epoch_age,
             log_first: self.log_first,
             dropped: self.dropped.values().copied().collect(),
-            dropped_keys: self.dropped_keys.iter().cloned().collect(),
+            dropped_keys,
             evicted: self.evicted.clone(),
             fetched_keys: self.fetched_keys.clone(),
             forwarded: self.forwarded.clone(),

@@ -67,6 +67,7 @@ impl World {
             Fault::RestartSidecar => self.restart_sidecar(rng),
             Fault::ReuseKey => self.reuse_key(other),
             Fault::Hang => self.hang_or_wake(),
+            Fault::JoinBehind => self.isolate_controller(rng),
         };
         if applied {
             self.counts.injected[fault as usize] += 1;
@@ -88,7 +89,7 @@ impl World {
 
     /// Splits the fleet in two. Connections across the partition break within seconds.
     pub(super) fn partition(&mut self, rng: &mut Rng) -> bool {
-        if self.network.is_split() {
+        if self.network.is_split() || self.now < self.network.whole_until {
             return false;
         }
         for node in 0..self.nodes.len() {

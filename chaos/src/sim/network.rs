@@ -142,6 +142,8 @@ pub(crate) struct Network {
     pub(crate) side: Vec<u8>,
     /// If set, only traffic from side 1 to side 0 is blocked.
     pub(crate) one_way: bool,
+    /// No partition begins before this time.
+    pub(crate) whole_until: Time,
     /// The nodes from this index on accept no connections.
     dial_out_from: Option<u32>,
     pub(crate) traffic: Traffic,
@@ -150,7 +152,14 @@ pub(crate) struct Network {
 impl Network {
     pub(crate) fn new(nodes: usize, dial_out_from: Option<u32>) -> Network {
         let (side, traffic) = (vec![0; nodes], Traffic::default());
-        Network { connections: Vec::new(), side, one_way: false, dial_out_from, traffic }
+        Network {
+            connections: Vec::new(),
+            side,
+            one_way: false,
+            whole_until: Time::ZERO,
+            dial_out_from,
+            traffic,
+        }
     }
 
     /// Accounts for a frame sent from `side` of connection `number`, and returns its arrival time.

@@ -14,6 +14,7 @@ use cairn_merkle::Digest;
 
 use super::bugs::Bug;
 use super::config::Faults;
+use super::disaster::CONTROLLER;
 use super::disk::Disk;
 use super::network::Link;
 use super::traffic::Inbound;
@@ -227,8 +228,9 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
         gossip.membership.swim_update_delay = Duration::from_secs(2);
         gossip.anti_entropy.heartbeat_delay = Duration::from_secs(2);
     }
+    let own_limit = faults.sidecar_events_max.filter(|_| index + 1 == count);
     gossip.retention.log_events_max =
-        faults.log_events_max.unwrap_or(gossip.retention.log_events_max);
+        own_limit.or(faults.log_events_max).unwrap_or(gossip.retention.log_events_max);
     let periods = faults.periods;
     gossip.membership.probe_period *= periods.membership;
     gossip.membership.probe_rtt *= periods.membership;
@@ -270,6 +272,10 @@ impl World {
         }
         config.gossip.started_ms = if self.has(Bug::NoEras) { 0 } else { self.wall_ms(index) };
         if self.config.has_disasters {
+            // Like an embedded controller, it depends on its former peers.
+            if index == CONTROLLER && self.nodes[index].disk.had_peers && !self.faults.has_outages {
+                config.gossip.seeds.clear();
+            }
             config.cursor_lost_after = Duration::from_secs(90);
             config.gossip.publish.context_wait_max = config.cursor_lost_after;
         }
@@ -310,6 +316,10 @@ impl World {
             self.record(Observation::KillApplied { node: host, rule, order, off });
         }
         self.handle_gossip(index, cairn_gossip::Input::Start);
+        if self.config.has_disasters {
+            // A status tells peers whether the node is ephemeral.
+            self.handle_gossip(index, cairn_gossip::Input::SetStatus(vec![0].into()));
+        }
         self.restore_epoch(index);
         self.announce_hosts(index);
         // Publish soon, because an incarnation without events leaves no state to test.

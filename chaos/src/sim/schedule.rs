@@ -68,10 +68,12 @@ pub enum Fault {
     ReuseKey,
     /// A consumer hangs and is replaced, or the hung one wakes up.
     Hang,
+    /// A controller misses events in a partition, and may restart. A new sidecar reaches it before its former peers.
+    JoinBehind,
 }
 
 /// Number of [`Fault`] variants.
-pub const FAULTS: usize = Fault::Hang as usize + 1;
+pub const FAULTS: usize = Fault::JoinBehind as usize + 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InjectedFault {

@@ -140,6 +140,7 @@ impl World {
             self.write(own.node, peer);
             if is_new {
                 let addr = address(other.node);
+                self.nodes[own.node].disk.had_peers |= !self.is_ephemeral(own.node);
                 self.notify(own.node, Input::Connected { peer, addr });
             }
         }

@@ -142,6 +142,10 @@ pub(super) enum SimEvent {
         node: usize,
         loses_disk: bool,
     },
+    /// A sidecar joins the isolated controller, which restarts unless it is still in this boot.
+    SidecarJoins {
+        boot: Option<u32>,
+    },
     /// Leaders check their timers.
     Timers,
     /// Disk space and memory become available again.
@@ -441,6 +445,7 @@ impl World {
             SimEvent::Heal => self.heal(),
             SimEvent::ZoneFails(failure) => self.continue_zone_failure(failure),
             SimEvent::SidecarFails { node, loses_disk } => self.fail_sidecar(node, loses_disk),
+            SimEvent::SidecarJoins { boot } => self.join_isolated_controller(boot),
             SimEvent::Timers => self.run_timers(),
             SimEvent::EndShortage { node } => self.end_shortage(node),
             SimEvent::EndFaults => self.end_faults(),

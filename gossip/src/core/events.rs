@@ -26,6 +26,10 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Effects<'_>,
     ) {
+        // These are probably the events that are about to be skipped. The peer sends the rest again.
+        if repair && self.sync.anti_entropy.skip.is_pending() {
+            return;
+        }
         let span = tracing::debug_span!("hop", from = %peer, trace, repair);
         let _entered = span.enter();
         let arrival = Arrival { peer, ack: ack || repair, trace };
@@ -48,7 +52,7 @@ impl Core {
                 ReceiveOutcome::Accepted if repair => {
                     self.sync.anti_entropy.repaired_by(peer, fx.now);
                     if !relays {
-                        self.events.join_point.record_progress(fx.now);
+                        self.events.freshness.on_progress(fx.now);
                     }
                     self.overlay.trees.graft(origin, peer);
                 }

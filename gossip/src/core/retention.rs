@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Core;
+use super::grounds::Grounds;
 use crate::causality::vector::{DotRange, STREAMS_MAX};
 use crate::events::retention::{Agreement, UNREACHABLE_FACTOR};
 use crate::interface::effects::{Done, Due, Effects};
@@ -19,9 +20,16 @@ use crate::wire::frame::{Body, Frame};
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 /// Minimum retention regardless of log size, so that peers can replicate an event and publishers can receive
 /// the acknowledgments.
-const RETENTION_MIN: Duration = Duration::from_secs(10);
+pub(super) const RETENTION_MIN: Duration = Duration::from_secs(10);
+/// Time for which a gap waits for a keeper to return. Consumers must get events or a gap within five minutes (I19).
+const KEEPER_WAIT: Duration = Duration::from_secs(240);
 /// Number of age marks per retention period.
 const AGE_MARKS: u32 = 64;
+
+/// Returns the size to which a full log is reduced: a little less, so that not every append causes an eviction.
+pub(super) fn after_eviction(max: u64) -> u64 {
+    max - (max / 16).max(1).min(max)
+}
 
 fn checkpoint_interval(age_max: Duration) -> Duration {
     CHECKPOINT_INTERVAL.min(age_max / 8).max(Duration::from_millis(1))
@@ -69,11 +77,9 @@ impl Core {
         let age_cutoff = self.retention.ages.older_than(fx.config.retention.log_age_max, fx.now);
         let mut first = age_cutoff;
         if self.events.log.is_full(events_max, bytes_max) && !self.is_pinned(fx) {
-            // Evict a little extra, so that not every append causes an eviction.
-            let target = |max: u64| max - (max / 16).max(1).min(max);
             let size_cutoff = self.events.log.size_cutoff(
-                target(events_max),
-                target(bytes_max),
+                after_eviction(events_max),
+                after_eviction(bytes_max),
                 fx.now,
                 RETENTION_MIN,
             );
@@ -180,6 +186,7 @@ impl Core {
     /// Handles the keys and topics of evicted events.
     pub(crate) fn on_evicted(&mut self, peer: Peer, pages: Vec<EvictedPage>, fx: &mut Effects<'_>) {
         if self.retention.download.receive(pages, fx.config.retention.keys_max) {
+            self.sync.anti_entropy.skip.on_keys(fx.now);
             self.accept_gaps(peer, self.retention.gaps.reported_by(&peer), fx);
         }
     }
@@ -190,7 +197,7 @@ impl Core {
         let wait = fx.config.retention.gap_wait
             * if self.has_unreachable_peers(fx) { UNREACHABLE_FACTOR } else { 1 };
         let horizon = self.events.log.vector.horizon();
-        let mut gaps: Vec<Dropped> = Vec::new();
+        let (mut gaps, mut is_doubtful, keepers) = (Vec::new(), false, self.keepers());
         // Oldest incarnation first, because each implies its predecessors.
         incarnations.sort_unstable_by_key(|gap| gap.stream);
         for gap in incarnations {
@@ -209,8 +216,12 @@ impl Core {
             if agreed.as_ref().is_some_and(|it| it.peers == 1 && fx.now.since(it.since) > wait) {
                 unconfirmed.push(gap.stream);
             }
-            let trusted =
-                agreed.filter(|agreed| has_parent && self.trusts_gap(peer, &gap, agreed, wait, fx));
+            let seq = agreed.as_ref().map_or(gap.seq, |agreed| agreed.seq);
+            let grounds = self.grounds(Dot { stream: gap.stream, seq }, &keepers, fx);
+            is_doubtful |= grounds == Grounds::SmallPeers;
+            let trusted = agreed.filter(|agreed| {
+                has_parent && self.trusts_gap(peer, &gap, (agreed, grounds), wait, fx)
+            });
             let (stream, fetched) =
                 (gap.stream, self.retention.download.fetched_through(&gap.stream, known));
             let ready = trusted
@@ -224,12 +235,16 @@ impl Core {
             self.retention.gaps.resolve(&gap.stream);
             let gap = Dropped { seq, ..gap };
             self.events.log.skip(&gap);
+            self.sync.anti_entropy.skip.on_gap(&Dot { stream, seq }, fx.now);
             self.events.journal.staged.advance(gap.stream, seq);
             gaps.push(gap);
         }
         // Only for peers in the view: otherwise the publisher's reply would trigger another query.
         if self.overlay.view.contains(&peer) {
             self.query_publisher(&unconfirmed, fx);
+        }
+        if is_doubtful {
+            self.query_keeper(&keepers, fx);
         }
         if self.retention.gaps.with_keys.contains(&peer) {
             self.retention.download.request(peer, requests, fx);
@@ -255,7 +270,12 @@ impl Core {
         });
         let running: Vec<&Member> =
             running.filter(|one| !self.overlay.view.contains(&one.peer)).collect();
-        let Some(Member { peer, addr }) = running.get(fx.pick(running.len())) else { return };
+        if let Some(member) = running.get(fx.pick(running.len())) {
+            self.query(member, fx);
+        }
+    }
+
+    pub(super) fn query(&self, Member { peer, addr }: &Member, fx: &mut Effects<'_>) {
         // Sending with an address opens the connection.
         let frame = Frame::new(Body::Lamport(self.events.log.lamport));
         fx.out.push(Output::Send { to: *peer, at: Some(addr.clone()), frame, class: Class::Event });
@@ -284,7 +304,7 @@ impl Core {
         &self,
         peer: Peer,
         incarnation: &Dropped,
-        agreed: &Agreement,
+        (agreed, grounds): (&Agreement, Grounds),
         wait: Duration,
         fx: &Effects<'_>,
     ) -> bool {
@@ -301,8 +321,15 @@ impl Core {
         // Flapping links cannot extend the wait beyond the maximum.
         let timed_out = fx.now.since(agreed.since.max(self.retention.gaps.last_connect)) >= timeout
             || fx.now.since(agreed.since) >= wait_max;
-        // Every new node in an old fleet has a gap, and an ephemeral node cannot afford the wait.
-        let timed_out = timed_out || fx.config.is_ephemeral;
+        let timed_out = match grounds {
+            Grounds::Skipped => true,
+            // Every new node in an old fleet has a gap, and an ephemeral node cannot afford the wait.
+            Grounds::Evicted => timed_out || fx.config.is_ephemeral,
+            Grounds::Refuted => false,
+            Grounds::SmallFleet => timed_out,
+            Grounds::SmallPeers => fx.now.since(agreed.since) >= wait_max,
+            Grounds::NoKeeper => fx.now.since(agreed.since) >= KEEPER_WAIT,
+        };
         (is_confirmed || !is_live && !is_own) && timed_out
     }
 

@@ -6,7 +6,10 @@ use std::time::Duration;
 use cairn_merkle::Digest;
 
 use super::broadcast::RecentOrigins;
+use super::join::Origin;
 use super::notices::Notices;
+use crate::causality::era;
+use crate::causality::vector::VersionVector;
 use crate::config::Config;
 use crate::content::bundles::Bundles;
 use crate::content::channel::Channels;
@@ -16,26 +19,23 @@ use crate::content::transfer::Transfer;
 use crate::events::anti_entropy::AntiEntropy;
 use crate::events::forward::Forwarder;
 use crate::events::forward::host::ForwardHost;
+use crate::events::freshness::Freshness;
 use crate::events::journal::Journal;
 use crate::events::key_download::KeyDownload;
-use crate::events::lapse::Lapse;
 use crate::events::log::Log;
 use crate::events::publish::Publisher;
 use crate::events::receive::Receiver;
 use crate::events::retention::{Ages, Gaps, ReplicationWatermark};
-use crate::interface::recovered::Recovered;
+use crate::interface::recovered::{Recovered, RecoveredBatch};
 use crate::overlay::membership::{self, Membership};
 use crate::overlay::trees::Trees;
 use crate::overlay::view::View;
-use crate::records::header::BatchHeader;
 use crate::records::notice::Epoch;
 use crate::records::verify::{Sign, Verify};
 use crate::statuses::Statuses;
 use crate::types::id::{Dot, Incarnation, Peer, Stream};
 use crate::types::member::Member;
-use crate::types::paged::Paged;
 use crate::types::time::Time;
-use crate::wire::join_point::JoinPoint;
 use crate::wire::tree::Kind;
 
 /// The age of the current epoch at a reference time.
@@ -99,8 +99,8 @@ pub(crate) struct EventState {
     pub(super) forwarder: Forwarder,
     pub(super) forward_host: ForwardHost,
     pub(crate) receiver: Receiver,
-    pub(crate) join_point: JoinPoint,
-    pub(super) lapse: Lapse,
+    pub(crate) freshness: Freshness,
+    pub(super) origin: Origin,
 }
 
 /// Anti-entropy for both events and records.
@@ -137,6 +137,7 @@ impl Core {
         sign: Box<dyn Sign + Send>,
         recovered: Recovered,
         seed: u64,
+        on_batch: &mut dyn FnMut(RecoveredBatch<'_>),
     ) -> Core {
         let Recovered { node, former_ids, boot, log: headers, channels: records, .. } = recovered;
         let own = Peer { node, boot };
@@ -156,21 +157,39 @@ impl Core {
         let mut log = Log::new(own_ids, recovered.log_first, headers.paging());
         log.vector.raise_horizon(epoch.horizon);
         recovered.dropped.iter().for_each(|dropped| log.skip(dropped));
-        recovered
-            .dropped_keys
-            .iter()
-            .for_each(|(position, batch)| log.restore_keys(*position, batch));
-        recovered.fetched_keys.iter().for_each(|keys| drop(log.index_fetched(keys)));
         (log.evicted, log.lamport) = (recovered.evicted, recovered.lamport);
-        for header in headers.iter() {
-            log.append(&header, None);
+        // The key index is limited while it is built, so that a start needs no more memory than running.
+        let keys_max = config.retention.keys_max;
+        for (position, batch) in recovered.dropped_keys.into_entries() {
+            log.restore_keys(position, &batch);
+            log.limit_keys(keys_max);
         }
-        log.limit_keys(config.retention.keys_max);
+        recovered.fetched_keys.into_iter().for_each(|keys| drop(log.index_fetched(&keys)));
+        let mut own_contexts: BTreeMap<Stream, VersionVector> = BTreeMap::new();
+        for header in headers.into_entries() {
+            let position = log.next_position();
+            let suppressed = log.append(&header, None);
+            let first_copy = |key: &_| log.first_copy(key);
+            on_batch(RecoveredBatch {
+                position,
+                header: &header,
+                suppressed: &suppressed,
+                first_copy: &first_copy,
+            });
+            log.limit_keys(keys_max);
+            if header.stream.origin == node {
+                own_contexts.entry(header.stream).or_default().join(&header.deps);
+            }
+        }
+        log.limit_keys(keys_max);
+        let ages = Ages::recover(&recovered.log_ages, log.next_position());
+        let is_new_node =
+            era::of(log.lamport) == 0 && ages.oldest_age(0, Time::ZERO) < era::ESTABLISHED_AFTER;
         let replicated =
             ReplicationWatermark::recover(recovered.replicated_before, log.next_position());
         let unreplicated = replicated.expired_unreplicated(&log, epoch.horizon);
         let truncate_before = log.expire(epoch.horizon);
-        let publisher = recover_publisher(own, epoch, &log, &headers);
+        let publisher = recover_publisher(own, epoch, &log, &own_contexts);
         let mut journal = Journal::default();
         journal.staged.join(&log.vector);
         journal.lamport = log.lamport;
@@ -183,7 +202,7 @@ impl Core {
                 epoch_age: EpochAge { at: Time::ZERO, age: recovered.epoch_age },
                 truncate_before,
                 unreplicated,
-                ages: Ages::recover(&recovered.log_ages, log.next_position()),
+                ages,
                 gaps: Gaps::default(),
                 download: KeyDownload::default(),
                 replicated,
@@ -205,11 +224,11 @@ impl Core {
                 forwarder: Forwarder::new(own, recovered.forwarded),
                 forward_host: ForwardHost::default(),
                 receiver: Receiver::default(),
-                join_point: JoinPoint::default(),
-                lapse: Lapse::default(),
+                freshness: Freshness::default(),
+                origin: Origin { had_peers: recovered.had_peers, is_new_node },
             },
             sync: SyncState {
-                anti_entropy: AntiEntropy::default(),
+                anti_entropy: AntiEntropy::new(config),
                 sessions: Sessions::default(),
                 vector_digest: None,
                 has_synced: false,
@@ -231,12 +250,13 @@ impl Core {
     }
 }
 
-/// Creates the publisher, which continues from this node's last event in the log.
+/// Creates the publisher, which continues from this node's last event in the log. `contexts` has the
+/// dependencies that each of its incarnations has listed.
 fn recover_publisher(
     own: Peer,
     epoch: Epoch,
     log: &Log,
-    headers: &Paged<BatchHeader>,
+    contexts: &BTreeMap<Stream, VersionVector>,
 ) -> Publisher {
     // The newest incarnation may have started before its epoch's notice was durable.
     let newest = log
@@ -250,12 +270,13 @@ fn recover_publisher(
     let parent = parent.map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
     // The parent event implies all earlier incarnations and their causal contexts.
     let known = log.incarnations.expand(&parent.iter().map(|dot| (dot.stream, dot.seq)).collect());
-    let own_headers = headers.iter().filter(|header| {
-        let seq = header.first_seq + u64::from(header.count).saturating_sub(1);
-        header.stream.origin == own.node && known.contains(&Dot { stream: header.stream, seq })
-    });
     let mut context = known.clone();
-    own_headers.for_each(|header| context.join(&header.deps));
+    for (stream, listed) in contexts {
+        // After a restored snapshot, the parent may imply only the start of an incarnation.
+        if known.contains(&Dot { stream: *stream, seq: log.vector.get(stream) }) {
+            context.join(listed);
+        }
+    }
     context = log.incarnations.expand(&context);
     context.raise_horizon(log.vector.horizon());
     Publisher::new(Stream { origin: own.node, incarnation }, parent, context)

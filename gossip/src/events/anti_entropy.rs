@@ -9,13 +9,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::wire::join_point::JoinState;
+use crate::wire::join_state::JoinState;
 use cairn_merkle::Digest;
 
 use crate::causality::vector::{STREAMS_MAX, VersionVector};
+use crate::config::Config;
 use crate::content::repairs::AGE_STEP_MAX;
 use crate::events::log::Log;
 use crate::events::retention::UNREACHABLE_FACTOR;
+use crate::events::skip::Skip;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::{Alarm, Class, Output};
 use crate::records::event::BATCH_BYTES_MAX;
@@ -45,6 +47,10 @@ struct PeerState {
     backoff_until: Option<Time>,
     /// The origins whose events the peer requests from this node.
     part: Part,
+    /// Whether the peer retains less than the default, so that it may be unable to supply a part.
+    has_small_log: bool,
+    /// If the peer is skipping history: the log position before which it needs only keys.
+    skips_before: Option<u64>,
     last_progress: Time,
     last_seen: Time,
     timer_armed: bool,
@@ -64,9 +70,35 @@ pub(crate) struct AntiEntropy {
     lease: Option<(Peer, Time)>,
     /// The peers that repair this node in parallel, ordered by their [`Part`].
     repairers: Vec<Peer>,
+    pub(crate) skip: Skip,
 }
 
 impl AntiEntropy {
+    pub(crate) fn new(config: &Config) -> AntiEntropy {
+        let skip = Skip::new(config.may_skip_history && config.retention.log_limits().is_small());
+        AntiEntropy { skip, ..AntiEntropy::default() }
+    }
+
+    /// Tells a peer the limits of this node's log, if it is small.
+    pub(crate) fn send_limits(&self, to: Peer, fx: &mut Effects<'_>) {
+        let limits = fx.config.retention.log_limits();
+        if limits.is_small() {
+            let is_skipping = self.skip.is_active();
+            fx.send(to, Body::SmallLog { limits, is_skipping }, Class::Event);
+        }
+    }
+
+    /// Records a peer with a small log, and the position before which it is offered a skip instead of events.
+    pub(crate) fn on_small_log(&mut self, id: Peer, before: Option<u64>, fx: &Effects<'_>) {
+        if let Some(peer) = self.peer(id, fx) {
+            (peer.has_small_log, peer.skips_before) = (true, before);
+        }
+    }
+
+    pub(crate) fn is_skipping(&self, id: &Peer) -> bool {
+        self.peers.get(id).is_some_and(|peer| peer.skips_before.is_some())
+    }
+
     fn peer(&mut self, peer: Peer, fx: &Effects<'_>) -> Option<&mut PeerState> {
         if !self.peers.contains_key(&peer) && self.peers.len() >= fx.config.anti_entropy.peers_max {
             return None;
@@ -195,6 +227,7 @@ impl AntiEntropy {
             fx.config.anti_entropy.summary_streams_max.max(1),
         );
         for &peer in to {
+            self.send_limits(peer, fx);
             let part = self.part_of(&peer);
             for page in pages.iter().cloned() {
                 fx.send(peer, Body::Summary { part, root, page, reply, state }, Class::Event);
@@ -206,12 +239,13 @@ impl AntiEntropy {
     /// because a repair cannot be canceled.
     fn select_sources(&self, to: Peer, holder: Option<Peer>, log: &Log) -> Vec<Peer> {
         let lag = |peer: &PeerState| missing_count(log, &peer.known);
-        let max_lag = self.peers.get(&to).map_or(0, lag);
+        let max_lag = self.peers.get(&to).filter(|peer| !peer.has_small_log).map_or(0, lag);
         if max_lag < PARALLEL_LAG_MIN {
             return vec![to];
         }
         let is_eligible = |id: &Peer| {
-            let peer = self.peers.get(id).filter(|peer| peer.lost_at.is_none());
+            let peer =
+                self.peers.get(id).filter(|peer| peer.lost_at.is_none() && !peer.has_small_log);
             // The lease holder may not have sent its vector.
             let may_have = |peer: &PeerState| Some(*id) == holder && peer.known.is_empty();
             *id == to || peer.is_some_and(|peer| lag(peer) >= max_lag / 2 || may_have(peer))
@@ -319,6 +353,15 @@ impl AntiEntropy {
         missing.map(|(stream, seq)| (*stream, *seq)).collect()
     }
 
+    /// Returns whether a peer's vector covers an event, or has a later incarnation of its origin.
+    pub(crate) fn has_seen(&self, id: &Peer, dot: &Dot) -> bool {
+        let newest = |peer: &PeerState| {
+            let (stream, seq) = peer.known.by_origin(dot.stream.origin).next_back()?;
+            Some((stream.incarnation, *seq))
+        };
+        self.peers.get(id).and_then(newest) >= Some((dot.stream.incarnation, dot.seq))
+    }
+
     /// Returns the nodes that are known to store this event.
     pub(crate) fn holders(&self, dot: &Dot) -> BTreeSet<NodeId> {
         // A vector also covers expired events, which the peer no longer stores.
@@ -332,6 +375,15 @@ impl AntiEntropy {
     /// Sends the next window of batches that a peer is missing.
     fn send_repair(&mut self, id: Peer, log: &Log, fx: &mut Effects<'_>) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
+        let offer = peer.skips_before.map(|end| log.prefixes(end, |stream| peer.known.get(stream)));
+        if let Some(offer) = offer.filter(|offer| !offer.is_empty()) {
+            peer.clear_in_flight();
+            for incarnations in offer.chunks(GAPS_MAX) {
+                let (lamport, incarnations) = (log.lamport, incarnations.to_vec());
+                fx.send(id, Body::SkipOffer { lamport, incarnations }, Class::Event);
+            }
+            return;
+        }
         let gaps = log.gaps(|stream| peer.sent_through(stream));
         for incarnations in gaps.chunks(GAPS_MAX) {
             let (lamport, incarnations) = (log.lamport, incarnations.to_vec());

@@ -41,6 +41,8 @@ struct IndexEntry {
     digest: Digest,
     /// Delivery time; `None` if the batch was delivered before the last restart.
     at: Option<Time>,
+    /// [`Log::appended`] before this batch.
+    preceding: (u64, u64),
 }
 
 impl IndexEntry {
@@ -70,6 +72,10 @@ pub(crate) struct Log {
     labels: Paged<LabelRun>,
     pub(crate) keys: Keys,
     pub(crate) evicted: BTreeMap<Stream, Evicted>,
+    /// Like `evicted`, for the retained events too.
+    summaries: BTreeMap<Stream, Evicted>,
+    /// The events and bytes that were appended since the start, including recovered ones.
+    appended: (u64, u64),
     pub(crate) vector: VersionVector,
     /// The prefix of each stream that counts as seen but is not stored.
     dropped: VersionVector,
@@ -90,6 +96,8 @@ impl Log {
             labels: Paged::new(paging.clone()),
             keys: Keys::default(),
             evicted: BTreeMap::new(),
+            summaries: BTreeMap::new(),
+            appended: (0, 0),
             vector: VersionVector::new(),
             dropped: VersionVector::new(),
             frontier: Frontier::default(),
@@ -108,7 +116,9 @@ impl Log {
     /// duplicate or its epoch expired during the write. O(log n) per event.
     pub(crate) fn append(&mut self, header: &BatchHeader, at: Option<Time>) -> Vec<bool> {
         let BatchHeader { stream, first_seq, count, bytes, digest, .. } = *header;
-        let entry = IndexEntry { stream, first_seq, count, bytes, digest, at };
+        let preceding = self.appended;
+        self.appended = (preceding.0 + u64::from(count), preceding.1 + u64::from(bytes));
+        let entry = IndexEntry { stream, first_seq, count, bytes, digest, at, preceding };
         let position = self.next_position();
         self.positions.push(Dot { stream, seq: entry.last_seq() }, position);
         self.entries.push(entry);
@@ -190,6 +200,22 @@ impl Log {
         self.first + evicted.count() as u64
     }
 
+    /// Returns the position from which the log has at most `events` and `bytes`. O(log n).
+    pub(crate) fn tail_start(&self, events: u64, bytes: u64) -> u64 {
+        let is_beyond = |IndexEntry { preceding, .. }: &IndexEntry| {
+            self.appended.0 - preceding.0 > events || self.appended.1 - preceding.1 > bytes
+        };
+        self.first + self.entries.partition_point(is_beyond) as u64
+    }
+
+    /// Returns the position before which all batches are at least `age` old. Recovered batches count as delivered at
+    /// `recovered_at`, or else as old. O(log n).
+    pub(crate) fn older_than(&self, age: Duration, recovered_at: Option<Time>, now: Time) -> u64 {
+        let is_old =
+            |entry: &IndexEntry| entry.at.or(recovered_at).is_none_or(|at| now.since(at) >= age);
+        self.first + self.entries.partition_point(is_old) as u64
+    }
+
     /// Returns the position of the oldest retained batch.
     pub(crate) fn first(&self) -> u64 {
         self.first
@@ -230,6 +256,18 @@ impl Log {
         missing.map(prefix).collect()
     }
 
+    /// Like [`Log::gaps`], as if the batches before `end` were evicted too.
+    pub(crate) fn prefixes(&self, end: u64, known: impl Fn(&Stream) -> u64) -> Vec<Dropped> {
+        let lagging = self.vector.iter().filter(|(stream, last)| known(stream) < **last);
+        let prefix = |(stream, _): (&Stream, _)| {
+            let seq = self.positions.last_before(stream, end).unwrap_or(0);
+            let (seq, parent) =
+                (seq.max(self.dropped.get(stream)), self.incarnations.parent(stream));
+            (known(stream) < seq).then_some(Dropped { stream: *stream, seq, parent })
+        };
+        lagging.filter_map(prefix).collect()
+    }
+
     /// Expires the epochs below `horizon` and removes their batches from the start of the log. Returns the
     /// first retained position if the disk has expired data to delete.
     ///
@@ -247,6 +285,7 @@ impl Log {
         self.dropped.raise_horizon(horizon);
         self.keys.expire(horizon);
         self.evicted.retain(|stream, _| stream.incarnation.epoch >= horizon);
+        self.summaries.retain(|stream, _| stream.incarnation.epoch >= horizon);
         let changed = self.first > before || self.dropped.len() < dropped_count;
         changed.then_some(self.first)
     }

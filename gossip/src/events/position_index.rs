@@ -32,6 +32,13 @@ impl PositionIndex {
         }
     }
 
+    /// Returns the last event of a stream's entries before `position`.
+    pub(crate) fn last_before(&self, stream: &Stream, position: u64) -> Option<u64> {
+        let entries = self.streams.get(stream)?;
+        let count = entries.partition_point(|(_, at)| *at < position);
+        entries.get(count.checked_sub(1)?).map(|(seq, _)| seq)
+    }
+
     /// Returns the position of the first entry that contains `dot` or a later event of its stream.
     pub fn seek(&self, dot: &Dot) -> Option<u64> {
         let entries = self.streams.get(&dot.stream)?;

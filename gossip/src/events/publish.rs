@@ -443,6 +443,15 @@ impl Publisher {
         }
     }
 
+    /// Returns the oldest event whose publish waits for replicas.
+    pub(crate) fn oldest_unconfirmed(&self) -> Option<Dot> {
+        let dot = |request: &Request| match request.state {
+            State::Confirming(dot, _) => Some(dot),
+            _ => None,
+        };
+        self.requests.values().filter_map(dot).min()
+    }
+
     /// Records that `node` has persisted every locally durable event.
     pub(crate) fn on_ack_all(&mut self, node: NodeId, fx: &mut Effects<'_>) {
         let mut touched = Vec::new();

@@ -13,7 +13,7 @@ use crate::causality::vector::STREAMS_MAX;
 use crate::events::log::Log;
 use crate::interface::output::Write;
 use crate::records::dropped::Dropped;
-use crate::types::id::{Peer, Stream};
+use crate::types::id::{Dot, Peer, Stream};
 use crate::types::time::Time;
 
 /// Multiplier for the gap timeout while a peer that may fill the gap is unreachable. Long enough for a host
@@ -42,6 +42,7 @@ impl Mark {
 #[derive(Debug, Default)]
 pub(crate) struct Ages {
     marks: VecDeque<Mark>,
+    started_at: Time,
     /// Whether the last truncation was due to the size limit rather than age.
     pub(crate) is_size_limited: bool,
 }
@@ -54,11 +55,16 @@ impl Ages {
             at: Time::ZERO,
             prior_age: *prior_age,
         };
-        Ages { marks: ages.iter().map(mark).collect(), is_size_limited: false }
+        Ages { marks: ages.iter().map(mark).collect(), ..Ages::default() }
     }
 
     pub(crate) fn start(&mut self, now: Time) {
         self.marks.iter_mut().for_each(|mark| mark.at = now);
+        self.started_at = now;
+    }
+
+    pub(crate) fn started_at(&self) -> Time {
+        self.started_at
     }
 
     /// Adds a checkpoint at `next`, at most once per `spacing`, and prunes checkpoints before `first`.
@@ -122,6 +128,10 @@ pub(crate) struct Gaps {
     claims: BTreeMap<Peer, BTreeMap<Stream, GapReport>>,
     /// The reporting peers that can supply keys.
     pub(crate) with_keys: BTreeSet<Peer>,
+    /// The peers that retain less than the default.
+    pub(crate) with_small_logs: BTreeSet<Peer>,
+    /// The earliest time for the next query about a gap that only they report.
+    pub(crate) next_query: Time,
     /// Time of the latest connection. The new peer needs time to advertise the missing events.
     pub(crate) last_connect: Time,
 }
@@ -156,6 +166,18 @@ impl Gaps {
         })
     }
 
+    /// Returns the peers that report a gap up to `last` or beyond.
+    pub(crate) fn reporters(&self, last: Dot) -> impl Iterator<Item = &Peer> {
+        let covers = move |claims: &BTreeMap<Stream, GapReport>| {
+            claims.get(&last.stream).is_some_and(|claim| claim.gap.seq >= last.seq)
+        };
+        self.claims.iter().filter(move |(_, claims)| covers(claims)).map(|(peer, _)| peer)
+    }
+
+    pub(crate) fn forget_reports(&mut self) {
+        self.claims.clear();
+    }
+
     pub(crate) fn reported_by(&self, peer: &Peer) -> Vec<Dropped> {
         self.claims.get(peer).into_iter().flat_map(BTreeMap::values).map(|one| one.gap).collect()
     }
@@ -181,6 +203,7 @@ impl Gaps {
     pub(crate) fn disconnected(&mut self, peer: &Peer) {
         self.claims.remove(peer);
         self.with_keys.remove(peer);
+        self.with_small_logs.remove(peer);
     }
 
     pub(crate) fn expire(&mut self, horizon: u32) {

@@ -8,11 +8,12 @@ use cairn_merkle::Digest;
 use crate::causality::vector::VersionVector;
 use crate::records::directive::ChannelRecord;
 use crate::records::dropped::{Dropped, DroppedKeys};
+use crate::records::event::EventKey;
 use crate::records::evicted::{Evicted, FetchedKeys};
 use crate::records::head::{BlobRef, BundleHead};
 use crate::records::header::BatchHeader;
 use crate::records::notice::Notice;
-use crate::types::id::{NodeId, Stream};
+use crate::types::id::{Dot, NodeId, Stream};
 use crate::types::paged::{Paged, Paging};
 
 /// A bundle whose envelope is stored and was verified.
@@ -32,13 +33,15 @@ pub struct Recovered {
     pub former_ids: Vec<NodeId>,
     /// The boot number (see [`crate::types::id::boot`]). Its counter is already synced to disk.
     pub boot: u64,
+    /// Whether the previous process had peers. They may hold newer events than this log.
+    pub had_peers: bool,
     /// The last persisted age of the current epoch.
     pub epoch_age: Duration,
     pub log_first: u64,
     /// The truncated stream prefixes that [`crate::Write::Drop`] recorded.
     pub dropped: Vec<Dropped>,
     /// The keys of dropped batches with their positions, in log order.
-    pub dropped_keys: Vec<(u64, DroppedKeys)>,
+    pub dropped_keys: Paged<(u64, DroppedKeys)>,
     /// The last [`crate::Write::Evicted`] of each stream.
     pub evicted: BTreeMap<Stream, Evicted>,
     /// Every [`crate::Write::FetchedKeys`] that is neither displaced nor expired.
@@ -65,6 +68,16 @@ pub struct Recovered {
     pub blobs: BTreeMap<Digest, u32>,
 }
 
+/// A batch of [`Recovered::log`] that a new replica has just indexed.
+pub struct RecoveredBatch<'a> {
+    pub position: u64,
+    pub header: &'a BatchHeader,
+    /// As in [`Output::Delivered`](crate::Output::Delivered).
+    pub suppressed: &'a [bool],
+    /// [`Replica::first_copy`](crate::Replica::first_copy), as of this batch.
+    pub first_copy: &'a dyn Fn(&EventKey) -> Option<Dot>,
+}
+
 impl Recovered {
     /// Returns the state of a node that starts for the first time.
     pub fn empty(node: NodeId, boot: u64) -> Recovered {
@@ -72,10 +85,11 @@ impl Recovered {
             node,
             former_ids: Vec::new(),
             boot,
+            had_peers: false,
             epoch_age: Duration::ZERO,
             log_first: 0,
             dropped: Vec::new(),
-            dropped_keys: Vec::new(),
+            dropped_keys: Paged::new(Paging::default()),
             evicted: BTreeMap::new(),
             fetched_keys: Vec::new(),
             forwarded: VersionVector::new(),

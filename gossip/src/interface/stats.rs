@@ -29,4 +29,6 @@ pub struct Stats {
     pub window_bytes: u64,
     /// Gauge: bytes of content being reassembled.
     pub assembly_bytes: u64,
+    /// Entries in the member list, including members that are down.
+    pub member_entries: u64,
 }

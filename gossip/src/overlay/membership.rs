@@ -107,6 +107,8 @@ pub(crate) struct Membership {
     indirect: BTreeMap<Peer, Time>,
     /// The attached members whose link has ended since the last protocol period.
     detached: BTreeSet<Peer>,
+    /// The entries that have gone down since [`Self::take_down`].
+    down: Vec<Identity>,
 }
 
 impl Membership {
@@ -141,6 +143,7 @@ impl Membership {
             flooded: BTreeMap::new(),
             indirect: BTreeMap::new(),
             detached: BTreeSet::new(),
+            down: Vec::new(),
         }
     }
 
@@ -342,9 +345,11 @@ impl Membership {
     fn drain(&mut self, fx: &mut Effects<'_>) -> bool {
         self.send_packets(None, fx);
         while let Some((after, timer)) = self.runtime.to_schedule() {
-            // Without this timer, foca abandons each of its probes and suspects nobody. See `probe`.
-            if !matches!(timer, Timer::SendIndirectProbe { .. }) {
-                fx.arm(after, Due::Swim(timer));
+            match timer {
+                // Without this timer, foca abandons each of its probes and suspects nobody. See `probe`.
+                Timer::SendIndirectProbe { .. } => {}
+                Timer::RemoveDown(identity) => self.down.push(identity),
+                timer => fx.arm(after, Due::Swim(timer)),
             }
         }
         while let Some(notification) = self.runtime.to_notify() {
@@ -404,6 +409,16 @@ impl Membership {
     /// The nodes that have joined, restarted or gone down since the last call.
     pub(crate) fn take_changed(&mut self) -> Vec<NodeId> {
         std::mem::take(&mut self.roster.changed)
+    }
+
+    /// Returns the entries that have gone down since the last call. They stay until [`Timer::RemoveDown`].
+    pub(crate) fn take_down(&mut self) -> Vec<Identity> {
+        std::mem::take(&mut self.down)
+    }
+
+    /// Returns the number of entries in foca's list, including those that are down.
+    pub(crate) fn entries_count(&self) -> usize {
+        self.foca.iter_membership_state().len()
     }
 
     pub(crate) fn open_peers(&self) -> impl Iterator<Item = Peer> {

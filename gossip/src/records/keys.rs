@@ -61,15 +61,80 @@ struct KeyUse {
     key: KeyDigest,
 }
 
+/// A [`KeyDigest`] as a map key. Comparing words is several times faster than comparing bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct IndexKey(u64, u64);
+
+impl IndexKey {
+    fn of(key: KeyDigest) -> IndexKey {
+        let bits = u128::from_le_bytes(key);
+        IndexKey(bits as u64, (bits >> 64) as u64)
+    }
+}
+
 /// The event keys of one kind.
 #[derive(Debug, Default)]
 struct Pool {
-    first: BTreeMap<KeyDigest, FirstCopy>,
+    first: BTreeMap<IndexKey, FirstCopy>,
     /// Index by stream, for serving the keys of evicted events to peers.
     uses: BTreeMap<Stream, Vec<KeyUse>>,
     uses_count: usize,
     /// Fetched keys may be added before earlier events of their stream.
     is_unsorted: bool,
+}
+
+impl Pool {
+    fn sort(&mut self) {
+        if std::mem::take(&mut self.is_unsorted) {
+            self.uses.values_mut().for_each(|uses| uses.sort_by_key(|one| one.seq));
+        }
+    }
+
+    /// Displaces the keys before `position`, and as many at it as exceed `keys_max`. Returns the streams that have
+    /// lost keys.
+    ///
+    /// All keys of a gap share one position. Of these, the oldest epochs go first, and within an epoch each stream
+    /// loses the same share.
+    fn displace(&mut self, position: u64, keys_max: usize) -> Vec<Stream> {
+        self.sort();
+        let count = |uses: &[KeyUse], end: u64| uses.partition_point(|one| one.position < end);
+        let mut by_epoch: BTreeMap<u32, usize> = BTreeMap::new();
+        let mut excess = self.uses_count - keys_max;
+        for (stream, uses) in &self.uses {
+            let before = count(uses, position);
+            *by_epoch.entry(stream.incarnation.epoch).or_default() +=
+                count(uses, position + 1) - before;
+            excess = excess.saturating_sub(before);
+        }
+        let share = |(epoch, all): (u32, usize)| {
+            let lost = excess.min(all);
+            excess -= lost;
+            (epoch, (lost, all.max(1)))
+        };
+        let shares: BTreeMap<u32, (usize, usize)> = by_epoch.into_iter().map(share).collect();
+        let mut streams = Vec::new();
+        for (stream, uses) in &mut self.uses {
+            let (before, (lost, all)) = (count(uses, position), shares[&stream.incarnation.epoch]);
+            let end = before + ((count(uses, position + 1) - before) * lost).div_ceil(all);
+            for one in uses.drain(..end) {
+                if let Entry::Occupied(first) = self.first.entry(IndexKey::of(one.key))
+                    && first.get().position <= one.position
+                {
+                    first.remove();
+                }
+            }
+            if end > 0 {
+                uses.shrink_to_fit();
+                self.uses_count -= end;
+                streams.push(*stream);
+            }
+        }
+        streams
+    }
+
+    fn has_position(&self, position: u64) -> bool {
+        self.uses.values().any(|uses| uses.first().is_some_and(|one| one.position <= position))
+    }
 }
 
 /// The deduplication index.
@@ -78,7 +143,7 @@ pub(crate) struct Keys {
     /// For [`KeyKind::Event`] and [`KeyKind::Forwarded`].
     pools: [Pool; 2],
     /// The dot and the batch's log position for each idempotency key.
-    idempotency: BTreeMap<KeyDigest, (Dot, u64)>,
+    idempotency: BTreeMap<IndexKey, (Dot, u64)>,
     displaced: Displaced,
     /// For each kind, the newest unexpired epoch that has displaced keys.
     incomplete: [Option<u32>; 3],
@@ -97,7 +162,7 @@ impl Keys {
         pool.is_unsorted |= uses.last().is_some_and(|last| last.seq > seq);
         uses.push(KeyUse { seq, position, key });
         pool.uses_count += 1;
-        match pool.first.entry(key) {
+        match pool.first.entry(IndexKey::of(key)) {
             Entry::Occupied(mut first) => {
                 first.get_mut().epoch = first.get().epoch.max(stream.incarnation.epoch);
                 Some(*first.get())
@@ -110,15 +175,15 @@ impl Keys {
     }
 
     pub(crate) fn first(&self, (kind, key): (KeyKind, KeyDigest)) -> Option<FirstCopy> {
-        self.pools.get(kind as usize)?.first.get(&key).copied()
+        self.pools.get(kind as usize)?.first.get(&IndexKey::of(key)).copied()
     }
 
     pub(crate) fn insert_published(&mut self, key: KeyDigest, dot: Dot, position: u64) {
-        self.idempotency.entry(key).or_insert((dot, position));
+        self.idempotency.entry(IndexKey::of(key)).or_insert((dot, position));
     }
 
     pub(crate) fn published(&self, key: &KeyDigest) -> Option<Dot> {
-        self.idempotency.get(key).map(|(dot, _)| *dot)
+        self.idempotency.get(&IndexKey::of(*key)).map(|(dot, _)| *dot)
     }
 
     /// The first `count_max` event keys of a stream that follow `after`, in order.
@@ -129,9 +194,7 @@ impl Keys {
     ) -> Vec<(u64, KeyKind, KeyDigest)> {
         let mut found = Vec::new();
         for (pool, kind) in self.pools.iter_mut().zip(KeyKind::ALL) {
-            if std::mem::take(&mut pool.is_unsorted) {
-                pool.uses.values_mut().for_each(|uses| uses.sort_by_key(|one| one.seq));
-            }
+            pool.sort();
             let uses = pool.uses.get(&after.stream).map_or(&[][..], Vec::as_slice);
             let later = &uses[uses.partition_point(|one| one.seq <= after.seq)..];
             found.extend(later.iter().take(count_max).map(|one| (one.seq, kind, one.key)));
@@ -159,16 +222,10 @@ impl Keys {
         let pools = self.pools.iter_mut().zip(KeyKind::ALL);
         for (pool, kind) in pools.filter(|(pool, _)| is_full(pool.uses_count)) {
             let cutoff = cutoff(pool.uses.values().flatten().map(|one| one.position).collect());
-            pool.first.retain(|_, first| first.position >= cutoff);
-            for (stream, uses) in &mut pool.uses {
-                let count = uses.extract_if(.., |one| one.position < cutoff).count();
-                if count > 0 {
-                    uses.shrink_to_fit();
-                    pool.uses_count -= count;
-                    displace(kind, cutoff, stream);
-                    streams.extend((kind == KeyKind::Event).then_some(*stream));
-                }
-            }
+            let losers = pool.displace(cutoff - 1, keys_max);
+            let cutoff = cutoff - u64::from(pool.has_position(cutoff - 1));
+            losers.iter().for_each(|stream| displace(kind, cutoff, stream));
+            streams.extend(losers.into_iter().filter(|_| kind == KeyKind::Event));
         }
         if is_full(self.idempotency.len()) {
             let cutoff = cutoff(self.idempotency.values().map(|(_, at)| *at).collect());
@@ -231,6 +288,23 @@ mod tests {
         assert_eq!(keys.limit(0), [dot(1).stream]);
         keys.expire(1);
         assert_eq!(KeyKind::ALL.map(|kind| keys.complete_from(kind)), [None; 3]);
+    }
+
+    #[test]
+    fn fetched_keys_are_displaced_oldest_first() {
+        let mut keys = Keys::default();
+        let dot = |n: u8| {
+            let incarnation = Incarnation { epoch: u32::from(n > 10), boot: 0 };
+            let stream = Stream { origin: NodeId([n % 2; 16]), incarnation };
+            Dot { stream, seq: n.into() }
+        };
+        for n in 1..=50 {
+            keys.insert((KeyKind::Forwarded, [n; 16]), dot(n), (7, NOT_IN_LOG));
+        }
+        keys.limit(30);
+        let is_kept = |n: &u8| keys.first((KeyKind::Forwarded, [*n; 16])).is_some();
+        assert_eq!(Vec::from_iter((1..=50).filter(is_kept)), Vec::from_iter(21..=50));
+        assert!(keys.take_displaced().keeps(KeyKind::Forwarded, 7));
     }
 
     #[test]

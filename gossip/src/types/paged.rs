@@ -133,6 +133,14 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
         (0..).map_while(|index| self.get(index))
     }
 
+    /// Returns the entries in order, and frees each page once it is read.
+    pub fn into_entries(self) -> impl Iterator<Item = T> {
+        let skipped = self.skipped();
+        let decode = |(_, page): (T, Arc<dyn Page>)| postcard::from_bytes(&page.read()?).ok();
+        let pages = self.pages.into_iter().map(decode).chain([Some(self.tail)]);
+        pages.map_while(|page: Option<Vec<T>>| page).flatten().skip(skipped)
+    }
+
     /// Like [`slice::partition_point`]. All entries ever pushed, including dropped entries, must be
     /// partitioned by `is_before`. Reads at most one page.
     pub fn partition_point(&self, is_before: impl Fn(&T) -> bool) -> usize {

@@ -31,7 +31,8 @@ use crate::types::element::{Element, appended, is_default};
 use crate::types::id::{Dot, FleetId, NodeId, Peer};
 use crate::types::signature::Signature;
 use crate::wire::changes::{Details, Packed, StatusUpdates};
-use crate::wire::join_point::JoinState;
+use crate::wire::join_state::JoinState;
+use crate::wire::log_limits::LogLimits;
 use crate::wire::part::Part;
 use crate::wire::tree;
 pub use codec::{FrameError, body_length};
@@ -422,12 +423,26 @@ pub enum Body {
         /// Identifies the node through which the sender's region gets the bundle. The lowest wins; 0 is a holder.
         rank: u32,
     },
+    /// The limits of a log that retains less than the default. Sent on a new connection and before each vector.
+    SmallLog {
+        limits: LogLimits,
+        /// Whether the sender accepts a [`Body::SkipOffer`].
+        is_skipping: bool,
+    },
+    /// Like [`Body::Gaps`], for events that the sender may still have but the receiver would not retain. The sender
+    /// supplies their keys, and no events while the receiver is skipping.
+    SkipOffer {
+        /// The sender's Lamport time.
+        lamport: u64,
+        #[serde(with = "crate::types::element")]
+        incarnations: Vec<Dropped>,
+    },
 }
 
 /// Maximum number of incarnations in a [`Body::Gaps`], so that it fits a frame. Longer lists are split.
 pub const GAPS_MAX: usize = 512;
 /// Number of frame kinds in this release.
-pub const KINDS: u8 = 51;
+pub const KINDS: u8 = 53;
 /// The metric label of each frame kind, in the order of [`Body`]. The spellings are stable: `pulse` is the
 /// heartbeat, `ask` a request and `tell` a response.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
@@ -482,6 +497,8 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "attach",
     "routed_probe",
     "upstream",
+    "small_log",
+    "skip_offer",
 ];
 /// A keepalive for an idle link. Its kind is reserved, so every decoder skips it.
 pub const KEEPALIVE: [u8; 6] = [2, 0, 0, 0, u8::MAX, 0];

@@ -461,6 +461,8 @@ fn frames_of_protocols_2_to_5() {
             is_ack: true,
         },
         Body::Upstream { bundle: digest, rank: 70_000 },
+        Body::SmallLog { limits: cairn_gossip::LogLimits::DEFAULT, is_skipping: true },
+        Body::SkipOffer { lamport: 70_000, incarnations: vec![dropped] },
     ];
     let encoded = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let encoded: Vec<String> = encoded.collect();

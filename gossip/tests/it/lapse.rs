@@ -66,3 +66,38 @@ fn seed_gives_a_join_point_once_it_has_caught_up_or_given_up() {
     let mut net = join_after(|net| net.partition(&[1], &[2, 3]));
     net.until(15_000, "the seed has given up", has_joined);
 }
+
+#[test]
+fn a_second_partition_delays_a_join_point_no_longer_than_the_first() {
+    let mut net = join_after(|net| {
+        net.partition(&[1], &[2, 3]);
+        net.run(10_000);
+        net.blocked.clear();
+        net.until(30_000, "the first partition heals", Net::joined);
+        net.run(3_000);
+        net.partition(&[1], &[2, 3]);
+    });
+    net.until(15_000, "the seed has given up", has_joined);
+}
+
+#[test]
+fn a_restarted_seed_waits_for_its_former_peers_although_a_sidecar_connects() {
+    let mut net = Net::new(2, |config| {
+        (config.seeds, config.publish.epoch_wait) = (vec![addr(1)], Duration::from_secs(1));
+        config.is_ephemeral = config.addr == addr(4);
+    });
+    net.until(60_000, "all join", Net::joined);
+    let mut disk = net.crash(1);
+    disk.had_peers = true;
+    net.publish(2, 1, event("t"), Level::Local);
+    net.run(2_000);
+    net.partition(&[2], &[1, 4]);
+    net.boot(1, disk);
+    net.boot(4, Disk::default());
+    net.run(9_000);
+    assert!(!has_joined(&net));
+    net.blocked.clear();
+    net.until(10_000, "join point known", has_joined);
+    assert_eq!(net.nodes[&4].replica.fleet_vector(), *net.nodes[&2].replica.vector());
+    assert!(!net.nodes[&2].replica.vector().is_empty());
+}

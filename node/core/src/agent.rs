@@ -73,7 +73,6 @@ impl Agent {
         let mut log = Log::new(replica.log.paging());
         replica.dropped.iter().for_each(|prefix| log.skip(prefix));
         log.evicted = replica.evicted.clone();
-        let (headers, first) = (replica.log.clone(), replica.log_first);
         let stored: BTreeSet<_> = replica
             .bundles
             .iter()
@@ -96,31 +95,32 @@ impl Agent {
             labels: config.labels.clone(),
             has_games: config.has_games,
         };
-        let mut agent = Agent {
-            recovered_directives: directives.collect(),
+        let recovered_directives = directives.collect();
+        let gossip = cairn_gossip::Config {
+            placement,
+            // Only peers can tell a consumer that has lost its cursor where the present is.
+            expects_seeds: config.gossip.expects_seeds
+                || idle.keys().any(|name| !cursors.contains_key(name)),
+            may_skip_history: cursors.is_empty(),
+            ..config.gossip.clone()
+        };
+        let replica = Replica::new(gossip, verify, sign, replica, seed, &mut |batch| {
+            log.push(batch.position, batch.header, batch.suppressed, batch.first_copy)
+        });
+        log.raise_horizon(replica.vector().horizon());
+        Agent {
+            recovered_directives,
             consumers: Consumers::new(&config, Cursors::new(&config, cursors, &idle, &owners)),
             join_wait_max: config.join_wait_max,
             activation: Activation::new(&config, node, activations, stored),
-            replica: Replica::new(
-                cairn_gossip::Config { placement, ..config.gossip },
-                verify,
-                sign,
-                replica,
-                seed,
-            ),
+            epoch: replica.epoch(Time::ZERO).0.number,
+            replica,
             log,
             pending_opens: Vec::new(),
-            epoch: 0,
             armed: None,
             scratch: Vec::new(),
             derived: Vec::new(),
-        };
-        for (position, header) in (first..).zip(headers.iter()) {
-            agent.log.push(position, &header, &[], |key| agent.replica.first_copy(key));
         }
-        agent.log.raise_horizon(agent.replica.vector().horizon());
-        agent.epoch = agent.replica.epoch(Time::ZERO).0.number;
-        agent
     }
 
     /// Drops the state of expired epochs. Returns whether the epoch changed.

@@ -112,8 +112,7 @@ impl Log {
     }
 
     /// Appends a batch. `first_copy` returns the first event with a key, if still in the log. `suppressed`
-    /// holds the replica's duplicate flags. It is empty for a recovered batch, whose flags are recomputed.
-    /// O(events × log n).
+    /// holds the replica's duplicate flags. O(events × log n).
     pub(crate) fn push(
         &mut self,
         position: u64,
@@ -130,8 +129,7 @@ impl Log {
         for (index, event) in (0_u32..).zip(&header.events) {
             let dot = Dot { stream, seq: first_seq.saturating_add(u64::from(index)) };
             let key = keys.next_if(|(at, _)| *at == index).map(|(_, key)| key);
-            let is_copy = || key.is_some_and(|key| first_copy(key) != Some(dot));
-            let suppressed = suppressed.get(index as usize).copied().unwrap_or_else(is_copy);
+            let suppressed = suppressed.get(index as usize) == Some(&true);
             if let Some(first) = key.filter(|_| suppressed).and_then(&first_copy) {
                 self.add_copy(first, dot);
             }

@@ -118,6 +118,8 @@ impl Store {
             node,
             former_ids: recorded.meta.former_ids,
             boot: cairn_gossip::id::boot(recorded.meta.starts, rand::random()),
+            // The agent keeps its peers in a file of its own.
+            had_peers: false,
             epoch_age: recorded.meta.epoch_age,
             log_first: recorded.meta.log_first,
             log: recorded.log,
@@ -252,7 +254,16 @@ impl Store {
 
     /// Returns the directives received for a channel, newest first; at most 1,000.
     pub fn history(&self, channel: &str) -> Result<Vec<SignedDirective>, StoreError> {
-        self.inner.journal.history(channel)
+        self.history_from(channel, 0)
+    }
+
+    /// Like [`Store::history`], without the directives before a generation.
+    pub fn history_from(
+        &self,
+        channel: &str,
+        generation: u64,
+    ) -> Result<Vec<SignedDirective>, StoreError> {
+        self.inner.journal.history(channel, generation)
     }
 
     /// Adds directives for the generations missing from a channel's history. Blocks until durable.

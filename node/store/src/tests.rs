@@ -404,9 +404,9 @@ fn eviction_records_persist_until_their_epoch_expires() {
         (&found.dropped, &found.log_ages, found.replicated_before),
         (&vec![position], &ages, Some(1))
     );
-    let numbers = found.dropped_keys.iter().map(|(offset, batch)| (*offset, batch.keys[0].1.n));
+    let numbers = found.dropped_keys.iter().map(|(offset, batch)| (offset, batch.keys[0].1.n));
     assert_eq!(numbers.collect::<Vec<_>>(), [(0, 1), (1, 3)]);
-    assert_eq!(found.dropped_keys[0].1.idempotency, [(0, [1; 16])]);
+    assert_eq!(found.dropped_keys.get(0).unwrap().1.idempotency, [(0, [1; 16])]);
     let dead_letters = reopened.store.dead_letters().unwrap();
     assert_eq!(
         (dead_letters.len(), dead_letters[0].0, dead_letters[0].1.batch().unwrap().first_seq),
@@ -426,7 +426,7 @@ fn eviction_records_persist_until_their_epoch_expires() {
     reopened.write(vec![dropped], vec![]);
     drop(reopened);
     let reopened = open(&state).unwrap();
-    let offsets = reopened.recovered.replica.dropped_keys.iter().map(|(offset, _)| *offset);
+    let offsets = reopened.recovered.replica.dropped_keys.iter().map(|(offset, _)| offset);
     assert_eq!(offsets.collect::<Vec<_>>(), [1]);
 
     reopened.write(vec![Write::Expire { first: 3, horizon: 1 }], vec![]);

@@ -114,7 +114,7 @@ pub const BUGS: [SeededDefect; 45] = [
         Bug::UnkillSupersedesAll,
         "unkill-supersedes-all",
         "C1",
-        0,
+        2,
         "an unkill ends kills that it never saw",
     ),
     defect(
@@ -207,7 +207,7 @@ pub const BUGS: [SeededDefect; 45] = [
         Bug::NoCountersignature,
         "no-countersignature",
         "C5",
-        0,
+        3,
         "a revoked controller.key's directives are not signed again",
     ),
     defect(Bug::AdmitWithoutContent, "admit-without-content", "C6", 0, "a change needs no content"),
@@ -273,7 +273,7 @@ pub const BUGS: [SeededDefect; 45] = [
         Bug::BaselineIgnored,
         "baseline-ignored",
         "C9",
-        2,
+        17,
         "crashes count although the baseline has as many",
     ),
     defect(
@@ -301,7 +301,7 @@ pub const BUGS: [SeededDefect; 45] = [
         Bug::ReuseGenerations,
         "reuse-generations",
         "C5",
-        0,
+        2,
         "changes after a restore reuse the lost generations",
     ),
     defect(
@@ -324,7 +324,7 @@ pub const BUGS: [SeededDefect; 45] = [
         Bug::ReleasePassesFreeze,
         "release-passes-freeze",
         "C10",
-        0,
+        4,
         "a release bypasses a freeze",
     ),
     defect(
@@ -352,7 +352,7 @@ pub const BUGS: [SeededDefect; 45] = [
         Bug::BelieveVerdicts,
         "believe-verdicts",
         "C9",
-        0,
+        80,
         "a host that returns from isolation is believed that the others are down",
     ),
     defect(

@@ -28,12 +28,15 @@ impl Log {
             .iter()
             .map(|one| Label::new(&one.topic, one.channel.as_deref()))
             .collect();
-        let runs = labels.chunk_by(PartialEq::eq);
-        self.labels.extend(runs.map(|run| LabelRun {
-            position,
-            label: run[0],
-            count: run.len() as u32,
-        }));
+        let evicted = || self.evicted.get(&header.stream).cloned().unwrap_or_default();
+        let summary = self.summaries.entry(header.stream).or_insert_with(evicted);
+        let mut first = header.first_seq;
+        for run in labels.chunk_by(PartialEq::eq) {
+            let (label, count) = (run[0], run.len() as u32);
+            summary.record(label, first, first + u64::from(count) - 1);
+            self.labels.push(LabelRun { position, label, count });
+            first += u64::from(count);
+        }
     }
 
     /// Records the keys of the batch that starts at `first`. Returns the indexes of the events whose
@@ -98,20 +101,28 @@ impl Log {
         rows
     }
 
-    /// Returns up to a frame of keys and labels of the evicted events after each `requested` dot.
-    pub(crate) fn evicted_pages(&mut self, requested: &[Dot]) -> Vec<EvictedPage> {
+    /// Returns up to a frame of keys and labels of the evicted events after each `requested` dot. For a peer that
+    /// is [skipping](crate::events::skip), they include the retained events.
+    pub(crate) fn evicted_pages(
+        &mut self,
+        requested: &[Dot],
+        is_skipping: bool,
+    ) -> Vec<EvictedPage> {
         let (mut pages, mut budget) = (Vec::new(), PAGE_KEYS_MAX);
         let unexpired = requested
             .iter()
             .filter(|after| after.stream.incarnation.epoch >= self.dropped.horizon());
         for &after in unexpired.take(REQUEST_STREAMS_MAX) {
-            let summary = self.evicted.get(&after.stream).cloned().unwrap_or_default();
+            let evicted = self.evicted.get(&after.stream);
+            let whole = self.summaries.get(&after.stream).filter(|_| is_skipping);
+            let mut summary = whole.or(evicted).cloned().unwrap_or_default();
+            summary.keys_missing |= evicted.is_some_and(|evicted| evicted.keys_missing);
             let Some(capacity @ 1..) = budget.checked_sub(summary.weight()) else { break };
-            let (mut keys, dropped) =
-                (self.keys.list_after(after, capacity), self.dropped.get(&after.stream));
-            keys.retain(|(seq, ..)| *seq <= dropped);
+            let last = if is_skipping { &self.vector } else { &self.dropped }.get(&after.stream);
+            let mut keys = self.keys.list_after(after, capacity);
+            keys.retain(|(seq, ..)| *seq <= last);
             budget = capacity - keys.len();
-            let through = keys.last().filter(|_| budget == 0).map_or(dropped, |(seq, ..)| *seq);
+            let through = keys.last().filter(|_| budget == 0).map_or(last, |(seq, ..)| *seq);
             pages.push(EvictedPage { after, through, keys, summary });
         }
         pages

@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(with(5, 4), Ok(None), "an unknown flag");
         assert_eq!(decoded(&KEEPALIVE), Ok(None));
         // `KINDS` matches the last variant.
-        let last = Body::Upstream { bundle: Digest::of(b"x"), rank: 0 };
+        let last = Body::SkipOffer { lamport: 0, incarnations: Vec::new() };
         let last = Frame::new(last).encode().unwrap();
         assert_eq!(last[4], KINDS - 1);
     }

@@ -12,6 +12,7 @@ use std::time::Duration;
 /// The state that survives a crash.
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
+    pub(crate) had_peers: bool,
     pub(crate) starts: u32,
     pub(crate) log: Vec<SignedBatch>,
     pub(crate) log_first: u64,
@@ -100,10 +101,13 @@ impl Disk {
             |(digest, bytes): (&Digest, &Bytes)| (*digest, u32::try_from(bytes.len()).unwrap());
         let mut log = Paged::new(Paging::default());
         log.extend(self.log.iter().map(|signed| BatchHeader::read(signed).unwrap()));
+        let mut dropped_keys = Paged::new(Paging::default());
+        dropped_keys.extend(self.dropped_keys.iter().cloned());
         Recovered {
             log_first: self.log_first,
             dropped: self.dropped.values().copied().collect(),
-            dropped_keys: self.dropped_keys.clone(),
+            had_peers: self.had_peers,
+            dropped_keys,
             evicted: self.evicted.clone(),
             fetched_keys: self.fetched_keys.clone(),
             lamport: self.lamport,

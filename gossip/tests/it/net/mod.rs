@@ -147,7 +147,14 @@ impl Net {
         let recovered = disk.recovered(own);
         let process_id = self.order;
         let seed = u64::from(n) * 1_000 + u64::from(disk.starts);
-        let replica = Replica::new(config, Box::new(keys.clone()), Box::new(keys), recovered, seed);
+        let replica = Replica::new(
+            config,
+            Box::new(keys.clone()),
+            Box::new(keys),
+            recovered,
+            seed,
+            &mut |_| (),
+        );
         let node = Node {
             replica,
             disk,

@@ -9,7 +9,8 @@ use cairn_store::Store;
 
 use super::disk::Disk;
 
-const FILE: &str = "peers";
+/// The file's name in the state directory.
+pub const PEERS_FILE: &str = "peers";
 const PEERS_MAX: usize = 3;
 
 pub(super) struct LastPeers {
@@ -24,7 +25,7 @@ impl LastPeers {
 
     /// Returns the peers saved by the previous process, skipping invalid lines.
     pub(super) fn read(&self) -> Vec<NodeRecord> {
-        let text = std::fs::read_to_string(self.store.dir().path(FILE)).unwrap_or_default();
+        let text = std::fs::read_to_string(self.store.dir().path(PEERS_FILE)).unwrap_or_default();
         let record = |line: &str| {
             let (id, addr) = line.split_once(' ')?;
             Some(NodeRecord { id: id.parse().ok()?, name: String::new(), addr: addr.to_owned() })
@@ -52,7 +53,7 @@ impl LastPeers {
         }
         let text: String =
             peers.iter().map(|Member { peer, addr }| format!("{} {addr}\n", peer.node)).collect();
-        disk.save(FILE, text.into());
+        disk.save(PEERS_FILE, text.into());
         self.saved = peers;
         Some(&self.saved)
     }

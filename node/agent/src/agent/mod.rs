@@ -103,6 +103,7 @@ pub use fleet_file::{FLEET_FILE, NEW_FLEET_FILE};
 pub use handle::AgentHandle;
 pub use host_address::host_address;
 pub use intake::Intake;
+pub use last_peers::PEERS_FILE;
 pub use request::{
     Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };

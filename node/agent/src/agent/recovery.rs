@@ -10,6 +10,7 @@ use cairn_store::{StateDir, Store};
 use cairn_trust::identity::{Identity, Verifier, blobs_of};
 
 use super::error::StartError;
+use super::last_peers::LastPeers;
 
 /// The state recovered at startup.
 pub(super) struct Opened {
@@ -40,6 +41,7 @@ pub(super) fn open(
             }
         };
     super::restore::check_cursors(&store, &mut recovered)?;
+    recovered.replica.had_peers = !LastPeers::new(store.clone()).read().is_empty();
     for channel in channels {
         if recovered.activations.get(channel).is_none_or(Vec::is_empty)
             && let Some(record) = last_live(dir, channel)

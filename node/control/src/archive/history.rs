@@ -5,10 +5,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use cairn_gossip::directive::{DIRECTIVE_BYTES_MAX, HISTORY_MAX};
+use cairn_gossip::directive::{CHAIN_MAX, DIRECTIVE_BYTES_MAX, HISTORY_MAX};
 use cairn_gossip::{Directive, SignedDirective, Verify};
 
 use super::{Entry, Plan, check_key, decode, encode, skipped};
+
+/// Number of passes after which the whole history is compared again, which deletes the expired entries.
+const PARTIAL_PASSES_MAX: u32 = 64;
 
 /// Returns the common prefix of a channel's keys.
 pub fn prefix(channel: &str) -> String {
@@ -17,7 +20,35 @@ pub fn prefix(channel: &str) -> String {
 
 fn key(signed: &SignedDirective) -> String {
     let (channel, generation) = Directive::peek(&signed.body).unwrap_or_default();
-    format!("{}{generation:020}-{}", prefix(channel), signed.digest())
+    format!("{}-{}", first_key(channel, generation), signed.digest())
+}
+
+/// Returns the lower bound of a generation's keys.
+pub fn first_key(channel: &str, generation: u64) -> String {
+    format!("{}{generation:020}", prefix(channel))
+}
+
+/// How far a channel's history is reconciled, so that a release costs the same however long the history is.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Progress {
+    /// The first generation that the next pass compares; 0 for the whole history.
+    pub from: u64,
+    partial_passes: u32,
+}
+
+impl Progress {
+    /// Records a pass that has compared `own`, newest first. The next one repeats the channel record's chain, in
+    /// which a concurrent change may still replace directives.
+    #[must_use]
+    pub fn after(self, own: &[SignedDirective]) -> Progress {
+        let partial_passes = if self.from == 0 { 0 } else { self.partial_passes + 1 };
+        let oldest = own.iter().take(CHAIN_MAX).next_back();
+        let from = oldest.and_then(|signed| Directive::peek(&signed.body)).map_or(0, |head| head.1);
+        Progress {
+            from: if partial_passes < PARTIAL_PASSES_MAX { from } else { 0 },
+            partial_passes,
+        }
+    }
 }
 
 /// Returns the stored keys that are not in `own`, whose values [`plan`] needs.
@@ -91,6 +122,23 @@ mod tests {
         fn notice(&self, _: &Notice) -> Result<NoticeInfo, Fault> {
             unreachable!()
         }
+    }
+
+    #[test]
+    fn most_passes_compare_only_the_newest_directives() {
+        let directive = crate::admission::tests::staged(Limits::default());
+        let (mut history, mut progress, mut compared) =
+            (Vec::new(), Progress::default(), Vec::new());
+        for generation in 1..=200 {
+            let body = Directive { generation, ..directive.clone() }.encode().unwrap();
+            history
+                .insert(0, SignedDirective { body, key: [0; 32], signature: Signature::default() });
+            let own = &history[..=(generation - progress.from.max(1)) as usize];
+            compared.push(own.len());
+            progress = progress.after(own);
+        }
+        compared.retain(|count| *count > CHAIN_MAX + 1);
+        assert_eq!(compared, [66, 131, 196]);
     }
 
     #[test]

@@ -96,7 +96,7 @@ impl Archive {
 
     /// Returns the entries under a prefix that ends in `/`, all at one revision.
     pub async fn list(&self, prefix: &str) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
-        let entries = self.range(prefix, GetOptions::new().with_limit(PAGE_VALUES)).await?;
+        let entries = self.range(prefix, prefix, GetOptions::new().with_limit(PAGE_VALUES)).await?;
         Ok(entries.into_iter().map(|(key, kv)| (key, kv.into_key_value().1.into())).collect())
     }
 
@@ -108,8 +108,9 @@ impl Archive {
         bytes_max: usize,
         mirror: &mut Mirror,
     ) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
-        let keys =
-            self.range(prefix, GetOptions::new().with_limit(PAGE_KEYS).with_keys_only()).await?;
+        let keys = self
+            .range(prefix, prefix, GetOptions::new().with_limit(PAGE_KEYS).with_keys_only())
+            .await?;
         let revisions: BTreeMap<String, i64> =
             keys.into_iter().map(|(key, kv)| (key, kv.mod_revision())).collect();
         mirror.0.retain(|key, (revision, _)| {
@@ -135,19 +136,29 @@ impl Archive {
     }
 
     pub async fn keys(&self, prefix: &str) -> Result<Vec<String>, CoordinatorError> {
-        let entries =
-            self.range(prefix, GetOptions::new().with_limit(PAGE_KEYS).with_keys_only()).await?;
+        self.keys_from(prefix, prefix).await
+    }
+
+    /// Like [`Archive::keys`], without the keys before `first`.
+    pub async fn keys_from(
+        &self,
+        prefix: &str,
+        first: &str,
+    ) -> Result<Vec<String>, CoordinatorError> {
+        let options = GetOptions::new().with_limit(PAGE_KEYS).with_keys_only();
+        let entries = self.range(prefix, first, options).await?;
         Ok(entries.into_iter().map(|(key, _)| key).collect())
     }
 
     async fn range(
         &self,
         prefix: &str,
+        first: &str,
         options: GetOptions,
     ) -> Result<Vec<(String, KeyValue)>, CoordinatorError> {
         let prefix = self.key(prefix);
         let mut options = options.with_range(range_end(&prefix));
-        let (mut start, mut found) = (prefix.into_bytes(), Vec::new());
+        let (mut start, mut found) = (self.key(first).into_bytes(), Vec::new());
         loop {
             let mut page = self.read(&start, &options).await?;
             if found.is_empty() {

@@ -12,7 +12,7 @@ use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cairn_core::{ActivationRecord, Owner};
 use cairn_gossip::directive::HISTORY_MAX;
@@ -21,7 +21,10 @@ use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Directive, Dropped, DroppedKeys, NodeId,
     Notice, Paged, Paging, SignedBatch, SignedDirective, VersionVector,
 };
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
+use redb::{
+    Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition,
+    WriteTransaction,
+};
 use serde::de::DeserializeOwned;
 
 use crate::error::StoreError;
@@ -30,6 +33,8 @@ use crate::record::{self, DecodeError};
 
 /// Size of redb's page cache. A small cache suffices, because reads are at the tail of the log.
 const CACHE_BYTES: usize = 4 << 20;
+/// Interval between log messages while a start reads a large log.
+const PROGRESS_PERIOD: Duration = Duration::from_secs(5);
 
 pub(crate) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 const CHANNELS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("channels");
@@ -51,7 +56,7 @@ pub(crate) struct Snapshot {
     pub(crate) meta: Meta,
     pub(crate) log: Paged<BatchHeader>,
     pub(crate) evicted_prefixes: Vec<Dropped>,
-    pub(crate) evicted_keys: Vec<(u64, DroppedKeys)>,
+    pub(crate) evicted_keys: Paged<(u64, DroppedKeys)>,
     pub(crate) channels: BTreeMap<String, ChannelRecord>,
     pub(crate) notices: Vec<Notice>,
     pub(crate) heads: Vec<BundleHead>,
@@ -143,10 +148,16 @@ impl Journal {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let mut log = Paged::new(paging);
         let table = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
+        let batches = table.len().map_err(StoreError::database("read log"))?;
+        let mut reported_at = Instant::now();
         for (expected, row) in
             (meta.log_first..).zip(table.iter().map_err(StoreError::database("read log"))?)
         {
             let (key, value) = row.map_err(StoreError::database("read log"))?;
+            if reported_at.elapsed() >= PROGRESS_PERIOD {
+                tracing::info!(read = log.len(), batches, "reading the event log");
+                reported_at = Instant::now();
+            }
             // A gap means a lost record, which would shift the offsets of all later batches.
             let header = match key.value() == expected {
                 true => decode_header(expected, value.value()),
@@ -185,7 +196,7 @@ impl Journal {
                 skip_corrupt(cursor.map_err(|fault| decode_error("cursors", key.value(), fault)))?;
             cursors.extend(cursor.map(|cursor| (key.value().to_owned(), cursor)));
         }
-        let (evicted_prefixes, evicted_keys) = self.prefixes_and_keys()?;
+        let (evicted_prefixes, evicted_keys) = self.prefixes_and_keys(log.paging().clone())?;
         let idle = read_all("consumers_idle_s", &open_table("open idle times", IDLE)?)?;
         let idle =
             idle.into_iter().map(|(name, seconds)| (name, Duration::from_secs(seconds))).collect();
@@ -249,11 +260,15 @@ impl Journal {
         tx.commit().map_err(StoreError::database("commit"))
     }
 
-    /// Returns the directives that this node received for `channel`, newest first.
-    pub(crate) fn history(&self, channel: &str) -> Result<Vec<SignedDirective>, StoreError> {
+    /// Returns the directives that this node received for `channel` from a generation on, newest first.
+    pub(crate) fn history(
+        &self,
+        channel: &str,
+        from: u64,
+    ) -> Result<Vec<SignedDirective>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let table = tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
-        let rows = table.range((channel, 0)..=(channel, u64::MAX));
+        let rows = table.range((channel, from)..=(channel, u64::MAX));
         let rows = rows.map_err(StoreError::database("read history"))?.rev();
         rows.filter_map(|row| {
             let row = row.map_err(StoreError::database("read history"));

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use cairn_gossip::{BatchHeader, Displaced, Dropped, DroppedKeys, NodeId, SignedBatch};
+use cairn_gossip::{
+    BatchHeader, Displaced, Dropped, DroppedKeys, NodeId, Paged, Paging, SignedBatch,
+};
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
 use crate::error::StoreError;
@@ -36,9 +38,12 @@ pub(crate) fn init(tx: &WriteTransaction) -> Result<(), StoreError> {
 
 impl Journal {
     /// Returns the evicted prefix of each stream, and the evicted batches' keys in log order.
-    pub(crate) fn prefixes_and_keys(&self) -> Result<(Vec<Dropped>, Vec<KeysAt>), StoreError> {
+    pub(crate) fn prefixes_and_keys(
+        &self,
+        paging: Paging,
+    ) -> Result<(Vec<Dropped>, Paged<KeysAt>), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        let (prefixes, mut keys) = (self.values("dropped", EVICTED_PREFIXES)?, Vec::new());
+        let (prefixes, mut keys) = (self.values("dropped", EVICTED_PREFIXES)?, Paged::new(paging));
         let table =
             tx.open_table(EVICTED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
         for row in table.iter().map_err(StoreError::database("read dropped_keys"))? {

@@ -66,3 +66,27 @@ async fn multi_frame_batch_arrives_complete_and_in_order() -> Result<()> {
     assert!(cluster.payloads(0, "game").await? == json!(payloads), "the payloads differ");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sidecar_with_a_small_log_skips_old_events_and_knows_their_keys() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    let keyed = json!({"topic": "t", "payload": "first", "key": {"scope": "boss", "n": 1}});
+    cluster.post(0, "/v1/events", None, &keyed).await?.ok()?;
+    let events = vec![json!({"topic": "old", "payload": "x".repeat(10_000)}); 80];
+    for _ in 0..5 {
+        cluster.post(0, "/v1/events/batch", None, &json!({"events": events})).await?.ok()?;
+    }
+    // The age of the events is the condition: none is skipped in its first ten seconds.
+    tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+
+    cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral", "CAIRN_EVENT_LOG=1MiB"]).await?;
+    cluster.subscribe(1, "game").await?;
+    cluster.post(0, "/v1/events", None, &keyed).await?.ok()?;
+    cluster.publish_event(0, "last").await?;
+    assert_eq!(cluster.payloads(1, "game").await?, json!(["last"]));
+    let sent = cluster.metric(0, r#"cairn_gossip_sent_bytes_total{kind="events"}"#).await?;
+    let stored = cluster.metric(1, "cairn_log_bytes ").await?;
+    assert!(sent < 1.5e6 && stored < 1.5e6, "of 4 MB, {sent} B were sent and {stored} B stored");
+    Ok(())
+}

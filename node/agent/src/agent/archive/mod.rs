@@ -74,6 +74,7 @@ struct Work {
     /// The census that etcd is known to have.
     census: Option<bytes::Bytes>,
     synced_histories: BTreeSet<String>,
+    history_progress: BTreeMap<String, cairn_control::archive::history::Progress>,
     /// The versions that the last pass over the content left in etcd.
     stored_versions: BTreeSet<Digest>,
     /// The versions to read from etcd.
@@ -128,6 +129,7 @@ impl Archiver {
     /// leader.
     pub(super) fn all_changed(&self) {
         self.work().synced_histories.clear();
+        self.work().history_progress.clear();
         self.work().census = None;
         self.notices_changed();
         self.bundles_changed();

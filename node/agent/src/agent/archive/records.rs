@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_control::Snapshot;
+use cairn_control::archive::history::Progress;
 use cairn_control::archive::identity::FleetMismatch;
 use cairn_control::archive::{Entry, Verifiers, history, notices};
 use cairn_control::durability::{Event, StateDigests};
@@ -40,7 +41,9 @@ impl Archiver {
             if !self.work().synced_histories.insert(channel.clone()) {
                 continue;
             }
-            if let Err(error) = self.reconcile_history(&channel).await {
+            // A pass that fails leaves no progress, so the next one compares everything.
+            let progress = self.work().history_progress.remove(&channel).unwrap_or_default();
+            if let Err(error) = self.continue_history(&channel, progress).await {
                 self.work().synced_histories.remove(&channel);
                 return Err(error);
             }
@@ -104,13 +107,26 @@ impl Archiver {
         &self,
         channel: &str,
     ) -> Result<(), ArchiveError> {
-        self.report(&history::prefix(channel), self.history(channel).await).await
+        self.continue_history(channel, Progress::default()).await
     }
 
-    async fn history(&self, channel: &str) -> Outcome {
+    async fn continue_history(
+        &self,
+        channel: &str,
+        progress: Progress,
+    ) -> Result<(), ArchiveError> {
+        self.report(&history::prefix(channel), self.history(channel, progress).await).await
+    }
+
+    async fn history(&self, channel: &str, progress: Progress) -> Outcome {
         let (prefix, name) = (history::prefix(channel), channel.to_owned());
-        let keys = self.archive.keys(&prefix).await?;
-        let own = self.with_store(move |store| store.history(&name)).await?;
+        let keys = match progress.from {
+            0 => self.archive.keys(&prefix).await?,
+            from => self.archive.keys_from(&prefix, &history::first_key(channel, from)).await?,
+        };
+        // An emptied etcd lacks even the directives of the last pass.
+        let progress = if keys.is_empty() { Progress::default() } else { progress };
+        let own = self.with_store(move |store| store.history_from(&name, progress.from)).await?;
         let unknown = history::unknown_keys(&own, &keys);
         let mut entries =
             if unknown.is_empty() { Vec::new() } else { self.archive.list(&prefix).await? };
@@ -121,6 +137,10 @@ impl Archiver {
             self.with_store(move |store| store.restore_history(&name, &plan.restore)).await?;
         }
         self.archive.write(&plan.writes).await?;
+        // An invalid record stays in view, so that it is reported until it is gone.
+        if plan.skipped.is_empty() {
+            self.work().history_progress.insert(channel.to_owned(), progress.after(&own));
+        }
         Ok(plan.skipped)
     }
 }

@@ -38,7 +38,6 @@ use crate::agent::games::{self, Games};
 use crate::agent::handle::{AgentHandle, Shared};
 use crate::agent::keys::Keys;
 use crate::agent::kill_switch::KillSwitches;
-use crate::agent::last_peers::LastPeers;
 use crate::agent::peers::Peers;
 use crate::agent::probes::Probes;
 use crate::agent::proposals::Proposals;
@@ -150,11 +149,7 @@ pub(in crate::agent) fn launch(
     let own_record =
         NodeRecord { id: node, name: config.name.clone(), addr: advertised.to_string() };
     let (verify, sign) = (Box::new((*verifier).clone()), Box::new(identity));
-    let mut core_config = core_config(&config, advertised);
-    // Only the last peers can tell a consumer without its cursor where the present is.
-    core_config.gossip.expects_seeds |=
-        recovered.idle.keys().any(|name| !recovered.cursors.contains_key(name));
-    core_config.gossip.had_peers = !LastPeers::new(store.clone()).read().is_empty();
+    let core_config = core_config(&config, advertised);
     let core = cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random());
     let clock = Clock::start();
     let games = Games::new(dir.root(), config.games.clone(), &config.channels);

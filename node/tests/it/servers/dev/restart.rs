@@ -46,6 +46,8 @@ fn running_game_survives_a_dev_restart_and_crash() {
     let line = dev.process.until(&["activated"]);
     assert!(line.contains("0.0.1 on 3/3") && line.contains("generation 1, restart"), "{line}");
     assert_eq!(dev.process.until(&["ready"]), exports);
+    // A wait for former peers would outlast this request.
+    get(api, "/v1/events?consumer=new");
 
     dev.end(Signal::KILL);
     let crypt = dev.rules("crypt.rules.hcl");

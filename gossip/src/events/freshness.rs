@@ -1,0 +1,301 @@
+//! Decides whether this node's log is current.
+//!
+//! New consumers start after the *join point*: the events that the fleet had when this node started. A node that took
+//! it from an outdated log, its own or a peer's, would replay the fleet's history.
+//!
+//! | phase | meaning | ends when |
+//! |---|---|---|
+//! | joining | the join point is unknown | a current peer shows its events, or no such peer is expected any more |
+//! | catching up | peers have shown events that are missing here | they arrive, or no peer has them any more |
+//! | current | peers may take their join point from this log | the node lapses |
+//! | lapsed | it heard no peer or could not write, and may have missed events | a current peer shows them, or time runs out |
+//!
+//! A joining peer proves nothing about the fleet. Only when all waits have ended do the logs of joining nodes
+//! together count as complete, as after a restart of the whole fleet.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::causality::vector::VersionVector;
+use crate::types::id::Peer;
+use crate::types::time::Time;
+use crate::wire::join_state::JoinState;
+
+/// Time to wait for a current peer when all seeds and peers are joining.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A node with peers hears from one several times in this period.
+const SILENCE_MIN: Duration = Duration::from_secs(8);
+/// Time that former peers get to dial a restarted or returning node. Exceeds their longest redial interval.
+const FORMER_PEERS_WAIT: Duration = Duration::from_secs(15);
+/// Replaces [`SETTLE_TIMEOUT`] while a seed or peer is unresponsive. Exceeds the gap timeout.
+const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(45);
+/// Time without progress after which missing events are presumed lost with their hosts.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Debug)]
+enum Phase {
+    Joining {
+        /// Until this time, a peer of the previous process may still connect.
+        former_peers_until: Time,
+        /// The peers that reported [`JoinState::Joining`].
+        joining: BTreeSet<Peer>,
+        /// The time of the first comparison, or of the last progress here or at a peer.
+        idle_since: Option<Time>,
+    },
+    CatchingUp {
+        idle_since: Time,
+    },
+    Current,
+    Lapsed {
+        until: Time,
+    },
+}
+
+/// The nodes that a joining node knows of.
+#[derive(Debug)]
+pub(crate) struct Surroundings<'a> {
+    /// The connected peers.
+    pub(crate) open: &'a [Peer],
+    pub(crate) has_members: bool,
+    /// Whether the seeds are known, and all are members.
+    pub(crate) has_all_seeds: bool,
+    /// Whether this node may found a fleet with other joining nodes.
+    pub(crate) may_found: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Freshness {
+    phase: Phase,
+    /// The events that peers have shown, until all have arrived.
+    awaited: VersionVector,
+    /// The time of the last frame, unless its sender was leaving.
+    heard_at: Option<Time>,
+    /// Whether the events up to the join point have arrived. A lapse does not reset this.
+    has_caught_up: bool,
+    /// Whether a current peer had the same records, and therefore the same epoch.
+    pub(crate) has_records: bool,
+}
+
+impl Default for Freshness {
+    fn default() -> Freshness {
+        Freshness {
+            phase: Phase::Joining {
+                former_peers_until: Time::ZERO,
+                joining: BTreeSet::new(),
+                idle_since: None,
+            },
+            awaited: VersionVector::new(),
+            heard_at: None,
+            has_caught_up: false,
+            has_records: false,
+        }
+    }
+}
+
+impl Freshness {
+    pub(crate) fn has_join_point(&self) -> bool {
+        !matches!(self.phase, Phase::Joining { .. })
+    }
+
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.has_caught_up
+    }
+
+    pub(crate) fn awaited(&self) -> &VersionVector {
+        &self.awaited
+    }
+
+    /// Returns the state that peers are told. While former peers are expected, it keeps joining nodes from founding
+    /// a fleet with this one.
+    pub(crate) fn state(&self, now: Time) -> JoinState {
+        match self.phase {
+            Phase::Joining { former_peers_until, .. } if now >= former_peers_until => {
+                JoinState::Joining
+            }
+            Phase::Current => JoinState::Current,
+            _ => JoinState::CatchingUp,
+        }
+    }
+
+    /// Records at the start that the previous process had peers, which may hold newer events.
+    pub(crate) fn expect_former_peers(&mut self, now: Time) {
+        if let Phase::Joining { former_peers_until, .. } = &mut self.phase {
+            *former_peers_until = now.plus(FORMER_PEERS_WAIT);
+        }
+    }
+
+    /// Follows the time and the local log.
+    pub(crate) fn advance(&mut self, local: &VersionVector, now: Time) {
+        if matches!(self.phase, Phase::Lapsed { until } if now >= until) {
+            self.phase = Phase::CatchingUp { idle_since: now };
+        }
+        if matches!(self.phase, Phase::CatchingUp { .. } | Phase::Lapsed { .. })
+            && local.dominates(&self.awaited)
+        {
+            (self.awaited, self.has_caught_up) = (VersionVector::new(), true);
+            if matches!(self.phase, Phase::CatchingUp { .. }) {
+                self.phase = Phase::Current;
+            }
+        }
+    }
+
+    /// Records contact with a peer. After a silence, the node lapses if a third node may have published meanwhile.
+    pub(crate) fn on_contact(
+        &mut self,
+        is_leaving: bool,
+        has_third_node: impl FnOnce() -> bool,
+        now: Time,
+    ) {
+        let last = std::mem::replace(&mut self.heard_at, (!is_leaving).then_some(now));
+        if last.is_some_and(|at| now.since(at) >= SILENCE_MIN) && has_third_node() {
+            self.lapse(now.plus(FORMER_PEERS_WAIT));
+        }
+    }
+
+    /// Records that received events were dropped, because they could not be written.
+    pub(crate) fn on_events_dropped(&mut self, now: Time) {
+        self.lapse(now.plus(STALL_TIMEOUT));
+    }
+
+    fn lapse(&mut self, until: Time) {
+        match self.phase {
+            Phase::Joining { .. } => {}
+            Phase::Lapsed { until: earlier } if earlier > until => {}
+            _ => self.phase = Phase::Lapsed { until },
+        }
+    }
+
+    /// Records that a peer has repaired part of a long backlog.
+    pub(crate) fn on_progress(&mut self, now: Time) {
+        match &mut self.phase {
+            Phase::Joining { idle_since, .. } => *idle_since = Some(now),
+            Phase::CatchingUp { idle_since } => *idle_since = now,
+            Phase::Current | Phase::Lapsed { .. } => {}
+        }
+    }
+
+    /// Handles a finished vector comparison. `ahead` computes the peers' events beyond `local`.
+    pub(crate) fn on_compared(
+        &mut self,
+        (peer, theirs): (Peer, JoinState),
+        local: &VersionVector,
+        ahead: impl FnOnce() -> VersionVector,
+        now: Time,
+    ) {
+        match (&mut self.phase, theirs) {
+            (Phase::Current, _) => {}
+            // This replaces the awaited events, some of which may have been lost with their host.
+            (_, JoinState::Current) => self.settle(ahead(), local, now),
+            (Phase::CatchingUp { idle_since }, _) if now.since(*idle_since) >= STALL_TIMEOUT => {
+                self.settle(ahead(), local, now)
+            }
+            (Phase::CatchingUp { .. } | Phase::Lapsed { .. }, _) => {}
+            (Phase::Joining { joining, idle_since, .. }, JoinState::Joining) => {
+                joining.insert(peer);
+                idle_since.get_or_insert(now);
+            }
+            (Phase::Joining { idle_since, .. }, JoinState::CatchingUp) => *idle_since = Some(now),
+        }
+    }
+
+    /// Returns whether a joining node can no longer expect a current peer.
+    pub(crate) fn has_waited(&self, around: &Surroundings<'_>, now: Time) -> bool {
+        let Phase::Joining { former_peers_until, joining, idle_since } = &self.phase else {
+            return false;
+        };
+        let is_complete =
+            around.has_all_seeds && around.open.iter().all(|peer| joining.contains(peer));
+        let is_alone = is_complete && around.open.is_empty() && !around.has_members;
+        let timeout = if is_complete { SETTLE_TIMEOUT } else { UNRESPONSIVE_TIMEOUT };
+        let is_new_fleet = around.may_found
+            && !joining.is_empty()
+            && idle_since.is_some_and(|since| now.since(since) >= timeout);
+        now >= *former_peers_until && (is_alone || is_new_fleet)
+    }
+
+    /// Takes the local log plus `ahead` for the present.
+    pub(crate) fn settle(&mut self, ahead: VersionVector, local: &VersionVector, now: Time) {
+        (self.phase, self.awaited) = (Phase::CatchingUp { idle_since: now }, ahead);
+        self.advance(local, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::id::{Incarnation, NodeId, Stream};
+
+    const PEER: Peer = Peer { node: NodeId([1; 16]), boot: 1 };
+
+    fn upto(seq: u64) -> VersionVector {
+        [(Stream { origin: PEER.node, incarnation: Incarnation::default() }, seq)]
+            .into_iter()
+            .collect()
+    }
+
+    fn at(second: u64) -> Time {
+        Time::from_millis(second * 1_000)
+    }
+
+    /// Compares a log of one event with a peer, and returns whether the wait is over.
+    fn compare(freshness: &mut Freshness, theirs: JoinState, ahead: u64, second: u64) -> bool {
+        freshness.on_compared((PEER, theirs), &upto(1), || upto(ahead), at(second));
+        let around =
+            Surroundings { open: &[PEER], has_members: true, has_all_seeds: true, may_found: true };
+        freshness.has_waited(&around, at(second))
+    }
+
+    fn state_at(freshness: &mut Freshness, second: u64) -> JoinState {
+        freshness.advance(&upto(1), at(second));
+        freshness.state(at(second))
+    }
+
+    #[test]
+    fn only_joining_peers_imply_a_new_fleet() {
+        let mut freshness = Freshness::default();
+        assert!(!compare(&mut freshness, JoinState::Joining, 1, 0));
+        assert!((1..600).all(|second| !compare(&mut freshness, JoinState::CatchingUp, 5, second)));
+        assert_eq!(freshness.state(at(600)), JoinState::Joining);
+
+        let mut freshness = Freshness::default();
+        let waits = [0, 1, 2].map(|second| compare(&mut freshness, JoinState::Joining, 1, second));
+        assert_eq!(waits, [false, false, true]);
+    }
+
+    #[test]
+    fn a_joining_peer_does_not_end_the_wait_for_former_peers() {
+        let mut freshness = Freshness::default();
+        freshness.expect_former_peers(at(0));
+        let waits =
+            [0, 14, 15].map(|second| compare(&mut freshness, JoinState::Joining, 1, second));
+        assert_eq!(waits, [false, false, true]);
+        assert_eq!(freshness.state(at(14)), JoinState::CatchingUp);
+    }
+
+    #[test]
+    fn stalled_catch_up_times_out() {
+        let mut freshness = Freshness::default();
+        compare(&mut freshness, JoinState::Current, 9, 0);
+        compare(&mut freshness, JoinState::CatchingUp, 1, 119);
+        assert_eq!(freshness.state(at(119)), JoinState::CatchingUp);
+        compare(&mut freshness, JoinState::CatchingUp, 1, 120);
+        assert_eq!(freshness.state(at(120)), JoinState::Current);
+    }
+
+    #[test]
+    fn only_an_unfinished_lapse_extends_the_next() {
+        for (is_finished, end) in [(true, 35), (false, 120)] {
+            let mut freshness = Freshness::default();
+            compare(&mut freshness, JoinState::Current, 1, 0);
+            freshness.on_contact(false, || true, at(0));
+            freshness.on_events_dropped(at(0));
+            if is_finished {
+                compare(&mut freshness, JoinState::Current, 1, 1);
+            }
+            freshness.on_contact(false, || true, at(20));
+            let states = [end - 1, end].map(|second| state_at(&mut freshness, second));
+            assert_eq!(states, [JoinState::CatchingUp, JoinState::Current]);
+            assert!(freshness.has_caught_up());
+        }
+    }
+}
