@@ -19,7 +19,7 @@ const SCALE: &str = "scale";
 const EDGE: &str = "edge";
 
 /// Bench target and package.
-const BENCHES: [(&str, &str); 9] = [
+const BENCHES: [(&str, &str); 10] = [
     ("trie", "cairn-merkle"),
     ("eval", "cairn-sdk"),
     ("follow", "cairn-sdk"),
@@ -28,6 +28,7 @@ const BENCHES: [(&str, &str); 9] = [
     ("events", "cairn-tests"),
     ("fleet", "cairn-tests"),
     ("catching_up", "cairn-tests"),
+    ("history", "cairn-tests"),
     ("large", "cairn-tests"),
 ];
 

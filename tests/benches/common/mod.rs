@@ -1,4 +1,4 @@
-//! What the benchmarks of process fleets, `spread` and `scale`, have in common.
+//! What the benchmarks of process fleets have in common.
 #![allow(dead_code, reason = "each bench uses a part")]
 
 pub(crate) mod machine;

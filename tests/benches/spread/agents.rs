@@ -1,4 +1,5 @@
-//! Fifty agents of one Cairn binary, with a consumer and a reader of versions at each.
+//! Three controllers and their agents, with a past of releases and events, and a consumer and a reader of versions at
+//! each node.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -18,6 +19,11 @@ use crate::common::messages::{Messages, Publisher, listen};
 
 /// The target of every rollback.
 const FIRST_VERSION: &str = "1.0.0";
+const CONTROLLERS: usize = 3;
+/// More releases than a node retains.
+const PAST_RELEASES: usize = 20;
+/// Batches of 200 events.
+const PAST_BATCHES: usize = 100;
 /// Generous enough that only a bug exceeds it.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -31,7 +37,7 @@ pub(crate) struct Releases {
     nodes: usize,
 }
 
-/// Starts `count` agents and an etcd, and releases the example.
+/// Starts `count` nodes and an etcd, and releases the example.
 pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messages, Releases)> {
     let mut machine = Machine::new()?;
     let builder = Fleet::builder(binary).external_etcd(&["--etcd", &machine.start_etcd()?]);
@@ -41,35 +47,45 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
     let (sender, deliveries) = mpsc::unbounded_channel();
     let (live_tx, activations) = mpsc::unbounded_channel();
     for number in 0..count {
-        let node = Node::new(Role::AllKeys, &[CHANNEL]).unlabelled();
+        let role = if number < CONTROLLERS { Role::Controller } else { Role::SeedsOnly };
+        let node = Node::new(role, &[CHANNEL]).unlabelled();
         fleet.prepare(node.on_host(machine.on_fleet(), ([127, 0, 0, 1], 0))).await?;
         fleet.launch_all().await?;
         machine.add_node(fleet.agents[number].process().context("a node has ended")?);
         let socket = fleet.agents[number].socket();
-        let stream = subscribe(&socket).await?;
-        let sender = sender.clone();
-        tokio::spawn(listen(stream, move |message| Ok(sender.send(message)?)));
         let live_tx = live_tx.clone();
         let reader = read_versions(socket.into(), move |served| {
             Ok(live_tx.send((number, served.version, Instant::now()))?)
         });
         tokio::spawn(reader);
     }
-    let publisher = Publisher::Agent(Connection::new(fleet.agents[0].socket()));
-    let operator = fleet.cli(0)?;
-    machine.keep(fleet);
-    let messages = Messages { publisher, deliveries, nodes: count };
     let rules = Rules::idle(machine.directory().join("rules"))?.without_content()?;
-    let mut releases = Releases { operator, rules, activations, nodes: count };
-    releases.release_first().await?;
+    let mut releases = Releases { operator: fleet.cli(0)?, rules, activations, nodes: count };
+    releases.release_past().await?;
+    let mut connection = Connection::new(fleet.agents[CONTROLLERS].socket());
+    let events = vec![serde_json::json!({"topic": "past", "payload": "x".repeat(200)}); 200];
+    let batch = serde_json::json!({"events": events}).to_string();
+    for _ in 0..PAST_BATCHES {
+        connection.send("POST", "/v1/events/batch", &[], batch.clone()).await?.ok()?;
+    }
+    for agent in &fleet.agents {
+        let (stream, sender) = (subscribe(&agent.socket()).await?, sender.clone());
+        tokio::spawn(listen(stream, move |message| Ok(sender.send(message)?)));
+    }
+    machine.keep(fleet);
+    let messages = Messages { publisher: Publisher::Agent(connection), deliveries, nodes: count };
     Ok((machine, messages, releases))
 }
 
 impl Releases {
-    /// Releases the first version as soon as the coordinator is available.
-    async fn release_first(&mut self) -> Result<()> {
-        eventually_within(TIMEOUT, async || self.publish_as(&self.rules, FIRST_VERSION).await)
-            .await?;
+    /// Makes the past releases as soon as the coordinator is available, and then that of [`FIRST_VERSION`].
+    async fn release_past(&mut self) -> Result<()> {
+        for number in 0..PAST_RELEASES {
+            let (rules, version) = (self.rules.with_weight(100 + number)?, format!("0.9.{number}"));
+            eventually_within(TIMEOUT, async || self.publish_as(&rules, &version).await).await?;
+            self.roll_out(&version).await?;
+        }
+        self.publish_as(&self.rules, FIRST_VERSION).await?;
         self.roll_out(FIRST_VERSION).await?;
         Ok(())
     }
@@ -142,7 +158,7 @@ impl Releases {
 /// Opens an agent's event stream.
 async fn subscribe(socket: &Path) -> Result<BufReader<UnixStream>> {
     let mut stream = UnixStream::connect(socket).await?;
-    let request = "GET /v1/events?consumer=bench HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n";
+    let request = "GET /v1/events?consumer=bench&topics=bench HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n";
     stream.write_all(request.as_bytes()).await?;
     let mut stream = BufReader::new(stream);
     let mut line = String::new();

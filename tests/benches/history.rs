@@ -1,0 +1,155 @@
+//! Benchmarks what a fleet's past costs: a controller's restart, and a new sidecar with a small log.
+//!
+//! A sidecar publishes a million events of 200 bytes, so each has a key. `CAIRN_RIVAL` names an earlier release,
+//! which is measured first on the same state. Then this version fills the log to its default limit.
+#![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
+
+mod common;
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use cairn_harness::eventually;
+use cairn_harness::http::{self, Connection};
+use cairn_tests::cpu::cpu_nanos;
+use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+
+const EVENTS: u64 = 1_000_000;
+/// More than a log of the default size holds.
+const EVENTS_FULL: u64 = 4_200_000;
+const BATCH: u64 = 125;
+const CONTROLLER: usize = 0;
+/// Longer than the ten seconds in which every node keeps an event.
+const AGE: Duration = Duration::from_secs(11);
+const SMALL_LOG: [&str; 3] = ["--ephemeral", "CAIRN_EVENT_LOG=1MiB", "CAIRN_KEEP_EVENTS=1m"];
+
+/// The label and the budget of each result of [`measure`].
+const ROWS: [(&str, &str, &str); 5] = [
+    ("restart of a controller", "s", " | 0.3× the time"),
+    ("restart of a controller, peak memory", "MiB", ""),
+    ("new sidecar with a log of 1 MiB, download", "MB", " | 0.15× the bytes"),
+    ("new sidecar with a log of 1 MiB, CPU", "s", " | 0.15× the CPU"),
+    ("new sidecar with a log of 1 MiB, first event", "s", ""),
+];
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
+    let (ours, rival) = (common::under_test(), std::env::var_os("CAIRN_RIVAL").map(PathBuf::from));
+    let builder = Fleet::builder(rival.as_ref().unwrap_or(&ours)).settings(&["RUST_LOG=warn"]);
+    let mut fleet = builder.quiet().start(1).await?;
+    publish(&mut fleet, rival.as_ref().unwrap_or(&ours), 0..EVENTS).await?;
+    let mut baseline = None;
+    if let Some(rival) = &rival {
+        baseline = Some((common::name_of(rival), measure(&mut fleet, rival).await?));
+    }
+    let results = measure(&mut fleet, &ours).await?;
+    for (row, (label, unit, budget)) in ROWS.into_iter().enumerate() {
+        print!("figure: a million events: {label} | {:.1} {unit}", results[row]);
+        if let Some((name, theirs)) = &baseline {
+            print!("; {:.2}× {name}'s {:.1} {unit}", results[row] / theirs[row], theirs[row]);
+        }
+        println!("{budget}");
+    }
+
+    publish(&mut fleet, &ours, EVENTS..EVENTS_FULL).await?;
+    let running = peak_mebibytes(&fleet)?;
+    let (seconds, restarted) = restart(&mut fleet, &ours).await?;
+    println!(
+        "figure: a full log and all keys: restart of a controller | {seconds:.1} s, {restarted:.0} MiB; \
+         {running:.0} MiB while running | 512 MiB"
+    );
+    Ok(())
+}
+
+/// Starts a sidecar, and returns its number.
+async fn start_sidecar(fleet: &mut Fleet, binary: &Path) -> Result<usize> {
+    let sidecar =
+        fleet.prepare(Node::new(Role::SeedsOnly, &[CHANNEL]).settings(&SMALL_LOG)).await?;
+    let seeds = vec![fleet.agents[CONTROLLER].gossip()];
+    fleet.agents[sidecar].set_seeds(seeds);
+    fleet.agents[sidecar].set_binary(binary.to_owned());
+    fleet.agents[sidecar].start().await?;
+    Ok(sidecar)
+}
+
+/// Returns an event. The first has a key of its own, as has every second one beyond the first million.
+fn event(number: u64, payload: &str) -> String {
+    let has_key = number == 0 || number >= EVENTS && number.is_multiple_of(2);
+    let key = has_key.then(|| format!(r#","key":{{"scope":"drop","n":{number}}}"#));
+    format!(r#"{{"topic":"loot","payload":"{payload}"{}}}"#, key.unwrap_or_default())
+}
+
+async fn publish(fleet: &mut Fleet, binary: &Path, numbers: Range<u64>) -> Result<()> {
+    let sidecar = start_sidecar(fleet, binary).await?;
+    // No payload repeats within a frame, whose compression would shrink it.
+    let mut rng = StdRng::seed_from_u64(1);
+    let letters = (0..1 << 20).map(|_| char::from(rng.random_range(b'a'..=b'p')));
+    let (letters, mut connection) =
+        (String::from_iter(letters), Connection::new(fleet.api(sidecar)?));
+    let payload = |number: u64| &letters[number as usize % 5_000 * 200..][..200];
+    for first in numbers.step_by(BATCH as usize) {
+        let events = (first..first + BATCH).map(|number| event(number, payload(number)));
+        let body = format!(r#"{{"events":[{}]}}"#, Vec::from_iter(events).join(","));
+        // A sidecar that has just started may not know its controller yet.
+        eventually(async || {
+            let response = connection.send("POST", "/v1/events/batch", &[], body.clone()).await?;
+            ensure!(response.status < 300, "{}", response.text());
+            Ok(())
+        })
+        .await?;
+    }
+    fleet.agents[sidecar].kill().await
+}
+
+/// Returns the results in the order of [`ROWS`].
+async fn measure(fleet: &mut Fleet, binary: &Path) -> Result<[f64; 5]> {
+    let (restart_seconds, memory) = restart(fleet, binary).await?;
+    // The controller waits for its former peers before it supplies a join point.
+    eventually(async || fleet.get(CONTROLLER, "/v1/events?consumer=probe").await).await?;
+    tokio::time::sleep(AGE).await;
+
+    let (sent_before, started) = (sent_bytes(fleet).await?, Instant::now());
+    let sidecar = start_sidecar(fleet, binary).await?;
+    fleet.get(sidecar, "/v1/events?consumer=game").await?;
+    for event in [&event(0, "again"), r#"{"topic":"new","payload":1}"#] {
+        fleet.agents[CONTROLLER].post("/v1/events", event).await?;
+    }
+    let first = eventually(async || {
+        let page = fleet.get(sidecar, "/v1/events?consumer=game&wait=20s").await?;
+        page["events"].get(0).cloned().context("no event yet")
+    });
+    ensure!(first.await?["topic"] == "new", "the sidecar lacks a key of the history");
+    let first_seconds = started.elapsed().as_secs_f64();
+    let cpu = cpu_nanos(fleet.agents[sidecar].process().context("the sidecar has ended")?)? / 1e9;
+    let megabytes = (sent_bytes(fleet).await? - sent_before) / 1e6;
+    fleet.agents[sidecar].kill().await?;
+    Ok([restart_seconds, memory, megabytes, cpu, first_seconds])
+}
+
+/// Returns the seconds and the memory that the controller needs to start again.
+async fn restart(fleet: &mut Fleet, binary: &Path) -> Result<(f64, f64)> {
+    let controller = &mut fleet.agents[CONTROLLER];
+    controller.stop().await?;
+    controller.set_binary(binary.to_owned());
+    let started = Instant::now();
+    controller.start().await?;
+    Ok((started.elapsed().as_secs_f64(), peak_mebibytes(fleet)?))
+}
+
+/// Returns the controller's highest resident memory, including its binary.
+fn peak_mebibytes(fleet: &Fleet) -> Result<f64> {
+    let process = fleet.agents[CONTROLLER].process().context("the controller has ended")?;
+    let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM")?;
+    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
+}
+
+async fn sent_bytes(fleet: &Fleet) -> Result<f64> {
+    let metrics = http::send(fleet.api(CONTROLLER)?, "GET", "/metrics", &[], "").await?.text();
+    let samples = metrics.lines().filter(|line| line.starts_with("cairn_gossip_sent_bytes_total"));
+    Ok(samples.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
+}
