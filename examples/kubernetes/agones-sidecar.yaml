@@ -29,6 +29,9 @@ spec:
                 - {name: CAIRN_SEEDS, value: "cairn-controllers.cairn.svc:7601"}
                 # Without it, the agent of each match would use up an event stream.
                 - {name: CAIRN_EPHEMERAL, value: "true"}
+                # A match needs no history of events, so its sidecar downloads only this much of it.
+                - {name: CAIRN_EVENT_LOG, value: 8MiB}
+                - {name: CAIRN_KEEP_EVENTS, value: 10m}
                 - {name: CAIRN_GOSSIP, value: "0.0.0.0:7601"}
                 - {name: CAIRN_ADVERTISE, value: "$(POD_IP):7601"}
                 - {name: CAIRN_METRICS, value: "0.0.0.0:7602"}
@@ -38,7 +41,7 @@ spec:
               startupProbe:
                 httpGet: {path: /readyz, port: 7602}
                 periodSeconds: 1
-                failureThreshold: 3600
+                failureThreshold: 1000000000
               resources:
                 requests: {cpu: 50m, memory: 64Mi}
                 limits: {memory: 512Mi}
