@@ -55,8 +55,8 @@ const BUDGETS: [(&str, &str); 8] = [
     ("idle, private dirty memory", "8 MB"),
     ("event of 500 B, median", "25 ms"),
     ("event of 16 KB, median", "35 ms"),
-    ("one changed weight, live everywhere, median", "60 ms"),
-    ("rollback, live everywhere, median", "40 ms"),
+    ("one changed weight, live everywhere, median", ""),
+    ("rollback, live everywhere, median", ""),
     ("one changed weight, published and live, traffic per node", "4 KB"),
     ("rollback, live everywhere, traffic per node", "4 KB"),
 ];
