@@ -1,4 +1,4 @@
-//! Benchmarks what a fleet's past costs: a controller's restart, and a new sidecar with a small log.
+//! Benchmarks the cost of a long event history: a controller's restart, and a new sidecar with a small log.
 //!
 //! A sidecar publishes a million events of 200 bytes, so each has a key. `CAIRN_RIVAL` names an earlier release,
 //! which is measured first on the same state. Then this version fills the log to its default limit.

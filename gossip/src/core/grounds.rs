@@ -1,5 +1,5 @@
-//! What reports of a gap prove. A node with a small log lacks most history, so its report says little about the
-//! fleet.
+//! Weighs peers' reports of a gap. A node with a small log lacks most history, so its report does not prove that
+//! the fleet has lost the events.
 
 use std::time::Duration;
 

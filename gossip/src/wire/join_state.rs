@@ -1,4 +1,4 @@
-//! What a node tells its peers about the [freshness](crate::events::freshness) of its log.
+//! The join state, which reports the [freshness](crate::events::freshness) of a node's log to its peers.
 
 use serde::{Deserialize, Serialize};
 

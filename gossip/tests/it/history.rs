@@ -1,4 +1,4 @@
-//! What a fleet's past costs a new node, and a node that has run for long.
+//! Tests of the cost of a long event history, for new and for long-running nodes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What the benchmarks of process fleets have in common.
+//! Shared helpers for the benchmarks that run fleets of processes.
 #![allow(dead_code, reason = "each bench uses a part")]
 
 pub(crate) mod machine;
