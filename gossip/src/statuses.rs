@@ -39,6 +39,10 @@ use crate::wire::tree::Kind;
 /// refute each other in a tight loop.
 const REFUTE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
+/// The least by which a refutation raises the sequence number. Each boot adds its own offset, so that clones never
+/// give two different records one version, which no comparison would notice.
+const REFUTE_STEP_MIN: u64 = 1 << 16;
+
 /// Typical round-trip time of an update through the aggregator.
 const PROPAGATION_TIME: Duration = Duration::from_millis(500);
 
@@ -249,8 +253,8 @@ impl Statuses {
             .for_each(|node| self.table.set_member(node, alive.contains_key(&node), now));
     }
 
-    /// Refutes a record of this node that is newer than its own, due to a restored disk or a forgery. As in
-    /// SWIM, the node raises its version above the claim. Returns whether there is a record to send.
+    /// Refutes a record of this node that is newer than its own, due to a restored disk, a clone or a forgery.
+    /// As in SWIM, the node raises its version above the claim. Returns whether there is a record to send.
     fn refute(&mut self, claim: &NodeStatus, now: Time) -> bool {
         if claim.version() <= self.own.version() || *claim == self.own {
             return false;
@@ -268,7 +272,9 @@ impl Statuses {
     /// Returns a version above every known version of this node's status, barring overflow.
     fn next_version(&self) -> (u64, u64) {
         let (boot, seq) = self.own.version().max(self.highest_claim);
-        match seq.checked_add(1) {
+        let is_refutation = self.highest_claim > self.own.version();
+        let step = if is_refutation { REFUTE_STEP_MIN + self.own_peer.boot % (1 << 24) } else { 1 };
+        match seq.checked_add(step) {
             Some(seq) => (boot, seq),
             None => (boot.saturating_add(1), 1),
         }

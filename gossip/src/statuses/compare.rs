@@ -107,9 +107,8 @@ impl Statuses {
     ) {
         let is_missing = |group: &&[(u32, u64)]| {
             let known = group.iter().take(1).flat_map(|(id, _)| self.by_boot_id(*id));
-            let is_older = |one: &NodeStatus| {
-                one.node != self.own.node && group.iter().any(|(_, seq)| one.seq < *seq)
-            };
+            // This includes this node's own record: it must see what a clone has left, to refute it.
+            let is_older = |one: &NodeStatus| group.iter().any(|(_, seq)| one.seq < *seq);
             known.clone().count() < group.len() || known.clone().any(is_older)
         };
         let missing = versions.chunk_by(|one, other| one.0 == other.0).filter(is_missing);

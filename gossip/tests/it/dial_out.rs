@@ -133,6 +133,30 @@ fn clones_that_cannot_reach_each_other_are_found() {
     }
 }
 
+/// Both clones write the status of one node, until one of them stops to replace its key.
+#[test]
+fn the_status_of_the_remaining_clone_prevails() {
+    for (delay_ms, updates) in (0..12).flat_map(|step| [0, 1, 2].map(|n| (step * 110, n))) {
+        let mut net = Net::new(1, seed_directly);
+        net.is_dialable = star;
+        [2, 3].into_iter().for_each(|n| net.boot(n, Disk::default()));
+        [1, 2, 3].into_iter().for_each(|n| net.input(n, Input::SetStatus(vec![n].into())));
+        net.run(5_000);
+        net.boot(102, net.nodes[&2].disk.clone());
+        net.input(102, Input::SetStatus("starting".into()));
+        net.run(1_000 + delay_ms);
+        (0..updates).for_each(|n| net.input(2, Input::SetStatus(vec![2, n].into())));
+        net.input(102, Input::SetStatus("stopping".into()));
+        net.run(300);
+        net.crash(102);
+
+        net.run(20_000);
+        let node = net.peer(2).node;
+        let [seen, own] = [1, 2].map(|n| net.nodes[&n].replica.status(&node));
+        assert_eq!(seen, own, "after {delay_ms} ms and {updates} updates");
+    }
+}
+
 #[test]
 fn a_fleet_whose_members_reach_each_other_has_no_attachments() {
     let mut net = fleet(|_, _| true, seed_directly);
