@@ -53,10 +53,9 @@ impl Core {
 
     fn write(&mut self, publishes: impl IntoIterator<Item = Publish>, fx: &mut Effects<'_>) {
         for publish in publishes {
-            if self
-                .events
-                .log
-                .is_full(fx.config.retention.log_events_max, fx.config.retention.log_bytes_max)
+            let limits = &fx.config.retention;
+            if self.events.log.is_full(limits.log_events_max, limits.log_bytes_max)
+                && !self.events.publisher.is_retry(&publish, &self.events.log)
             {
                 self.trim(fx);
             }

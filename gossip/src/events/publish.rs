@@ -145,8 +145,13 @@ impl Publisher {
         let deadline = fx.now.plus(timeout.min(fx.config.publish.publish_timeout_max));
         let (key, id) = (event.idempotency, event.forwarded_id());
         // A retry returns the original event and writes nothing.
-        let first = key.and_then(|key| log.keys.published(&key));
-        if let Some(dot) = first.or_else(|| self.other_host_copy(&event, level, log)) {
+        let first = key.and_then(|key| log.keys.published(&key)).or_else(|| {
+            let copy = Self::other_host_copy(&event, level, log)?;
+            // The next batch depends on that copy, to preserve publish order.
+            self.deferred.advance(copy.stream, copy.seq);
+            Some(copy)
+        });
+        if let Some(dot) = first {
             let state = State::Confirming(dot, confirmed(&dot));
             self.requests.insert(request, Request { deadline, level, retry: true, id, state });
             self.try_complete(request, fx);
@@ -187,17 +192,19 @@ impl Publisher {
         }
     }
 
-    /// Returns another host's copy of a forwarded event that is retried after a failover. The next batch
-    /// depends on that copy, to preserve publish order. Peers acknowledge only this node's events, so
-    /// replicated levels write a new copy instead.
-    fn other_host_copy(&mut self, event: &Event, level: Level, log: &Log) -> Option<Dot> {
+    /// Returns whether [`Self::publish`] would answer with an earlier event, and so needs no room in the log.
+    pub(crate) fn is_retry(&self, Publish { event, level, .. }: &Publish, log: &Log) -> bool {
+        let is_known = |key| log.keys.published(&key).is_some() || self.keys.contains_key(&key);
+        event.idempotency.is_some_and(is_known)
+            || Self::other_host_copy(event, *level, log).is_some()
+    }
+
+    /// Returns another host's copy of a forwarded event that is retried after a failover. Peers acknowledge only
+    /// this node's events, so replicated levels write a new copy instead.
+    fn other_host_copy(event: &Event, level: Level, log: &Log) -> Option<Dot> {
         let key =
             (level == Level::Local && event.has_derived_key()).then(|| event.scoped_key())??;
-        let dot = log
-            .first_copy(&key)
-            .filter(|dot| dot.stream.incarnation.epoch >= log.vector.horizon())?;
-        self.deferred.advance(dot.stream, dot.seq);
-        Some(dot)
+        log.first_copy(&key).filter(|dot| dot.stream.incarnation.epoch >= log.vector.horizon())
     }
 
     /// Orders the next batch after every event in the log.

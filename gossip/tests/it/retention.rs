@@ -284,3 +284,26 @@ fn joining_node_learns_join_point_before_catching_up() {
     net.until(15_000, "agree", Net::vectors_agree);
     assert!(net.nodes[&4].replica.ahead().is_empty());
 }
+
+#[test]
+fn only_a_new_event_makes_room_in_a_full_log() {
+    let mut net = Net::new(1, |config| {
+        config.seeds.clear();
+        config.retention.log_events_max = 2;
+    });
+    let keyed = |n| Event { idempotency: Some([n; 16]), ..event("t") };
+    for n in 0..2 {
+        net.publish(1, n.into(), keyed(n), Level::Local);
+        net.run(20);
+    }
+    // The events become old enough to be evicted, before the periodic trim sees that.
+    net.run(10_000);
+    net.publish(1, 10, keyed(1), Level::Local);
+    net.run(20);
+    assert!(net.nodes[&1].published[&10].clone().unwrap().retry);
+    assert_eq!(net.nodes[&1].disk.log_first, 0);
+
+    net.publish(1, 11, keyed(2), Level::Local);
+    net.run(20);
+    assert!(net.nodes[&1].published[&11].is_ok() && net.nodes[&1].disk.log_first > 0);
+}
