@@ -212,7 +212,7 @@ impl Event {
     pub fn scoped_key(&self) -> Option<EventKey> {
         let EventKey { scope, n } = self.key.as_ref()?;
         let scope = match &self.routing.channel {
-            Some(channel) if !scope.starts_with(TIMER_SCOPE) => format!("{channel}\0{scope}"),
+            Some(channel) if !scope.starts_with(TIMER_SCOPE) => [channel, "\0", scope].concat(),
             _ => scope.clone(),
         };
         Some(EventKey { scope, n: *n })

@@ -4,9 +4,10 @@
 //! keys that games and timers chose.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::Range;
 
+use indexmap::IndexMap;
+use indexmap::map::Entry;
 use serde::{Deserialize, Serialize};
 
 use crate::types::id::{Dot, Stream};
@@ -61,21 +62,14 @@ struct KeyUse {
     key: KeyDigest,
 }
 
-/// A [`KeyDigest`] as a map key. Comparing words is several times faster than comparing bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct IndexKey(u64, u64);
-
-impl IndexKey {
-    fn of(key: KeyDigest) -> IndexKey {
-        let bits = u128::from_le_bytes(key);
-        IndexKey(bits as u64, (bits >> 64) as u64)
-    }
-}
+/// A map by key. Its order does not depend on the hashes, so equal inputs give equal traces. With a million random
+/// keys it has fewer cache misses than a B-tree, and less slack than a plain hash table.
+type KeyMap<T> = IndexMap<KeyDigest, T>;
 
 /// The event keys of one kind.
 #[derive(Debug, Default)]
 struct Pool {
-    first: BTreeMap<IndexKey, FirstCopy>,
+    first: KeyMap<FirstCopy>,
     /// Index by stream, for serving the keys of evicted events to peers.
     uses: BTreeMap<Stream, Vec<KeyUse>>,
     uses_count: usize,
@@ -117,10 +111,10 @@ impl Pool {
             let (before, (lost, all)) = (count(uses, position), shares[&stream.incarnation.epoch]);
             let end = before + ((count(uses, position + 1) - before) * lost).div_ceil(all);
             for one in uses.drain(..end) {
-                if let Entry::Occupied(first) = self.first.entry(IndexKey::of(one.key))
+                if let Entry::Occupied(first) = self.first.entry(one.key)
                     && first.get().position <= one.position
                 {
-                    first.remove();
+                    first.swap_remove();
                 }
             }
             if end > 0 {
@@ -143,7 +137,7 @@ pub(crate) struct Keys {
     /// For [`KeyKind::Event`] and [`KeyKind::Forwarded`].
     pools: [Pool; 2],
     /// The dot and the batch's log position for each idempotency key.
-    idempotency: BTreeMap<IndexKey, (Dot, u64)>,
+    idempotency: KeyMap<(Dot, u64)>,
     displaced: Displaced,
     /// For each kind, the newest unexpired epoch that has displaced keys.
     incomplete: [Option<u32>; 3],
@@ -162,7 +156,7 @@ impl Keys {
         pool.is_unsorted |= uses.last().is_some_and(|last| last.seq > seq);
         uses.push(KeyUse { seq, position, key });
         pool.uses_count += 1;
-        match pool.first.entry(IndexKey::of(key)) {
+        match pool.first.entry(key) {
             Entry::Occupied(mut first) => {
                 first.get_mut().epoch = first.get().epoch.max(stream.incarnation.epoch);
                 Some(*first.get())
@@ -175,15 +169,15 @@ impl Keys {
     }
 
     pub(crate) fn first(&self, (kind, key): (KeyKind, KeyDigest)) -> Option<FirstCopy> {
-        self.pools.get(kind as usize)?.first.get(&IndexKey::of(key)).copied()
+        self.pools.get(kind as usize)?.first.get(&key).copied()
     }
 
     pub(crate) fn insert_published(&mut self, key: KeyDigest, dot: Dot, position: u64) {
-        self.idempotency.entry(IndexKey::of(key)).or_insert((dot, position));
+        self.idempotency.entry(key).or_insert((dot, position));
     }
 
     pub(crate) fn published(&self, key: &KeyDigest) -> Option<Dot> {
-        self.idempotency.get(&IndexKey::of(*key)).map(|(dot, _)| *dot)
+        self.idempotency.get(key).map(|(dot, _)| *dot)
     }
 
     /// The first `count_max` event keys of a stream that follow `after`, in order.
