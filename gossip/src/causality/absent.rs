@@ -15,23 +15,31 @@ use crate::types::time::Time;
 /// Maximum number of tracked entries, since clients supply the cursors. When full, the older half is dropped.
 const ENTRIES_MAX: usize = 2 * STREAMS_MAX;
 
-/// The start of the wait for each missing event, by epoch, tag and sequence number. Cursors that reference
+/// The wait for each missing event, by epoch, tag and sequence number. Cursors that reference
 /// different events of one stream do not reset each other's timeout.
 #[derive(Debug, Default)]
 pub struct Absent {
-    awaited: BTreeMap<(Slot, u64), Time>,
+    awaited: BTreeMap<(Slot, u64), Wait>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    since: Time,
+    /// The time that other nodes had waited until `since`.
+    elsewhere: Duration,
 }
 
 impl Absent {
-    /// Starts the wait for these entries of a cursor.
+    /// Starts or continues the wait for these entries of a cursor.
     pub fn track(&mut self, missing: impl IntoIterator<Item = (Slot, Entry)>, now: Time) {
         for (slot, entry) in missing {
             if self.awaited.len() >= ENTRIES_MAX {
                 let mut all: Vec<_> = std::mem::take(&mut self.awaited).into_iter().collect();
-                all.sort_by_key(|(_, since)| *since);
+                all.sort_by_key(|(_, wait)| wait.since);
                 self.awaited.extend(all.split_off(ENTRIES_MAX / 2));
             }
-            self.awaited.entry((slot, entry.seq)).or_insert(now);
+            let elsewhere = Duration::from_secs(entry.waited_s.into());
+            self.awaited.entry((slot, entry.seq)).or_insert(Wait { since: now, elsewhere });
         }
     }
 
@@ -49,9 +57,19 @@ impl Absent {
         }
     }
 
-    /// Returns whether this exact event has been awaited for at least `wait_max`.
+    /// Returns whether this exact event has been awaited for at least `wait_max`. A fifth of that must have passed
+    /// here, because the other nodes may have been cut off.
     pub fn is_lost(&self, slot: &Slot, seq: u64, (now, wait_max): (Time, Duration)) -> bool {
-        self.awaited.get(&(*slot, seq)).is_some_and(|since| now.since(*since) >= wait_max)
+        self.awaited.get(&(*slot, seq)).is_some_and(|wait| {
+            now.since(wait.since) >= wait_max.saturating_sub(wait.elsewhere).max(wait_max / 5)
+        })
+    }
+
+    /// Returns the new [`Entry::waited_s`] of an entry that is awaited.
+    pub fn waited_s(&self, slot: &Slot, entry: &Entry, now: Time) -> u16 {
+        let wait = self.awaited.get(&(*slot, entry.seq));
+        let seconds = wait.map_or(0, |wait| (now.since(wait.since) + wait.elsewhere).as_secs());
+        u16::try_from(seconds).unwrap_or(u16::MAX).max(entry.waited_s)
     }
 
     pub fn expire(&mut self, horizon: u32) {

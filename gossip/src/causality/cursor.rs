@@ -72,6 +72,9 @@ pub struct Entry {
     pub implies: Implies,
     /// A node timed out waiting for event `seq`, so no node waits for it again.
     pub is_lost: bool,
+    /// The seconds for which nodes have waited for event `seq`, so that the next node continues the wait. A duration,
+    /// because their clocks may differ.
+    pub waited_s: u16,
     /// The events up to `seq` were skipped as possible duplicates, and later events may be duplicates too.
     pub is_inexact: bool,
     /// The latest timer instant seen in this stream or its predecessors; 0 for none. It identifies
@@ -129,7 +132,7 @@ impl Cursor {
         let entry = (stream.incarnation.epoch >= self.horizon)
             .then(|| self.entries.entry(stream.slot()).or_default())?;
         if seq > entry.seq {
-            (entry.seq, entry.is_lost, entry.is_inexact) = (seq, false, false);
+            *entry = Entry { seq, is_lost: false, waited_s: 0, is_inexact: false, ..*entry };
         }
         Some(entry)
     }
@@ -155,6 +158,7 @@ impl Cursor {
                 seq: ours.seq.max(theirs.seq),
                 implies: ours.implies.max(theirs.implies),
                 is_lost: (ours.seq, ours.is_lost).max((theirs.seq, theirs.is_lost)).1,
+                waited_s: (ours.seq, ours.waited_s).max((theirs.seq, theirs.waited_s)).1,
                 is_inexact: (ours.seq, ours.is_inexact).max((theirs.seq, theirs.is_inexact)).1,
                 instant_ms: ours.instant_ms.max(theirs.instant_ms),
             };
@@ -170,6 +174,11 @@ impl Cursor {
         } else if let Some(entry) = self.entries.get_mut(slot) {
             entry.seq = entry.seq.min(seq);
         }
+    }
+
+    /// Sets each entry's [`Entry::waited_s`].
+    pub fn set_waits(&mut self, waited_s: impl Fn(&Slot, &Entry) -> u16) {
+        self.entries.iter_mut().for_each(|(slot, entry)| entry.waited_s = waited_s(slot, entry));
     }
 
     pub fn clear_instants_after(&mut self, limit_ms: u64) {

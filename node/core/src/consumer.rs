@@ -351,7 +351,8 @@ impl Consumers {
         let is_overdue = |(slot, entry): &(Slot, Entry)| {
             !entry.is_lost && self.absent.is_lost(slot, entry.seq, (now, self.cursor_lost_after))
         };
-        let overdue: Vec<_> = log.missing(cursor).into_iter().filter(is_overdue).collect();
+        let missing = log.missing(cursor);
+        let overdue: Vec<_> = missing.iter().copied().filter(is_overdue).collect();
         let cursor_epoch = overdue.iter().map(|(slot, _)| slot.0).fold(cursor.horizon(), u32::max);
         if !is_synchronized
             && (cursor_epoch > epoch || log.unresolved(cursor).iter().any(is_overdue))
@@ -365,6 +366,11 @@ impl Consumers {
         for (slot, _) in overdue.iter().filter(|_| is_synchronized || !has_peers) {
             cursor.get_mut(slot).into_iter().for_each(|entry| entry.is_lost = true);
         }
+        let missing = BTreeMap::from_iter(missing);
+        cursor.set_waits(|slot, entry| {
+            let is_awaited = !entry.is_lost && missing.contains_key(slot);
+            if is_awaited { self.absent.waited_s(slot, entry, now) } else { 0 }
+        });
         if self.defects.cut_lost_incarnations.is_on() {
             let lost = log.unresolved(cursor).into_iter().filter(|(_, entry)| entry.is_lost);
             lost.for_each(|(slot, _)| cursor.rewind(&slot, 0));

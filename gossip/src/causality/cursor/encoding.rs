@@ -33,6 +33,9 @@ struct Extension {
     marks: Vec<(usize, (bool, bool, u64))>,
 }
 
+/// Follows the [`Extension`] since release 0.8, unless it is empty: an entry's index, with `waited_s`.
+type Waits = Vec<(usize, u16)>;
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a cursor of {actual} streams, limit {STREAMS_MAX}")]
 pub(super) struct TooLarge {
@@ -53,11 +56,16 @@ impl Extension {
         }
     }
 
-    fn apply(self, cursor: &mut Cursor) {
+    fn apply(self, waits: Waits, cursor: &mut Cursor) {
         (cursor.caught_up_in, cursor.subscribed) = (self.caught_up_in, self.subscribed);
         let mut entries: Vec<&mut Entry> = cursor.entries.values_mut().collect();
         for (entry, implies) in entries.iter_mut().zip(self.implies) {
             entry.implies = Implies(implies);
+        }
+        for (index, waited_s) in waits {
+            if let Some(entry) = entries.get_mut(index) {
+                entry.waited_s = waited_s;
+            }
         }
         for (index, mark) in self.marks {
             if let Some(entry) = entries.get_mut(index) {
@@ -89,9 +97,9 @@ impl TryFrom<Encoded> for Cursor {
         let carriers = groups.iter().filter(|(_, pairs)| pairs.is_empty());
         let bytes: Vec<u8> = carriers.flat_map(|(word, _)| word.to_le_bytes()).collect();
         if let [EXTENSION_FORMAT, body @ ..] = bytes.as_slice()
-            && let Ok((extension, _trailing)) = postcard::take_from_bytes::<Extension>(body)
+            && let Ok((extension, rest)) = postcard::take_from_bytes::<Extension>(body)
         {
-            extension.apply(&mut cursor);
+            extension.apply(postcard::from_bytes(rest).unwrap_or_default(), &mut cursor);
         }
         Ok(cursor)
     }
@@ -108,10 +116,15 @@ impl From<Cursor> for Encoded {
             }
         }
         let extension = Extension::of(&cursor);
-        if extension != Extension::default() {
+        let waits = cursor.entries.values().map(|entry| entry.waited_s).enumerate();
+        let waits: Waits = waits.filter(|(_, waited_s)| *waited_s > 0).collect();
+        if extension != Extension::default() || !waits.is_empty() {
             // Serialising into memory cannot fail.
             let mut bytes =
                 postcard::to_extend(&extension, vec![EXTENSION_FORMAT]).unwrap_or_default();
+            if !waits.is_empty() {
+                bytes = postcard::to_extend(&waits, bytes).unwrap_or_default();
+            }
             bytes.resize(bytes.len().next_multiple_of(4), 0);
             let words = bytes.as_chunks().0.iter();
             groups.extend(words.map(|word| (u32::from_le_bytes(*word), Vec::new())));
@@ -161,6 +174,15 @@ mod tests {
         assert_eq!(postcard::from_bytes(&bytes), Ok(cursor));
         let (Encoded { groups, .. }, rest) = postcard::take_from_bytes(&bytes).unwrap();
         assert_eq!((groups.iter().flat_map(|(_, pairs)| pairs).count(), rest.len()), (3, 0));
+    }
+
+    #[test]
+    fn waits_match_their_golden_file() {
+        let entry = Entry { seq: 5, waited_s: 70, implies: Implies::ANY, ..Entry::default() };
+        let cursor = Cursor { entries: [((2, 9), entry)].into(), ..Cursor::new() };
+        let bytes = bytes::Bytes::from(postcard::to_stdvec(&cursor).unwrap());
+        assert_eq!(format!("{bytes:x}\n"), include_str!("../../golden/cursor-waits.hex"));
+        assert_eq!(postcard::from_bytes(&bytes), Ok(cursor));
     }
 
     #[test]

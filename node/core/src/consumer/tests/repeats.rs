@@ -216,3 +216,34 @@ fn fenced_instance_affects_neither_session_nor_cursor() {
     harness.consumers.ack(50, ("a", Some(1)), cursor(&[(1, 1)]), &harness.log, &mut harness.out);
     assert_eq!(harness.outputs(), ["closed 9: Fenced", "8 gets 1/1", "refused 50: Fenced"]);
 }
+
+/// Polls a new node every 10 s for a minute. Returns the seconds until it delivers its keyed event.
+fn poll_new_node(position: &mut Cursor) -> Option<u64> {
+    let mut node = Harness::new(&[("game", Cursor::new())]);
+    node.events(1, 1..=1);
+    node.event(dot(2, 1), "reward", Some(7), false);
+    (0..=60).step_by(10).find(|seconds| {
+        node.now = Time::from_millis(seconds * 1_000);
+        node.open(*seconds, "game", Some(position.clone()));
+        node.out.drain(..).any(|output| match output {
+            Output::Opened { cursor, .. } => {
+                *position = cursor;
+                false
+            }
+            other => matches!(other, Output::Deliver { .. }),
+        })
+    })
+}
+
+#[test]
+fn wait_for_lost_events_outlasts_short_lived_nodes() {
+    let mut position = cursor(&[(1, 5)]);
+    assert_eq!([(); 3].map(|()| poll_new_node(&mut position)), [None, None, Some(30)]);
+}
+
+#[test]
+fn long_wait_elsewhere_leaves_a_node_time_to_catch_up() {
+    let mut position = cursor(&[(1, 5)]);
+    position.set_waits(|_, _| 1_000);
+    assert_eq!(poll_new_node(&mut position), Some(30));
+}
