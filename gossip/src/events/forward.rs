@@ -219,11 +219,11 @@ impl Forwarder {
                 Outcome::Unconfirmed(reason) => failure = Some(format!("answers: {reason}")),
             }
         }
-        if self.confirmed == stored || fx.config.defects.forward_unordered.is_on() {
-            fx.out.extend(responses);
-        } else {
-            fx.persist(vec![Write::Forwarded(self.confirmed.clone())], Done::Forwarded(responses));
+        if self.confirmed != stored && !fx.config.defects.forward_unordered.is_on() {
+            fx.persist(vec![Write::Forwarded(self.confirmed.clone())], Done::Forwarded(Vec::new()));
         }
+        // A retry changes nothing, but the position of its first attempt may not be durable yet.
+        fx.pending.last_forwarded().unwrap_or(fx.out).extend(responses);
         if let Some(failure) = failure {
             self.fail_over(&failure, fx.now);
         }

@@ -96,6 +96,14 @@ impl Pending {
     pub(crate) fn take_ticket(&mut self, ticket: u64) -> Option<Done> {
         self.tickets.remove(&ticket)
     }
+
+    /// Returns the responses that wait for the latest unfinished [`Write::Forwarded`].
+    pub(crate) fn last_forwarded(&mut self) -> Option<&mut Vec<Output>> {
+        self.tickets.values_mut().rev().find_map(|done| match done {
+            Done::Forwarded(responses) => Some(responses),
+            _ => None,
+        })
+    }
 }
 
 /// The context of one call to the replica.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::net::{self, Net, directive, event, fake_peer, node, sign};
+use crate::net::{self, Net, addr, directive, event, fake_peer, node, sign};
 use cairn_gossip::status::DOWN_RETENTION;
 use cairn_gossip::{
     Alarm, Body, Cursor, DuplicateIdentity, Epoch, EventKey, Frame, Input, Level, NodeId, Notice,
@@ -599,4 +599,24 @@ fn event_reaches_fifty_nodes_in_few_hops() {
     net.run(2_000);
     let repaired: u64 = net.nodes.values().map(|node| node.replica.stats().repaired).sum();
     assert_eq!(repaired, 0, "nothing was lost, so nothing is repaired");
+}
+
+#[test]
+fn forwarded_retry_is_answered_only_once_its_position_is_durable() {
+    for hung_disk in [None, Some(2)] {
+        let mut net = Net::new(2, |config| config.is_ephemeral = config.addr == addr(2));
+        net.until(10_000, "both join", Net::joined);
+        let host = cairn_gossip::Member { peer: net.peer(1), addr: addr(1) };
+        net.input(2, Input::Hosts(Some(vec![host])));
+        net.hung_disk = hung_disk;
+        for request in [1, 2] {
+            let mut retried = event("t");
+            retried.idempotency = Some([7; 16]);
+            net.publish(2, request, retried, Level::Local);
+            net.run(200);
+        }
+        assert_eq!(net.nodes[&1].delivered.len(), 1);
+        let answered = net.nodes[&2].published.values().filter(|result| result.is_ok());
+        assert_eq!(answered.count(), if hung_disk.is_some() { 0 } else { 2 });
+    }
 }
