@@ -5,8 +5,8 @@ use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
 
 use crate::factory::EvaluatorFactory;
-use crate::follower::{Command, Follower, lock};
-use crate::fork::{self, Section};
+use crate::follower::{Command, Follower};
+use crate::fork::{self, Section, lock};
 use crate::reporter::Reporter;
 use crate::{Error, Result, exit};
 

@@ -5,16 +5,24 @@ use std::num::NonZeroU64;
 use cairn_bundle::layout::LOOT_SLOTS;
 use cairn_bundle::loot::{Drop, Roll};
 
-use crate::runner::Sandbox;
-use crate::unit::{Record, Shape, Unit};
+use crate::instances::Instances;
+use crate::unit::{Record, Shape};
 use crate::{Pity, Result, Version};
 
 /// The data of an [`crate::Outcome`], by index and without a copy. Valid until the evaluator's next
 /// call. Rules are (fragment, rule) indices into [`Version::fragments`].
 pub struct Decision<'a> {
-    pub(crate) sandbox: &'a Sandbox,
-    pub(crate) units: &'a [Unit],
+    pub(crate) shapes: &'a [Shape],
+    pub(crate) outputs: Outputs<'a>,
     pub(crate) run: &'a Run,
+}
+
+/// The location of the fragments' outputs.
+#[derive(Clone, Copy)]
+pub(crate) enum Outputs<'a> {
+    InPlace(&'a Instances),
+    /// Each at its [`Shape::span`].
+    Copied(&'a [u8]),
 }
 
 /// The per-fragment results of one evaluation.
@@ -71,6 +79,12 @@ impl Run {
     #[inline(always)]
     pub(crate) fn fired(&self) -> impl Iterator<Item = (u16, u16)> {
         self.fired.iter().cloned().flatten()
+    }
+
+    /// Returns the fragments in which a rule fired.
+    pub(crate) fn fragments(&self) -> impl Iterator<Item = u16> {
+        let words = self.fired.chunk_by(|word, next| word.fragment == next.fragment);
+        words.map(|words| words[0].fragment)
     }
 
     /// Records which rules fired in a fragment's output.
@@ -140,10 +154,14 @@ impl<'a> Decision<'a> {
     /// Returns the fired rules, paired with their fragment's output.
     #[inline(always)]
     pub(crate) fn outputs(&self) -> impl Iterator<Item = (Fired, Output<'a>)> {
-        let Decision { sandbox, units, run } = *self;
+        let Decision { shapes, outputs, run } = *self;
         run.fired.iter().filter_map(move |fired| {
-            let Unit { runner, shape, .. } = units.get(usize::from(fired.fragment))?;
-            let (slots, _) = sandbox.output(runner).as_chunks();
+            let shape = shapes.get(usize::from(fired.fragment))?;
+            let (slots, _) = match outputs {
+                Outputs::InPlace(instances) => instances.output(fired.fragment),
+                Outputs::Copied(bytes) => bytes.get(shape.span.clone())?,
+            }
+            .as_chunks();
             Some((fired.clone(), Output { seed: run.seed, shape, slots }))
         })
     }

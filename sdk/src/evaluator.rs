@@ -3,54 +3,48 @@
 use std::sync::Arc;
 
 use cairn_bundle::context::ContextView;
-use cairn_bundle::ir::{On, OnFault, Slot};
-use cairn_bundle::layout::{ABI, OutShape, context_bytes};
+use cairn_bundle::ir::{On, Slot};
 use cairn_bundle::loot::Gives;
-use cairn_bundle::meta::RuleMeta;
 use cairn_bundle::page::Key;
 use cairn_bundle::scope::Scope;
 use cairn_bundle::targeting::KILL_PREFIX;
 
 #[cfg(feature = "wasmtime")]
 use crate::Engine;
-use crate::decision::Run;
+use crate::decision::Outputs;
+use crate::evaluation::Evaluation;
 use crate::fork::Section;
+use crate::instances::{Instances, Layout};
 use crate::meter::Recorder;
-use crate::patch::Patch;
-use crate::runner::{Chain, Extent, Failure, Sandbox};
-use crate::unit::{FragmentKills, Shape, Unit, eval_fragment};
+use crate::pool::{Pool, Share};
+use crate::runner::Sandbox;
+use crate::unit::FragmentKills;
 use crate::{
     Backend, Code, Context, Decision, Error, Kills, LootRequest, Outcome, Result, Version,
 };
 
 /// Every fragment of one version, for one thread.
 pub struct Evaluator {
-    sandbox: Sandbox,
+    source: Source,
     version: Arc<Version>,
-    units: Vec<Unit>,
+    state: Evaluation,
     /// The key of the loaded parameter page; `None` after [`Evaluator::set_params`].
     page: Option<Key>,
-    patch: Option<Box<Patch>>,
     /// The applied kill switches; `None` after [`Evaluator::kill`].
     kills: Option<Kills>,
-    fragments: Fragments,
-    /// The results of the last evaluation.
-    run: Box<Run>,
     /// Tables of the last [`Evaluator::request`] with their eligible entries.
     masks: Vec<(u16, u64)>,
-    recorder: Option<Recorder>,
     backend: Backend,
 }
 
-struct Fragments {
-    by_trigger: Vec<Group>,
-    by_timer: Vec<Group>,
-}
-
-/// The fragments of one trigger or timer.
-struct Group {
-    fragments: Vec<u16>,
-    chain: Option<Chain>,
+/// The source of an evaluator's instances.
+enum Source {
+    Own(Instances),
+    /// Another pin may use the instances as soon as a call returns, so borrowed outputs go into `copy`.
+    Shared {
+        share: Share,
+        copy: Box<[u8]>,
+    },
 }
 
 impl std::fmt::Debug for Evaluator {
@@ -75,12 +69,7 @@ impl Evaluator {
     /// # Errors
     /// `Refused` if a fragment is not valid compiler output.
     pub fn interpreted(version: &Arc<Version>) -> Result<Evaluator> {
-        Evaluator::without_engine(version, &Code::interpreted(version)?)
-    }
-
-    /// Like [`Evaluator::interpreted`], from already translated code.
-    pub(crate) fn without_engine(version: &Arc<Version>, code: &Code) -> Result<Evaluator> {
-        Evaluator::assemble(Sandbox::none(), version, code)
+        Evaluator::assemble(Sandbox::none(), version, &Code::interpreted(version)?)
     }
 
     /// Runs every fragment once with minimum field values, so that its memory and code are paged in before
@@ -100,59 +89,48 @@ impl Evaluator {
         }
     }
 
-    fn assemble(mut sandbox: Sandbox, version: &Arc<Version>, code: &Code) -> Result<Evaluator> {
+    pub(crate) fn assemble(
+        sandbox: Sandbox,
+        version: &Arc<Version>,
+        code: &Code,
+    ) -> Result<Evaluator> {
+        let layout = Layout::of(version);
+        let source = Source::Own(Instances::new(sandbox, version, &layout, code)?);
+        Ok(Evaluator::with_source(source, version, layout, Backend::of(version, code)))
+    }
+
+    /// Creates an evaluator that borrows its instances from the version's pool.
+    pub(crate) fn sharing(pool: &Arc<Pool>, version: &Arc<Version>) -> Result<Evaluator> {
+        let copy = vec![0; pool.layout.shapes.last().map_or(0, |last| last.span.end)].into();
+        let source = Source::Shared { share: Share::new(pool, version)?, copy };
+        Ok(Evaluator::with_source(source, version, pool.layout.clone(), pool.backend.clone()))
+    }
+
+    fn with_source(
+        source: Source,
+        version: &Arc<Version>,
+        layout: Layout,
+        backend: Backend,
+    ) -> Evaluator {
         let _section = Section::enter();
-        let image = version.image();
-        let mut units = Vec::with_capacity(image.fragment_count());
-        let mut by_trigger = vec![Vec::new(); image.trigger_count()];
-        let mut by_timer = vec![Vec::new(); image.timer_count()];
-        for (fragment, meta) in image.fragments().zip(version.fragments()) {
-            let name = fragment.name;
-            let loaded = code.loaded(&fragment.digest).ok_or_else(|| Error::NoCode {
-                fragment: name.to_owned(),
-                digest: fragment.digest,
-            })?;
-            let out = OutShape::of(meta);
-            let extent = Extent { context: context_bytes(meta.slots()), out: out.bytes() };
-            let runner = sandbox.instantiate(name, loaded, extent)?;
-            match fragment.on {
-                On::Trigger(index) => by_trigger.get_mut(usize::from(index)),
-                On::Timer(index) => by_timer.get_mut(usize::from(index)),
-            }
-            .into_iter()
-            .for_each(|list| list.push(fragment.index));
-            units.push(Unit { runner, shape: Shape::new(fragment.index, meta, &out), kills: None });
-        }
-        let [by_trigger, by_timer] = [by_trigger, by_timer].map(|all| {
-            let group = |fragments: Vec<u16>| {
-                let own = fragments.iter().filter_map(|at| units.get(usize::from(*at)));
-                Group { chain: sandbox.chain(code, own.map(|unit| &unit.runner)), fragments }
-            };
-            all.into_iter().map(group).collect()
-        });
         let mut evaluator = Evaluator {
-            sandbox,
+            source,
             version: Arc::clone(version),
-            units,
+            state: Evaluation::new(version, layout),
             page: Some(version.page().key),
-            patch: Patch::of(version),
             kills: Some(Kills::default()),
-            fragments: Fragments { by_trigger, by_timer },
-            run: Box::default(),
             masks: Vec::new(),
-            recorder: version.meter.as_ref().map(|meter| meter.recorder(version.scope())),
-            backend: Backend::of(version, code),
+            backend,
         };
-        evaluator.write_page(&version.page().values);
         evaluator.set_kills(version.kills());
-        Ok(evaluator)
+        evaluator
     }
 
     /// Switches to the parameter values of another zone or shard. Costs three binary searches if
     /// the same overrides apply there, otherwise a copy of the parameter page into every fragment.
     pub fn relocate(&mut self, scope: &Scope) {
-        self.recorder.iter_mut().for_each(|recorder| recorder.relocate(scope));
-        if let Some(patch) = self.patch.as_mut().filter(|patch| patch.scope != *scope) {
+        self.state.recorder.iter_mut().for_each(|recorder| recorder.relocate(scope));
+        if let Some(patch) = self.state.patch.as_mut().filter(|patch| patch.scope != *scope) {
             patch.scope.clone_from(scope);
         }
         let image = self.version.image();
@@ -193,27 +171,25 @@ impl Evaluator {
     /// Ignores the targeted overrides of these parameters, until the next [`Evaluator::set_params`] or
     /// [`Evaluator::relocate`].
     pub fn pin_params(&mut self, slots: &[u16]) {
-        self.patch.iter_mut().for_each(|patch| patch.pinned = slots.to_vec());
+        self.state.patch.iter_mut().for_each(|patch| patch.pinned = slots.to_vec());
         self.page = None;
     }
 
     fn write_page(&mut self, values: &[i64]) {
-        if let Some(patch) = &mut self.patch {
+        if let Some(patch) = &mut self.state.patch {
             values.clone_into(&mut patch.plain);
             patch.pinned.clear();
         }
-        for unit in &mut self.units {
-            let page = self.sandbox.params_mut(&mut unit.runner, values.len() * 8);
-            for (target, value) in page.chunks_exact_mut(8).zip(values) {
-                target.copy_from_slice(&value.to_le_bytes());
-            }
+        match &mut self.source {
+            Source::Own(instances) => instances.write_page(values),
+            Source::Shared { share, .. } => share.page = values.into(),
         }
     }
 
     /// Replaces the recorder. The agent needs this because its channels share evaluators.
     #[doc(hidden)]
     pub fn set_recorder(&mut self, recorder: Option<Recorder>) {
-        self.recorder = recorder;
+        self.state.recorder = recorder;
     }
 
     /// Reports whether the evaluator runs machine code or interprets, and why.
@@ -240,10 +216,8 @@ impl Evaluator {
         if self.kills.as_ref() == Some(kills) {
             return;
         }
-        for unit in &mut self.units {
-            unit.kills = None;
-        }
-        self.patch.iter_mut().for_each(|patch| patch.killed.clear());
+        self.state.kills.clear();
+        self.state.patch.iter_mut().for_each(|patch| patch.killed.clear());
         for name in kills.names() {
             self.kill(name, true);
         }
@@ -258,21 +232,22 @@ impl Evaluator {
         let image = self.version.image();
         if let Some(slot) = name.strip_prefix(KILL_PREFIX).and_then(|name| image.param_index(name))
         {
-            if let Some(patch) = &mut self.patch {
+            if let Some(patch) = &mut self.state.patch {
                 patch.killed.retain(|known| *known != slot);
                 patch.killed.extend(killed.then_some(slot));
             }
             return true;
         }
         let mut found = false;
-        for (meta, unit) in self.version.fragments().iter().zip(&mut self.units) {
+        for (at, meta) in self.version.fragments().iter().enumerate() {
             let rule = meta.rules.iter().position(|rule| rule.name == name);
             if meta.name != name && rule.is_none() {
                 continue;
             }
             found = true;
-            let words = unit.shape.words.len();
-            let kills = unit.kills.get_or_insert_with(|| Box::new(FragmentKills::none(words)));
+            self.state.kills.resize_with(self.version.fragments().len(), || None);
+            let words = meta.rules.len().div_ceil(64);
+            let kills = self.state.kills[at].get_or_insert_with(|| FragmentKills::none(words));
             if meta.name == name {
                 kills.fragment = killed;
             }
@@ -294,8 +269,19 @@ impl Evaluator {
         self.check_version(context)?;
         let bytes = context.bytes_for_eval()?;
         outcome.clear();
-        outcome.copy_from(&self.run(context, bytes)?);
-        Ok(())
+        let Evaluator { source, version, state, .. } = self;
+        match source {
+            Source::Own(instances) => {
+                state.run(version, instances, context, bytes)?;
+                outcome.copy_from(&state.decision(Outputs::InPlace(instances)));
+                Ok(())
+            }
+            Source::Shared { share, .. } => share.lend(version, |instances| {
+                state.run(version, instances, context, bytes)?;
+                outcome.copy_from(&state.decision(Outputs::InPlace(instances)));
+                Ok(())
+            }),
+        }
     }
 
     /// Like [`Evaluator::eval`], without copying or name lookups, for a host that forwards the
@@ -306,51 +292,22 @@ impl Evaluator {
     #[inline]
     pub fn decide(&mut self, context: &Context) -> Result<Decision<'_>> {
         self.check_version(context)?;
-        self.run(context, context.bytes_for_eval()?)
-    }
-
-    #[inline(always)]
-    fn run(&mut self, context: &Context, bytes: &[u8]) -> Result<Decision<'_>> {
-        let Evaluator { sandbox, version, units, fragments, run, recorder, patch, .. } = self;
-        run.begin(ContextView::new(bytes, 0).map_or(0, |view| view.seed()));
-        let (fragments, chain) = fragments.on(context.on());
-        let (given, mut bytes) = (bytes, bytes);
-        if let Some(patch) = patch {
-            let runners = (&mut *sandbox, &mut units[..]);
-            bytes = patch.apply(version, (given, Some(context)), fragments, runners);
-        }
-        let unit = |fragment: &u16| units.get(usize::from(*fragment));
-        let is_enabled = |unit: &Unit| unit.kills.is_none();
-        if let Some(chain) = chain
-            && fragments.iter().filter_map(unit).all(is_enabled)
-            && sandbox.eval_all(chain, bytes)
-        {
-            for fragment in fragments {
-                let Some(Unit { runner, shape, .. }) = unit(fragment) else { continue };
-                run.record(*fragment, shape, sandbox.output(runner));
+        let bytes = context.bytes_for_eval()?;
+        let Evaluator { source, version, state, .. } = self;
+        match source {
+            Source::Own(instances) => {
+                state.run(version, instances, context, bytes)?;
+                Ok(state.decision(Outputs::InPlace(instances)))
             }
-        } else {
-            for &fragment in fragments {
-                let Some(unit) = units.get_mut(usize::from(fragment)) else { continue };
-                let kills = unit.kills.as_deref();
-                if let Some(kills) = kills {
-                    let off = (0..unit.shape.rules.len()).filter(|rule| kills.is_disabled(*rule));
-                    run.off.extend(off.map(|rule| (fragment, rule as u16)));
-                }
-                match eval_fragment(sandbox, &mut unit.runner, kills, bytes) {
-                    Ok(out) => run.record(fragment, &unit.shape, out),
-                    Err(failure) => {
-                        skip_or_fail(version, fragment, kills, failure)
-                            .map_err(|error| context.record_error(error))?;
-                        run.faults.push(fragment);
-                    }
-                }
+            Source::Shared { share, copy } => {
+                share.lend(version, |instances| {
+                    state.run(version, instances, context, bytes)?;
+                    state.copy_outputs(instances, copy);
+                    Ok(())
+                })?;
+                Ok(state.decision(Outputs::Copied(copy)))
             }
         }
-        if let Some(recorder) = recorder {
-            recorder.record_evaluation(context.on(), given, context.timer_overrides(), run.fired());
-        }
-        Ok(Decision { sandbox, units, run })
     }
 
     #[inline]
@@ -379,10 +336,9 @@ impl Evaluator {
         count: u32,
     ) -> Result<LootRequest<'_>> {
         self.check_version(context)?;
-        let mut bytes = context.bytes()?;
-        let version = Arc::clone(&self.version);
+        let bytes = context.bytes()?;
+        let Evaluator { source, version, state, masks, .. } = self;
         let (image, table) = (version.image(), version.table(table)?);
-        let mut masks = std::mem::take(&mut self.masks);
         masks.clear();
         masks.push((table, version.unconditional(table)));
         let mut step = 0;
@@ -396,37 +352,19 @@ impl Evaluator {
             }
             step += 1;
         }
-        let (fragments, _) = self.fragments.on(context.on());
-        if let Some(patch) = &mut self.patch {
-            let input = (bytes, Some(context));
-            bytes = patch.apply(&version, input, fragments, (&mut self.sandbox, &mut self.units));
+        let mut fill =
+            |instances: &mut Instances| state.fill_masks(version, instances, context, masks);
+        match source {
+            Source::Own(instances) => fill(instances)?,
+            Source::Shared { share, .. } => share.lend(version, fill)?,
         }
-        for &fragment in fragments {
-            let Some(meta) = version.fragments().get(usize::from(fragment)) else { continue };
-            if !masks.iter().any(|(table, _)| meta.masks.contains(table)) {
-                continue;
-            }
-            let first = meta.rules.len().div_ceil(64);
-            let Some(unit) = self.units.get_mut(usize::from(fragment)) else { continue };
-            // Kill switches do not apply to entry conditions.
-            let out = (self.sandbox.eval(&mut unit.runner, bytes))
-                .map_err(|failure| to_error(&version, fragment, failure))?;
-            for (table, mask) in &mut masks {
-                let Some(index) = meta.masks.iter().position(|known| known == table) else {
-                    continue;
-                };
-                let word = out.get((first + index) * 8..).and_then(|rest| rest.first_chunk());
-                *mask = word.map_or(*mask, |word| u64::from_le_bytes(*word));
-            }
-        }
-        self.masks = masks;
         Ok(LootRequest {
             table,
             count,
             seed: ContextView::new(bytes, 0).map_or(0, |view| view.seed()),
             rule_hash: version.table_hash(table),
             draw_base: 0,
-            masks: &self.masks,
+            masks,
         })
     }
 
@@ -439,67 +377,17 @@ impl Evaluator {
     // Always inlined: a call would return the `Result` through memory, which adds 1 ns to about 20 ns.
     #[inline(always)]
     pub fn eval_raw(&mut self, fragment: u16, context: &[u8]) -> Result<&[u8]> {
-        let runners = (&mut self.sandbox, &mut self.units[..]);
-        let context = match &mut self.patch {
-            Some(patch) => patch.apply(&self.version, (context, None), &[fragment], runners),
-            None => context,
-        };
-        let Some(unit) = self.units.get_mut(usize::from(fragment)) else {
-            return Err(unknown_fragment(&self.version, fragment));
-        };
-        match eval_fragment(&mut self.sandbox, &mut unit.runner, unit.kills.as_deref(), context) {
-            Ok(out) => Ok(out),
-            Err(failure) => Err(to_error(&self.version, fragment, failure)),
+        let Evaluator { source, version, state, .. } = self;
+        match source {
+            Source::Own(instances) => state.run_fragment(version, instances, fragment, context),
+            Source::Shared { share, copy } => {
+                let length = share.lend(version, |instances| {
+                    let out = state.run_fragment(version, instances, fragment, context)?;
+                    copy[..out.len()].copy_from_slice(out);
+                    Ok(out.len())
+                })?;
+                Ok(&copy[..length])
+            }
         }
-    }
-}
-
-impl Fragments {
-    #[inline]
-    fn on(&mut self, on: On) -> (&[u16], Option<&mut Chain>) {
-        let group = match on {
-            On::Trigger(index) => self.by_trigger.get_mut(usize::from(index)),
-            On::Timer(index) => self.by_timer.get_mut(usize::from(index)),
-        };
-        group.map_or((&[], None), |group| (&group.fragments, group.chain.as_mut()))
-    }
-}
-
-fn rules(version: &Version, fragment: u16) -> &[RuleMeta] {
-    version.fragments().get(usize::from(fragment)).map_or(&[], |meta| &meta.rules)
-}
-
-/// Skips a failed fragment, unless one of its rules specifies `on_fault = "fail"`.
-#[cold]
-fn skip_or_fail(
-    version: &Version,
-    fragment: u16,
-    kills: Option<&FragmentKills>,
-    failure: Failure,
-) -> Result<()> {
-    // A disabled rule cannot fail the evaluation.
-    let off = |rule| kills.is_some_and(|kills| kills.is_disabled(rule));
-    let mut rules = rules(version, fragment).iter().enumerate();
-    let strict = rules.any(|(at, rule)| rule.on_fault == OnFault::Fail && !off(at));
-    if strict || matches!(failure, Failure::Context { .. }) {
-        return Err(to_error(version, fragment, failure));
-    }
-    Ok(())
-}
-
-#[cold]
-fn unknown_fragment(version: &Version, fragment: u16) -> Error {
-    version.unknown("fragment", &fragment.to_string())
-}
-
-#[cold]
-fn to_error(version: &Version, fragment: u16, failure: Failure) -> Error {
-    let meta = version.fragments().get(usize::from(fragment));
-    let fragment = meta.map_or_else(|| fragment.to_string(), |meta| meta.name.clone());
-    match failure {
-        Failure::Context { actual_bytes, needed_bytes } => {
-            Error::RawContext { fragment, actual_bytes, needed_bytes, abi: ABI }
-        }
-        _ => Error::Trap { fragment, reason: failure.to_string() },
     }
 }

@@ -4,22 +4,23 @@
 #![expect(clippy::disallowed_methods, reason = "heartbeat age is measured in real time")]
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use cairn_bundle::scope::Scope;
-
-use crate::agent::{Agent, BEAT_BYTES, Beat, SILENCE_MAX, beat_path};
+use crate::agent::{BEAT_BYTES, Beat, beat_path};
 use crate::bundle_file::BundleFile;
 use crate::factory::EvaluatorFactory;
-use crate::fork::Section;
+use crate::fork::{Section, lock};
+use crate::host::Placement;
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
+use crate::mailbox::{Mailbox, Ready};
 use crate::map::GenerationWord;
 use crate::permissions::{self, FileKind};
+use crate::report::Loaded;
 use crate::reporter::{self, Reporter};
-use crate::{Error, Evaluator, ImageBytes, Result, Version, exit, kills};
+use crate::{Error, Evaluator, ImageBytes, Result, Version, exit, fault, kills};
 
 /// Poll interval when the reader requests no poll.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -30,16 +31,6 @@ const BACKOFF_BASE: Duration = Duration::from_millis(50);
 /// Without an exit status, dropping a reader is no crash if the process keeps running for this long.
 const CRASH_WINDOW: Duration = Duration::from_secs(2);
 
-/// A prepared version for the game to swap in.
-pub(crate) struct Ready {
-    pub(crate) version: Arc<Version>,
-    /// `None` until the game first requests an evaluator.
-    pub(crate) evaluator: Option<Evaluator>,
-    /// The generation word to watch; `None` for a version from a bundle file.
-    pub(crate) word: Option<Arc<GenerationWord>>,
-    pub(crate) word_value: u64,
-}
-
 /// A message from the reader to its background thread.
 #[expect(clippy::large_enum_variant, reason = "a box would be allocated in the game's frame")]
 pub(crate) enum Command {
@@ -49,88 +40,12 @@ pub(crate) enum Command {
     Switched { now: Arc<Version>, before: Arc<Version>, evaluator: Option<Evaluator> },
 }
 
-/// State shared between the background thread and the game.
-#[derive(Default)]
-pub(crate) struct Mailbox {
-    has_result: AtomicBool,
-    ready: Mutex<Option<Result<Ready>>>,
-    /// The number of results so far. Pins watch it, and leave the results to their reader.
-    revision: AtomicU64,
-    /// The last result that had a version from the agent.
-    latest: Mutex<Option<(Arc<Version>, Arc<GenerationWord>)>>,
-    /// Whether to prepare an evaluator with each version.
-    needs_evaluator: AtomicBool,
-    /// The agent's last heartbeat, the time it was read, and its age at that time.
-    beat: Mutex<Option<(Beat, Instant, Duration)>>,
-}
-
-impl std::fmt::Debug for Mailbox {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Mailbox").field("has_result", &self.has_result).finish_non_exhaustive()
-    }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Values are only replaced as a whole, so a poisoned lock is still consistent.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Mailbox {
-    /// Whether [`Mailbox::take`] would return a result. Costs one atomic load.
-    #[inline]
-    pub(crate) fn has_result(&self) -> bool {
-        self.has_result.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn take(&self) -> Option<Result<Ready>> {
-        self.has_result.store(false, Ordering::Relaxed);
-        lock(&self.ready).take()
-    }
-
-    #[inline]
-    pub(crate) fn revision(&self) -> u64 {
-        self.revision.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn latest(&self) -> Option<(Arc<Version>, Arc<GenerationWord>)> {
-        lock(&self.latest).clone()
-    }
-
-    pub(crate) fn put(&self, result: Result<Ready>) {
-        if let Ok(Ready { version, word: Some(word), .. }) = &result {
-            *lock(&self.latest) = Some((Arc::clone(version), Arc::clone(word)));
-        }
-        self.revision.fetch_add(1, Ordering::Release);
-        let mut ready = lock(&self.ready);
-        // An error must not replace a version that the game has not taken yet.
-        if result.is_ok() || !matches!(*ready, Some(Ok(_))) {
-            *ready = Some(result);
-        }
-        self.has_result.store(true, Ordering::Release);
-    }
-
-    /// Requests an evaluator with every future version.
-    pub(crate) fn request_evaluators(&self) {
-        self.needs_evaluator.store(true, Ordering::Relaxed);
-    }
-
-    pub(crate) fn agent(&self) -> Agent {
-        let Some((beat, read_at, age)) = *lock(&self.beat) else { return Agent::Unknown };
-        let silence = age.saturating_add(read_at.elapsed());
-        let (run, stale) = (beat.run, Duration::from_millis(beat.stale_ms) + silence);
-        match silence < SILENCE_MAX {
-            true => Agent::Running { run, stale },
-            false => Agent::Gone { run, stale },
-        }
-    }
-}
-
 /// The background thread's state for one channel.
 #[derive(Debug)]
 pub(crate) struct Follower {
     pub(crate) state: PathBuf,
     pub(crate) channel: String,
-    pub(crate) scope: Scope,
+    pub(crate) placement: Placement,
     pub(crate) factory: Arc<EvaluatorFactory>,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) reporter: Arc<Mutex<Reporter>>,
@@ -142,6 +57,8 @@ pub(crate) struct Follower {
     pub(crate) file: Option<BundleFile>,
     /// Whether `state` is a bundle file, in which case no agent is expected.
     pub(crate) is_standalone: bool,
+    /// The error of the last poll. It is logged when it changes.
+    pub(crate) fault: Option<String>,
 }
 
 impl Follower {
@@ -169,6 +86,9 @@ impl Follower {
             let command = commands
                 .recv_timeout(poll_at.min(report_at).saturating_duration_since(Instant::now()));
             section = Section::enter();
+            // A game that does not tick requests no poll, but a command waits until it has its kill switches.
+            let is_due =
+                || Instant::now() >= poll_at || failures == 0 && lock(&follower).is_behind();
             match command {
                 Ok(Command::Switched { now, before: version, evaluator }) => {
                     drop(evaluator);
@@ -176,7 +96,7 @@ impl Follower {
                     lock(&reporter).set_version(&now);
                     continue;
                 }
-                Err(RecvTimeoutError::Timeout) if Instant::now() < poll_at => continue,
+                Err(RecvTimeoutError::Timeout) if !is_due() => continue,
                 Ok(Command::Poll) | Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
             }
@@ -195,13 +115,60 @@ impl Follower {
         }
     }
 
-    /// Polls, and passes any result to the game. Returns whether the poll succeeded.
+    fn is_behind(&self) -> bool {
+        self.last_word.as_ref().is_some_and(|(word, polled)| word.load() != *polled)
+    }
+
+    /// Polls, and passes any result to the game and the agent. Returns whether the poll succeeded.
     pub(crate) fn deliver(&mut self) -> bool {
         self.read_heartbeat();
-        let Some(result) = self.poll().transpose() else { return true };
-        let is_ok = result.is_ok();
-        self.mailbox.put(result);
-        is_ok
+        match self.poll() {
+            Ok(None) => self.fault = None,
+            Ok(Some(ready)) => {
+                if self.fault.take().is_some() {
+                    fault::log(
+                        &self.channel,
+                        &format!("recovered, on version {}", ready.version.version),
+                    );
+                }
+                self.mailbox.put(Ok(ready));
+            }
+            Err(error) => {
+                if let Some(ready) = self.poll_kills() {
+                    self.mailbox.put(Ok(ready));
+                }
+                self.fail(error);
+            }
+        }
+        self.report_loaded();
+        self.fault.is_none()
+    }
+
+    /// Logs a failed poll. Only a lasting failure is passed to the game.
+    pub(crate) fn fail(&mut self, error: Error) {
+        let text = fault::describe(&error);
+        if self.fault.as_ref() != Some(&text) {
+            fault::log(&self.channel, &format!("{text}; keeping the current rules, and retrying"));
+            self.fault = Some(text);
+        }
+        if !fault::is_transient(&error, self.mailbox.agent()) {
+            self.mailbox.put(Err(error));
+        }
+    }
+
+    pub(crate) fn report_loaded(&self) {
+        if let Some(live) = &self.live {
+            lock(&self.reporter).set_loaded(Loaded::of(live, self.fault.as_deref()));
+        }
+    }
+
+    /// Prepares the game's version with new kill switches, which must not wait for a version that does not load.
+    pub(crate) fn poll_kills(&mut self) -> Option<Ready> {
+        let live = self.live.as_ref()?;
+        let disabled = kills::read(&self.state, &self.channel).ok()??;
+        let version = (disabled != *live.kills()).then(|| live.under(disabled))?;
+        let (word, word_value) = self.last_word.clone().unzip();
+        self.prepare(version, word.as_ref(), word_value.unwrap_or(0)).ok()
     }
 
     pub(crate) fn read_heartbeat(&self) {
@@ -246,19 +213,21 @@ impl Follower {
         };
         // Loaded before the record, so that the next poll detects any change in between.
         let now = word.load();
-        if self
-            .last_word
-            .as_ref()
-            .is_some_and(|(seen, then)| Arc::ptr_eq(seen, &word) && *then == now)
-        {
+        let refreshed = self.placement.refresh(&self.state);
+        let has_moved =
+            self.live.as_ref().is_some_and(|live| *live.scope() != self.placement.scope());
+        let is_polled = |(seen, then): &(_, u64)| Arc::ptr_eq(seen, &word) && *then == now;
+        if self.last_word.as_ref().is_some_and(is_polled) && !has_moved {
             return Ok(None);
         }
+        refreshed?;
         let record = self.read_record()?.ok_or_else(|| self.not_live())?;
         // Read after the record, so that a kill switch set before an activation applies from the start.
-        let disabled = kills::read(&self.state, &self.channel)?;
+        let disabled = kills::read(&self.state, &self.channel)?.unwrap_or_default();
         // A reader's generation never decreases, even if the record is stale.
+        let is_newer = |live: &Version| (record.generation, has_moved) > (live.generation, false);
         let changed = match &self.live {
-            Some(live) if !was_reset && record.generation <= live.generation => {
+            Some(live) if !was_reset && !is_newer(live) => {
                 (disabled != *live.kills()).then(|| live.under(disabled))
             }
             _ => {
@@ -279,8 +248,9 @@ impl Follower {
     /// Prepares the version in the bundle file, if it is a new one.
     fn poll_file(&mut self) -> Result<Option<Ready>> {
         let (Some(file), Some(live)) = (&mut self.file, &self.live) else { return Ok(None) };
-        let read = file
-            .poll(|path| Version::shipped_for_ruleset(&live.ruleset, path, self.scope.clone()))?;
+        let read = file.poll(|path| {
+            Version::shipped_for_ruleset(&live.ruleset, path, self.placement.scope())
+        })?;
         let Some(mut version) = read.filter(|read| read.digest != live.digest) else {
             return Ok(None);
         };
@@ -306,6 +276,9 @@ impl Follower {
         version.windows_at(cairn_bundle::targeting::now_ms(), &mut None);
         let needs_evaluator = self.mailbox.needs_evaluator.load(Ordering::Relaxed);
         let evaluator = needs_evaluator.then(|| self.factory.evaluator(&version)).transpose()?;
+        if self.mailbox.needs_pool.load(Ordering::Relaxed) {
+            self.factory.shared_evaluator(&version)?;
+        }
         self.live = Some(Arc::clone(&version));
         Ok(Ready { version, evaluator, word: word.cloned(), word_value })
     }
@@ -335,7 +308,7 @@ impl Follower {
 
     fn open(&self, record: &LiveRecord) -> Result<Version> {
         let bytes = ImageBytes::map(&live::image_path(&self.state, &record.image))?;
-        let version = Version::open_at(record.generation, bytes, self.scope.clone())?;
+        let version = Version::open_at(record.generation, bytes, self.placement.scope())?;
         if version.digest != record.digest {
             let (expected, actual) = (record.digest, version.digest);
             return Err(Error::WrongImage { expected, actual });

@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::io;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 /// Maximum time that a fork waits; after that, the child's readers fail. There must be a limit, because a crash
@@ -59,6 +59,12 @@ impl Drop for Section {
     }
 }
 
+/// Call this in a section.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Values are only replaced as a whole, so a poisoned lock is still consistent.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// The owner of a socket that a child must not keep open.
 pub(crate) trait Connection: Send {
     /// Closes the child's descriptor, without allocating.
@@ -68,7 +74,7 @@ pub(crate) trait Connection: Send {
 
 /// Call this in a section.
 pub(crate) fn disown_in_child(connection: Weak<Mutex<impl Connection + 'static>>) {
-    let mut all = CONNECTIONS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut all = lock(&CONNECTIONS);
     all.retain(|known| known.strong_count() > 0);
     all.push(connection);
 }
@@ -95,6 +101,8 @@ pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Resu
     let (_section, token) = (Section::enter(), Arc::new(()));
     let starting = Arc::downgrade(&token);
     BUSY.fetch_add(1, SeqCst);
+    #[cfg(unix)]
+    let _mask = crate::signals::Blocked::new();
     let spawned = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
         BUSY.fetch_sub(1, SeqCst);
         drop(token);

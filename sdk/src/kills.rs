@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use cairn_bundle::meta::FragmentMeta;
 use cairn_bundle::targeting::KILL_PREFIX;
+use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::live::file_stem;
@@ -57,6 +58,14 @@ impl Kills {
     /// The parameters whose targeted overrides are disabled.
     pub fn params(&self) -> impl Iterator<Item = &str> {
         self.names().iter().filter_map(|name| name.strip_prefix(KILL_PREFIX))
+    }
+
+    /// Identifies the set in a game's reports.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        let names: Vec<&[u8]> = self.names().iter().map(String::as_bytes).collect();
+        Digest::derive("cairn 2026 kills v1", &names)
     }
 
     /// Adds the rules of the disabled `fragments`, for a version that may have them in other fragments.
@@ -111,13 +120,13 @@ pub fn decode(channel: &str, bytes: &[u8]) -> std::result::Result<Kills, String>
     Ok(Kills::new(record.names))
 }
 
-/// Reads a channel's kill switches from an agent's state directory.
-pub(crate) fn read(state: &Path, channel: &str) -> Result<Kills> {
+/// Reads a channel's kill switches from an agent's state directory; `None` if there is no file.
+pub(crate) fn read(state: &Path, channel: &str) -> Result<Option<Kills>> {
     let path = kills_path(state, channel);
     let Some(bytes) = permissions::read(&path, KILLS_BYTES_MAX, FileKind::Data)? else {
-        return Ok(Kills::default());
+        return Ok(None);
     };
-    decode(channel, &bytes).map_err(|reason| Error::Live { path, reason })
+    decode(channel, &bytes).map(Some).map_err(|reason| Error::Live { path, reason })
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The game SDK: memory-mapped rule images, pinned versions and in-process evaluation.
 //!
 //! The crate links no tokio or compiler, and only [`events`] uses the network. [`Reader`] maps the version that the local agent
-//! activated. [`Reader::tick`], called once a frame, costs three atomic loads when nothing changed and a
+//! activated. [`Reader::update`], called once a frame, costs three atomic loads when nothing changed and a
 //! pointer swap otherwise; a background thread loads, maps, warms and frees versions. [`Reader::pin`]
 //! returns a [`Version`], which stays consistent and mapped while it is held. [`Evaluator`] runs a
 //! version's rules in a sandbox. Use one per thread; entering the sandbox takes about 20 ns, and
@@ -9,14 +9,14 @@
 //! interpreter; see [`Code::open`].
 //!
 //! ```no_run
-//! use cairn_sdk::{Context, Outcome, Pity, Reader};
+//! use cairn_sdk::{Context, Outcome, Pity, Reader, host_scope};
 //! # fn main() -> Result<(), cairn_sdk::Error> {
 //! let state = std::path::Path::new("/var/lib/cairn");
-//! let mut reader = Reader::open(state, "treasure_hunt/prod")?;
+//! let mut reader = Reader::open_at(state, "treasure_hunt/prod", host_scope())?;
 //! let mut version = reader.pin();
 //! let mut outcome = Outcome::new();
 //! // Once a frame:
-//! if reader.tick()? {
+//! if reader.update() {
 //!     // A new version is live, or a kill switch changed.
 //!     version = reader.pin();
 //! }
@@ -93,7 +93,8 @@
 //! feature `wasmtime` on a host that cannot map executable memory.
 //!
 //! `unsafe` is confined to `map.rs` (mapping files), `code/machine.rs` (loading machine code),
-//! `fork.rs` and `exit.rs` (installing handlers) and `runner.rs` (the address of an instance's memory).
+//! `fork.rs` and `exit.rs` (installing handlers), `signals.rs` (the threads' signal mask) and `runner.rs` (the
+//! address of an instance's memory).
 
 pub mod agent;
 mod background;
@@ -107,16 +108,22 @@ mod decision;
 #[cfg(feature = "wasmtime")]
 pub mod engine;
 mod error;
+mod evaluation;
 mod evaluator;
 pub mod events;
 mod exit;
 mod factory;
+mod fault;
 mod follower;
 mod fork;
 mod generated;
+#[doc(hidden)]
+pub mod host;
+mod instances;
 mod interpreter;
 pub mod kills;
 pub mod live;
+mod mailbox;
 mod map;
 #[doc(hidden)]
 pub mod meter;
@@ -127,6 +134,7 @@ mod pity;
 #[cfg_attr(unix, path = "platform/unix.rs")]
 #[cfg_attr(windows, path = "platform/windows.rs")]
 mod platform;
+mod pool;
 mod progress;
 mod reader;
 mod reads;
@@ -135,6 +143,8 @@ pub mod report;
 mod reporter;
 mod roll;
 mod runner;
+#[cfg(unix)]
+mod signals;
 mod tables;
 mod targeted;
 mod unit;
@@ -160,6 +170,7 @@ pub use decision::{Decision, Emission};
 pub use engine::Engine;
 pub use error::Error;
 pub use evaluator::Evaluator;
+pub use host::{HOST, host_scope};
 pub use kills::Kills;
 pub use map::ImageBytes;
 pub use outcome::{Emitted, EmittedRaw, LootRequest, Outcome};

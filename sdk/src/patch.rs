@@ -5,8 +5,7 @@ use cairn_bundle::layout::{context_bytes, slot_at};
 use cairn_bundle::scope::Scope;
 use cairn_bundle::targeting::{Override, Query};
 
-use crate::runner::Sandbox;
-use crate::unit::Unit;
+use crate::instances::Instances;
 use crate::{Context, Version};
 
 /// An evaluator's state for a version with targeted overrides.
@@ -38,7 +37,7 @@ impl Patch {
         let longest = version.fragments().iter().map(|meta| context_bytes(meta.slots())).max();
         Some(Box::new(Patch {
             scope: version.scope().clone(),
-            plain: Vec::new(),
+            plain: version.page().values.clone(),
             pinned: Vec::new(),
             killed: Vec::new(),
             timers,
@@ -54,7 +53,7 @@ impl Patch {
         version: &Version,
         (bytes, context): (&'a [u8], Option<&Context>),
         fragments: &[u16],
-        (sandbox, units): (&mut Sandbox, &mut [Unit]),
+        Instances { sandbox, runners, .. }: &mut Instances,
     ) -> &'a [u8] {
         let meta = fragments.first().and_then(|at| version.fragments().get(usize::from(*at)));
         // The evaluation reports an invalid context.
@@ -79,7 +78,7 @@ impl Patch {
             let slot = usize::from(*slot);
             let value = found.and_then(Override::raw).unwrap_or(self.plain[slot]);
             for fragment in fragments {
-                let runner = &mut units[usize::from(*fragment)].runner;
+                let runner = &mut runners[usize::from(*fragment)];
                 if let Some(word) = sandbox.params_mut(runner, (slot + 1) * 8).last_chunk_mut() {
                     *word = value.to_le_bytes();
                 }

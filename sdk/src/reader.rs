@@ -4,6 +4,7 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -13,13 +14,15 @@ use cairn_bundle::targeting::now_ms;
 use crate::agent::Agent;
 use crate::background::Background;
 use crate::factory::EvaluatorFactory;
-use crate::follower::{Command, Follower, Mailbox, Ready, lock};
-use crate::fork::{self, Section};
+use crate::follower::{Command, Follower};
+use crate::fork::{self, Section, lock};
+use crate::host::Placement;
+use crate::mailbox::{Mailbox, Ready};
 use crate::map::GenerationWord;
 use crate::progress::Progress;
 use crate::report::Activity;
 use crate::reporter::Reporter;
-use crate::{Error, Evaluator, Result, Version, kills, live};
+use crate::{Error, Evaluator, Result, Version, fault, kills, live};
 
 /// Poll interval while waiting for an agent.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -95,6 +98,7 @@ impl Reader {
 
     /// Opens a channel for a zone or shard: every version has that scope's parameter values. The
     /// agent's own zone is not inherited, because one machine may serve games of several shards.
+    /// To take it, pass [`host_scope`](crate::host_scope), or [`HOST`](crate::HOST) as one of the two names.
     ///
     /// # Errors
     /// As [`Reader::open`].
@@ -159,11 +163,9 @@ impl Reader {
             }
             Ok(None) => {}
             Err(error) => {
-                // The agent's kill switches apply even if its version is unusable.
-                if let Some(off) = kills::read(state, channel).ok().filter(|off| !off.is_empty()) {
-                    version = Arc::new(version.under(off));
-                }
-                follower.mailbox.put(Err(error));
+                version = follower.poll_kills().map_or(version, |ready| ready.version);
+                follower.read_heartbeat();
+                follower.fail(error);
             }
         }
         (follower.live, follower.file) = (Some(Arc::clone(&version)), version.origin.clone());
@@ -175,7 +177,7 @@ impl Reader {
         let reporter = Arc::clone(&follower.reporter);
         lock(&reporter).set_version(&live);
         // Reports before the game gets the version, which may crash it immediately.
-        lock(&reporter).report();
+        follower.report_loaded();
         let progress = Arc::clone(&lock(&reporter).progress);
         Ok(Reader {
             last_word: ready.as_ref().map_or(0, |ready| ready.word_value),
@@ -195,6 +197,8 @@ impl Reader {
     /// Opens a reader for one match, which stays on this reader's current version. Tick it like any other: that
     /// applies kill switches, but never another version. It shares this reader's thread and connection, and may
     /// outlive it. The agent shows the version as pinned until the pin is dropped or this reader is closed.
+    ///
+    /// The pins of a version share their sandboxes. An evaluation that finds all in use by other threads builds one more.
     ///
     /// # Errors
     /// `Thread` or `Forked`, in the child of a fork only.
@@ -228,7 +232,8 @@ impl Reader {
     ///
     /// # Errors
     /// As [`Reader::open`], once per failed attempt to load a new version. The pinned version stays in
-    /// effect, and the background thread retries.
+    /// effect, and the background thread retries. A transient fault, such as a shortage of descriptors, is
+    /// no error. Prefer [`Reader::update`], unless the game handles these errors itself.
     #[inline]
     pub fn tick(&mut self) -> Result<bool> {
         self.progress.set(Activity::Active);
@@ -245,6 +250,13 @@ impl Reader {
             return Ok(has_ended);
         }
         self.follow(word)
+    }
+
+    /// Like [`Reader::tick`], but never fails. If a version or a kill switch cannot be loaded, the game keeps its
+    /// rules, while the background thread logs the cause to standard error, tells the agent and retries.
+    #[inline]
+    pub fn update(&mut self) -> bool {
+        self.tick().unwrap_or(false)
     }
 
     #[cold]
@@ -278,7 +290,11 @@ impl Reader {
             return Ok(false);
         };
         pinned.revision = None;
-        let mut off = kills::read(state, channel)?;
+        let mut off = match kills::read(state, channel) {
+            // The background thread meets the same fault, and reports it.
+            Err(error) if fault::is_transient(&error, self.mailbox.agent()) => return Ok(false),
+            read => read?.unwrap_or_default(),
+        };
         pinned.revision = Some(revision);
         if let Some((version, word)) = latest {
             self.word = Some(word);
@@ -339,8 +355,14 @@ impl Reader {
     fn prepare_evaluator(&mut self) -> Result<()> {
         let _section = self.resume()?;
         if self.evaluator.is_none() {
-            self.mailbox.request_evaluators();
-            self.evaluator = Some(self.background.factory.evaluator(&self.live)?);
+            let factory = &self.background.factory;
+            self.evaluator = Some(if self.pinned.is_some() {
+                self.mailbox.needs_pool.store(true, Ordering::Relaxed);
+                factory.shared_evaluator(&self.live)?
+            } else {
+                self.mailbox.needs_evaluator.store(true, Ordering::Relaxed);
+                factory.evaluator(&self.live)?
+            });
         }
         Ok(())
     }
@@ -412,7 +434,7 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
     Follower {
         state: state.to_owned(),
         channel: channel.to_owned(),
-        scope,
+        placement: Placement::new(scope),
         factory: Arc::new(EvaluatorFactory::new(state.to_owned())),
         mailbox: Arc::default(),
         reporter: Arc::new(Mutex::new(Reporter::new(state, channel))),
@@ -420,6 +442,7 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
         live: None,
         file: None,
         is_standalone: false,
+        fault: None,
     }
 }
 

@@ -13,7 +13,9 @@ use crate::fork::{self, Connection};
 use crate::meter::Meter;
 use crate::platform::{LocalStream, connect};
 use crate::progress::Progress;
-use crate::report::{Activity, Batch, Count, Game, PINS_MAX, Report, TEXT_CHARS_MAX, with_address};
+use crate::report::{
+    Activity, Batch, Count, Game, Loaded, PINS_MAX, Report, TEXT_CHARS_MAX, with_address,
+};
 
 /// The time between two reports.
 pub(crate) const PERIOD: Duration = Duration::from_millis(500);
@@ -44,6 +46,7 @@ pub(crate) struct Reporter {
     is_sampling: bool,
     /// The game and its alarm, without a batch.
     state: Report,
+    loaded: Option<Loaded>,
     /// The number of readers, including pins, that have raised the alarm.
     alarms_count: u64,
     /// The pinned versions, most recently pinned last, each with a token that its pins hold.
@@ -101,6 +104,7 @@ impl Reporter {
             // Any other value disables sampling: a typo must not leak inputs, which may be sensitive.
             is_sampling: matches!(&*setting, "" | "all"),
             state: Report { game, ..Report::default() },
+            loaded: None,
             is_changed: true,
             meters: Vec::new(),
             link: None,
@@ -145,6 +149,14 @@ impl Reporter {
         (game.digest, game.version) = (version.digest, version.version.clone());
         if alarm.take_if(|(digest, _)| *digest != version.digest).is_some() {
             self.alarms_count = 0;
+        }
+    }
+
+    /// Reports a change at once, because a command may be waiting for it.
+    pub(crate) fn set_loaded(&mut self, loaded: Loaded) {
+        if self.loaded.as_ref() != Some(&loaded) {
+            (self.loaded, self.is_changed) = (Some(loaded), true);
+            self.report();
         }
     }
 
@@ -265,6 +277,9 @@ impl Reporter {
         // An alarm is repeated, because an agent ignores it until it has activated that version itself.
         if batches.is_empty() && (self.is_changed || self.state.alarm.is_some()) {
             batches.push(Batch::default());
+        }
+        if let Some((last, loaded)) = batches.last_mut().zip(self.loaded.as_ref()) {
+            last.counts.extend(loaded.counts());
         }
         for batch in batches {
             Report { batch, ..self.state.clone() }.write(&mut self.unsent);

@@ -68,7 +68,7 @@ impl Extent {
 struct Pages(std::ptr::NonNull<u8>);
 
 // SAFETY: The bytes belong to a store, which is `Send`, and [`Sandbox`] moves with its runners and
-// chains: all are private parts of one evaluator. Nothing else ever holds the pointer.
+// chains: all are private parts of one `Instances`. Nothing else ever holds the pointer.
 #[cfg(feature = "wasmtime")]
 unsafe impl Send for Pages {}
 // SAFETY: Through a shared reference the bytes are only read.

@@ -1,17 +1,11 @@
-//! One fragment of an evaluator: its instance, its output layout and its kill switches.
+//! One fragment of an evaluator: its output layout and its kill switches.
+
+use std::ops::Range;
 
 use cairn_bundle::layout::OutShape;
 use cairn_bundle::meta::FragmentMeta;
 
 use crate::runner::{Failure, Runner, Sandbox};
-
-/// One fragment, instantiated.
-pub(crate) struct Unit {
-    pub(crate) runner: Runner,
-    pub(crate) shape: Shape,
-    /// `None` unless a kill switch affects the fragment, so the hot path needs one check.
-    pub(crate) kills: Option<Box<FragmentKills>>,
-}
 
 pub(crate) struct FragmentKills {
     pub(crate) fragment: bool,
@@ -28,6 +22,8 @@ pub(crate) struct Shape {
     /// The slot of each table's mask; past the output for a table without one.
     pub(crate) mask_slots: Vec<u32>,
     pub(crate) rules: Vec<Vec<Record>>,
+    /// The output's bytes, when those of all fragments are laid end to end.
+    pub(crate) span: Range<usize>,
 }
 
 /// One outcome in a fragment's output.
@@ -41,7 +37,7 @@ pub(crate) struct Record {
 }
 
 impl Shape {
-    pub(crate) fn new(fragment: u16, meta: &FragmentMeta, out: &OutShape) -> Shape {
+    pub(crate) fn new(fragment: u16, meta: &FragmentMeta, out: &OutShape, offset: usize) -> Shape {
         let mut records = out.records.iter();
         let rules = meta.rules.iter().map(|rule| {
             let own = rule.outcomes.iter().zip(&mut records).map(|(outcome, record)| Record {
@@ -58,7 +54,8 @@ impl Shape {
             mask_slots[usize::from(*table)] = out.mask_slot(at) as u32;
         }
         let words = meta.rules.chunks(64).map(|rules| u64::MAX >> (64 - rules.len())).collect();
-        Shape { words, masks: meta.masks.clone(), mask_slots, rules: rules.collect() }
+        let span = offset..offset + out.bytes();
+        Shape { words, masks: meta.masks.clone(), mask_slots, rules: rules.collect(), span }
     }
 }
 

@@ -22,6 +22,7 @@ use cairn_merkle::Digest;
 use crate::bundle_file::BundleFile;
 use crate::fork::{self, Section};
 use crate::meter::Meter;
+use crate::pool::PoolCell;
 use crate::report::Read as Lookup;
 use crate::tables::Loot;
 use crate::{Error, ImageBytes, Kills, Result};
@@ -46,7 +47,7 @@ pub struct Version {
     page: Page,
     /// Whether a targeted override can replace a value of `page`.
     is_targeted: bool,
-    fragments: Vec<FragmentMeta>,
+    fragments: Arc<[FragmentMeta]>,
     /// By loot table.
     tables: Vec<TableDraw>,
     loot: Arc<OnceLock<Option<Loot>>>,
@@ -54,6 +55,7 @@ pub struct Version {
     /// Computed for the first generated context.
     pub(crate) claims: Arc<OnceLock<Claims>>,
     schedules: Arc<OnceLock<Schedules>>,
+    pub(crate) pool: Arc<PoolCell>,
     kills: Kills,
     /// Present if a reader reports on this version.
     pub(crate) meter: Option<Arc<Meter>>,
@@ -132,12 +134,13 @@ impl Version {
             image,
             scope,
             page,
-            fragments,
+            fragments: fragments.into(),
             tables,
             loot: Arc::default(),
             schema,
             claims: Arc::default(),
             schedules: Arc::default(),
+            pool: Arc::default(),
             kills: Kills::default(),
             meter: None,
             origin: None,
@@ -188,12 +191,13 @@ impl Version {
             scope: self.scope.clone(),
             page: self.page.clone(),
             is_targeted: self.is_targeted,
-            fragments: self.fragments.clone(),
+            fragments: Arc::clone(&self.fragments),
             tables: self.tables.clone(),
             loot: Arc::clone(&self.loot),
             schema: self.schema.clone(),
             claims: Arc::clone(&self.claims),
             schedules: Arc::clone(&self.schedules),
+            pool: Arc::clone(&self.pool),
             kills: Kills::default(),
             meter: self.meter.clone(),
             origin: self.origin.clone(),
@@ -233,7 +237,7 @@ impl Version {
     pub fn schema_hash(&self) -> Digest {
         *fork::once(&self.schema, || {
             let params = self.image.params().map(|param| (param.name, param.slot, param.unit));
-            schema_hash(self.image.context_hash(), params, &self.fragments)
+            schema_hash(self.image.context_hash(), params, self.fragments())
         })
     }
 

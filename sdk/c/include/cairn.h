@@ -3,14 +3,17 @@
  * Generated from the library's source; do not edit. See docs/games.md.
  *
  * - A handle serves one thread at a time; concurrent calls are rejected. Open one per evaluating thread.
+ *   A thread whose `cairn_begin` another thread replaces before its result gets an error.
  *   After a fork, inherited rules follow the agent; inherited publishers and consumers fail.
  * - Input strings are NUL-terminated UTF-8. The library copies those that it needs later.
- * - The handle owns the memory that a result points to, until the next call on it. Copy what you keep.
+ * - The handle owns the memory that a result points to, until the same thread's next call on it, or
+ *   until the handle is closed. Copy what you keep.
  *   Results of pinned content are the exception: they stay valid until `cairn_unpin`.
  * - Publishers and consumers of events document their own rules for threads and results.
  * - An output pointer may be null if the result is not needed.
  * - Once warm, an evaluation allocates nothing and makes no system call.
- * - Nothing calls back into the game, and no exception or signal leaves the library.
+ * - Nothing calls back into the game, and no exception or signal leaves the library. Its threads take
+ *   no signals. Every function may be called from an exit handler, and none from a signal handler.
  */
 
 #ifndef CAIRN_H
@@ -19,6 +22,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+/** In place of a zone or shard, selects the agent's own. */
+#define CAIRN_HOST "@host"
 
 /**
  * The status of a call.
@@ -660,7 +666,8 @@ const char *cairn_error(void);
 
 /**
  * Opens the channel `RULESET/NAME` in an agent's state directory. `zone` and `shard` select parameter
- * overrides; pass null for none. `bundle` is a fallback file shipped with the game, built by
+ * overrides: pass `CAIRN_HOST` for the agent's own, or null for none.
+ * `bundle` is a fallback file shipped with the game, built by
  * `cairn build --out`: its rules apply until an agent activates a version. If `bundle` is null, the agent
  * must already have activated one. A handle serves one thread, so open one per evaluating thread. On
  * failure, `rules` is set to null.
@@ -706,9 +713,18 @@ enum cairn_status cairn_idle(struct cairn_rules *rules);
  * Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`
  * reports whether the version or the kill switches changed, or a scheduled override may have begun or
  * ended; only a version with such overrides reads the clock. On failure, the handle keeps its version.
+ * A transient fault, such as a shortage of descriptors, is no failure. See also `cairn_update`.
  */
 enum cairn_status cairn_tick(struct cairn_rules *rules,
                              bool *changed);
+
+/**
+ * Like `cairn_tick`, but fails only if the handle is null or in use. If a version or a kill switch cannot be
+ * loaded, the handle keeps its rules, while the library logs the cause to standard error, tells the agent
+ * and retries.
+ */
+enum cairn_status cairn_update(struct cairn_rules *rules,
+                               bool *changed);
 
 /**
  * Reports the game's own health check of the handle's version. A failure (`ok` is false) fails this host's

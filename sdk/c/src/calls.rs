@@ -18,14 +18,18 @@ use crate::{args, cairn_rules, exit};
 pub(crate) unsafe fn handle<'a>(rules: *mut cairn_rules) -> Result<MutexGuard<'a, Rules>> {
     // SAFETY: As above.
     let rules = unsafe { rules.as_ref() }.ok_or_else(|| Failure::refused("the handle is null"))?;
-    match rules.0.try_lock() {
-        Ok(rules) => Ok(rules),
+    let mut rules = match rules.0.try_lock() {
+        Ok(rules) => rules,
         // Each call reinitializes the state that it uses, so an earlier panic is harmless.
-        Err(TryLockError::Poisoned(rules)) => Ok(rules.into_inner()),
+        Err(TryLockError::Poisoned(rules)) => rules.into_inner(),
         Err(TryLockError::WouldBlock) => {
-            Err(Failure::refused("another thread is using this handle: open one for each thread"))
+            return Err(Failure::refused(
+                "another thread is using this handle: open one for each thread",
+            ));
         }
-    }
+    };
+    rules.callers.enter();
+    Ok(rules)
 }
 
 /// Locks a handle and loads the player's pity counters.
@@ -62,7 +66,8 @@ pub extern "C" fn cairn_error() -> *const c_char {
 }
 
 /// Opens the channel `RULESET/NAME` in an agent's state directory. `zone` and `shard` select parameter
-/// overrides; pass null for none. `bundle` is a fallback file shipped with the game, built by
+/// overrides: pass `CAIRN_HOST` for the agent's own, or null for none.
+/// `bundle` is a fallback file shipped with the game, built by
 /// `cairn build --out`: its rules apply until an agent activates a version. If `bundle` is null, the agent
 /// must already have activated one. A handle serves one thread, so open one per evaluating thread. On
 /// failure, `rules` is set to null.
@@ -173,13 +178,30 @@ pub unsafe extern "C" fn cairn_idle(rules: *mut cairn_rules) -> cairn_status {
 /// Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`
 /// reports whether the version or the kill switches changed, or a scheduled override may have begun or
 /// ended; only a version with such overrides reads the clock. On failure, the handle keeps its version.
+/// A transient fault, such as a shortage of descriptors, is no failure. See also `cairn_update`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_tick(rules: *mut cairn_rules, changed: *mut bool) -> cairn_status {
     call(|| {
         // SAFETY: The handle is open or null.
-        let new = unsafe { handle(rules) }?.tick()?;
+        let mut rules = unsafe { handle(rules) }?;
+        let is_changed = rules.reader.tick()?;
         // SAFETY: The output pointer is writable or null.
-        unsafe { write_out(changed, new) };
+        unsafe { write_out(changed, rules.follow(is_changed)) };
+        Ok(())
+    })
+}
+
+/// Like `cairn_tick`, but fails only if the handle is null or in use. If a version or a kill switch cannot be
+/// loaded, the handle keeps its rules, while the library logs the cause to standard error, tells the agent
+/// and retries.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_update(rules: *mut cairn_rules, changed: *mut bool) -> cairn_status {
+    call(|| {
+        // SAFETY: The handle is open or null.
+        let mut rules = unsafe { handle(rules) }?;
+        let is_changed = rules.reader.update();
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(changed, rules.follow(is_changed)) };
         Ok(())
     })
 }

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::error::Error as _;
 use std::ffi::{CString, c_char};
+use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use cairn_sdk::content::ContentError;
@@ -13,6 +14,12 @@ use crate::abi::cairn_status;
 thread_local! {
     /// The message of this thread's last failed call.
     static LAST: RefCell<CString> = RefCell::default();
+    /// Replaces `LAST` in exit handlers, which run after its destructor.
+    static LATE: ManuallyDrop<RefCell<CString>> = ManuallyDrop::default();
+}
+
+fn with_last<T>(mut access: impl FnMut(&RefCell<CString>) -> T) -> T {
+    LAST.try_with(&mut access).unwrap_or_else(|_| LATE.with(|late| access(late)))
 }
 
 pub(crate) struct Failure {
@@ -90,12 +97,13 @@ pub(crate) fn call(run: impl FnOnce() -> Result<()>) -> cairn_status {
             Failure { status: cairn_status::CAIRN_FAULT, text }
         }
     };
-    let text = CString::new(failure.text.replace('\0', " ")).unwrap_or_default();
-    LAST.with_borrow_mut(|last| *last = text);
+    with_last(|last| {
+        last.replace(CString::new(failure.text.replace('\0', " ")).unwrap_or_default())
+    });
     failure.status
 }
 
 /// Returns the message that [`call`] stored. It is valid until another call on this thread fails.
 pub(crate) fn last_message() -> *const c_char {
-    LAST.with_borrow(|last| last.as_ptr())
+    with_last(|last| last.borrow().as_ptr())
 }

@@ -11,6 +11,7 @@
 pub mod abi;
 mod answer;
 mod args;
+mod callers;
 mod calls;
 mod content;
 mod events;

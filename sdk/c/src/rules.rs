@@ -10,9 +10,9 @@ use cairn_sdk::{Agent, Context, Error, On, Outcome, Pity, PityError, Reader, Sco
 use crate::abi::{
     cairn_agent, cairn_answer, cairn_backend, cairn_misses, cairn_text, cairn_value, cairn_version,
 };
-use crate::answer::{self, Answer};
-use crate::args;
+use crate::callers::Callers;
 use crate::failure::{Failure, Result};
+use crate::{answer, args};
 
 /// The rules of one channel, for one thread of a game. Opened by `cairn_open`, closed by `cairn_close`.
 // Locked during each call, so a concurrent call from another thread fails safely.
@@ -27,9 +27,7 @@ pub(crate) struct Rules {
     current: Option<Context>,
     outcome: Outcome,
     pity: Pity,
-    answer: Answer,
-    /// The digest and schema hash for [`cairn_version`], formatted on first use.
-    hashes: Option<[String; 2]>,
+    pub(crate) callers: Callers,
 }
 
 /// Asserts that a handle can move between threads.
@@ -72,31 +70,30 @@ impl Rules {
             contexts: Vec::new(),
             current: None,
             outcome: Outcome::new(),
-            answer: Answer::default(),
-            hashes: None,
+            callers: Callers::default(),
         };
+        rules.callers.enter();
         rules.reset();
         Ok(rules)
     }
 
-    /// See [`Reader::tick`].
-    pub(crate) fn tick(&mut self) -> Result<bool> {
-        if !self.reader.tick()? {
-            return Ok(false);
+    /// Follows the reader, whose [`Reader::tick`] or [`Reader::update`] has returned `is_changed`.
+    pub(crate) fn follow(&mut self, is_changed: bool) -> bool {
+        if !is_changed {
+            return false;
         }
         self.version = self.reader.pin();
         self.reset();
-        Ok(true)
+        true
     }
 
     /// Discards the state of the previous version.
     fn reset(&mut self) {
-        self.answer.clear(Vec::new());
+        self.callers.current.hold(&self.version);
         self.current = None;
         self.contexts.clear();
         self.contexts.resize_with(self.version.image().trigger_count(), || None);
         self.pity = Pity::new(&self.version);
-        self.hashes = None;
     }
 
     pub(crate) fn signal(&mut self, ok: bool, reason: &str) {
@@ -109,7 +106,8 @@ impl Rules {
             Agent::Running { run, stale } => (cairn_agent::CAIRN_AGENT_RUNNING, run, stale),
             Agent::Gone { run, stale } => (cairn_agent::CAIRN_AGENT_GONE, run, stale),
         };
-        let [digest, schema] = self.hashes.get_or_insert_with(|| {
+        self.callers.current.hold(&self.version);
+        let [digest, schema] = self.callers.current.hashes.get_or_insert_with(|| {
             [self.version.digest.to_string(), self.version.schema_hash().to_string()]
         });
         cairn_version {
@@ -126,17 +124,20 @@ impl Rules {
 
     pub(crate) fn backend(&mut self) -> Result<cairn_backend> {
         let backend = self.reader.evaluator()?.backend();
+        self.callers.current.hold(&self.version);
+        let backend = self.callers.current.backend.get_or_insert_with(|| backend.clone());
         let reason = cairn_text::of(backend.reason().unwrap_or_default());
         Ok(cairn_backend { name: cairn_text::of(backend.name()), reason })
     }
 
     /// Returns a parameter's value and variant. Time 0 means the system clock.
     pub(crate) fn param(
-        &self,
+        &mut self,
         name: &str,
         player: u64,
         now_ms: i64,
     ) -> Result<(cairn_value, &str)> {
+        self.callers.current.hold(&self.version);
         let known = self.version.typed_param_for(name, player, now_ms)?;
         let known =
             known.and_then(|(index, found)| Some((self.version.image().param(index)?, found)));
@@ -160,6 +161,7 @@ impl Rules {
     }
 
     pub(crate) fn begin(&mut self, on: &str, now_ms: i64, seed: u64, player: u64) -> Result<()> {
+        self.callers.begin();
         // A failure leaves no context, so a game that ignores the status cannot evaluate a stale one.
         let before = self.current.take();
         let on = match on.strip_prefix("timer.") {
@@ -178,12 +180,13 @@ impl Rules {
     }
 
     pub(crate) fn current(&mut self) -> Result<&mut Context> {
-        self.current.as_mut().ok_or_else(no_context)
+        own_context(&mut self.current, &self.callers)
     }
 
     /// Evaluates the context started by `cairn_begin`.
     pub(crate) fn eval_current(&mut self) -> Result<cairn_answer> {
-        let context = self.current.as_ref().ok_or_else(no_context)?;
+        let context = own_context(&mut self.current, &self.callers)?;
+        self.callers.finish();
         self.reader.evaluator()?.eval(context, &mut self.outcome)?;
         self.build_result()
     }
@@ -202,9 +205,9 @@ impl Rules {
     }
 
     fn build_result(&mut self) -> Result<cairn_answer> {
-        self.answer.fill(&self.version, &self.outcome, &mut self.pity)?;
-        self.answer.push_pity(&self.version, &self.pity);
-        Ok(self.answer.view())
+        self.callers.current.answer.fill(&self.version, &self.outcome, &mut self.pity)?;
+        self.callers.current.answer.push_pity(&self.version, &self.pity);
+        Ok(self.callers.current.answer.view())
     }
 
     /// Rolls a table outside any rule. Without `seed`, the current context supplies the seed and decides
@@ -219,16 +222,23 @@ impl Rules {
         match seed {
             Some(seed) => {
                 let table = version.table(table)?;
-                self.answer.roll(|drops| version.roll_table(table, seed, count, pity, drops))?;
+                self.callers
+                    .current
+                    .answer
+                    .roll(|drops| version.roll_table(table, seed, count, pity, drops))?;
             }
             None => {
-                let context = self.current.as_ref().ok_or_else(no_context)?;
+                let context = own_context(&mut self.current, &self.callers)?;
+                self.callers.finish();
                 let request = self.reader.evaluator()?.request(context, table, count)?;
-                self.answer.roll(|drops| version.roll_request(&request, pity, drops))?;
+                self.callers
+                    .current
+                    .answer
+                    .roll(|drops| version.roll_request(&request, pity, drops))?;
             }
         }
-        self.answer.push_pity(&self.version, &self.pity);
-        Ok(self.answer.view())
+        self.callers.current.answer.push_pity(&self.version, &self.pity);
+        Ok(self.callers.current.answer.view())
     }
 
     /// Loads a player's pity counters, then clears the last result, which `counters` may point into. This is
@@ -247,9 +257,20 @@ impl Rules {
                 Err(error) => return Err(error.into()),
             }
         }
-        self.answer.clear(unknown);
+        self.callers.current.hold(&self.version);
+        self.callers.current.answer.clear(unknown);
         Ok(())
     }
+}
+
+#[inline]
+fn own_context<'a>(context: &'a mut Option<Context>, callers: &Callers) -> Result<&'a mut Context> {
+    if callers.current.is_displaced {
+        return Err(Failure::refused(
+            "another thread has begun an evaluation on this handle: open one for each thread",
+        ));
+    }
+    context.as_mut().ok_or_else(no_context)
 }
 
 fn no_context() -> Failure {

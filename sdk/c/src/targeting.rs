@@ -56,7 +56,8 @@ pub unsafe extern "C" fn cairn_param_for(
 ) -> cairn_status {
     call(|| {
         // SAFETY: The game passes an open handle, and a NUL-terminated string.
-        let (rules, name) = unsafe { (handle(rules)?, args::text(name, "the parameter's name")?) };
+        let (mut rules, name) =
+            unsafe { (handle(rules)?, args::text(name, "the parameter's name")?) };
         let (found, label) = rules.param(name, player, checked_time(now_ms)?)?;
         // SAFETY: The output pointers are writable or null.
         unsafe {

@@ -23,8 +23,8 @@ use crate::report::{
     BODY_BYTES_MAX, Batch, Count, Field, INPUT_BYTES_MAX, Input, Read, TEXT_CHARS_MAX,
 };
 
-/// Maximum size of a batch's counts and inputs. The rest of a frame is for the game's names and two messages.
-const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - (4 << 10);
+/// Maximum size of a batch's counts and inputs. The rest of a frame is for the game's names, pins and messages.
+const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - (6 << 10);
 /// After this many attempts, an error's message is left for the next collection. Blocking could deadlock: a
 /// forked child may inherit the lock from one of the game's threads.
 const LOCK_ATTEMPTS_MAX: u32 = 1_000;

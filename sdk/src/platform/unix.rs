@@ -44,3 +44,15 @@ pub(crate) fn connect(path: &Path) -> io::Result<LocalStream> {
     socket.connect(&SockAddr::unix(path)?)?;
     Ok(socket.into())
 }
+
+/// Whether an error says nothing about the file: the process or the host is short of something, or the disk falters.
+pub(crate) fn is_transient(error: &io::Error) -> bool {
+    use libc::{EAGAIN, EINTR, EIO, EMFILE, ENFILE, ENOMEM, ESTALE};
+    matches!(error.raw_os_error(), Some(EAGAIN | EINTR | EIO | EMFILE | ENFILE | ENOMEM | ESTALE))
+        || error.kind() == io::ErrorKind::OutOfMemory
+}
+
+/// Writes to standard error without its lock, which a forked child may have inherited.
+pub(crate) fn write_stderr(line: &str) -> io::Result<usize> {
+    Ok(rustix::io::write(io::stderr(), line.as_bytes())?)
+}

@@ -31,3 +31,11 @@ pub(crate) fn check_mode(_path: &Path, _metadata: &Metadata, _wanted: u32) -> Re
 pub(crate) fn connect(_path: &Path) -> io::Result<LocalStream> {
     Err(io::ErrorKind::Unsupported.into())
 }
+
+pub(crate) fn is_transient(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::OutOfMemory
+}
+
+pub(crate) fn write_stderr(line: &str) -> io::Result<usize> {
+    io::Write::write(&mut io::stderr(), line.as_bytes())
+}

@@ -8,11 +8,15 @@
 //! append fields, add kinds of counts, and send other formats, all of which an agent skips. Reports name
 //! everything, so the agent does not need the version that a game runs.
 
+mod loaded;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
+
+pub use self::loaded::Loaded;
 
 /// The first byte of a frame's body.
 pub const FORMAT: u8 = 1;
@@ -96,6 +100,12 @@ impl Count {
     pub const ACTIVITY: u8 = 6;
     /// A pinned version, as `DIGEST VERSION`. Each frame with an activity lists the reader's current pins.
     pub const PIN: u8 = 7;
+    /// [`Loaded::kills`]. A frame with it states all of [`Loaded`].
+    pub const KILLS: u8 = 8;
+    /// [`Loaded::scope`], in the format of `live/scope`.
+    pub const SCOPE: u8 = 9;
+    /// [`Loaded::fault`].
+    pub const FAULT: u8 = 10;
 
     pub(crate) fn pin(digest: Digest, version: &str) -> Count {
         Count { kind: Count::PIN, name: format!("{digest} {version:.64}"), count: 1 }

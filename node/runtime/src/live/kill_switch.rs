@@ -83,8 +83,7 @@ impl Live {
 
     /// Returns the kill switches' part of entity tags. `None` if there are none, so those tags stay the same.
     pub(super) fn kills_digest(&self) -> Option<Digest> {
-        let names: Vec<&[u8]> = self.kills.names().iter().map(|name| name.as_bytes()).collect();
-        (!names.is_empty()).then(|| Digest::derive("cairn 2026 kills v1", &names))
+        (!self.kills.is_empty()).then(|| self.kills.digest())
     }
 }
 

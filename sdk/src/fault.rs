@@ -1,0 +1,30 @@
+//! Failures to load a version or kill switches: which of them pass, and how they are logged.
+
+use std::io::ErrorKind;
+
+use crate::{Agent, Error, platform};
+
+/// Whether a failure is expected to end by itself, so that the game does not get it as an error.
+pub(crate) fn is_transient(error: &Error, agent: Agent) -> bool {
+    // A running agent restores missing files, or has just replaced them with those of the next version.
+    let is_repaired = matches!(agent, Agent::Running { .. });
+    match error {
+        Error::NotLive { .. } => is_repaired,
+        Error::Read { source, .. } if source.kind() == ErrorKind::NotFound => is_repaired,
+        Error::Read { source, .. } => platform::is_transient(source),
+        // The agent has run this version, so only memory can be lacking.
+        Error::Sandbox { .. } => true,
+        _ => false,
+    }
+}
+
+/// Returns the error's message, followed by those of its causes.
+pub(crate) fn describe(error: &dyn std::error::Error) -> String {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    Vec::from_iter(chain.map(ToString::to_string)).join(": ")
+}
+
+pub(crate) fn log(channel: &str, message: &str) {
+    // The agent is told too, and a game without standard error must carry on.
+    let _ = platform::write_stderr(&format!("cairn: {channel}: {message}\n"));
+}

@@ -1,0 +1,89 @@
+//! The host's zone and shard, which the agent states in `STATE/live/scope`.
+//!
+//! The file has the lines `zone NAME` and `shard NAME`, each only if the agent has that setting. Readers skip other
+//! lines. Agents before 0.8 write no such file.
+
+use std::path::{Path, PathBuf};
+
+use crate::permissions::{self, FileKind};
+use crate::{Result, Scope};
+
+/// In place of a zone or shard, makes a [`Reader`](crate::Reader) take that of its agent.
+pub const HOST: &str = "@host";
+const FILE_BYTES_MAX: u64 = 4 << 10;
+
+/// The scope in which a [`Reader`](crate::Reader) takes its agent's zone and shard, and so gets the values that the
+/// agent's API gives. Without an agent, or with one before 0.8, there is neither.
+#[must_use]
+pub fn host_scope() -> Scope {
+    Scope { zone: Some(HOST.to_owned()), shard: Some(HOST.to_owned()) }
+}
+
+/// `STATE/live/scope`.
+#[must_use]
+pub fn scope_path(state: &Path) -> PathBuf {
+    state.join("live").join("scope")
+}
+
+/// The contents of the file.
+#[must_use]
+pub fn encode(scope: &Scope) -> String {
+    let line = |(key, name): (&str, &Option<String>)| Some(format!("{key} {}\n", name.as_ref()?));
+    [("zone", &scope.zone), ("shard", &scope.shard)].into_iter().filter_map(line).collect()
+}
+
+pub(crate) fn decode(text: &str) -> Scope {
+    let name = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::to_owned);
+    Scope { zone: name("zone "), shard: name("shard ") }
+}
+
+/// A reader's scope, which may refer to the host's.
+#[derive(Debug)]
+pub(crate) struct Placement {
+    requested: Scope,
+    /// As last read. It outlasts the loss of the file.
+    host: Scope,
+}
+
+impl Placement {
+    pub(crate) fn new(requested: Scope) -> Placement {
+        Placement { requested, host: Scope::default() }
+    }
+
+    /// Reads the host's scope, if the reader needs it.
+    pub(crate) fn refresh(&mut self, state: &Path) -> Result<()> {
+        let Scope { zone, shard } = &self.requested;
+        if [zone.as_deref(), shard.as_deref()].contains(&Some(HOST))
+            && let Some(bytes) =
+                permissions::read(&scope_path(state), FILE_BYTES_MAX, FileKind::Data)?
+        {
+            self.host = decode(&String::from_utf8_lossy(&bytes));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn scope(&self) -> Scope {
+        let pick = |requested: &Option<String>, host: &Option<String>| {
+            if requested.as_deref() == Some(HOST) { host.clone() } else { requested.clone() }
+        };
+        let Placement { requested, host } = self;
+        Scope {
+            zone: pick(&requested.zone, &host.zone),
+            shard: pick(&requested.shard, &host.shard),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_matches_golden_file_and_later_lines_are_skipped() {
+        let golden = include_str!("scope-format-1.txt");
+        let scope = Scope::new(Some("eu west"), Some("7")).unwrap();
+        assert_eq!(encode(&scope), golden);
+        assert_eq!(decode(&format!("rack 3\n{golden}")), scope);
+        assert_eq!(decode(&encode(&Scope::default())), Scope::default());
+    }
+}
