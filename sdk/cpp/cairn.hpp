@@ -441,8 +441,8 @@ public:
     /// What the last call on this thread that failed has to say.
     static const char* error() { return cairn_error(); }
 
-    /// Opens `RULESET/NAME` in an agent's state directory, for a zone and shard. `bundle` is a fallback file
-    /// shipped with the game, used until the agent activates a version.
+    /// Opens `RULESET/NAME` in an agent's state directory, for a zone and shard; `CAIRN_HOST` is the agent's own.
+    /// `bundle` is a fallback file shipped with the game, used until the agent activates a version.
     cairn_status open(const char* state, const char* channel, const char* zone = nullptr,
                       const char* shard = nullptr, const char* bundle = nullptr) {
         cairn_close(std::exchange(rules_, nullptr));
@@ -467,6 +467,11 @@ public:
         const cairn_status ended = cairn_tick(rules_, &changed);
         if (status) *status = ended;
         return ended == CAIRN_OK && changed;
+    }
+    /// Like `tick`. If a version or a kill switch cannot be loaded, the library logs that and retries.
+    bool update() {
+        bool changed = false;
+        return cairn_update(rules_, &changed) == CAIRN_OK && changed;
     }
     /// Declares that the game stops ticking on purpose. Until the next `tick`, it does not count as hung.
     bool idle() { return cairn_idle(rules_) == CAIRN_OK; }

@@ -19,11 +19,12 @@ const SCALE: &str = "scale";
 const EDGE: &str = "edge";
 
 /// Bench target and package.
-const BENCHES: [(&str, &str); 10] = [
+const BENCHES: [(&str, &str); 11] = [
     ("trie", "cairn-merkle"),
     ("eval", "cairn-sdk"),
     ("follow", "cairn-sdk"),
     ("lookup", "cairn-sdk"),
+    ("pins", "cairn-tests"),
     ("api", "cairn-tests"),
     ("events", "cairn-tests"),
     ("fleet", "cairn-tests"),

@@ -28,7 +28,7 @@ end
 
 local channel = setting("cairn_channel")
 local opened = ffi.new("cairn_rules *[1]")
-check(lib.cairn_open(agent, channel, nil, nil, nil, opened))
+check(lib.cairn_open(agent, channel, "@host", "@host", nil, opened))
 local rules = opened[0]
 
 local cairn = {}
@@ -36,7 +36,7 @@ local cairn = {}
 -- Follows new versions, and shows the agent that the game makes progress.
 function cairn.tick()
     if rules then
-        lib.cairn_tick(rules, nil) -- A failure keeps the current version.
+        lib.cairn_update(rules, nil)
     end
 end
 

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use cairn_ruleset::ir::Program;
 use cairn_ruleset::rng;
 use cairn_sdk::{
-    Context, Drop, Engine, Evaluator, On, Outcome, Pity, Version, chain, code_path, seal_code,
+    Context, Drop, Engine, Evaluator, On, Outcome, Pity, Reader, Version, chain, code_path,
+    seal_code,
 };
 
+use crate::reader::{CHANNEL, activate};
 use crate::support::{
     Fixture, Rng, build, fill, generate, machine_code, private_dir, write_private,
 };
@@ -143,4 +145,59 @@ fn chain_is_bypassed_when_fragment_is_disabled() {
     let expected = trace_copied(&mut interpreted, &version, &context);
     assert_ne!(expected.0, []);
     assert_eq!(trace_in_place(&mut evaluator, &version, &context), expected);
+}
+
+#[test]
+fn pins_share_sandboxes_but_no_parameters_kills_or_outputs() {
+    let state = private_dir();
+    activate(state.path(), 1, &program(3));
+    let mut reader = Reader::open(state.path(), CHANNEL).unwrap();
+    let version = reader.pin();
+    let lowest = Vec::from_iter(version.image().params().map(|param| param.slot.min));
+    let adjust = |evaluator: &mut Evaluator, kind: usize| match kind {
+        0 => {}
+        1 => evaluator.set_params(&lowest).unwrap(),
+        _ => version
+            .fragments()
+            .iter()
+            .for_each(|meta| assert!(evaluator.kill(&meta.rules[0].name, true))),
+    };
+    let expected = [0, 1, 2].map(|kind| {
+        let mut own = Evaluator::interpreted(&version).unwrap();
+        adjust(&mut own, kind);
+        Vec::from_iter(contexts(&version).map(|context| trace_copied(&mut own, &version, &context)))
+    });
+    assert!(expected[0] != expected[1] && expected[0] != expected[2]);
+
+    // Each thread's pins take turns on one slot, while the threads compete for it.
+    let play = |mut pins: [Reader; 3]| {
+        (0..3).for_each(|kind| adjust(pins[kind].evaluator().unwrap(), kind));
+        for (round, context) in contexts(&version).enumerate() {
+            for (pin, expected) in pins.iter_mut().zip(&expected) {
+                let evaluator = pin.evaluator().unwrap();
+                assert_eq!(trace_in_place(evaluator, &version, &context), expected[round]);
+                assert_eq!(trace_copied(evaluator, &version, &context), expected[round]);
+            }
+        }
+    };
+    std::thread::scope(|threads| {
+        for _ in 0..3 {
+            let pins = [(); 3].map(|()| reader.pinned().unwrap());
+            threads.spawn(|| play(pins));
+        }
+    });
+
+    let [mut first, mut second] = [(); 2].map(|()| reader.pinned().unwrap());
+    let context = contexts(&version).next().unwrap();
+    let decision = first.evaluator().unwrap().decide(&context).unwrap();
+    for other in contexts(&version) {
+        second.evaluator().unwrap().decide(&other).unwrap();
+    }
+    let mut payloads = expected[0][0].1.iter().map(|(_, values, _)| values);
+    let unchanged = decision.emit(|emission| {
+        let values =
+            Vec::from_iter(emission.payload().iter().map(|value| i64::from_le_bytes(*value)));
+        if payloads.next() == Some(&values) { Ok(()) } else { Err(values) }
+    });
+    assert_eq!((unchanged, payloads.next()), (Ok(()), None));
 }

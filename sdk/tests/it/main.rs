@@ -2,6 +2,7 @@
 
 mod agreement;
 mod context;
+mod contract;
 mod decision;
 mod evaluate;
 mod fork;

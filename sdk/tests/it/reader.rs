@@ -24,6 +24,13 @@ pub(crate) const CHANNEL: &str = "random/prod";
 
 /// Activates a program as the agent does: image, record by rename, generation word.
 pub(crate) fn activate(state: &Path, generation: u64, program: &Program) -> LiveRecord {
+    let record = stage(state, generation, program);
+    publish(state, &record);
+    record
+}
+
+/// Writes a program's image, and returns the record that would activate it.
+pub(crate) fn stage(state: &Path, generation: u64, program: &Program) -> LiveRecord {
     for name in ["images", "live"] {
         std::fs::create_dir_all(state.join(name)).expect("a directory");
     }
@@ -32,18 +39,10 @@ pub(crate) fn activate(state: &Path, generation: u64, program: &Program) -> Live
     let digest = cairn_ruleset::image::Image::open(image.as_slice()).expect("an image").bundle();
     let name = format!("{digest}.img");
     write_private(&image_path(state, &name), &image);
-    let record = LiveRecord {
-        channel: CHANNEL.into(),
-        generation,
-        digest,
-        version: "1.0.0".into(),
-        image: name,
-    };
-    publish(state, &record);
-    record
+    LiveRecord { channel: CHANNEL.into(), generation, digest, version: "1.0.0".into(), image: name }
 }
 
-fn publish(state: &Path, record: &LiveRecord) {
+pub(crate) fn publish(state: &Path, record: &LiveRecord) {
     let temporary = state.join("live/new");
     write_private(&temporary, &record.encode());
     std::fs::rename(temporary, record_path(state, CHANNEL)).expect("a rename");
@@ -58,13 +57,17 @@ fn publish(state: &Path, record: &LiveRecord) {
 /// Sets kill switches as the agent does: replaces the file by rename, then updates the generation word.
 pub(crate) fn set_kills(state: &Path, names: &[&str], generation: u64, changes: u64) -> Kills {
     let kills = Kills::new(names.iter().map(|name| (*name).to_owned()));
+    write_kills(state, &encode(CHANNEL, &kills), generation, changes);
+    kills
+}
+
+fn write_kills(state: &Path, bytes: &[u8], generation: u64, changes: u64) {
     let temporary = state.join("live/new");
-    write_private(&temporary, &encode(CHANNEL, &kills));
+    write_private(&temporary, bytes);
     std::fs::rename(temporary, kills_path(state, CHANNEL)).expect("a rename");
     let file = OpenOptions::new().write(true).open(generation_path(state, CHANNEL));
     let word = word(generation, changes).to_le_bytes();
     file.expect("the generation file").write_all_at(&word, 0).expect("eight bytes");
-    kills
 }
 
 pub(crate) fn program(seed: u64) -> Program {
@@ -72,7 +75,7 @@ pub(crate) fn program(seed: u64) -> Program {
 }
 
 /// Ticks, as a game does, until `done` accepts the result.
-fn tick_until(reader: &mut Reader, done: impl Fn(cairn_sdk::Result<bool>) -> bool) {
+pub(crate) fn tick_until(reader: &mut Reader, done: impl Fn(cairn_sdk::Result<bool>) -> bool) {
     while !done(reader.tick()) {
         std::thread::yield_now();
     }
@@ -109,10 +112,9 @@ fn reader_follows_kill_switches() {
     assert!(reader.pin().kills().is_empty());
 
     // A corrupt file leaves the pinned version unchanged, and the reader retries.
-    set_kills(state.path(), &[&name], 2, 3);
     let path = kills_path(state.path(), CHANNEL);
-    let intact = std::fs::read(&path).unwrap();
-    write_private(&path, &intact[..intact.len() - 1]);
+    let intact = encode(CHANNEL, &off);
+    write_kills(state.path(), &intact[..intact.len() - 1], 2, 3);
     tick_until(&mut reader, |result| matches!(result, Err(Error::Live { .. })));
     assert!(reader.pin().kills().is_empty());
     write_private(&path, &intact);
@@ -210,7 +212,7 @@ fn corrupt_files_do_not_affect_pinned_version() {
     let state = private_dir();
     let first = activate(state.path(), 1, &program(1));
     let mut reader = Reader::open(state.path(), CHANNEL).unwrap();
-    let second = activate(state.path(), 2, &program(2));
+    let second = stage(state.path(), 2, &program(2));
 
     let path = image_path(state.path(), &second.image);
     let intact = std::fs::read(&path).unwrap();
@@ -218,6 +220,7 @@ fn corrupt_files_do_not_affect_pinned_version() {
     let middle = corrupt.len() / 2;
     corrupt[middle] ^= 1;
     write_private(&path, &corrupt);
+    publish(state.path(), &second);
     tick_until(&mut reader, |result| matches!(result, Err(Error::Image { .. })));
     tick_until(&mut reader, |result| matches!(result, Err(Error::Image { .. })));
     assert_eq!(reader.pin().digest, first.digest);

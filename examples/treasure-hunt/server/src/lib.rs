@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
-use cairn_sdk::{Reader, Scope, Version};
+use cairn_sdk::{HOST, Reader, Scope, Version};
 
 /// An example game server for the treasure hunt.
 #[derive(Clone, Debug, clap::Parser)]
@@ -35,7 +35,7 @@ pub struct Settings {
     /// Consumer name, unique among the servers that use the same agent
     #[arg(long, default_value = "hunt-server")]
     pub name: String,
-    /// Zone that selects parameter overrides
+    /// Zone that selects parameter overrides; by default the agent's
     #[arg(long, env = "CAIRN_ZONE")]
     pub zone: Option<String>,
     /// Fallback bundle from `cairn build --out`, used until the agent activates a version
@@ -48,7 +48,7 @@ pub struct Settings {
 /// # Errors
 /// If startup fails. Later errors do not stop the server.
 pub fn run(settings: &Settings, ready: impl FnOnce(SocketAddr)) -> Result<()> {
-    let scope = Scope::new(settings.zone.as_deref(), None)?;
+    let scope = Scope::new(settings.zone.as_deref().or(Some(HOST)), Some(HOST))?;
     let rules = match &settings.bundle {
         None => Reader::open_at(&settings.games, &settings.channel, scope)?,
         Some(file) => Reader::starting_with(

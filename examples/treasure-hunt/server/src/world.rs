@@ -75,10 +75,8 @@ impl World {
         let mut reported = Instant::now();
         loop {
             let start = Instant::now();
-            match self.rules.tick() {
-                Ok(true) => self.version = self.rules.pin(),
-                Ok(false) => {}
-                Err(error) => eprintln!("keeping the current rules: {error}"),
+            if self.rules.update() {
+                self.version = self.rules.pin();
             }
             let now_ms = now_ms();
             // Bounds the work per frame; remaining inputs wait for the next frame.

@@ -50,7 +50,7 @@ unsafe impl GlobalAlloc for Counting {
 static COUNTING: Counting = Counting;
 
 /// A state directory in which an image is live.
-fn live_state_dir(image: Vec<u8>) -> tempfile::TempDir {
+pub(crate) fn live_state_dir(image: Vec<u8>) -> tempfile::TempDir {
     let permissions = std::fs::Permissions::from_mode(0o700);
     let state = tempfile::Builder::new().permissions(permissions).tempdir().unwrap();
     let write = |path: &Path, bytes: &[u8]| {

@@ -4,6 +4,8 @@ mod calls;
 mod cases;
 mod content;
 mod content_cases;
+#[cfg(target_os = "linux")]
+mod contract;
 mod events;
 mod header;
 mod scheduled;
