@@ -36,6 +36,9 @@ const (
 	writeTimeMin = 50 * time.Millisecond
 )
 
+// hostScope as a zone or shard stands for the agent's.
+const hostScope = "@host"
+
 var errBroken = errors.New("the connection to the agent broke")
 
 // Problem is an error returned by the agent.
@@ -74,8 +77,12 @@ type link struct {
 	version *Version
 	parts   parts
 
-	// Held while a frame is written, so that frames and answers have one order.
-	writing sync.Mutex
+	// Held while a frame is written, so that frames and answers have one order. Unlike with a mutex, a
+	// context can end the wait.
+	writing chan struct{}
+	// Whether an orderly exit was reported; guarded by writing.
+	isFinished bool
+
 	mutex   sync.Mutex
 	waiting []chan reply
 	ended   bool
@@ -87,14 +94,16 @@ func dial(ctx context.Context, options Options, progress func()) (*link, error) 
 	if err != nil {
 		return nil, err
 	}
-	link := &link{conn: conn, reader: bufio.NewReaderSize(conn, 64<<10), parts: parts{}}
+	link := &link{conn: conn, reader: bufio.NewReaderSize(conn, 64<<10), parts: parts{}, writing: make(chan struct{}, 1)}
 	// A deadline of the context ends what a silent agent would not.
 	stop := make(chan struct{})
-	defer close(stop)
+	// The send waits for the goroutine, so that a later cancellation cannot close the connection.
+	defer func() { stop <- struct{}{} }()
 	go func() {
 		select {
 		case <-ctx.Done():
 			_ = conn.Close()
+			<-stop
 		case <-stop:
 		}
 	}()
@@ -132,10 +141,10 @@ func (link *link) greet(options Options, host string, progress func()) error {
 	if options.Channel != "" {
 		query.Set("channel", options.Channel)
 	}
-	if options.Zone != nil {
+	if options.Zone != nil && *options.Zone != hostScope {
 		query.Set("zone", *options.Zone)
 	}
-	if options.Shard != nil {
+	if options.Shard != nil && *options.Shard != hostScope {
 		query.Set("shard", *options.Shard)
 	}
 	request, err := http.NewRequest(http.MethodGet, "http://"+host+"/v1/socket?"+query.Encode(), nil)
@@ -170,6 +179,22 @@ func (link *link) greet(options Options, host string, progress func()) error {
 	if kind != kindVersion {
 		return fmt.Errorf("the agent begins with a frame of kind %d", kind)
 	}
+	return link.load(body)
+}
+
+// load reads a version frame. It reports a failure to the agent, so that its gates count it.
+func (link *link) load(body []byte) (err error) {
+	defer func() {
+		// The game could not recover from a panic on the goroutine that follows the agent.
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("the agent's version cannot be read: %v", cause)
+		}
+		if err != nil {
+			ctx, cancel := context.WithTimeout(context.Background(), silenceMax)
+			defer cancel()
+			link.reportErrors(ctx, 1, "", "cannot load this version: "+err.Error())
+		}
+	}()
 	link.version, err = decodeVersion(body, link.parts)
 	return err
 }
@@ -219,12 +244,10 @@ func (link *link) read(tell func(*Version)) {
 			return
 		}
 		if kind == kindVersion {
-			version, err := decodeVersion(body, link.parts)
-			if err != nil {
+			if link.load(body) != nil {
 				return
 			}
-			link.version = version
-			tell(version)
+			tell(link.version)
 			continue
 		}
 		answer := reply{kind: kind, body: body, version: link.version}
@@ -249,10 +272,7 @@ func (link *link) read(tell func(*Version)) {
 // ask sends a frame and waits for its answer, or until closing is closed.
 func (link *link) ask(ctx context.Context, closing <-chan struct{}, kind uint32, body []byte) (reply, error) {
 	answer := make(chan reply, 1)
-	link.writing.Lock()
-	// A write after its deadline would end the connection, which the agent takes for a crash.
-	if err := ctx.Err(); err != nil {
-		link.writing.Unlock()
+	if err := link.lock(ctx); err != nil {
 		return reply{}, err
 	}
 	link.mutex.Lock()
@@ -262,11 +282,11 @@ func (link *link) ask(ctx context.Context, closing <-chan struct{}, kind uint32,
 	}
 	link.mutex.Unlock()
 	if ended {
-		link.writing.Unlock()
+		link.unlock()
 		return reply{}, errBroken
 	}
 	link.write(ctx, kind, body)
-	link.writing.Unlock()
+	link.unlock()
 	select {
 	case got := <-answer:
 		return got, got.err
@@ -276,6 +296,23 @@ func (link *link) ask(ctx context.Context, closing <-chan struct{}, kind uint32,
 		return reply{}, ctx.Err()
 	}
 }
+
+// lock takes link.writing, unless ctx ends first.
+func (link *link) lock(ctx context.Context) error {
+	select {
+	case link.writing <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	// A write after its deadline would end the connection, which the agent takes for a crash.
+	err := ctx.Err()
+	if err != nil {
+		link.unlock()
+	}
+	return err
+}
+
+func (link *link) unlock() { <-link.writing }
 
 // write sends a frame. The caller holds link.writing.
 func (link *link) write(ctx context.Context, kind uint32, body []byte) {

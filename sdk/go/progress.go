@@ -49,9 +49,11 @@ func (rules *Rules) reportProgress() {
 
 // report sends an activity and a version's reads.
 func (link *link) report(version *Version, activity uint32) {
-	link.writing.Lock()
-	defer link.writing.Unlock()
-	if version.about.Progress {
+	link.writing <- struct{}{}
+	defer link.unlock()
+	// A periodic report after an orderly exit would turn it into a crash.
+	if version.about.Progress && !link.isFinished {
+		link.isFinished = activity == activityClosed
 		link.write(context.Background(), kindProgress, version.reads.take(appendUint32(nil, activity), version.Version))
 	}
 }

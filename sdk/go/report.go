@@ -141,8 +141,13 @@ func (rules *Rules) failed(ctx context.Context, version *Version, contexts []Con
 			}
 		}
 	}
-	body := appendText(appendText(appendUint32(nil, uint32(len(contexts))), trigger), cause.Error())
-	link.writing.Lock()
-	defer link.writing.Unlock()
-	link.write(ctx, kindFailed, body)
+	link.reportErrors(ctx, len(contexts), trigger, cause.Error())
+}
+
+// reportErrors counts errors against the last version that was announced.
+func (link *link) reportErrors(ctx context.Context, count int, trigger, message string) {
+	if link.lock(ctx) == nil {
+		defer link.unlock()
+		link.write(ctx, kindFailed, appendText(appendText(appendUint32(nil, uint32(count)), trigger), message))
+	}
 }

@@ -9,8 +9,12 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
+	"io"
+	"net"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -21,7 +25,7 @@ type Options struct {
 	Address string
 	// Channel is RULESET/NAME. It is optional if the agent serves only one channel.
 	Channel string
-	// Zone and Shard select parameter overrides. They default to the agent's own.
+	// Zone and Shard select parameter overrides. They default to the agent's own, which "@host" also selects.
 	Zone, Shard *string
 	// Token is the bearer token for a remote agent: see `cairn token`.
 	Token string
@@ -94,6 +98,40 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 	go rules.follow(first)
 	go rules.reportProgress()
 	return rules, nil
+}
+
+// OpenWhenReady is like Open, but waits until ctx ends for an agent that is not listening yet or has no live
+// version, so set a deadline. Errors that waiting cannot cure, such as a wrong token or channel, are not delayed.
+func OpenWhenReady(ctx context.Context, options Options) (*Rules, error) {
+	cause := errors.New("it does not answer")
+	for retries := 0; ctx.Err() == nil; retries++ {
+		rules, err := Open(ctx, options)
+		if err != nil && ctx.Err() != nil {
+			break
+		}
+		if !isTransient(err) {
+			return rules, err
+		}
+		cause = err
+		backOff(ctx, retries)
+	}
+	return nil, fmt.Errorf("the agent is not ready: %v: %w", cause, ctx.Err())
+}
+
+// isTransient reports whether waiting may cure an error of Open.
+func isTransient(err error) bool {
+	var network *net.OpError
+	switch {
+	case errors.As(err, new(*Problem)):
+		return !isFinal(err)
+	case errors.As(err, new(*net.AddrError)), errors.Is(err, syscall.EINVAL), errors.Is(err, os.ErrPermission):
+		return false
+	case errors.As(err, &network):
+		// The other operations are TLS alerts.
+		return network.Op == "dial" || network.Op == "read" || network.Op == "write"
+	default:
+		return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	}
 }
 
 // Finish closes the rules and reports an orderly exit. Call it where the game ends normally, and do not defer it.
@@ -256,7 +294,7 @@ func (rules *Rules) follow(link *link) {
 		link.read(func(version *Version) { rules.set(link, version) })
 		rules.set(nil, nil)
 		link.end()
-		for pause := retryFirst; ; {
+		for pause, logged := retryFirst, ""; ; {
 			select {
 			case <-rules.closing:
 				return
@@ -271,6 +309,10 @@ func (rules *Rules) follow(link *link) {
 				link = next
 				break
 			}
+			if err.Error() != logged && !rules.isClosed() {
+				logged = err.Error()
+				go rules.logFault(err)
+			}
 			if pause *= 2; pause > retryMax {
 				pause = retryMax
 			}
@@ -278,6 +320,14 @@ func (rules *Rules) follow(link *link) {
 		rules.set(link, link.version)
 		go rules.repeatAlarm()
 	}
+}
+
+// logFault writes to standard error, which may block.
+func (rules *Rules) logFault(err error) {
+	_, version := rules.current()
+	line := fmt.Sprintf("cairn: %s: keeping %s and reconnecting: %v\n", version.Channel, version.Version, err)
+	// With os.Stderr, a closed pipe would end the process by SIGPIPE.
+	_, _ = syscall.Write(syscall.Stderr, []byte(line))
 }
 
 func (rules *Rules) set(link *link, version *Version) {

@@ -3,7 +3,7 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { resolve as resolvePath } from "node:path";
 
-import { Problem } from "./link.js";
+import { isFinalStatus, Problem } from "./link.js";
 
 /** Longer than the 10 s for which the agent waits for replicas. */
 export const REQUEST_TIMEOUT_MS = 15_000;
@@ -55,7 +55,7 @@ export class Failure extends Problem {
     super(from);
     this.message = `${this.code}: ${this.message}`;
     const isRefusal = typeof outcome === "number" && outcome < 500;
-    this.isFinal = isRefusal && outcome !== 408 && outcome !== 429;
+    this.isFinal = isRefusal && isFinalStatus(outcome);
     this.isAmbiguous =
       !isRefusal && outcome !== "unsent" && !["unavailable", "disk-full"].includes(this.code);
   }

@@ -5,6 +5,7 @@ import { basename } from "node:path";
 import type { Socket } from "node:net";
 
 import { Parts } from "./content.js";
+import { named } from "./question.js";
 import type { Options } from "./rules.js";
 import { type About, Version } from "./version.js";
 
@@ -13,6 +14,11 @@ const PROTOCOL = "cairn/1";
 const SDK = "node 0.8.0";
 /** Groups the connections of this process. */
 const PROCESS = randomBytes(8).toString("hex");
+/** As a zone or shard, stands for the agent's. */
+const HOST = "@host";
+/** The least time for which the agent may be silent before the first version. */
+const SILENCE_MS_MIN = 10_000;
+const FAILED = 3;
 const VERSION = 16;
 const REFUSED = 19;
 const PIECE = 20;
@@ -37,8 +43,26 @@ export class Problem extends Error {
   }
 }
 
-/** The connection closed before a response arrived. */
+/** The connection closed or timed out before a response arrived. */
 export class Broken extends Error {}
+
+/** A refusal that a later attempt may not get. */
+class Unavailable extends Problem {}
+
+/** Whether the agent would refuse a retry too. @internal */
+export function isFinalStatus(status: number): boolean {
+  return status < 500 && status !== 408 && status !== 429;
+}
+
+/** The system errors of an agent that is not listening yet, and of a host that is short of resources. */
+const TRANSIENT_CODE =
+  /^E(NOENT|CONN.*|PIPE|TIMEDOUT|(HOST|NET)(UNREACH|DOWN)|ADDRNOTAVAIL|NOTFOUND|(AI_)?AGAIN|[MN]FILE|NOMEM|NOBUFS)$/;
+
+/** Whether waiting may cure an error of `Link.open`. @internal */
+export function isTransient(error: unknown): boolean {
+  const { code = "" } = error as NodeJS.ErrnoException;
+  return error instanceof Broken || error instanceof Unavailable || TRANSIENT_CODE.test(code);
+}
 
 /** A response, and the version that produced it. */
 export interface Reply {
@@ -58,6 +82,8 @@ export class Link {
   readonly #waiting: Waiting[] = [];
   readonly #parts = new Parts();
   #ended = false;
+  /** Why a frame could not be read. */
+  #fault: Error | undefined;
   #told = (): void => undefined;
   #lost: (error: Error) => void = () => undefined;
   readonly #first = new Promise<void>((told, lost) => {
@@ -80,18 +106,27 @@ export class Link {
   }
 
   /** Connects and waits for the first version. `tell` receives every version; `gone` is called on
-   * disconnect. */
+   * disconnect. `signal` only ends the attempt. */
   static async open(
     options: Options,
     tell: (version: Version) => void,
     gone: () => void,
     timeoutMs: number,
+    signal: AbortSignal,
   ): Promise<Link> {
-    const { socket, head } = await upgrade(options, timeoutMs);
+    const { socket, head } = await upgrade(options, timeoutMs, signal);
     const link = new Link(socket, tell, gone);
-    link.#read(head);
-    await link.#first;
-    return link;
+    const abandon = (): void => void socket.destroy();
+    signal.addEventListener("abort", abandon);
+    socket.setTimeout(Math.max(SILENCE_MS_MIN, timeoutMs), abandon);
+    try {
+      link.#read(head);
+      await link.#first;
+      return link;
+    } finally {
+      socket.setTimeout(0);
+      signal.removeEventListener("abort", abandon);
+    }
   }
 
   get ended(): boolean {
@@ -129,7 +164,32 @@ export class Link {
     this.socket.write(Buffer.concat([head, ...parts]));
   }
 
+  /** Reports one error on the last version that was announced, so that the agent's gates count it. */
+  reportError(trigger: string, message: string): void {
+    this.send(FAILED, [Uint8Array.of(1, 0, 0, 0), ...named(trigger), ...named(message)]);
+  }
+
+  /** An exception would end the process here, so it ends the connection instead. */
   #read(data: Buffer): void {
+    try {
+      this.#split(data);
+    } catch (cause) {
+      this.#fault = new Error(`cannot read the agent's data: ${String(cause)}`, { cause });
+      this.socket.destroy();
+    }
+  }
+
+  #load(body: Buffer): Version {
+    try {
+      const about = JSON.parse(body.toString()) as About;
+      return new Version(about, this.#parts.open(about.content));
+    } catch (error) {
+      this.reportError("", `cannot load this version: ${String(error)}`);
+      throw error;
+    }
+  }
+
+  #split(data: Buffer): void {
     this.#inbox = this.#inbox.length === 0 ? data : Buffer.concat([this.#inbox, data]);
     while (this.#inbox.length >= HEAD_BYTES) {
       const end = HEAD_BYTES + this.#inbox.readUInt32LE(0);
@@ -148,8 +208,7 @@ export class Link {
       return;
     }
     if (kind === VERSION) {
-      const about = JSON.parse(body.toString()) as About;
-      this.#version = new Version(about, this.#parts.open(about.content));
+      this.#version = this.#load(body);
       this.tell(this.#version);
       this.#told();
       return;
@@ -158,7 +217,7 @@ export class Link {
     if (waiting === undefined || this.#version === undefined) {
       this.socket.destroy();
     } else if (kind === REFUSED) {
-      waiting.reject(new Problem(JSON.parse(body.toString()) as object));
+      waiting.reject(new Problem(parseProblem(body.toString())));
     } else {
       waiting.resolve({ body, version: this.#version });
     }
@@ -168,7 +227,7 @@ export class Link {
     this.#ended = true;
     this.gone();
     const broken = new Broken("the connection to the agent ended");
-    this.#lost(broken);
+    this.#lost(this.#fault ?? broken);
     this.#waiting.splice(0).forEach((waiting) => {
       waiting.reject(broken);
     });
@@ -176,11 +235,15 @@ export class Link {
 }
 
 /** Turns a request into a connection for frames. */
-function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Socket; head: Buffer }> {
+function upgrade(
+  options: Options,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<{ socket: Socket; head: Buffer }> {
   const query = new URLSearchParams();
   for (const name of ["channel", "zone", "shard"] as const) {
     const value = options[name];
-    if (value !== undefined) {
+    if (value !== undefined && (name === "channel" || value !== HOST)) {
       query.set(name, value);
     }
   }
@@ -196,6 +259,11 @@ function upgrade(options: Options, timeoutMs: number): Promise<{ socket: Socket;
   return new Promise((resolve, reject) => {
     const request = begin(options, "GET", `/v1/socket?${query.toString()}`, headers, timeoutMs);
     request.on("error", reject);
+    const abandon = (): void => void request.destroy();
+    signal.addEventListener("abort", abandon);
+    request.on("close", () => {
+      signal.removeEventListener("abort", abandon);
+    });
     request.on("upgrade", (_, socket, head) => {
       resolve({ socket, head });
     });
@@ -241,7 +309,7 @@ function begin(
       ? https.request(new URL(path, address), { method, headers, ...(options.ca && { ca: options.ca }) })
       : http.request(new URL(path, address), { method, headers });
   const late = setTimeout(() => {
-    request.destroy(new Error(`no answer from ${address} within ${String(timeoutMs)} ms`));
+    request.destroy(new Broken(`no answer from ${address} within ${String(timeoutMs)} ms`));
   }, timeoutMs);
   for (const event of ["close", "upgrade"]) {
     request.on(event, () => {
@@ -261,8 +329,17 @@ function refuse(response: http.IncomingMessage, reject: (error: Error) => void):
     const detail = `the agent responded with ${String(response.statusCode)}: ${text}`;
     // An answer of something else than an agent has no more to say.
     const isProblem = response.headers["content-type"] === "application/problem+json";
-    reject(new Problem(isProblem ? (JSON.parse(text) as object) : { detail }));
+    const from = isProblem ? parseProblem(text) : { detail };
+    reject(isFinalStatus(response.statusCode ?? 0) ? new Problem(from) : new Unavailable(from));
   });
+}
+
+function parseProblem(text: string): object {
+  try {
+    return { ...(JSON.parse(text) as object) };
+  } catch {
+    return { detail: text };
+  }
 }
 
 /** The name by which the agent tells this program from others. The agent keeps its first 64 characters. */

@@ -22,7 +22,7 @@ export interface Question {
   readonly on: string;
   /** Every field of the trigger. */
   readonly fields?: Readonly<Record<string, Plain>>;
-  /** The seed of the random draws: 64 bits, 0 by default. */
+  /** The seed of the random draws: 64 bits. Omitting it means 0, and warns once per process. */
   readonly seed?: bigint | number;
   /** The player: a 64-bit id, 0 by default, a UUID or other text. */
   readonly player?: bigint | number | string;
@@ -57,6 +57,21 @@ const FOR_TIMER = 1;
 const FOR_NOTHING = 2;
 
 const texts = new TextEncoder();
+
+let hasWarned = false;
+
+/** Returns 0. The first call warns. @internal */
+export function defaultSeed(): number {
+  if (!hasWarned) {
+    hasWarned = true;
+    process.emitWarning(
+      "no seed was given, so equal inputs always get the same draws and drops; " +
+        "pass a random seed, or seed: 0 if that is intended",
+      { code: "CAIRN_NO_SEED" },
+    );
+  }
+  return 0;
+}
 
 /** A name with its length before it. @internal */
 export function named(name: string): Uint8Array[] {
@@ -137,7 +152,7 @@ function lay(question: Question, version: Version): Uint8Array {
   view.setUint32(0, 1, true);
   view.setUint32(4, index, true);
   put(8, BigInt(question.nowMs ?? Date.now()));
-  put(16, BigInt(question.seed ?? 0));
+  put(16, BigInt(question.seed ?? defaultSeed()));
   put(24, playerId(question.player ?? 0));
   if (trigger !== undefined) {
     view.setUint16(KNOWN_AT, about.counters.length, true);

@@ -1,25 +1,33 @@
 import { randomUUID } from "node:crypto";
+import { write } from "node:fs";
 
 import { type Answer, answers, type Rolled, rolled } from "./answer.js";
-import { Broken, Link, post, Problem, type Reply } from "./link.js";
+import { Broken, isTransient, Link, post, Problem, type Reply } from "./link.js";
 import { Activity, atExit, ending, settleSoon } from "./progress.js";
 import { playerId } from "./player.js";
-import { type Asked, type Misses, missesOf, named, pack, packSeed, triggerOf } from "./question.js";
+import {
+  type Asked,
+  defaultSeed,
+  type Misses,
+  missesOf,
+  named,
+  pack,
+  packSeed,
+  triggerOf,
+} from "./question.js";
 import type { Values } from "./values.js";
 import type { Version } from "./version.js";
+import { backoffMs, Condition } from "./wait.js";
 
 const EVALUATE = 1;
 const ROLL = 2;
-const FAILED = 3;
 const PROGRESS = 4;
 const RESOLVE = 5;
 /** Keeps a request below the size at which the agent closes the connection. */
 const PLAYER_BYTES_MAX = 1 << 16;
 const PROGRESS_PERIOD_MS = 500;
 const TIMEOUT_MS = 5_000;
-/** Pause before the agent is tried again; it doubles up to the second. */
-const RETRY_MS = 50;
-const RETRY_MS_MAX = 2_000;
+const LATE = "the agent did not answer in time";
 
 /** Selects the agent, the channel and the scope. */
 export interface Options {
@@ -30,7 +38,7 @@ export interface Options {
   readonly address?: string | undefined;
   /** `RULESET/NAME`. Optional if the agent serves only one channel. */
   readonly channel?: string | undefined;
-  /** Selects parameter overrides. Defaults to the agent's own; `""` means none. */
+  /** Selects parameter overrides. Defaults to the agent's own, which `"@host"` also selects; `""` means none. */
   readonly zone?: string | undefined;
   readonly shard?: string | undefined;
   /** The bearer token for a remote agent: see `cairn token`. */
@@ -44,6 +52,13 @@ export interface Options {
    * list parameters are always available.
    */
   readonly content?: readonly string[] | undefined;
+  /**
+   * How long `open` waits for an agent that is not listening yet or has no live version. By default it tries once.
+   * Errors that waiting cannot cure, such as a wrong token or channel, are not delayed.
+   */
+  readonly waitMs?: number | undefined;
+  /** Cancels `open`, which rejects with the signal's reason. It has no effect on open rules. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** A request to roll a loot table outside any rule. */
@@ -52,6 +67,7 @@ export interface Roll {
   readonly table: string;
   /** The number of rolls; defaults to 1. */
   readonly count?: number;
+  /** Omitting it without a `context` means 0, and warns once per process. */
   readonly seed?: bigint | number;
   /** The player's current pity counters. */
   readonly misses?: Misses;
@@ -65,7 +81,7 @@ export interface Roll {
 /** Connects to the agent. Rejects if the agent refuses the request or does not respond. */
 export async function open(options: Options = {}): Promise<Rules> {
   const rules = new Rules(options);
-  await rules.connect();
+  await rules.start();
   return rules;
 }
 
@@ -73,12 +89,11 @@ export async function open(options: Options = {}): Promise<Rules> {
 export class Rules {
   #version: Version | undefined;
   #link: Link | undefined;
-  #closed = false;
+  readonly #closing = new AbortController();
   #activity: number = Activity.active;
   #reporting: NodeJS.Timeout | undefined;
-  #retry: NodeJS.Timeout | undefined;
-  /** Who waits for a link. */
-  readonly #waiting: (() => void)[] = [];
+  /** Notified when there is a link, and on closing. */
+  readonly #changed = new Condition();
   readonly #listeners = new Set<(version: Version) => void>();
   readonly #timeoutMs: number;
   /** Distinguishes the signals of these rules from those of other games. */
@@ -102,6 +117,10 @@ export class Rules {
     return this.#current();
   }
 
+  get #closed(): boolean {
+    return this.#closing.signal.aborted;
+  }
+
   #current(): Version {
     if (this.#version === undefined) {
       throw new Error("the rules are not open");
@@ -116,7 +135,7 @@ export class Rules {
 
   /**
    * Calls `listener` when the live version or a kill switch changes, and at every scheduled change of a parameter.
-   * Returns an unsubscribe function.
+   * Returns an unsubscribe function. An error that a listener throws is an uncaught exception.
    */
   onChange(listener: (version: Version) => void): () => void {
     this.#listeners.add(listener);
@@ -152,17 +171,17 @@ export class Rules {
    * process fails within two seconds.
    */
   close(): void {
-    this.#closed = true;
-    clearTimeout(this.#retry);
+    this.#closing.abort();
     clearInterval(this.#reporting);
     this.#link?.release();
     settleSoon(this.#end);
-    this.#wake();
+    this.#changed.notify();
   }
 
   /**
    * Evaluates several contexts in one round trip, all on the same version, and returns one answer for each,
-   * in order. An invalid context gets an `error` and does not affect the others.
+   * in order. An invalid context gets an `error` and does not affect the others. Do not modify a context
+   * until the promise has settled.
    */
   async eval(...asked: readonly Asked[]): Promise<Answer[]> {
     for (;;) {
@@ -203,7 +222,7 @@ export class Rules {
       new DataView(count.buffer).setUint32(0, roll.count ?? 1, true);
       const context =
         roll.context === undefined
-          ? packSeed(BigInt(roll.seed ?? 0), misses)
+          ? packSeed(BigInt(roll.seed ?? defaultSeed()), misses)
           : pack(roll.context, this.version);
       return [count, ...named(roll.table), ...context];
     });
@@ -229,13 +248,42 @@ export class Rules {
   /** Reports a context that could not be encoded, so that the agent's gates count the error. */
   #reportInvalid(trigger: string, problem: Problem, version: Version): void {
     if (version === this.#version && version.about.reports === true) {
-      const count = Uint8Array.of(1, 0, 0, 0);
-      this.#link?.send(FAILED, [count, ...named(trigger), ...named(problem.message)]);
+      this.#link?.reportError(trigger, problem.message);
     }
   }
 
-  /** @internal */
-  async connect(): Promise<void> {
+  /** Makes the first connection. @internal */
+  async start(): Promise<void> {
+    const { waitMs = 0, signal } = this.options;
+    if (typeof waitMs !== "number" || !(waitMs >= 0)) {
+      throw new RangeError(`waitMs is ${String(waitMs)}; use 0 or a positive number`);
+    }
+    signal?.throwIfAborted();
+    const cancel = (): void => {
+      this.close();
+    };
+    signal?.addEventListener("abort", cancel);
+    void this.#awaitLink(waitMs || Infinity).then((isInTime) => isInTime || cancel());
+    let cause: unknown;
+    try {
+      await this.#connectOrRetry((error) => {
+        if (waitMs === 0 || !isTransient(error)) {
+          cancel();
+          throw error;
+        }
+        cause = error;
+      });
+    } finally {
+      signal?.removeEventListener("abort", cancel);
+    }
+    if (this.#closed) {
+      signal?.throwIfAborted();
+      const reason = String(cause ?? "it does not answer");
+      throw new Error(`the agent is not ready after ${String(waitMs)} ms: ${reason}`, { cause });
+    }
+  }
+
+  async #connect(): Promise<void> {
     const tell = (version: Version): void => {
       if (this.#closed) {
         return;
@@ -247,7 +295,14 @@ export class Rules {
       }
       if (before?.isSame(version) === false) {
         this.#listeners.forEach((listener) => {
-          listener(version);
+          try {
+            listener(version);
+          } catch (error) {
+            // The error is the game's, and must not disturb the connection or the other listeners.
+            queueMicrotask(() => {
+              throw error;
+            });
+          }
         });
       }
     };
@@ -255,10 +310,10 @@ export class Rules {
       // One that ended before it was whole is tried again by whoever opened it.
       if (this.#link !== undefined) {
         this.#link = undefined;
-        this.#again(RETRY_MS);
+        void this.#reconnect();
       }
     };
-    const link = await Link.open(this.options, tell, gone, this.#timeoutMs);
+    const link = await Link.open(this.options, tell, gone, this.#timeoutMs, this.#closing.signal);
     if (this.#closed) {
       link.socket.destroy();
     } else if (link.ended) {
@@ -270,7 +325,7 @@ export class Rules {
       this.#reporting ??= setInterval(() => {
         this.#report();
       }, PROGRESS_PERIOD_MS).unref();
-      this.#wake();
+      this.#changed.notify();
       if (this.#alarm !== undefined) {
         // If the agent is gone again, the next connection repeats it.
         this.signal(false, this.#alarm).catch(() => undefined);
@@ -278,20 +333,38 @@ export class Rules {
     }
   }
 
-  #again(pauseMs: number): void {
-    if (!this.#closed) {
-      this.#retry = setTimeout(() => {
-        this.connect().catch(() => {
-          this.#again(Math.min(2 * pauseMs, RETRY_MS_MAX));
-        });
-      }, pauseMs);
+  /** Tries until there is a link, the rules are closed, or `failed` throws. */
+  async #connectOrRetry(failed: (error: unknown) => void): Promise<void> {
+    for (let retries = 0; !this.#closed; retries++) {
+      try {
+        await this.#connect();
+        return;
+      } catch (error) {
+        if (!this.#closed) {
+          failed(error);
+        }
+      }
+      await this.#awaitLink(backoffMs(retries));
     }
   }
 
-  #wake(): void {
-    this.#waiting.splice(0).forEach((wake) => {
-      wake();
+  async #reconnect(): Promise<void> {
+    await this.#awaitLink(backoffMs(0));
+    let logged = "";
+    await this.#connectOrRetry((error) => {
+      const { channel, version } = this.#current();
+      const line = `cairn: ${channel}: keeping ${version} and reconnecting: ${String(error)}\n`;
+      if (line !== logged) {
+        logged = line;
+        // With `process.stderr`, a closed pipe would be an uncaught exception.
+        write(2, line, () => undefined);
+      }
     });
+  }
+
+  /** Resolves to true once there is a link or the rules are closed, and to false at the timeout. */
+  #awaitLink(timeoutMs: number): Promise<boolean> {
+    return this.#changed.until(() => this.#link !== undefined || this.#closed, timeoutMs);
   }
 
   /** A connection that breaks is no answer: what is asked changes nothing, so it is asked again on the next one. */
@@ -303,7 +376,9 @@ export class Rules {
         throw new Error("the rules are closed");
       }
       if (this.#link === undefined) {
-        await within(deadline, new Promise<void>((wake) => this.#waiting.push(wake)));
+        if (!(await this.#awaitLink(deadline - Date.now()))) {
+          throw new Error(LATE);
+        }
         continue;
       }
       try {
@@ -337,7 +412,7 @@ async function within<T>(deadline: number, promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     const fail = (): void => {
-      reject(new Error("the agent did not answer in time"));
+      reject(new Error(LATE));
     };
     timer = setTimeout(fail, Math.max(deadline - Date.now(), 0));
   });

@@ -1,10 +1,17 @@
-// Tests of Node's evaluations that the shared cases cannot express. They use the agent at CAIRN_ADDR.
+// Tests of Node's rules that the shared cases cannot express. They use the agent at CAIRN_ADDR.
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import * as http from "node:http";
+import type { Duplex } from "node:stream";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 
 import { type Asked, open, playerId } from "cairn";
 
-const login = { on: "login", nowMs: 0 };
+const login = { on: "login", nowMs: 0, seed: 0 };
+// Rules that a failed test leaves open would keep the process alive.
+setTimeout(() => process.exit(1), 300_000).unref();
 
 await test("an invalid request does not affect its batch", async (context) => {
   const rules = await open();
@@ -42,4 +49,137 @@ await test("a UUID is the same player as in the HTTP API", async (context) => {
     const [byUuid, byId] = await rules.eval({ ...login, player }, { ...login, player: playerId(player) });
     assert.deepEqual(byUuid, byId);
   }
+});
+
+const UPGRADE = "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: cairn/1\r\n\r\n";
+const PATIENT = { waitMs: 600_000, timeoutMs: 600_000 };
+
+/** An agent whose connections the test answers. It listens from the first `accept`. */
+function mock(name: string) {
+  const path = `${name}-${process.pid}.sock`;
+  const server = http.createServer().unref();
+  async function accept(): Promise<{ url: string | undefined; socket: Duplex }> {
+    if (!server.listening) {
+      server.listen(path);
+    }
+    const [{ url, socket }] = (await once(server, "upgrade")) as [http.IncomingMessage];
+    return { url, socket: socket.unref().on("error", () => undefined) };
+  }
+  return { options: { address: `unix:${path}`, ...PATIENT }, accept };
+}
+
+function announce(socket: Duplex, version: string, rest: object = {}): void {
+  const body = JSON.stringify({ channel: "a/b", version, digest: version, params: [], off: [], ...rest });
+  socket.write(new Uint8Array(Uint32Array.of(body.length, 16).buffer));
+  socket.write(body);
+}
+
+function refuse(socket: Duplex, status: number, body: string): void {
+  socket.end(`HTTP/1.1 ${status} No\r\ncontent-type: application/problem+json\r\n\r\n${body}`);
+}
+
+/** Runs a CommonJS program, which must succeed, and returns its standard error. */
+async function run(source: string, flags: string[] = []): Promise<string> {
+  const child = spawn(process.execPath, [...flags, "--input-type=commonjs", "--eval", source]);
+  const [stderr, [code]] = await Promise.all([text(child.stderr), once(child, "exit")]);
+  assert.equal(code, 0, stderr);
+  return stderr;
+}
+
+await test("tasks that share the rules get their own answers", async () => {
+  const rules = await open(PATIENT);
+  const players = Array.from({ length: 200 }, (_, index) => BigInt(index));
+  const answers = players.map(async (player) => {
+    await rules.eval(login);
+    await assert.rejects(rules.roll({ table: `no_${player}_`, seed: 0 }), new RegExp(`no_${player}_`));
+    return (await rules.for(player)).player;
+  });
+  assert.deepEqual(await Promise.all(answers), players);
+  rules.close();
+});
+
+await test("open waits for the socket and for a live version, and omits @host", async () => {
+  const { options, accept } = mock("late");
+  const cancel = new AbortController();
+  const opening = open({ ...options, zone: "@host", shard: "@host", signal: cancel.signal });
+  await assert.rejects(open({ address: options.address }), { code: "ENOENT" });
+  refuse((await accept()).socket, 503, '{"code": "nothing-live"}');
+  const { url, socket } = await accept();
+  socket.write(UPGRADE);
+  announce(socket, "1");
+  const rules = await opening;
+  cancel.abort();
+  assert.deepEqual([url, rules.connected], ["/v1/socket?", true]);
+  rules.close();
+});
+
+await test("the wait ends at its limit, at a lasting error, and when it is cancelled", async () => {
+  const { options, accept } = mock("never");
+  await assert.rejects(open({ ...options, waitMs: 1 }), /not ready after 1 ms/);
+  await assert.rejects(open({ ...PATIENT, channel: "no/such" }), { code: "unknown-channel" });
+  const refused = open(options);
+  refuse((await accept()).socket, 401, '{"code": "bad-token"}');
+  await assert.rejects(refused, { code: "bad-token" });
+  const cancel = new AbortController();
+  const unanswered = open({ ...options, signal: cancel.signal });
+  await accept();
+  cancel.abort();
+  await assert.rejects(unanswered, { name: "AbortError" });
+});
+
+await test("an unreadable version is reported and retried while the last one serves", async () => {
+  const { options, accept } = mock("faulty");
+  const opening = open(options);
+  let { socket } = await accept();
+  socket.write(UPGRADE);
+  announce(socket, "1");
+  const rules = await opening;
+  announce(socket, "2", { content: { params: [], tables: [], files: [{ path: "a", part: "unsent" }] } });
+  const [report, retry] = await Promise.all([text(socket), accept()]);
+  assert.match(report, /cannot load this version: .*incomplete content/);
+  refuse(retry.socket, 503, "{truncated");
+  ({ socket } = await accept());
+  assert.equal(rules.version.version, "1");
+  socket.write(UPGRADE);
+  announce(socket, "3");
+  await new Promise((resolve) => rules.onChange(resolve));
+  assert.equal(rules.version.version, "3");
+  rules.close();
+});
+
+await test("signals stay the game's, and closing is safe during a call, at a signal and at exit", async () => {
+  const stderr = await run(`require("cairn").open({ timeoutMs: 600000 }).then((rules) => {
+    assert.deepEqual(process.eventNames().filter((name) => /^SIG(TERM|INT|HUP)/.test(String(name))), []);
+    process.on("exit", () => rules.close());
+    process.on("SIGTERM", () => {
+      rules.for(1).catch((error) => console.error(error.message));
+      rules.close();
+      rules.close();
+    });
+    process.kill(process.pid);
+  })`);
+  assert.match(stderr, /the rules are closed/);
+});
+
+const NO_REQUIRE_MODULE = ["--no-experimental-require-module"].filter((flag) =>
+  process.allowedNodeEnvironmentFlags.has(flag),
+);
+
+await test("the CommonJS build evaluates, and warns once about a missing seed", async () => {
+  for (const call of ['rules.eval({ on: "login", seed })', 'rules.roll({ table: "gems", seed })']) {
+    const source = `require("cairn").open({ timeoutMs: 600000 }).then(async (rules) => {
+      for (const seed of [0, undefined, undefined]) {
+        await ${call};
+        console.error("called");
+      }
+      rules.close();
+    })`;
+    const stderr = await run(source, NO_REQUIRE_MODULE);
+    assert.deepEqual(stderr.match(/called|no seed/g), ["called", "no seed", "called", "called"]);
+  }
+});
+
+await test("require and import share one copy where Node can require an ES module", async () => {
+  await run(`import("cairn").then(({ Problem }) =>
+    assert.equal(Problem === require("cairn").Problem, process.features.require_module === true))`);
 });
