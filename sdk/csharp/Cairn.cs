@@ -114,7 +114,7 @@ namespace Cairn
     /// <summary>An outcome emitted by a rule that fired.</summary>
     public sealed class Outcome
     {
-        private Dictionary<string, long> raw;
+        private volatile Dictionary<string, long> raw;
         internal Outcome(string rule, string label, bool broadcast, Value[] values, Drop[] drops)
         {
             Rule = rule;
@@ -140,8 +140,9 @@ namespace Cairn
             {
                 if (raw == null)
                 {
-                    raw = new Dictionary<string, long>(Values.Count);
-                    foreach (Value value in Values) raw[value.Name] = value.Raw;
+                    var all = new Dictionary<string, long>(Values.Count);
+                    foreach (Value value in Values) all[value.Name] = value.Raw;
+                    raw = all;
                 }
                 return raw;
             }
@@ -187,87 +188,132 @@ namespace Cairn
         public uint Count { get; }
     }
 
-    /// <summary>The rules of one channel, for one thread of a game.</summary>
+    /// <summary>The rules of one channel. Threads and tasks may share it: calls take turns, and each caller gets
+    /// its own answer. To evaluate in parallel, open one for each thread.</summary>
     public sealed class Rules : IDisposable
     {
+        /// <summary>In place of a zone or shard, selects that of the host's agent.</summary>
+        public const string Host = "@host";
+
+        // Locked during a call, and until its result is copied. The lock also guards the other fields.
         private readonly Handle handle;
         // Texts of the version that is live, by where they lie: an evaluation makes no string twice.
-        private readonly Dictionary<long, string> texts = new Dictionary<long, string>();
-        private readonly Dictionary<string, byte[]> names = new Dictionary<string, byte[]>();
+        private readonly Dictionary<long, string> texts;
+        private readonly Dictionary<string, byte[]> names;
+        private readonly Drafts drafts;
+        // The evaluation for which Begin returned this object; otherwise null.
+        private Draft bound;
 
-        /// <summary>Opens RULESET/NAME in an agent's state directory, for a zone and shard. The bundle is a
-        /// fallback file shipped with the game, used until the agent activates a version.</summary>
+        /// <summary>Opens RULESET/NAME in an agent's state directory, for a zone and shard; Rules.Host is the
+        /// agent's own. The bundle is a fallback file shipped with the game, used until the agent activates a
+        /// version.</summary>
         public Rules(string state, string channel, string zone = null, string shard = null, string bundle = null)
+            : this(null)
         {
             Check(Native.cairn_open(Bytes(state), Bytes(channel), Bytes(zone), Bytes(shard), Bytes(bundle), out handle));
         }
 
-        private Rules(Handle handle) { this.handle = handle; }
+        private Rules(Handle handle)
+        {
+            this.handle = handle;
+            texts = new Dictionary<long, string>();
+            names = new Dictionary<string, byte[]>();
+            drafts = new Drafts();
+        }
 
-        /// <summary>Returns rules that stay on the version in effect, for one match. Their Tick applies only
+        private Rules(Rules rules, Draft draft)
+        {
+            handle = rules.handle;
+            texts = rules.texts;
+            names = rules.names;
+            drafts = rules.drafts;
+            bound = draft;
+        }
+
+        /// <summary>Returns rules that stay on the version in effect, for one match. Their Update applies only
         /// kill switches. Disposing of them reports neither an exit nor a crash.</summary>
         public Rules Pinned()
         {
-            Check(Native.cairn_open_pinned(handle, out Handle pinned));
-            return new Rules(pinned);
+            lock (handle)
+            {
+                Check(Native.cairn_open_pinned(handle, out Handle pinned));
+                return new Rules(pinned);
+            }
         }
 
-        /// <summary>Closes the handle. It also runs after an exception, so health gates count a crash if the
-        /// process then fails: see Finish.</summary>
-        public void Dispose() { handle.Dispose(); }
+        /// <summary>Closes the handle, after any running call. Any thread or ProcessExit handler may call it, and
+        /// later calls throw ObjectDisposedException. It also runs after an exception, so health gates count a
+        /// crash if the process then fails: see Finish.</summary>
+        public void Dispose() { lock (handle) handle.Dispose(); }
 
         /// <summary>Closes the handle and reports an orderly exit. Call it where the game ends normally, not in
         /// a finally block or an exit handler.</summary>
         public void Finish()
         {
             handle.IsFinished = true;
-            handle.Dispose();
+            Dispose();
         }
 
-        /// <summary>Declares that the game stops ticking on purpose. Until the next Tick, it does not count as
+        /// <summary>Declares that the game stops ticking on purpose. Until the next Update, it does not count as
         /// hung.</summary>
-        public void Idle() { Check(Native.cairn_idle(handle)); }
+        public void Idle() { lock (handle) Check(Native.cairn_idle(handle)); }
 
         /// <summary>Polls for a new version; call it about once a frame. Returns true if the version or the
-        /// kill switches changed, or a scheduled override may have begun or ended.</summary>
+        /// kill switches changed, or a scheduled override may have begun or ended. If a version or a kill switch
+        /// cannot be loaded, the current rules stay in effect, while the library logs the cause to standard error,
+        /// tells the agent and retries.</summary>
+        public bool Update()
+        {
+            lock (handle) return Follow(Native.cairn_update(handle, out bool changed), changed);
+        }
+
+        /// <summary>Like Update, but throws CairnException if a lasting fault prevents loading.</summary>
         public bool Tick()
         {
-            Check(Native.cairn_tick(handle, out bool changed));
-            if (changed) texts.Clear();
-            return changed;
+            lock (handle) return Follow(Native.cairn_tick(handle, out bool changed), changed);
+        }
+
+        private bool Follow(int status, bool changed)
+        {
+            Check(status);
+            if (!changed) return false;
+            texts.Clear();
+            drafts.Unload();
+            return true;
         }
 
         /// <summary>Reports the game's own verdict on the version in effect. A failure fails this host's
         /// canary, and lasts until this handle signals success or another version is live.</summary>
         public void Signal(bool ok, string reason = "")
         {
-            Check(Native.cairn_signal(handle, ok, Encoding.UTF8.GetBytes(reason + "\0")));
+            lock (handle) Check(Native.cairn_signal(handle, ok, Encoding.UTF8.GetBytes(reason + "\0")));
         }
 
         /// <summary>Increases with every activation, including rollbacks.</summary>
-        public ulong Generation { get { return Live().Generation; } }
+        public ulong Generation { get { lock (handle) return Live().Generation; } }
         /// <summary>The number of the version that is live.</summary>
-        public string Version { get { return Read(Live().Version); } }
+        public string Version { get { lock (handle) return Read(Live().Version); } }
         /// <summary>Equal to Schema.Hash of generated code that was made for this version.</summary>
-        public string SchemaHash { get { return Read(Live().Schema); } }
+        public string SchemaHash { get { lock (handle) return Read(Live().Schema); } }
 
         /// <summary>Whether the agent is running; null if unknown.</summary>
         public bool? AgentRuns
         {
             get
             {
-                int agent = Live().Agent;
+                int agent;
+                lock (handle) agent = Live().Agent;
                 return agent == 0 ? null : (bool?)(agent == 1);
             }
         }
         /// <summary>Time since the coordinator or a peer last confirmed the desired state to the
         /// agent.</summary>
-        public TimeSpan Stale { get { return TimeSpan.FromMilliseconds(Live().StaleMs); } }
+        public TimeSpan Stale { get { lock (handle) return TimeSpan.FromMilliseconds(Live().StaleMs); } }
 
         /// <summary>How the version in effect runs: "machine-code", "interpreter" or "mixed".</summary>
-        public string Backend { get { return Read(ReadBackend().Name); } }
+        public string Backend { get { lock (handle) return Read(ReadBackend().Name); } }
         /// <summary>The reason for a fallback to the interpreter; otherwise empty.</summary>
-        public string BackendReason { get { return Read(ReadBackend().Reason); } }
+        public string BackendReason { get { lock (handle) return Read(ReadBackend().Reason); } }
 
         private NativeBackend ReadBackend()
         {
@@ -281,28 +327,37 @@ namespace Cairn
             return version;
         }
 
-        /// <summary>Pins the version in effect, to read its content. After a Tick that returns true, dispose of
+        /// <summary>Pins the version in effect, to read its content. After an Update that returns true, dispose of
         /// the result and pin again.</summary>
         public Content Pin()
         {
-            Check(Native.cairn_pin(handle, out Content.Pin pin));
-            return new Content(pin);
+            lock (handle)
+            {
+                Check(Native.cairn_pin(handle, out Content.Pin pin));
+                return new Content(pin);
+            }
         }
 
         /// <summary>Reads a parameter's current value in the game's zone and shard, without a player. For text
         /// and lists, see Pin.</summary>
         public Value Param(string name)
         {
-            Check(Native.cairn_param(handle, Name(name), out NativeValue value));
-            return new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text));
+            lock (handle)
+            {
+                Check(Native.cairn_param(handle, Name(name), out NativeValue value));
+                return new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text));
+            }
         }
 
         /// <summary>Reads a parameter for a player (0 for none), at milliseconds since 1970 (0 for the system
         /// clock).</summary>
         public Resolved<Value> ParamFor(string name, ulong player, long nowMs)
         {
-            Check(Native.cairn_param_for(handle, Name(name), player, nowMs, out NativeValue value, out NativeText variant));
-            return new Resolved<Value>(new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text)), Known(variant));
+            lock (handle)
+            {
+                Check(Native.cairn_param_for(handle, Name(name), player, nowMs, out NativeValue value, out NativeText variant));
+                return new Resolved<Value>(new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text)), Known(variant));
+            }
         }
 
         /// <summary>The player id of a number, a UUID or a name, as audiences and the HTTP API derive it.</summary>
@@ -337,9 +392,12 @@ namespace Cairn
             /// <summary>False when the live version has no such parameter.</summary>
             public bool Read(ushort index, out long raw)
             {
-                Status status = (Status)Native.cairn_param_for(rules.handle, rules.Name(names[index]), player, nowMs, out NativeValue value, out _);
-                raw = value.Raw;
-                return status == Status.Ok;
+                lock (rules.handle)
+                {
+                    Status status = (Status)Native.cairn_param_for(rules.handle, rules.Name(names[index]), player, nowMs, out NativeValue value, out _);
+                    raw = value.Raw;
+                    return status == Status.Ok;
+                }
             }
         }
 
@@ -348,6 +406,7 @@ namespace Cairn
         public Answer Eval(byte[] context, IList<Miss> misses = null)
         {
             if (context == null) throw new CairnException(Status.Refused, "a field of the context is not set");
+            lock (handle)
             using (var lent = new Lent(misses))
             {
                 Check(Native.cairn_eval(handle, context, (UIntPtr)context.Length, lent.Pointer, lent.Count, out NativeAnswer answer));
@@ -356,43 +415,37 @@ namespace Cairn
         }
 
         /// <summary>Begins an evaluation by name, of a trigger or of "timer.NAME"; then Set every field and
-        /// call Decide.</summary>
+        /// call Decide, which uses the version that is then in effect.</summary>
+        /// <returns>A view of these rules that continues this evaluation, on any thread and beside any others.
+        /// Calls on the original object continue the evaluation that the calling thread or async method began or,
+        /// with a single caller, the latest one. Disposing of either object closes both.</returns>
         public Rules Begin(string on, long nowMs, ulong seed, ulong player)
         {
-            Check(Native.cairn_begin(handle, Name(on), nowMs, seed, player));
-            return this;
+            lock (handle)
+            {
+                bound = null;
+                var draft = new Draft { Owner = drafts, On = Name(on), NowMs = nowMs, Seed = seed, Player = player };
+                drafts.Begin(handle, draft);
+                return new Rules(this, draft);
+            }
         }
         /// <summary>Sets a field to a raw value: a decimal times 1,000,000, milliseconds or an enum
         /// index.</summary>
-        public Rules Set(string field, long raw)
-        {
-            Check(Native.cairn_set(handle, Name(field), raw));
-            return this;
-        }
+        public Rules Set(string field, long raw) { return Put(InputKind.Field, field, raw); }
         /// <summary>Sets a field from a string: 12, 1.25, true, 1m30s, crypt.</summary>
-        public Rules Set(string field, string text)
-        {
-            Check(Native.cairn_set_text(handle, Name(field), Bytes(text)));
-            return this;
-        }
+        public Rules Set(string field, string text) { return Put(InputKind.Field, field, 0, Bytes(text ?? "")); }
         /// <summary>Sets a counter: how often its trigger occurred for the player within its
         /// window.</summary>
-        public Rules Rate(string counter, uint count)
-        {
-            Check(Native.cairn_rate(handle, Name(counter), count));
-            return this;
-        }
+        public Rules Rate(string counter, uint count) { return Put(InputKind.Counter, counter, count); }
         /// <summary>Sets whether a timer is active, overriding its schedule.</summary>
-        public Rules Active(string timer, bool active)
-        {
-            Check(Native.cairn_active(handle, Name(timer), active));
-            return this;
-        }
+        public Rules Active(string timer, bool active) { return Put(InputKind.Timer, timer, active ? 1 : 0); }
         /// <summary>Evaluates the rules on the context started by Begin.</summary>
         public Answer Decide(IList<Miss> misses = null)
         {
+            lock (handle)
             using (var lent = new Lent(misses))
             {
+                drafts.Load(handle, Begun());
                 Check(Native.cairn_decide(handle, lent.Pointer, lent.Count, out NativeAnswer answer));
                 return Take(answer, misses);
             }
@@ -401,6 +454,7 @@ namespace Cairn
         /// <summary>Rolls a loot table; conditional entries are excluded.</summary>
         public Answer Roll(string table, uint count, ulong seed, IList<Miss> misses = null)
         {
+            lock (handle)
             using (var lent = new Lent(misses))
             {
                 Check(Native.cairn_roll(handle, Name(table), count, seed, lent.Pointer, lent.Count, out NativeAnswer answer));
@@ -411,11 +465,29 @@ namespace Cairn
         /// Begin.</summary>
         public Answer RollBegun(string table, uint count, IList<Miss> misses = null)
         {
+            lock (handle)
             using (var lent = new Lent(misses))
             {
+                drafts.Load(handle, Begun());
                 Check(Native.cairn_roll_begun(handle, Name(table), count, lent.Pointer, lent.Count, out NativeAnswer answer));
                 return Take(answer, misses);
             }
+        }
+
+        private Rules Put(InputKind kind, string name, long raw, byte[] text = null)
+        {
+            lock (handle)
+            {
+                var input = new Input { Kind = kind, Name = name, NameBytes = Name(name), Raw = raw, Text = text };
+                drafts.Set(handle, Begun(), input);
+                return this;
+            }
+        }
+
+        private Draft Begun()
+        {
+            if (handle.IsClosed) throw new ObjectDisposedException(nameof(Rules));
+            return bound ?? drafts.Find();
         }
 
         internal static void Check(int status)
@@ -523,6 +595,149 @@ namespace Cairn
                 Drops(answer.Drops, (long)answer.DropCount));
         }
 
+        private enum InputKind { Field, Counter, Timer }
+
+        // One call of Set, Rate or Active.
+        private struct Input
+        {
+            internal InputKind Kind;
+            internal string Name;
+            internal byte[] NameBytes, Text;
+            internal long Raw;
+
+            internal int Apply(Handle handle)
+            {
+                if (Kind == InputKind.Counter) return Native.cairn_rate(handle, NameBytes, (uint)Raw);
+                if (Kind == InputKind.Timer) return Native.cairn_active(handle, NameBytes, Raw != 0);
+                return Text == null ? Native.cairn_set(handle, NameBytes, Raw) : Native.cairn_set_text(handle, NameBytes, Text);
+            }
+        }
+
+        // The successful calls of one evaluation by name.
+        private sealed class Draft
+        {
+            internal Drafts Owner;
+            internal byte[] On;
+            internal long NowMs;
+            internal ulong Seed, Player;
+            internal readonly List<Input> Inputs = new List<Input>();
+            internal bool IsBegun;
+            // More calls are expected: the last one neither decided nor failed.
+            internal bool IsOpen;
+            // A flow that had this draft has taken another. The caller of an async method does not see that one.
+            internal bool IsSuperseded;
+        }
+
+        // The evaluations by name of one handle. The library has one context for each handle, so a draft is
+        // repeated if another or a tick has replaced that context. No lock is held between calls.
+        private sealed class Drafts
+        {
+            // Beyond this many handles, a flow forgets its oldest draft.
+            private const int HandlesMax = 16;
+            // The drafts of a thread or task, newest first. With one variable for each handle, a long-lived flow
+            // would grow with every pin.
+            private static readonly System.Threading.AsyncLocal<Draft[]> Flow = new System.Threading.AsyncLocal<Draft[]>();
+
+            private Draft latest = new Draft();
+            // Whether the previous draft was open when the latest began, and whether Find has failed since then.
+            private bool overlaps, hasRefused;
+            // Whether evaluations have ever interleaved. One overlap is no proof, because a draft may be abandoned.
+            private bool isShared;
+            // The draft that the library's context equals, if any. The library may refuse another thread's context.
+            private Draft loaded;
+            private System.Threading.Thread loadedBy;
+
+            internal void Begin(Handle handle, Draft draft)
+            {
+                overlaps = latest.IsOpen && !hasRefused;
+                hasRefused = false;
+                latest = draft;
+                TakeLatest();
+                Restart(handle, draft);
+                draft.IsBegun = draft.IsOpen = true;
+                loaded = draft;
+            }
+
+            // The calling flow's draft, or the one that a sole caller has handed to it.
+            internal Draft Find()
+            {
+                Draft own = Own();
+                if (own != null && (own.IsOpen || own == latest)) return own;
+                if (!isShared && !overlaps && (own == null || latest.IsOpen))
+                {
+                    if (own != null) TakeLatest();
+                    return latest;
+                }
+                if (own != null && !own.IsSuperseded) return own;
+                isShared |= hasRefused;
+                hasRefused = true;
+                throw new CairnException(Status.Refused, "this call could belong to several evaluations: make it on the Rules that Begin returned");
+            }
+
+            internal void Set(Handle handle, Draft draft, Input input)
+            {
+                // An empty context is enough to check the value.
+                Resume(handle, draft);
+                Check(input.Apply(handle));
+                List<Input> inputs = draft.Inputs;
+                int at = 0;
+                while (at < inputs.Count && (inputs[at].Kind != input.Kind || inputs[at].Name != input.Name)) at++;
+                if (at < inputs.Count) inputs[at] = input;
+                else inputs.Add(input);
+                draft.IsOpen = true;
+            }
+
+            // Puts a draft into the library's context, to decide or roll.
+            internal void Load(Handle handle, Draft draft)
+            {
+                Resume(handle, draft);
+                if (loaded == draft) return;
+                foreach (Input input in draft.Inputs) Check(input.Apply(handle));
+                loaded = draft;
+            }
+
+            internal void Unload() { loaded = null; }
+
+            private void Resume(Handle handle, Draft draft)
+            {
+                if (!draft.IsBegun) throw new CairnException(Status.Refused, "no evaluation was begun: call Begin");
+                isShared |= draft != latest;
+                draft.IsOpen = false;
+                if (loaded != draft || loadedBy != System.Threading.Thread.CurrentThread) Restart(handle, draft);
+            }
+
+            private void Restart(Handle handle, Draft draft)
+            {
+                Unload();
+                loadedBy = System.Threading.Thread.CurrentThread;
+                Check(Native.cairn_begin(handle, draft.On, draft.NowMs, draft.Seed, draft.Player));
+            }
+
+            private Draft Own()
+            {
+                foreach (Draft draft in Flow.Value ?? Array.Empty<Draft>())
+                {
+                    if (draft.Owner == this) return draft;
+                }
+                return null;
+            }
+
+            private void TakeLatest()
+            {
+                Draft own = Own();
+                if (own != null) own.IsSuperseded = true;
+                // Other flows may share the array.
+                Draft[] before = Flow.Value ?? Array.Empty<Draft>();
+                var after = new Draft[Math.Min(before.Length + (own == null ? 1 : 0), HandlesMax)];
+                after[0] = latest;
+                for (int from = 0, to = 1; to < after.Length; from++)
+                {
+                    if (before[from] != own) after[to++] = before[from];
+                }
+                Flow.Value = after;
+            }
+        }
+
         // What a player has missed, in memory that the library can read; most players have missed nothing.
         private sealed class Lent : IDisposable
         {
@@ -624,6 +839,7 @@ namespace Cairn
             [DllImport(Library)] internal static extern void cairn_release(IntPtr rules, [MarshalAs(UnmanagedType.I1)] bool failed);
             [DllImport(Library)] internal static extern int cairn_idle(Handle rules);
             [DllImport(Library)] internal static extern int cairn_tick(Handle rules, [MarshalAs(UnmanagedType.I1)] out bool changed);
+            [DllImport(Library)] internal static extern int cairn_update(Handle rules, [MarshalAs(UnmanagedType.I1)] out bool changed);
             [DllImport(Library)] internal static extern int cairn_signal(Handle rules, [MarshalAs(UnmanagedType.I1)] bool ok, byte[] reason);
             [DllImport(Library)] internal static extern int cairn_live(Handle rules, out NativeVersion version);
             [DllImport(Library)] internal static extern int cairn_rules_backend(Handle rules, out NativeBackend backend);
@@ -645,7 +861,7 @@ namespace Cairn
 
     /// <summary>The data tables, plain files, and text and list parameters of one version, from Rules.Pin. Any
     /// number of threads may read it. Its tables, rows, cells and bytes borrow from the mapped version: they
-    /// outlive Tick and the Rules, and throw ObjectDisposedException once this is disposed of. An unknown name
+    /// outlive Update and the Rules, and throw ObjectDisposedException once this is disposed of. An unknown name
     /// or a wrong type throws CairnException.</summary>
     public sealed class Content : IDisposable
     {
@@ -1196,6 +1412,7 @@ namespace Cairn
     public sealed class EventPublisher : IDisposable
     {
         private readonly NativeEvents.Publisher handle;
+        private readonly NativeEvents.Gate gate = new NativeEvents.Gate();
 
         /// <summary>The agent is the games directory, unix:PATH or http://HOST:PORT, and may start later. It
         /// defaults to CAIRN_ADDR, then CAIRN_GAMES, then http://127.0.0.1:7600. Each event waits for that many
@@ -1221,8 +1438,12 @@ namespace Cairn
                     KeyNumber = keyNumber,
                     After = texts.Pin(after),
                 };
-                Rules.Check(NativeEvents.cairn_publish(handle, ref raw, out ulong ticket));
-                return ticket;
+                lock (gate)
+                {
+                    gate.Check(nameof(EventPublisher));
+                    Rules.Check(NativeEvents.cairn_publish(handle, ref raw, out ulong ticket));
+                    return ticket;
+                }
             }
         }
 
@@ -1255,6 +1476,7 @@ namespace Cairn
         /// <summary>Flushes, and closes even if that throws.</summary>
         public void Close(TimeSpan timeout)
         {
+            lock (gate) gate.IsClosed = true;
             using (handle) Flush(timeout);
         }
 
@@ -1267,6 +1489,7 @@ namespace Cairn
     public sealed class EventConsumer : IDisposable
     {
         private readonly NativeEvents.Consumer handle;
+        private readonly NativeEvents.Gate gate = new NativeEvents.Gate();
 
         /// <summary>Subscribes under a name that no other running consumer has at the agent. The defaults are
         /// all topics, the agent's channels, and the cursor that the agent stores. The agent is as for
@@ -1315,7 +1538,11 @@ namespace Cairn
         {
             if (message == null) throw new ArgumentNullException(nameof(message));
             if (message.Owner != handle) throw new CairnException(Status.Refused, "the message is from another consumer");
-            Rules.Check(NativeEvents.cairn_consumer_ack(handle, message.Sequence));
+            lock (gate)
+            {
+                gate.Check(nameof(EventConsumer));
+                Rules.Check(NativeEvents.cairn_consumer_ack(handle, message.Sequence));
+            }
         }
 
         /// <summary>Waits until the acknowledgements so far are on the agent's disk, or throws
@@ -1332,6 +1559,7 @@ namespace Cairn
         /// <summary>Flushes, and closes even if that throws.</summary>
         public void Close(TimeSpan timeout)
         {
+            lock (gate) gate.IsClosed = true;
             using (handle) Flush(timeout);
         }
 
@@ -1368,6 +1596,16 @@ namespace Cairn
         {
             if (text != null && text.IndexOf('\0') >= 0) throw new CairnException(Status.Refused, "an argument contains NUL");
             return Rules.Bytes(text);
+        }
+
+        // Locked to publish or acknowledge, so that a concurrent Close either refuses the call or flushes it.
+        internal sealed class Gate
+        {
+            internal bool IsClosed;
+            internal void Check(string owner)
+            {
+                if (IsClosed) throw new ObjectDisposedException(owner);
+            }
         }
 
         // C strings that stay in place during one call.

@@ -2,6 +2,7 @@
 //! conformance cases and the documentation's examples.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
+mod contract;
 mod cross;
 mod dialogue;
 mod dotnet;
@@ -132,7 +133,7 @@ fn cpp_passes_shared_cases() -> Result<()> {
     let mut compile = project.command(compiler)?;
     compile.args(["-std=c++17", "-Wall", "-Wextra", "-Werror", "driver.cpp", "-o", "driver", "-I"]);
     compile.arg(package.join("include")).arg("-L").arg(package.join("lib")).arg("-lcairn");
-    run(&mut compile)?;
+    run(compile.arg("-pthread"))?;
     project.write("events.cpp", include_str!("languages/events.cpp"))?;
     let mut compile = project.command(compile.get_program())?;
     compile
@@ -150,6 +151,7 @@ fn cpp_passes_shared_cases() -> Result<()> {
         driver.env("LD_LIBRARY_PATH", package.join("lib"));
         Ok(driver)
     };
+    contract::check(&project, driver()?)?;
     project.run_cases(&driver)?;
     pins::check(&project, driver()?)
 }
@@ -162,10 +164,11 @@ fn csharp_passes_shared_cases() -> Result<()> {
     let package = project.unpack("cairn-csharp-")?;
     project.generate("csharp", ["Cases.cs", "Earlier.cs"])?;
     project.write("ContentDriver.cs", include_str!("languages/ContentDriver.cs"))?;
+    project.write("Contract.cs", include_str!("languages/Contract.cs"))?;
     project.write("Driver.cs", include_str!("languages/Driver.cs"))?;
     let mut compile = project.command(program("CAIRN_MCS", "mcs", "mono")?)?;
     compile.args(["-langversion:7.2", "-warn:4", "-warnaserror", "-out:driver.exe"]);
-    compile.args(["Driver.cs", "ContentDriver.cs", "Cases.cs", "Earlier.cs"]);
+    compile.args(["Driver.cs", "ContentDriver.cs", "Contract.cs", "Cases.cs", "Earlier.cs"]);
     run(compile.arg(package.join("Cairn.cs")))?;
     let mono = program("CAIRN_MONO", "mono", "mono")?;
     // Mono loads native libraries from the executable's directory.
@@ -184,6 +187,7 @@ fn csharp_passes_shared_cases() -> Result<()> {
         driver.arg("driver.exe");
         Ok(driver)
     };
+    contract::check(&project, driver()?)?;
     project.run_cases(&driver)?;
     pins::check(&project, driver()?)
 }
@@ -200,6 +204,7 @@ fn python_passes_shared_cases() -> Result<()> {
     run(install.arg(wheel))?;
     project.write("driver.py", include_str!("languages/driver.py"))?;
     project.write("content.py", include_str!("languages/content.py"))?;
+    project.write("contract.py", include_str!("languages/contract.py"))?;
     project.write("events.py", include_str!("languages/events.py"))?;
     let tests = format!("{WORKSPACE}/tests/tests/it/languages/package_test.py");
     // Type-check the drivers against the package, and lint the sources.
@@ -223,11 +228,12 @@ fn python_passes_shared_cases() -> Result<()> {
         &package,
     ])?;
     for subcommand in [&["check"][..], &["format", "--check"]] {
-        let files = ["driver.py", "content.py", "events.py", &tests, &sources];
+        let files = ["driver.py", "content.py", "contract.py", "events.py", &tests, &sources];
         let ruff = [&["ruff"], subcommand, &["--no-cache", "--config", &config], &files];
         tool(&ruff.concat())?;
     }
     run(project.command("python3")?.env("PYTHONPATH", &site).arg(&tests))?;
+    run(project.command("python3")?.env("PYTHONPATH", &site).arg("contract.py"))?;
     events::check_wrapper(&project, &|| {
         let mut driver = project.command("python3")?;
         driver.env("PYTHONPATH", &site).arg("events.py");
@@ -238,6 +244,7 @@ fn python_passes_shared_cases() -> Result<()> {
         driver.env("PYTHONPATH", &site).arg("driver.py");
         Ok(driver)
     };
+    contract::check(&project, driver()?)?;
     // Python has no generated code.
     project.run_cases_if(|request| !request.starts_with("typed "), &driver)?;
     let exit_cases = [
@@ -246,6 +253,9 @@ fn python_passes_shared_cases() -> Result<()> {
         ("recover finish", true),
         ("recover with", true),
         ("recover match", true),
+        ("stop return", true),
+        ("stop sys.exit", true),
+        ("stop os._exit", true),
         ("fork 0", true),
         ("fork 1", false),
     ];

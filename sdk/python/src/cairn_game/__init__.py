@@ -1,19 +1,21 @@
 """Cairn for Python: game rules from local memory.
 
 A :class:`Rules` reads the version that the local agent has activated on one channel. Calls from
-threads that share one are serialized. See docs/games.md.
+threads and tasks that share one are serialized. See docs/games.md.
 """
 
 from __future__ import annotations
 
 import datetime as _dt
+import inspect as _inspect
+import os as _os
 import sys as _sys
 import threading as _threading
 import time as _time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from . import _fork, _native
 from ._content import Cell, Content, Row, Table
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
 
 __version__ = "0.8.0"
 __all__ = [
+    "HOST",
     "Agent",
     "Answer",
     "Backend",
@@ -51,6 +54,9 @@ __all__ = [
     "Value",
     "player_id",
 ]
+
+HOST: Final = "@host"
+"""In place of a zone or shard, selects that of the host's agent."""
 
 Misses = dict[tuple[str, str], int]
 """One player's pity counters: a map from (table, entry) to misses."""
@@ -173,46 +179,63 @@ def _lend(misses: Mapping[tuple[str, str], int] | None) -> tuple[Any, int]:
     return lent, len(known)
 
 
+def _handled_error() -> BaseException | None:
+    """Return the exception that the caller is handling, but not that of code it has interrupted."""
+    _, error, trace = _sys.exc_info()
+    frame = _sys._getframe(1)
+    while trace and frame is not trace.tb_frame and frame.f_back:
+        names, rest, _, values = _inspect.getargvalues(frame)
+        arguments = [values.get(name) for name in names]
+        if rest and isinstance(values.get(rest), tuple):
+            arguments += values[rest]
+        frame = frame.f_back
+        # A signal handler gets the frame that it interrupts as an argument.
+        if any(argument is frame for argument in arguments):
+            return None
+    return error
+
+
 class Rules:
-    """The rules of one channel. Use one per thread for the best performance."""
+    """The rules of one channel.
+
+    Threads, async tasks and signal handlers may share it, and each gets its own answer. Calls take
+    turns, so use one per thread for the best performance.
+    """
 
     def __init__(
         self,
-        state: str,
+        state: str | _os.PathLike[str],
         channel: str,
         *,
         zone: str | None = None,
         shard: str | None = None,
-        bundle: str | None = None,
+        bundle: str | _os.PathLike[str] | None = None,
     ) -> None:
         """Open ``RULESET/NAME`` in an agent's state directory.
 
+        ``zone`` and ``shard`` select parameter overrides; :data:`HOST` is the agent's own.
         ``bundle`` is a fallback file shipped with the game, built by ``cairn build --out``. Its
         rules apply until an agent activates a version.
         """
         texts = (state, channel, zone, shard, bundle)
         handle = _native.Handle()
-        encoded = [None if text is None else text.encode() for text in texts]
+        encoded = [None if text is None else _os.fspath(text).encode() for text in texts]
         _check(_native.library.cairn_open(*encoded, _native.byref(handle)))
-        self._adopt(handle, is_pinned=False)
+        self._handle = _fork.RulesHandle(handle, is_pinned=False)
 
-    def _adopt(self, handle: _native.Handle, *, is_pinned: bool) -> None:
-        # Held until an answer is copied: the next call writes the next one there.
-        self._lock = _threading.Lock()
-        self._handle, self._is_pinned = handle, is_pinned
-        _fork.rules[id(self)] = self
+    def _run(self, function: Callable[..., int], *arguments: object) -> None:
+        self._handle.call(lambda handle: _check(function(handle, *arguments)))
 
     def pinned(self) -> Rules:
         """Return rules that stay on the version in effect, for one match.
 
-        Their :meth:`tick` applies only kill switches. Closing them reports neither an exit nor a
+        Their :meth:`update` applies only kill switches. Closing them reports neither an exit nor a
         crash.
         """
         handle = _native.Handle()
-        with self._lock:
-            _check(_native.library.cairn_open_pinned(self._handle, _native.byref(handle)))
+        self._run(_native.library.cairn_open_pinned, _native.byref(handle))
         pinned = Rules.__new__(Rules)
-        pinned._adopt(handle, is_pinned=True)
+        pinned._handle = _fork.RulesHandle(handle, is_pinned=True)
         return pinned
 
     def finish(self) -> None:
@@ -228,24 +251,18 @@ class Rules:
         It reports an orderly exit, unless an error is being handled or an exit handler calls it.
         ``KeyboardInterrupt`` is not an error. After recovering from an error, use
         :meth:`finish`: this method cannot tell an ``except`` block from a ``finally`` block.
+
+        Any thread or signal handler may call it. If a handler has interrupted a call on these
+        rules, the exit is reported when that call ends, also by ``sys.exit`` or ``os._exit``.
         """
-        self._end(_sys.exc_info()[1])
+        self._end(_handled_error())
 
     def _end(self, error: BaseException | None) -> None:
         failed = bool(error.code) if isinstance(error, SystemExit) else isinstance(error, Exception)
         # The main thread is marked as ended before it runs the exit handlers.
         main = _threading.main_thread()
         is_exiting = _threading.get_ident() == main.ident and not main.is_alive()
-        with self._lock:
-            self._free(orderly=not (failed or is_exiting), failed=failed)
-
-    def _free(self, *, orderly: bool, failed: bool) -> None:
-        handle, self._handle = self._handle, _native.Handle()
-        if orderly:
-            _native.library.cairn_close(handle)
-        else:
-            # A server may survive an error that ends one match.
-            _native.library.cairn_release(handle, failed and not self._is_pinned)
+        self._handle.close(orderly=not (failed or is_exiting), failed=failed)
 
     def __enter__(self) -> Rules:
         """Close it when the block ends."""
@@ -263,23 +280,34 @@ class Rules:
     def __del__(self) -> None:
         """Close the handle if it is still open, without reporting an orderly exit."""
         if getattr(self, "_handle", None):
-            self._free(orderly=False, failed=False)
+            next(self._handle.end(orderly=False, failed=False), None)
 
     def idle(self) -> None:
-        """Declare that the game stops ticking on purpose, until the next :meth:`tick`."""
-        with self._lock:
-            _check(_native.library.cairn_idle(self._handle))
+        """Declare that the game stops ticking on purpose, until the next :meth:`update`."""
+        self._run(_native.library.cairn_idle)
 
-    def tick(self) -> bool:
+    def update(self) -> bool:
         """Poll for a new version; call it about once a frame.
 
         Returns True if the version or the kill switches changed, or a scheduled override may have
-        begun or ended.
+        begun or ended. If a version or a kill switch cannot be loaded, the current rules stay in
+        effect, while the library logs the cause to standard error, tells the agent and retries.
         """
-        changed = _native.c_bool()
-        with self._lock:
-            _check(_native.library.cairn_tick(self._handle, _native.byref(changed)))
-        return changed.value
+        return self._poll(_native.library.cairn_update)
+
+    def tick(self) -> bool:
+        """Like :meth:`update`, but raise :class:`RulesError` if a lasting fault stops loading."""
+        return self._poll(_native.library.cairn_tick)
+
+    def _poll(self, function: Callable[..., int]) -> bool:
+        def work(handle: _native.Handle) -> bool:
+            changed = _native.c_bool()
+            # An interrupted call still needs its version.
+            if self._handle.depth == 1 or not handle:
+                _check(function(handle, _native.byref(changed)))
+            return changed.value
+
+        return self._handle.call(work)
 
     def signal(self, ok: bool, reason: str = "") -> None:
         """Report the game's own verdict on the version in effect.
@@ -287,14 +315,14 @@ class Rules:
         A failure fails this host's canary, and lasts until this handle signals success or
         another version is live.
         """
-        with self._lock:
-            _check(_native.library.cairn_signal(self._handle, ok, reason.encode(errors="replace")))
+        self._run(_native.library.cairn_signal, ok, reason.encode(errors="replace"))
 
     def live(self) -> Live:
         """Return the version in effect, the agent's liveness and the staleness of the rules."""
         live = _native.Version()
-        with self._lock:
-            _check(_native.library.cairn_live(self._handle, _native.byref(live)))
+
+        def work(handle: _native.Handle) -> Live:
+            _check(_native.library.cairn_live(handle, _native.byref(live)))
             return Live(
                 live.generation,
                 _text(live.ruleset),
@@ -306,18 +334,22 @@ class Rules:
                 live.stale_ms * MILLISECOND,
             )
 
+        return self._handle.call(work)
+
     def backend(self) -> Backend:
         """Return whether the version in effect runs as machine code, and if not, why."""
         backend = _native.Backend()
-        with self._lock:
-            _check(_native.library.cairn_rules_backend(self._handle, _native.byref(backend)))
+
+        def work(handle: _native.Handle) -> Backend:
+            _check(_native.library.cairn_rules_backend(handle, _native.byref(backend)))
             return Backend(_text(backend.name), _text(backend.reason) or None)
 
+        return self._handle.call(work)
+
     def pin(self) -> Content:
-        """Pin the version in effect, to read its content. Pin again when ``tick`` returns True."""
+        """Pin the version in effect, to read its content. Pin again if ``update`` returns True."""
         pinned = _native.Handle()
-        with self._lock:
-            _check(_native.library.cairn_pin(self._handle, _native.byref(pinned)))
+        self._run(_native.library.cairn_pin, _native.byref(pinned))
         return Content(pinned)
 
     def param(self, name: str) -> Value:
@@ -326,9 +358,12 @@ class Rules:
         For text and lists, see :meth:`pin`.
         """
         value, call = _native.Value(), _native.library.cairn_param
-        with self._lock:
-            _check(call(self._handle, name.encode(), _native.byref(value)))
+
+        def work(handle: _native.Handle) -> Value:
+            _check(call(handle, name.encode(), _native.byref(value)))
             return _value(value)
+
+        return self._handle.call(work)
 
     def param_for(self, name: str, player: int | UUID | str, now_ms: int = 0) -> Resolved[Plain]:
         """Return a parameter's Python value and its variant, for a player (0 for none).
@@ -337,9 +372,12 @@ class Rules:
         """
         value, variant, call = _native.Value(), _native.Text(), _native.library.cairn_param_for
         into = (_native.byref(value), _native.byref(variant))
-        with self._lock:
-            _check(call(self._handle, name.encode(), player_id(player), now_ms, *into))
+
+        def work(handle: _native.Handle) -> Resolved[Plain]:
+            _check(call(handle, name.encode(), player_id(player), now_ms, *into))
             return Resolved(_value(value).value, _text(variant))
+
+        return self._handle.call(work)
 
     def eval(
         self,
@@ -363,10 +401,13 @@ class Rules:
         seed = _default_seed() if seed is None else seed
         lent, count = _lend(misses)
         answer, call = _native.Answer(), _native.library.cairn_decide
-        with self._lock:
-            self._begin(on, fields or {}, now_ms, seed, player, rates or {}, active or {})
-            _check(call(self._handle, lent, count, _native.byref(answer)))
+
+        def work(handle: _native.Handle) -> Answer:
+            self._begin(handle, on, fields or {}, now_ms, seed, player, rates or {}, active or {})
+            _check(call(handle, lent, count, _native.byref(answer)))
             return _answer(answer)
+
+        return self._evaluate(work)
 
     def roll(
         self,
@@ -389,17 +430,29 @@ class Rules:
         lent, given = _lend(misses)
         answer = _native.Answer()
         library, name, into = _native.library, table.encode(), _native.byref(answer)
-        with self._lock:
+
+        def work(handle: _native.Handle) -> Answer:
             if on is None:
-                status = library.cairn_roll(self._handle, name, count, seed, lent, given, into)
+                status = library.cairn_roll(handle, name, count, seed, lent, given, into)
             else:
-                self._begin(on, fields or {}, now_ms, seed, player, {}, {})
-                status = library.cairn_roll_begun(self._handle, name, count, lent, given, into)
+                self._begin(handle, on, fields or {}, now_ms, seed, player, {}, {})
+                status = library.cairn_roll_begun(handle, name, count, lent, given, into)
             _check(status)
             return _answer(answer)
 
+        return self._evaluate(work)
+
+    def _evaluate(self, work: Callable[[_native.Handle], Answer]) -> Answer:
+        with self._handle.lock:
+            if not self._handle.depth:
+                return self._handle.call(work)
+            # An interrupted call still needs its context and its result.
+            with self.pinned() as pin:
+                return pin._evaluate(work)
+
+    @staticmethod
     def _begin(
-        self,
+        handle: _native.Handle,
         on: str,
         fields: Mapping[str, Plain],
         now_ms: int | None,
@@ -408,7 +461,7 @@ class Rules:
         rates: Mapping[str, int],
         active: Mapping[str, bool],
     ) -> None:
-        library, handle = _native.library, self._handle
+        library = _native.library
         now = _time.time_ns() // 1_000_000 if now_ms is None else now_ms
         _check(library.cairn_begin(handle, on.encode(), now, seed, player_id(player)))
         for name, value in fields.items():

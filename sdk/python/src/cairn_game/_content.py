@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import operator
+import os
 import weakref
 from collections.abc import Iterator, Mapping
 from ctypes import byref, c_ubyte
+from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import _native
@@ -75,10 +77,11 @@ class Content:
         check(call(self._pinned, name.encode(), None, player_id(player), now_ms, *into))
         return Resolved(_items(cell) if cell.kind == _LIST else decode(cell.text), decode(variant))
 
-    def file(self, path: str) -> memoryview:
+    def file(self, path: str | os.PathLike[str]) -> memoryview:
         """Return a read-only view of a file, by a path such as ``config/server.yaml``."""
         file = _native.File()
-        check(library.cairn_content_file(self._pinned, path.encode(), byref(file)))
+        name = path.as_posix() if isinstance(path, PurePath) else os.fspath(path)
+        check(library.cairn_content_file(self._pinned, name.encode(), byref(file)))
         borrowed: Any = (c_ubyte * file.length).from_address(file.data)
         # The view and its slices refer to the array, which keeps the version mapped.
         borrowed.content = self

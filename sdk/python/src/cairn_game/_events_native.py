@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import os
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from ctypes import (
@@ -110,6 +111,7 @@ class SharedHandle:
         self._lock = threading.RLock()
         self._raw, self._users, self._closed = Handle(), 0, False
         check(self.function(opener)(*arguments, byref(self._raw)))
+        self._unfreed, self._flushed, self._deadline = iter([self._raw]), False, 0.0
 
     def function(self, name: str) -> Callable[..., int]:
         """Return ``cairn_KIND_NAME``."""
@@ -117,22 +119,25 @@ class SharedHandle:
         return found
 
     @contextmanager
-    def borrow(self) -> Iterator[Handle]:
-        """Keep the handle and its last result allocated."""
+    def borrow(self, *, closing: bool = False) -> Iterator[Handle]:
+        """Keep the handle and its last result allocated. Only ``closing`` admits a closed one."""
         if self._process != os.getpid():
             raise EventsError(Status.REFUSED, f"open a new {self._kind} after a fork")
         with self._lock:
             self._users += 1
         try:
-            if self._closed:
+            if self._closed and not closing:
                 raise EventsError(Status.REFUSED, f"the {self._kind} is closed")
             yield self._raw
         finally:
             with self._lock:
                 self._users -= 1
-                if self._closed and not self._users:
-                    raw, self._raw = self._raw, Handle()
-                    self.function("close")(raw, 0)
+                is_last = self._closed and not self._users
+                if is_last:
+                    self._raw = Handle()
+            if is_last and (raw := next(self._unfreed, None)):
+                # A call that overlapped `close` may have queued something after the flush.
+                self.function("close")(raw, millis(max(self._deadline - time.monotonic(), 0)))
 
     def call(self, name: str, *arguments: object) -> None:
         """Call ``cairn_KIND_NAME`` on the handle."""
@@ -140,11 +145,13 @@ class SharedHandle:
             check(self.function(name)(raw, *arguments))
 
     def close(self, timeout_ms: int) -> None:
-        """Refuse further calls, and flush."""
-        if self._process == os.getpid():
-            with self.borrow() as raw:
-                self._closed = True
-                check(self.function("flush")(raw, timeout_ms))
+        """Refuse further calls, and flush, also if this interrupts another ``close``."""
+        if self._process == os.getpid() and not self._flushed:
+            with self.borrow(closing=True) as raw:
+                self._deadline, self._closed = time.monotonic() + timeout_ms / 1000, True
+                status = self.function("flush")(raw, timeout_ms) if raw else Status.OK
+                self._flushed = True
+                check(status)
 
 
 def _declare() -> None:

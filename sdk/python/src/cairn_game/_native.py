@@ -262,6 +262,7 @@ def _load() -> CDLL:
         "cairn_open": (text, text, text, text, text, POINTER(Handle)),
         "cairn_open_pinned": (Handle, POINTER(Handle)),
         "cairn_tick": (Handle, POINTER(c_bool)),
+        "cairn_update": (Handle, POINTER(c_bool)),
         "cairn_idle": (Handle,),
         "cairn_signal": (Handle, c_bool, text),
         "cairn_live": (Handle, POINTER(Version)),

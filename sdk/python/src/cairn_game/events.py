@@ -116,25 +116,38 @@ class _Client(abc.ABC, Generic[_Item]):
     ) -> None:
         self._handle = native.SharedHandle(kind, opener, encode(os.fspath(agent or "")), *arguments)
         # Held until a result is copied, because the next poll frees it.
-        self._polling = threading.Lock()
-        self._finalizer = weakref.finalize(self, self._handle.close, millis(_CLOSE_TIMEOUT))
+        self._polling, self._is_polling = threading.RLock(), False
+        weakref.finalize(self, self._handle.close, millis(_CLOSE_TIMEOUT))
         _fork.clients[id(self)] = self
 
     @abc.abstractmethod
     def _next(self, handle: Handle, wait_ms: int) -> _Item | None: ...
 
     def poll(self, timeout: float = 0) -> _Item | None:
-        """Take the next item, if one is waiting or arrives within the timeout."""
+        """Take the next item, if one is waiting or arrives within the timeout.
+
+        In a signal handler that has interrupted another poll, it returns None at once.
+        """
         deadline = time.monotonic() + timeout
         while True:
             item, wait_ms = None, millis(min(timeout, _WAIT_SLICE))
             # Borrowing fails after a fork, where the lock may never be released.
             with self._handle.borrow() as handle:
-                if self._polling.acquire(timeout=wait_ms / 1000):
-                    try:
-                        item = self._next(handle, wait_ms)
-                    finally:
+                try:
+                    if self._polling.acquire(timeout=wait_ms / 1000):
+                        if self._is_polling:
+                            return None
+                        try:
+                            self._is_polling = True
+                            item = self._next(handle, wait_ms)
+                        finally:
+                            self._is_polling = False
+                finally:
+                    # A handler may raise before the result of `acquire` is known.
+                    try:  # noqa: SIM105 - it could also interrupt `suppress`
                         self._polling.release()
+                    except RuntimeError:
+                        pass
             timeout = deadline - time.monotonic()
             if item is not None or timeout <= 0:
                 return item
@@ -159,10 +172,11 @@ class _Client(abc.ABC, Generic[_Item]):
         return Health(health.pending, health.problem.decode() or None)
 
     def close(self, timeout: float = _CLOSE_TIMEOUT) -> None:
-        """Flush, and close even if that fails. This also happens when the process exits."""
-        timeout_ms = millis(timeout)
-        if self._finalizer.detach():
-            self._handle.close(timeout_ms)
+        """Flush, and close even if that fails. This also happens when the process exits.
+
+        Any thread or signal handler may call it.
+        """
+        self._handle.close(millis(timeout))
 
     def __enter__(self: _Self) -> _Self:
         return self

@@ -93,6 +93,8 @@ public static class Driver
     private static string Answer(Rules rules, string kind, string what, IDictionary<string, string> words, IList<Miss> misses)
     {
         if (kind == "tick") return rules.Tick() ? "changed" : "unchanged";
+        if (kind == "update") return rules.Update() ? "changed" : "unchanged";
+        if (kind == "share") return Contract.Share(rules);
         if (kind == "idle")
         {
             rules.Idle();
@@ -149,7 +151,7 @@ public static class Driver
             }
             if (!places.TryGetValue(place, out Rules rules))
             {
-                string[] scope = place.Split('/');
+                string[] scope = place == "host" ? new[] { Rules.Host, Rules.Host } : place.Split('/');
                 places[place] = rules = new Rules(arguments[0], arguments[1], scope[0], scope[1]);
                 if (rules.SchemaHash != Schema.Hash) return 3;
             }
@@ -162,6 +164,11 @@ public static class Driver
             if (all[0] == "fail")
             {
                 using (rules) return 1;
+            }
+            if (all[0] == "stop")
+            {
+                Contract.CloseAtExit(rules);
+                return 0;
             }
             string answer;
             try { answer = Answer(rules, all[0], all[1], words, misses); }

@@ -9,7 +9,7 @@
 #include "cairn.hpp"
 #include "earlier.hpp"
 
-static std::size_t allocations = 0;
+static thread_local std::size_t allocations = 0;
 
 void* operator new(std::size_t bytes) {
     ++allocations;

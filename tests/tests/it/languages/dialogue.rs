@@ -1,6 +1,7 @@
 //! A driver of the shared cases that answers one request at a time.
 
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
+use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
@@ -13,8 +14,17 @@ pub(super) struct Dialogue {
 }
 
 impl Dialogue {
-    pub(super) fn start(project: &Project, mut driver: Command) -> Result<Dialogue> {
-        driver.args([project.ready_field("/nodes/0/state")?, project.ready_field("/channel")?]);
+    pub(super) fn start(project: &Project, driver: Command) -> Result<Dialogue> {
+        Dialogue::start_in(Path::new(project.ready_field("/nodes/0/state")?), project, driver)
+    }
+
+    /// Like [`Dialogue::start`], with another state directory.
+    pub(super) fn start_in(
+        state: &Path,
+        project: &Project,
+        mut driver: Command,
+    ) -> Result<Dialogue> {
+        driver.arg(state).arg(project.ready_field("/channel")?);
         let mut child = driver.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let responses = BufReader::new(child.stdout.take().context("no output")?).lines();
         Ok(Dialogue { child, responses })

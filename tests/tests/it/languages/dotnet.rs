@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
-use super::{Project, events, pins, run, shared_rules, starter_rules, tools};
+use super::{Project, contract, events, pins, run, shared_rules, starter_rules, tools};
 
 const NO_FEEDS: &str = "<configuration><packageSources><clear/></packageSources></configuration>";
 
@@ -33,6 +33,7 @@ fn dotnet_passes_the_manual_the_shared_cases_and_events() -> Result<()> {
     for (file, text) in [
         ("Driver.cs", include_str!("Driver.cs")),
         ("ContentDriver.cs", include_str!("ContentDriver.cs")),
+        ("Contract.cs", include_str!("Contract.cs")),
         ("EventsDriver.cs", include_str!("EventsDriver.cs")),
         ("Program.cs", include_str!("Program.cs")),
     ] {
@@ -46,6 +47,7 @@ fn dotnet_passes_the_manual_the_shared_cases_and_events() -> Result<()> {
         anyhow::Ok(driver)
     };
     events::check_wrapper(&project, &|| driver("EventsDriver"))?;
+    contract::check(&project, driver("Driver")?)?;
     project.run_cases(&|| driver("Driver"))?;
     pins::check(&project, driver("Driver")?)
 }

@@ -1,10 +1,13 @@
 // Answers the shared cases with cairn.hpp and the types that `cairn codegen` wrote.
+#include <atomic>
+#include <chrono>
 #include <map>
 #include <memory>
 #include <cstdlib>
 #include <iostream>
 #include <sstream>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "cairn.hpp"
@@ -105,9 +108,40 @@ static bool begin(cairn::Rules& rules, const std::string& on, const Words& words
     return true;
 }
 
+/// Two threads get their own answers or errors, until the version has changed.
+static std::string share(cairn::Rules& rules) {
+    std::atomic<bool> changed{false}, wrong{false};
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
+    const auto work = [&](std::uint32_t caller) {
+        for (int answers = 0; !changed && std::chrono::steady_clock::now() < deadline;) {
+            if (!rules.begin("login", 1, 1, 1) || !rules.rate("logins", caller)) continue;
+            const auto found = rules.decide();
+            std::this_thread::yield();
+            if (!found) continue;
+            if (decided(found, {}).find("logins=" + std::to_string(caller)) == std::string::npos) wrong = true;
+            if (++answers > 100 && rules.update()) changed = true;
+        }
+    };
+    std::thread other(work, 1U);
+    work(2);
+    other.join();
+    return wrong ? "another thread's answer" : "shared";
+}
+
 static std::string answer(cairn::Rules& rules, const std::string& kind, const std::string& what, const Words& words,
                           cairn::Misses& misses) {
-    if (kind == "tick") return rules.tick() ? "changed" : "unchanged";
+    cairn_status status;
+    if (kind == "tick") return rules.tick(&status) ? "changed" : status == CAIRN_OK ? "unchanged" : "refused";
+    if (kind == "update") return rules.update() ? "changed" : "unchanged";
+    if (kind == "share") return share(rules);
+    if (kind == "stop") {
+        static cairn::Rules until_exit = std::move(rules);
+        std::atexit([] {
+            until_exit.close();
+            std::cout << (until_exit.idle() || until_exit.param("coins") ? "open" : "closed") << std::endl;
+        });
+        std::exit(0);
+    }
     if (kind == "idle") return rules.idle() ? "idle" : "refused";
     if (kind == "fail") {
         static cairn::Rules until_exit;
@@ -171,6 +205,7 @@ int main(int count, char** arguments) {
             else misses.entries.push_back({name.substr(5, dot - 5), name.substr(dot + 1), static_cast<std::uint32_t>(std::stoul(value))});
         }
         cairn::Rules& rules = places[place];
+        if (place == "host") place = CAIRN_HOST "/" CAIRN_HOST;
         const auto slash = place.find('/');
         const std::string zone = place.substr(0, slash), shard = place.substr(slash + 1);
         if (!rules.is_open() && rules.open(arguments[1], arguments[2], zone.c_str(), shard.c_str()) != CAIRN_OK) {

@@ -9,9 +9,10 @@ import os
 import sys
 from decimal import Decimal
 
-from cairn_game import Answer, Drop, Kind, Misses, Plain, Rules, RulesError, Value
+from cairn_game import HOST, Answer, Drop, Kind, Misses, Plain, Rules, RulesError, Value
 
 from content import check_borrowing, read, read_for
+from contract import share, stop
 
 ZONES = ("meadow", "crypt", "reef")
 
@@ -107,6 +108,16 @@ def answer(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Mi
     )
 
 
+def follow(rules: Rules, kind: str) -> str:
+    """Answer a line that may change the version."""
+    if kind == "share":
+        return share(rules)
+    try:
+        return "changed" if (rules.tick() if kind == "tick" else rules.update()) else "unchanged"
+    except RulesError:
+        return "refused"
+
+
 def fail(rules: Rules, how: str) -> None:
     """End with an error, and close the rules on the way."""
     if how == "exiting":
@@ -167,19 +178,19 @@ def main() -> None:
             _, table, entry = name.split(".")
             misses[table, entry] = int(words.pop(name))
         if place not in places:
-            zone, shard = place.split("/")
+            zone, shard = (HOST, HOST) if place == "host" else place.split("/")
             places[place] = Rules(state, channel, zone=zone, shard=shard)
         if kind == "idle":
             places[place].idle()
             continue
-        if kind == "tick":
-            print("changed" if places[place].tick() else "unchanged", flush=True)
+        if kind in ("tick", "update", "share"):
+            print(follow(places[place], kind), flush=True)
             continue
         if kind == "pin":
             places[what] = places[place].pinned()
             print("pinned", flush=True)
             continue
-        if end := {"recover": recover, "fail": fail, "fork": fork}.get(kind):
+        if end := {"recover": recover, "fail": fail, "fork": fork, "stop": stop}.get(kind):
             end(places[place], what)
         try:
             print(answer(places[place], kind, what, words, misses), flush=True)

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
-use super::{Project, cases, events, pins, run, shared_rules, starter_rules, tools};
+use super::{Project, cases, contract, events, pins, run, shared_rules, starter_rules, tools};
 
 const JAR: &str = concat!("cairn-game-", env!("CARGO_PKG_VERSION"), ".jar");
 /// Short-lived JVMs use less CPU without the optimizing compiler.
@@ -36,6 +36,7 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
         java.args(["-cp", &format!("classes:{JAR}")]).args(arguments);
         anyhow::Ok(java)
     };
+    contract::check(&project, java(&["Driver"])?)?;
     let rules = cases().join("rules").display().to_string();
     project.cli()?.ok(&["build", &rules, "--version", "1.0.0", "--out", "cases.bundle"]);
     let as_module =

@@ -9,10 +9,12 @@ import threading
 import unittest
 import warnings
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
+from pathlib import Path, PureWindowsPath
 from uuid import UUID
 
-from cairn_game import Kind, Rules, Value, player_id
+from cairn_game import Kind, Rules, RulesError, Value, player_id
 from cairn_game.events import Consumer, Event, EventsError, Publisher
 
 TIMEOUT = 60
@@ -128,9 +130,20 @@ class _Package(unittest.TestCase):
         self.assertFalse(self.rules.param_for("open", 17))
         self.assertEqual(self.rules.pin().param_for("tiers", 17).variant, "scheduled")
 
+    def test_a_path_may_be_an_object(self) -> None:
+        with self.assertRaisesRegex(RulesError, "missing-bundle"):
+            Rules(Path("no-agent"), "cases/dev", bundle=Path("missing-bundle"))
+        content, name = self.rules.pin(), "config/server.yaml"
+        for path in (Path(name), PureWindowsPath(name)):
+            self.assertEqual(content.file(path), content.file(name))
+
     def test_a_worker_does_not_inherit_held_locks(self) -> None:
-        with self.rules._lock:
-            self.run_worker(self.rules.tick)
+        with ThreadPoolExecutor(1) as other:
+            other.submit(self.rules._handle.lock.acquire).result()
+            try:
+                self.run_worker(self.rules.tick)
+            finally:
+                other.submit(self.rules._handle.lock.release)
         with Publisher() as publisher, publisher._polling:
             self.run_worker(lambda: self.assertRaisesRegex(EventsError, "fork", publisher.poll))
         self.rules.tick()

@@ -102,6 +102,10 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
                 return eval();
             case "tick":
                 return rules.tick() ? "changed" : "unchanged";
+            case "update":
+                return rules.update() ? "changed" : "unchanged";
+            case "share":
+                return Contract.share(rules);
             case "idle":
                 rules.idle();
                 return "idle";
@@ -160,9 +164,14 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
                 }
             });
             Rules rules = scopes.computeIfAbsent(words.remove("at"), at -> {
-                var options = new Rules.Options().zone(at.split("/", 2)[0]).shard(at.split("/", 2)[1]);
+                String[] scope = at.equals("host") ? new String[] {Rules.HOST, Rules.HOST} : at.split("/", 2);
+                var options = new Rules.Options().zone(scope[0]).shard(scope[1]);
                 return Rules.open(Path.of(arguments[0]), arguments[1], options);
             });
+            if (all[0].equals("stop")) {
+                Contract.closeAtExit(rules);
+                System.exit(0);
+            }
             if (all[0].equals("pin")) {
                 scopes.put(all[1], rules.pinned());
                 System.out.println("pinned");

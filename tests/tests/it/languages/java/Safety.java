@@ -33,7 +33,7 @@ final class Safety {
     private static final Path GAMES = Path.of(System.getenv().getOrDefault("CAIRN_GAMES", ""));
     private static final Duration TIMEOUT = Duration.ofSeconds(60);
 
-    private interface Action {
+    interface Action {
         void run() throws Exception;
     }
 
@@ -43,7 +43,7 @@ final class Safety {
         }
     }
 
-    private static <T> T thrown(Class<T> type, Action action) {
+    static <T> T thrown(Class<T> type, Action action) {
         try {
             action.run();
         } catch (Exception error) {
@@ -114,11 +114,13 @@ final class Safety {
                 var cairn = new ProcessBuilder("bin/cairn", command, "night_luck", "--reason", "test");
                 equal(0, cairn.inheritIO().start().waitFor());
                 Instant deadline = Instant.now().plus(TIMEOUT);
+                rules.begin("login", 0, 0, 0);
                 while (!rules.tick()) {
                     equal(true, Instant.now().isBefore(deadline));
                     Thread.yield();
                 }
                 equal(command.equals("kill"), rules.eval(new Cases.LoginContext()).off().contains("night_luck"));
+                equal(command.equals("kill"), rules.decide().off().contains("night_luck"));
             }
         }
     }
@@ -130,10 +132,7 @@ final class Safety {
         List<Miss> closing = new AbstractList<>() {
             @Override
             public int size() {
-                CompletableFuture.runAsync(() -> {
-                    fails(Status.REFUSED, "another thread", rules::tick);
-                    rules.close();
-                }).join();
+                CompletableFuture.runAsync(rules::close).join();
                 return 0;
             }
 

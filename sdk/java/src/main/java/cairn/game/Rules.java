@@ -16,16 +16,26 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.OptionalLong;
 import java.util.UUID;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Function;
 
 /**
- * The rules of one channel. It serves one thread at a time and refuses overlapping calls, so open one for each
- * evaluating thread.
+ * The rules of one channel. Threads and tasks may share it: calls take turns, and each caller gets its own answer.
+ * To evaluate in parallel, open one for each thread.
+ *
+ * {@snippet :
+ * Rules rules = Rules.open(games, "my_game/prod", new Rules.Options().zone(Rules.HOST).shard(Rules.HOST));
+ * rules.update(); // Once a frame.
+ * Answer answer = rules.begin("wave_start", nowMs, seed, player).set("players", 4).decide();
+ * }
  *
  * <p>A failed call throws {@link CairnException}, and a call after {@link #close} throws
  * {@link IllegalStateException}. Every {@code long} is a valid seed or player id.
  */
 public final class Rules implements AutoCloseable {
+    /** In place of a zone or shard, selects that of the host's agent. */
+    public static final String HOST = "@host";
+
     /** Linked on first use, so that {@link Rules#playerId(UUID)} works without the library. */
     private static final class C {
         static final MethodHandle OPEN =
@@ -36,6 +46,7 @@ public final class Rules implements AutoCloseable {
                 Native.link("cairn_release", FunctionDescriptor.ofVoid(ADDRESS, JAVA_BOOLEAN)), 1, false);
         static final MethodHandle IDLE = Native.function("cairn_idle", ADDRESS);
         static final MethodHandle TICK = Native.function("cairn_tick", ADDRESS, ADDRESS);
+        static final MethodHandle UPDATE = Native.function("cairn_update", ADDRESS, ADDRESS);
         static final MethodHandle SIGNAL = Native.function("cairn_signal", ADDRESS, JAVA_BOOLEAN, ADDRESS);
         static final MethodHandle LIVE = Native.function("cairn_live", ADDRESS, ADDRESS);
         static final MethodHandle BACKEND = Native.function("cairn_rules_backend", ADDRESS, ADDRESS);
@@ -66,13 +77,13 @@ public final class Rules implements AutoCloseable {
         /** Starts without a zone, a shard or a bundle. */
         public Options() {}
 
-        /** Selects the parameter overrides of a zone. */
+        /** Selects the parameter overrides of a zone. {@link Rules#HOST} is the agent's own. */
         public Options zone(String zone) {
             this.zone = zone;
             return this;
         }
 
-        /** Selects the parameter overrides of a shard. */
+        /** Selects the parameter overrides of a shard. {@link Rules#HOST} is the agent's own. */
         public Options shard(String shard) {
             this.shard = shard;
             return this;
@@ -87,9 +98,25 @@ public final class Rules implements AutoCloseable {
 
     private final Handle handle;
     /** One flag, shared with the destructor, which must not refer to this object. */
-    private final boolean[] finished = {false};
+    private final boolean[] finished;
+    /** Held during a call, and until its result is copied. */
+    private final ReentrantLock lock;
+    private final Drafts drafts;
+    /** The evaluation for which {@code begin} returned this object; otherwise null. */
+    private Drafts.Draft bound;
+
+    private Rules(Rules rules, Drafts.Draft draft) {
+        handle = rules.handle;
+        finished = rules.finished;
+        lock = rules.lock;
+        drafts = rules.drafts;
+        bound = draft;
+    }
 
     private Rules(Handle.Command open) {
+        finished = new boolean[1];
+        lock = new ReentrantLock();
+        drafts = new Drafts();
         MethodHandle isFinished =
                 MethodHandles.insertArguments(MethodHandles.arrayElementGetter(boolean[].class), 0, finished, 0);
         handle = new Handle("Rules", MethodHandles.guardWithTest(isFinished, C.CLOSE, C.RELEASE), true, open);
@@ -112,11 +139,11 @@ public final class Rules implements AutoCloseable {
     }
 
     /**
-     * Returns rules that stay on the version in effect, for one match. Their {@link #tick} applies only kill
+     * Returns rules that stay on the version in effect, for one match. Their {@link #update} applies only kill
      * switches. Closing them reports neither an exit nor a crash.
      */
     public Rules pinned() {
-        return handle.exclusive((rules, _) -> new Rules((out, _) -> (int) C.OPEN_PINNED.invokeExact(rules, out)));
+        return locked((rules, _) -> new Rules((out, _) -> (int) C.OPEN_PINNED.invokeExact(rules, out)));
     }
 
     /** Returns the player id of a UUID, as the HTTP API derives it: the XOR of its halves. */
@@ -138,14 +165,16 @@ public final class Rules implements AutoCloseable {
 
     /**
      * Polls for a new version; call it once a frame. Returns whether the version or the kill switches changed, or a
-     * scheduled override may have begun or ended.
+     * scheduled override may have begun or ended. If a version or a kill switch cannot be loaded, the current rules
+     * stay in effect, while the library logs the cause to standard error, tells the agent and retries.
      */
+    public boolean update() {
+        return poll(C.UPDATE);
+    }
+
+    /** Like {@link #update}, but throws {@link CairnException} if a lasting fault prevents loading. */
     public boolean tick() {
-        return handle.exclusive((rules, arena) -> {
-            MemorySegment changed = arena.allocate(JAVA_BOOLEAN);
-            Native.check((int) C.TICK.invokeExact(rules, changed));
-            return changed.get(JAVA_BOOLEAN, 0);
-        });
+        return poll(C.TICK);
     }
 
     /**
@@ -167,14 +196,14 @@ public final class Rules implements AutoCloseable {
         return describe(C.BACKEND, Backend.BYTES, Backend::read);
     }
 
-    /** Pins the version in effect, to read its content. After a tick that returns true, close it and pin again. */
+    /** Pins the version in effect, to read its content. After an update that returns true, close it and pin again. */
     public Content pin() {
-        return handle.exclusive((rules, _) -> new Content(rules));
+        return locked((rules, _) -> new Content(rules));
     }
 
     /** Reads a parameter's current value, without a player. For text and lists, see {@link #pin}. */
     public Value param(String name) {
-        return handle.exclusive((rules, arena) -> {
+        return locked((rules, arena) -> {
             MemorySegment value = arena.allocate(Value.BYTES, Long.BYTES);
             Native.check(
                     (int) C.PARAM.invokeExact(rules, Native.string(arena, name), 0L, 0L, value, MemorySegment.NULL));
@@ -184,7 +213,7 @@ public final class Rules implements AutoCloseable {
 
     /** Reads a parameter for a player (0 for none), at milliseconds since 1970 (0 for the system clock). */
     public Resolved<Value> paramFor(String name, long player, long nowMs) {
-        return handle.exclusive((rules, arena) -> {
+        return locked((rules, arena) -> {
             MemorySegment value = arena.allocate(Value.BYTES, Long.BYTES);
             MemorySegment variant = arena.allocate(Native.TEXT_BYTES, Long.BYTES);
             Native.check((int) C.PARAM.invokeExact(rules, Native.string(arena, name), player, nowMs, value, variant));
@@ -199,7 +228,7 @@ public final class Rules implements AutoCloseable {
 
     /** Like {@link #rawParam}, for a player and a time: {@code Params.typed(rules.paramsFor(player, nowMs))}. */
     public Function<String, OptionalLong> paramsFor(long player, long nowMs) {
-        return name -> handle.exclusive((rules, arena) -> {
+        return name -> locked((rules, arena) -> {
             MemorySegment value = arena.allocate(Value.BYTES, Long.BYTES);
             int status = (int) C.PARAM.invokeExact(
                     rules, Native.string(arena, name), player, nowMs, value, MemorySegment.NULL);
@@ -221,10 +250,19 @@ public final class Rules implements AutoCloseable {
 
     /**
      * Begins an evaluation by name, of a trigger or of {@code timer.NAME}, at a time in milliseconds since 1970.
-     * Set every field next, then call {@link #decide()} before the next tick.
+     * Set every field next, then call {@link #decide()}, which uses the version that is then in effect.
+     *
+     * <p>The result is a view of these rules that continues this evaluation, on any thread and beside any others.
+     * Use it in asynchronous tasks, and to decide again on shared rules. Calls on the original object continue the
+     * calling thread's evaluation or, with a single caller, the latest one. Closing either object closes both.
      */
     public Rules begin(String on, long nowMs, long seed, long player) {
-        return run((rules, arena) -> (int) C.BEGIN.invokeExact(rules, Native.string(arena, on), nowMs, seed, player));
+        Handle.Command begin =
+                (rules, arena) -> (int) C.BEGIN.invokeExact(rules, Native.string(arena, on), nowMs, seed, player);
+        return locked((rules, arena) -> {
+            bound = null;
+            return new Rules(this, drafts.begin(begin, rules, arena));
+        });
     }
 
     /** Begins an evaluation for a player with a UUID; see {@link #playerId(UUID)}. */
@@ -234,7 +272,8 @@ public final class Rules implements AutoCloseable {
 
     /** Sets a field to a raw value: an integer, a decimal times 1,000,000, milliseconds or an enum index. */
     public Rules set(String field, long raw) {
-        return run((rules, arena) -> (int) C.SET.invokeExact(rules, Native.string(arena, field), raw));
+        return input(Drafts.Kind.FIELD, field, (rules, arena) ->
+                (int) C.SET.invokeExact(rules, Native.string(arena, field), raw));
     }
 
     /** Sets a field of the type bool. */
@@ -244,19 +283,20 @@ public final class Rules implements AutoCloseable {
 
     /** Sets a field from a string: {@code 12}, {@code 1.25}, {@code 1m30s}, {@code crypt}. */
     public Rules set(String field, String text) {
-        return run((rules, arena) ->
+        return input(Drafts.Kind.FIELD, field, (rules, arena) ->
                 (int) C.SET_TEXT.invokeExact(rules, Native.string(arena, field), Native.string(arena, text)));
     }
 
     /** Sets a counter: how often its trigger occurred for the player within its window. */
     public Rules rate(String counter, int count) {
-        return run((rules, arena) ->
+        return input(Drafts.Kind.COUNTER, counter, (rules, arena) ->
                 (int) C.RATE.invokeExact(rules, Native.string(arena, counter), Native.unsigned("count", count)));
     }
 
     /** Sets whether a timer is active, overriding its schedule. */
     public Rules active(String timer, boolean active) {
-        return run((rules, arena) -> (int) C.ACTIVE.invokeExact(rules, Native.string(arena, timer), active));
+        return input(Drafts.Kind.TIMER, timer, (rules, arena) ->
+                (int) C.ACTIVE.invokeExact(rules, Native.string(arena, timer), active));
     }
 
     /** Evaluates the rules on the context started by {@code begin}. */
@@ -266,7 +306,7 @@ public final class Rules implements AutoCloseable {
 
     /** Evaluates the rules on the context started by {@code begin}, with the player's pity counters. */
     public Answer decide(List<Miss> misses) {
-        return answer(misses, (rules, _, pity, pityCount, out) ->
+        return answerBegun(misses, (rules, _, pity, pityCount, out) ->
                 (int) C.DECIDE.invokeExact(rules, pity, pityCount, out));
     }
 
@@ -278,11 +318,11 @@ public final class Rules implements AutoCloseable {
 
     /** Rolls a loot table. The context started by {@code begin} gives the seed and decides conditional entries. */
     public Answer rollBegun(String table, int count, List<Miss> misses) {
-        return answer(misses, (rules, arena, pity, pityCount, out) -> (int) C.ROLL_BEGUN.invokeExact(
+        return answerBegun(misses, (rules, arena, pity, pityCount, out) -> (int) C.ROLL_BEGUN.invokeExact(
                 rules, Native.string(arena, table), Native.unsigned("count", count), pity, pityCount, out));
     }
 
-    /** Declares that the game stops ticking on purpose. Until the next {@link #tick}, it does not count as hung. */
+    /** Declares that the game stops ticking on purpose. Until the next {@link #update}, it does not count as hung. */
     public void idle() {
         run((rules, _) -> (int) C.IDLE.invokeExact(rules));
     }
@@ -292,27 +332,64 @@ public final class Rules implements AutoCloseable {
      * block or a shutdown hook.
      */
     public void finish() {
-        finished[0] = true;
-        close();
+        // Waits for a running call, so that the report is sent before the process can exit.
+        lock.lock();
+        try {
+            finished[0] = true;
+            close();
+        } finally {
+            lock.unlock();
+        }
     }
 
     /**
-     * Releases the channel. Any thread may call it, more than once. Answers and pinned content stay valid. It also
-     * runs after an exception, so health gates count a crash if the process then fails: see
-     * {@link #finish}.
+     * Releases the channel. Any thread or shutdown hook may call it, more than once. A running call completes, and
+     * answers and pinned content stay valid. It also runs after an exception, so health gates count a crash if the
+     * process then fails: see {@link #finish}.
      */
     @Override
     public void close() {
         handle.close();
     }
 
-    private Rules run(Handle.Command command) {
-        handle.exclusive(Handle.checked(command));
-        return this;
+    private <T> T locked(Handle.Call<T> call) {
+        lock.lock();
+        try {
+            return handle.shared(call);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    private void run(Handle.Command command) {
+        locked(Handle.checked(command));
+    }
+
+    private boolean poll(MethodHandle function) {
+        return locked((rules, arena) -> {
+            MemorySegment out = arena.allocate(JAVA_BOOLEAN);
+            Native.check((int) function.invokeExact(rules, out));
+            boolean changed = out.get(JAVA_BOOLEAN, 0);
+            if (changed) {
+                drafts.unload();
+            }
+            return changed;
+        });
+    }
+
+    private Drafts.Draft draft() {
+        return bound != null ? bound : drafts.find();
+    }
+
+    private Rules input(Drafts.Kind kind, String name, Handle.Command set) {
+        return locked((rules, arena) -> {
+            drafts.set(draft(), kind, name, set, rules, arena);
+            return this;
+        });
     }
 
     private <T> T describe(MethodHandle function, int bytes, Function<MemorySegment, T> read) {
-        return handle.exclusive((rules, arena) -> {
+        return locked((rules, arena) -> {
             MemorySegment out = arena.allocate(bytes, Long.BYTES);
             Native.check((int) function.invokeExact(rules, out));
             return read.apply(out);
@@ -324,8 +401,15 @@ public final class Rules implements AutoCloseable {
                 throws Throwable;
     }
 
+    private Answer answerBegun(List<Miss> misses, Evaluation evaluation) {
+        return answer(misses, (rules, arena, pity, pityCount, out) -> {
+            drafts.load(draft(), rules, arena);
+            return evaluation.apply(rules, arena, pity, pityCount, out);
+        });
+    }
+
     private Answer answer(List<Miss> misses, Evaluation evaluation) {
-        return handle.exclusive((rules, arena) -> {
+        return locked((rules, arena) -> {
             MemorySegment pity = Miss.write(arena, misses);
             MemorySegment out = arena.allocate(Answer.BYTES, Long.BYTES);
             Native.check(evaluation.apply(rules, arena, pity, pity.byteSize() / Miss.BYTES, out));

@@ -1,0 +1,118 @@
+import cairn.game.CairnException;
+import cairn.game.EventConsumer;
+import cairn.game.EventPublisher;
+import cairn.game.Rules;
+import cairn.generated.Cases;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.LongConsumer;
+
+/** The requests of contract.rs. Each caller passes its own number as the field {@code born}, which the rules return. */
+final class Contract {
+    private static Rules begin(Rules rules, long caller) {
+        return rules.begin("boss_kill", 1, 1, 1).set("born", caller).set("level", 10).set("zone", "crypt");
+    }
+
+    private static void decide(Rules rules, long caller) {
+        rules.set("first", false);
+        rules.set("took", 0);
+        rules.set("share", 0);
+        Safety.equal(caller, rules.decide().outcomes().getFirst().raw("born").getAsLong());
+    }
+
+    private static void elsewhere(Runnable work) {
+        CompletableFuture.runAsync(work, Thread.ofPlatform()::start).join();
+    }
+
+    private static void oneCaller(Rules rules) {
+        Safety.thrown(CairnException.class, rules::decide);
+        begin(rules, 1);
+        Safety.thrown(CairnException.class, () -> rules.set("level", 101));
+        elsewhere(() -> decide(rules, 1));
+        decide(rules.set("born", 2), 2);
+        elsewhere(() -> begin(rules, 3));
+        decide(rules, 3);
+        Safety.thrown(CairnException.class, () -> rules.begin("nobody", 1, 1, 1));
+        Safety.thrown(CairnException.class, rules::decide);
+    }
+
+    private static void interleave(Rules rules) {
+        begin(rules, 1);
+        elsewhere(() -> begin(rules, 2));
+        decide(rules, 1);
+
+        Rules first = begin(rules, 3);
+        Rules second = begin(rules, 4);
+        elsewhere(() -> Safety.thrown(CairnException.class, () -> rules.set("first", false)));
+        elsewhere(() -> decide(first, 3));
+        decide(second, 4);
+        decide(first, 3);
+    }
+
+    private static void work(Rules rules, long caller) {
+        begin(rules, caller);
+        Thread.yield();
+        decide(rules, caller);
+        Safety.equal(Cases.Schema.HASH, rules.live().schema());
+    }
+
+    /** Runs an action while two platform threads and two virtual ones repeat their work. */
+    private static void beside(LongConsumer work, Runnable action) {
+        var stop = new AtomicBoolean();
+        var workers = new ArrayList<CompletableFuture<Void>>();
+        for (int caller : List.of(1, 2, 3, 4)) {
+            var busy = new CompletableFuture<Void>();
+            Thread.Builder thread = caller > 2 ? Thread.ofVirtual() : Thread.ofPlatform().daemon();
+            workers.add(CompletableFuture.runAsync(() -> {
+                for (int round = 0; !stop.get(); round++) {
+                    work.accept(caller);
+                    if (round == 50) {
+                        busy.complete(null);
+                    }
+                }
+            }, thread::start));
+            CompletableFuture.anyOf(busy, workers.getLast()).join();
+        }
+        action.run();
+        stop.set(true);
+        workers.forEach(CompletableFuture::join);
+    }
+
+    static String share(Rules rules) {
+        oneCaller(rules);
+        interleave(rules);
+        try (Rules pin = rules.pinned()) {
+            begin(rules, 5);
+            begin(pin, 6);
+            beside(caller -> work(caller == 1 ? pin : rules, caller), () -> {
+                Instant deadline = Instant.now().plusSeconds(60);
+                while (!rules.update() && Instant.now().isBefore(deadline)) {
+                    Thread.yield();
+                }
+            });
+            decide(rules, 5);
+            decide(pin, 6);
+        }
+        return "shared";
+    }
+
+    static void closeAtExit(Rules rules) {
+        List<Runnable> closes = List.of(rules::close, rules.pinned()::close, rules.pin()::close,
+                EventPublisher.open()::close, EventConsumer.open("exiting")::close);
+        LongConsumer work = caller -> {
+            try {
+                work(rules, caller);
+            } catch (IllegalStateException _) {
+                Thread.yield();
+            }
+        };
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+            beside(work, () -> closes.forEach(Runnable::run));
+            Safety.thrown(IllegalStateException.class, rules::decide);
+            System.out.println("closed");
+        }));
+    }
+}
