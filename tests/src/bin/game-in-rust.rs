@@ -1,14 +1,14 @@
 //! How many monsters come with the next wave?
 
-use cairn_sdk::{Context, Outcome, Reader};
+use cairn_sdk::{Context, Outcome, Reader, host_scope};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let games = std::env::var("CAIRN_GAMES")?;
-    let mut rules = Reader::open(games.as_ref(), "my_game/dev")?;
+    let mut rules = Reader::open_at(games.as_ref(), "my_game/dev", host_scope())?;
     let mut outcome = Outcome::new();
 
     // Once a frame:
-    rules.tick()?;
+    rules.update();
     let version = rules.pin();
 
     // When a wave starts:

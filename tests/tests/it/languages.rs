@@ -310,6 +310,7 @@ fn go_passes_shared_cases() -> Result<()> {
     std::fs::create_dir(project.path().join("events"))?;
     project.write("events/main.go", include_str!("languages/events.go"))?;
     project.write("events/main_test.go", include_str!("languages/events_test.go"))?;
+    project.write("events/rules_test.go", include_str!("languages/rules_test.go"))?;
     go(&project, &["test", "-vet=all", "-count=1", "-timeout=2m", "./events"])?;
     go(&project, &["build", "-o", "events/driver", "./events"])?;
     let driver = || project.command(project.path().join("events/driver"));
@@ -341,6 +342,11 @@ fn typescript_passes_shared_cases() -> Result<()> {
         .args(["--target", "es2022", "--module", "node16", "--typeRoots"])
         .arg(compiler.join("@types"));
     run(compile.args(["driver.ts", "events.ts", "events.test.ts", "rules.test.ts"]))?;
+    project.write("commonjs.ts", include_str!("languages/commonjs.ts"))?;
+    let mut check = project.command(node())?;
+    check.arg(compiler.join("typescript/bin/tsc")).arg("--typeRoots").arg(compiler.join("@types"));
+    check.args(["--module", "commonjs", "--strict", "--noEmit", "--skipDefaultLibCheck"]);
+    run(check.arg("commonjs.ts"))?;
     let script = |file: &str| -> Result<Command> {
         let mut command = project.command(node())?;
         command.arg(file);
@@ -364,7 +370,7 @@ fn typescript_passes_eslint() -> Result<()> {
     let mut lint = Command::new(node());
     lint.current_dir(WORKSPACE).arg(tools("eslint").join("node_modules/eslint/bin/eslint.js"));
     lint.args(["--max-warnings=0", "--config"]).arg(config);
-    run(lint.args(["sdk/node/src", "tests/tests/it/languages/{events,rules}*.ts"])).map(drop)
+    run(lint.args(["sdk/node/src", "tests/tests/it/languages/{commonjs,events,rules}*.ts"])).map(drop)
 }
 
 fn node() -> OsString {
@@ -465,6 +471,7 @@ fn python_doc_examples_work() -> Result<()> {
     let site = project.path().join("site").into_os_string();
     let environment = [("PIP_TARGET", site.clone()), ("PYTHONPATH", site)];
     project.run_docs("Python", &environment, &[])?;
+    project.run_docs("A server without frames", &environment, &[])?;
     project.run_docs_in(events::MANUAL, "Python", &environment, &[])
 }
 
