@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use cairn_agent::agent::AgentHandle;
+use cairn_agent::agent::{AgentHandle, Listener};
 use cairn_agent::descriptors;
 use cairn_trust::tls::HttpsServer;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
@@ -28,6 +28,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 const COUNT_MAX: usize = 1_280;
 /// Maximum number of connections for [`probes`]. They are unauthenticated, and must not starve games.
 const PROBES_COUNT_MAX: usize = 64;
+const SOCKET_MODE: u32 = 0o660;
 
 #[derive(Clone)]
 pub struct ApiConfig {
@@ -181,6 +182,7 @@ impl ApiServer {
             addr
         });
         let socket = bound.unix.map(|(listener, path)| {
+            let listener = Restored(api.agent.keep_socket(listener, &path, SOCKET_MODE));
             tasks.push(spawn_unguarded(listener, routes, Front::Unix(api), limits, &stopping));
             path
         });
@@ -261,6 +263,22 @@ impl axum::serve::Listener for NoDelay {
     }
 }
 
+/// The Unix socket, which the agent restores with the games directory.
+struct Restored(Listener);
+
+impl axum::serve::Listener for Restored {
+    type Io = UnixStream;
+    type Addr = tokio::net::unix::SocketAddr;
+
+    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
+        self.0.accept().await
+    }
+
+    fn local_addr(&self) -> std::io::Result<Self::Addr> {
+        self.0.local_addr()
+    }
+}
+
 async fn bind_tcp(addr: SocketAddr, setting: &'static str) -> Result<TcpListener, ApiError> {
     TcpListener::bind(addr).await.map_err(|error| ApiError::Bind {
         setting,
@@ -289,7 +307,7 @@ async fn bind_unix(path: &Path) -> Result<UnixListener, ApiError> {
         fs::remove_file(path).map_err(failed)?;
     }
     let listener = UnixListener::bind(path).map_err(failed)?;
-    fs::set_permissions(path, fs::Permissions::from_mode(0o660)).map_err(failed)?;
+    fs::set_permissions(path, fs::Permissions::from_mode(SOCKET_MODE)).map_err(failed)?;
     Ok(listener)
 }
 

@@ -55,6 +55,7 @@ fn report(flags: u16) -> Report {
     Report {
         freezes_count: 0,
         downloads: Vec::new(),
+        loading: Default::default(),
         runs: Default::default(),
         verdicts: Default::default(),
         name: "game-1".into(),
@@ -288,6 +289,16 @@ fn report_with_freezes_and_downloads() {
     let report =
         Report { level: 7, freezes_count: 603, downloads: vec![download], ..Report::default() };
     let bytes = golden("report-downloads.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_games_that_lack_something() {
+    let [without_kills, fault, missed_override] = ["a", "b", "c"].map(|text| Some(text.into()));
+    let one = cairn_games::Loading { is_awaited: true, without_kills, fault, missed_override };
+    let report =
+        Report { level: 7, loading: [("hunt/prod".into(), one)].into(), ..Report::default() };
+    let bytes = golden("report-loading.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -8,6 +8,7 @@ use cairn_gossip::{Notice, Rollout};
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
+use cairn_types::reader::ReaderState;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -38,6 +39,11 @@ pub trait Host {
     /// Returns the games of a channel, if it has any.
     fn usage(&self, _channel: &str) -> Option<Usage> {
         None
+    }
+
+    /// Returns what a channel's in-process games have loaded.
+    fn readers(&self, _channel: &str) -> Vec<ReaderState> {
+        Vec::new()
     }
 
     /// Returns the scheduled overrides that are in effect on a channel.

@@ -48,7 +48,7 @@ mod supply;
 pub mod survey;
 
 pub use blockers::blocks_version;
-pub use cairn_games::probe;
+pub use cairn_games::{LOAD_WAIT, probe};
 pub use cairn_types::text::name_list;
 #[doc(hidden)]
 pub use defects::Defects;

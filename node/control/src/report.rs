@@ -8,7 +8,7 @@ pub(crate) mod details;
 #[cfg(test)]
 mod tests;
 
-use cairn_games::{GameHealth, LastRun, Lengths, Measurements, Runs, Servers, Verdict};
+use cairn_games::{GameHealth, LastRun, Lengths, Loading, Measurements, Runs, Servers, Verdict};
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
@@ -140,6 +140,8 @@ pub(crate) struct Report {
     pub(crate) freezes_count: u32,
     /// The long downloads of desired versions that are making progress.
     pub(crate) downloads: Vec<Download>,
+    /// By channel. It is not rate-limited, so the report that confirms a change also shows the games that lack it.
+    pub(crate) loading: BTreeMap<String, Loading>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -284,6 +286,16 @@ impl Report {
         self.channels.iter().find(|served| served.channel == channel)
     }
 
+    /// Describes the games of a channel that lack the node's kill switches.
+    pub(crate) fn games_without_kills(&self, channel: &str) -> Option<&String> {
+        self.loading.get(channel)?.without_kills.as_ref()
+    }
+
+    /// Returns the channels on which a game has yet to confirm the last change.
+    pub(crate) fn awaited_channels(&self) -> impl Iterator<Item = &String> {
+        self.loading.iter().filter(|(_, one)| one.is_awaited).map(|(channel, _)| channel)
+    }
+
     pub(crate) fn rollout(&self, channel: &str) -> Option<&Participation> {
         self.rollouts.iter().find(|rollout| rollout.channel == channel)
     }
@@ -347,6 +359,7 @@ impl Report {
                     || self.traffic.pop().is_some()
                     || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
                     || self.reinstated_keys.pop().is_some()
+                    || self.loading.pop_last().is_some()
                     || self.relayed.pop().is_some())
             {
                 continue;
@@ -382,7 +395,10 @@ impl Report {
             (reason, if has_output { output_chars_max } else { chars_max })
         });
         let drift = self.deviations.iter_mut().filter_map(|one| one.drift.as_mut());
-        let long = coded.chain(drift.map(|drift| (drift, output_chars_max)));
+        let games = self.loading.values_mut().flat_map(|one| {
+            one.without_kills.iter_mut().chain(&mut one.fault).chain(&mut one.missed_override)
+        });
+        let long = coded.chain(drift.chain(games).map(|text| (text, output_chars_max)));
         for (reason, chars_max) in long.chain(others.into_iter().map(|reason| (reason, chars_max)))
         {
             if reason.chars().count() > chars_max {
@@ -430,7 +446,8 @@ impl Report {
             &self.last_runs,
             &self.pod_loops,
         );
-        let since_0_8 = (&self.runs, &self.verdicts, self.freezes_count, &self.downloads);
+        let since_0_8 =
+            (&self.runs, &self.verdicts, self.freezes_count, &self.downloads, &self.loading);
         let mut bytes =
             postcard::to_extend(&(fields, tail, &lengths, since_0_8), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -456,6 +473,7 @@ impl Report {
             self.verdicts.is_empty(),
             self.freezes_count == 0,
             self.downloads.is_empty(),
+            self.loading.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -530,6 +548,7 @@ impl Report {
         report.verdicts = take_or_default(rest);
         report.freezes_count = take_or_default(rest);
         report.downloads = take_or_default(rest);
+        report.loading = take_or_default(rest);
         report.rollouts.iter_mut().zip(lengths).for_each(|(part, one)| part.lengths = one);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);

@@ -2,6 +2,7 @@
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
+mod loading;
 pub mod probe;
 mod runs;
 mod timing;
@@ -14,6 +15,7 @@ use cairn_types::error_rate::ErrorSample;
 use cairn_types::liveness::{Lag, Liveness, Server};
 use serde::{Deserialize, Serialize};
 
+pub use self::loading::{LOAD_WAIT, Loading};
 pub use self::runs::counter::{Counter, Snapshot};
 pub use self::runs::ledger::{Ledger, Membership};
 pub use self::runs::watch::{Subject, Verdict, Watch};

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
+use cairn_control::LOAD_WAIT;
 use cairn_control::command::{Goal, State, lockout, unreached};
 use cairn_gossip::Rollout;
 use cairn_merkle::Digest;
@@ -27,7 +28,10 @@ use super::stragglers::Stragglers;
 const LONG_POLL_MIN: Duration = Duration::from_millis(200);
 /// Time that a release gets to propagate before the agent must also serve downloads for its warnings.
 const ADVICE_DELAY: Duration = Duration::from_millis(200);
-const DRIFT_WARNINGS_MAX: usize = 3;
+/// Maximum number of printed findings with one code.
+const WARNINGS_MAX: usize = 3;
+/// Minimum polling interval while games load a version.
+const GAMES_PERIOD: Duration = Duration::from_millis(50);
 
 /// Returns the minimum polling interval while nodes converge: 1 ms per node, because each response lists
 /// all nodes and is built on the event loop that also propagates the release.
@@ -101,16 +105,16 @@ fn warn_locked_out(status: &Status, channel: &str) {
     }
 }
 
-/// A node with drift confirms a version, although it may run an edit or the former value of a secret.
-fn warn_of_drift(status: &Status, channel: &str) {
-    let mut drift = status.findings.iter().filter(|finding| {
-        finding.known_code() == Some(Code::Drift) && finding.channel.as_deref() == Some(channel)
+/// Prints a channel's findings with `code`, in spite of which a node confirms a version.
+fn warn_of(status: &Status, channel: &str, code: Code, subject: &str) {
+    let mut all = status.findings.iter().filter(|finding| {
+        finding.known_code() == Some(code) && finding.channel.as_deref() == Some(channel)
     });
-    for finding in drift.by_ref().take(DRIFT_WARNINGS_MAX) {
+    for finding in all.by_ref().take(WARNINGS_MAX) {
         output::note(&format!("warning: {}", sanitize(&finding.message)));
     }
-    if drift.next().is_some() {
-        output::note("warning: `cairn status` lists more nodes with drift");
+    if all.next().is_some() {
+        output::note(&format!("warning: `cairn status` lists more nodes with {subject}"));
     }
 }
 
@@ -219,7 +223,9 @@ impl Wait {
                     ));
                 }
                 warn_locked_out(&status, &goal.channel);
-                warn_of_drift(&status, &goal.channel);
+                warn_of(&status, &goal.channel, Code::Drift, "drift");
+                let status = self.await_games(status, &goal.channel).await;
+                warn_of(&status, &goal.channel, Code::GameCannotLoad, "such games");
                 durable::warn_over_budget(&self.client, status).await;
                 done.retain(|node, _| active().any(|one| one.node == *node));
                 return Ok(Report {
@@ -258,6 +264,20 @@ impl Wait {
             period = poll_period(status.members.len());
             tokio::time::sleep(period.saturating_sub(requested_at.elapsed())).await;
         }
+    }
+
+    /// Returns the status once the channel's games have answered. The change has succeeded, so this cannot fail.
+    async fn await_games(&self, mut status: Status, channel: &str) -> Status {
+        let poll = async {
+            while status.awaits_games.iter().any(|awaited| awaited == channel) {
+                tokio::time::sleep(poll_period(status.members.len()).max(GAMES_PERIOD)).await;
+                let Ok(next) = self.client.read("/v1/status").await else { break };
+                status = next;
+            }
+        };
+        let remaining = self.timeout.saturating_sub(self.started.elapsed());
+        let _ = tokio::time::timeout(remaining.min(LOAD_WAIT), poll).await;
+        status
     }
 
     async fn long_poll(&self, goal: &Goal, wait: Duration) -> Result<Status, Failure> {

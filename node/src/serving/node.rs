@@ -78,7 +78,6 @@ impl Node {
     pub async fn start(config: AgentConfig, api: ApiConfig) -> Result<Node, NodeError> {
         // Bind first, so that a bad address fails before anything is written.
         let bound = Listeners::bind(api).await?;
-        let games = config.games.clone();
         let agent = match agent::start(AgentConfig { api: Some(bound.addr()), ..config }).await {
             Ok(agent) => agent,
             Err(error) => {
@@ -87,7 +86,7 @@ impl Node {
             }
         };
         let api = ApiServer::start(agent.clone(), bound, agent_page::routes);
-        agent::announce_api(agent.store().dir().root(), games.as_deref(), api.url(), api.socket());
+        agent.announce_api(api.url(), api.socket());
         let controller = controller::spawn(agent.clone());
         Ok(Node { agent, api, controller: Some(controller) })
     }

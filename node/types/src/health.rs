@@ -85,6 +85,7 @@ codes! {
         GameHung = "game_hung",
         GameSignal = "game_signal",
         GameStuck = "game_stuck",
+        GameCannotLoad = "game_cannot_load",
     }
     Warning {
         CanaryFailing = "canary_failing",
@@ -94,6 +95,7 @@ codes! {
         AwaitsMembers = "awaits_members",
         ReloadPending = "reload_pending",
         GamesPinned = "games_pinned",
+        OverrideMissed = "override_missed",
         NeverReleased = "never_released",
         ObjectRefused = "object_refused",
         ApprovalRule = "approval_rule",

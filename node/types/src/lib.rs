@@ -42,6 +42,7 @@ pub mod overrides;
 pub mod preview;
 pub mod problem;
 pub mod query;
+pub mod reader;
 pub mod repair;
 pub mod roll;
 pub mod served;

@@ -253,6 +253,7 @@ impl Activator {
         let disabled = resolve_disabled(&kills.disabled(&channel), |rule, fragment| {
             staged.has_rule_in(rule, fragment)
         });
+        self.games.restore_state(self.store.dir());
         let activated = self.live.activate(&channel, &record, &staged, &disabled, self.store.dir());
         // On a full disk, the version goes live despite the error.
         let live = self.live.load(&channel);

@@ -63,6 +63,8 @@ pub(crate) enum Completion {
         webhook: usize,
         response: cairn_control::notify::Response,
     },
+    /// The files that games read must be written again.
+    GamesDamaged,
     Leadership(Leadership),
     SessionDropped(SessionId),
     /// The number of dead-lettered events has changed.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
 
 use futures::stream::BoxStream;
+use tokio::net::UnixListener;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::archive::{ArchiveError, Archiver};
@@ -36,6 +38,7 @@ use super::error::{
     ConsumeError, Ended, KillError, NoCoordinator, PublishError, RenewKeysError, Stopped,
 };
 use super::event::{Event, Request};
+use super::games::{Games, Listener};
 
 use super::request::{Consumer, PublishEvent, Published};
 
@@ -72,6 +75,7 @@ pub(crate) struct Shared {
 
     pub(crate) completions: mpsc::UnboundedSender<Completion>,
     pub(crate) live: Arc<LiveTable>,
+    pub(super) games: Arc<Games>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) coordinator: Option<Arc<dyn Coordinator>>,
     pub(crate) archiver: Option<Arc<Archiver>>,
@@ -97,6 +101,16 @@ impl From<ArchiveError> for NoCoordinator {
 impl AgentHandle {
     pub fn node(&self) -> NodeId {
         self.shared.node
+    }
+
+    /// Lists the API's listeners for games, in the state and games directories.
+    pub fn announce_api(&self, url: &str, socket: Option<&Path>) {
+        self.shared.games.announce_api(url, socket);
+    }
+
+    /// Returns a listener that is bound again, with `mode`, if `path` is deleted from the games directory.
+    pub fn keep_socket(&self, bound: UnixListener, path: &Path, mode: u32) -> Listener {
+        self.shared.games.keep_socket(bound, path, mode)
     }
 
     pub fn name(&self) -> &str {

@@ -1,12 +1,14 @@
 //! Applies kill switches to the games on this machine, and answers the operators who wait for them.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::kill::{Disabled, Kill, Kills, Record, Register};
+use cairn_core::StageFault;
 use cairn_gossip::{Input, Notice, Time};
 use cairn_runtime::live::{KillState, LiveTable};
+use cairn_runtime::stage::StageError;
 use cairn_store::Store;
 use cairn_trust::identity::Verifier;
 use cairn_types::text::with_sources;
@@ -30,7 +32,7 @@ pub(super) struct KillSwitches {
     verifier: Arc<Verifier>,
     metrics: Arc<Metrics>,
     /// The channels whose files for games could not be written.
-    unwritten: BTreeSet<String>,
+    unwritten: BTreeMap<String, StageFault>,
     retry_at: Time,
     waiting: Vec<(Record, Reply)>,
 }
@@ -57,7 +59,7 @@ impl KillSwitches {
             store,
             verifier,
             metrics,
-            unwritten: BTreeSet::new(),
+            unwritten: BTreeMap::new(),
             retry_at: Time::ZERO,
             waiting: Vec::new(),
         }
@@ -137,6 +139,19 @@ impl KillSwitches {
         self.apply(channel, kills, fx);
     }
 
+    /// Restores the files of every channel.
+    pub(super) fn rewrite(&mut self, kills: &Kills, fx: &mut Effects) {
+        tracing::debug!("writing the files for local games again");
+        self.live.clone().all().for_each(|live| self.apply(live.channel(), kills, fx));
+    }
+
+    /// Returns the reason why the files of a live generation could not be written.
+    pub(super) fn fault(&self, channel: &str, generation: u64) -> Option<&StageFault> {
+        let fault = self.unwritten.get(channel)?;
+        (self.live.load(channel)?.generation() == generation).then_some(fault)
+    }
+
+    /// Writes a channel's kill switches, together with any missing file of its live version.
     fn apply(&mut self, channel: &str, kills: &Kills, fx: &mut Effects) {
         fx.schedule_report();
         // A later activation applies the kill switches itself.
@@ -144,18 +159,19 @@ impl KillSwitches {
         let disabled = resolve_disabled(&kills.disabled(channel), |rule, fragment| {
             live.has_rule_in(rule, fragment)
         });
+        self.games.restore_state(self.store.dir());
         let written = self.live.set_kills(channel, &disabled, self.store.dir());
         let Err(error) = written.and(self.games.share(channel)) else {
             self.unwritten.remove(channel);
             return;
         };
         self.retry_at = fx.now().plus(RETRY_PERIOD);
-        if self.unwritten.insert(channel.to_owned()) {
-            let reason = with_sources(&error);
+        let reason = with_sources(&error);
+        if self.unwritten.insert(channel.to_owned(), StageError::from(error).fault()).is_none() {
             tracing::error!(
                 channel,
                 reason,
-                "cannot write the kill switches for local games; retrying"
+                "cannot write the version and kill switches for local games; retrying"
             );
             self.metrics.alarm();
         }
@@ -164,7 +180,7 @@ impl KillSwitches {
     /// Retries failed file writes periodically.
     pub(super) fn poll(&mut self, kills: &Kills, fx: &mut Effects) {
         if fx.now() >= self.retry_at {
-            self.unwritten.clone().iter().for_each(|channel| self.apply(channel, kills, fx));
+            self.unwritten.clone().keys().for_each(|channel| self.apply(channel, kills, fx));
         }
     }
 

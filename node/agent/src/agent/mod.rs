@@ -22,11 +22,10 @@
 //! | `webhooks` | the notifications in flight |
 //! | `drain` | a graceful shutdown |
 //! | `bundle_intake`, `directive_intake`, `versions`, `dead_letter`, `election` | the handle's work outside the loop |
-//! | `recovery`, `advertised`, `host_address`, `games`, `compare`, `api_file` | the state directory, the gossip address, and the files for games |
+//! | `recovery`, `advertised`, `host_address`, `games`, `compare` | the state directory, the gossip address, and the files for games |
 
 mod activation;
 mod advertised;
-mod api_file;
 mod archive;
 mod bundle_intake;
 mod cache;
@@ -90,7 +89,6 @@ use cairn_trust::tls::Credentials;
 use tokio::net::TcpListener;
 
 use advertised::advertised;
-pub use api_file::announce_api;
 #[doc(hidden)]
 pub use config::Defects;
 pub use config::{AgentConfig, Limits};
@@ -100,6 +98,7 @@ pub use error::{
     RenewKeysError, StartError, Stopped,
 };
 pub use fleet_file::{FLEET_FILE, NEW_FLEET_FILE};
+pub use games::Listener;
 pub use handle::AgentHandle;
 pub use host_address::host_address;
 pub use intake::Intake;

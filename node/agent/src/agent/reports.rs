@@ -4,19 +4,20 @@
 //! malformed frame closes its connection, and the number of connections, their memory and their CPU time are
 //! limited.
 
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cairn_runtime::live::{ChannelUsage, Game, LiveTable, Presence};
-use cairn_sdk::report::{BODY_BYTES_MAX, Report, socket_path, with_address};
+use cairn_sdk::report::{BODY_BYTES_MAX, Report};
 use tokio::io::AsyncReadExt as _;
-use tokio::net::{UnixListener, UnixStream};
+use tokio::net::UnixStream;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
+
+use super::games::Listener;
 
 /// Maximum number of connections per socket. Further games wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 512;
@@ -27,13 +28,11 @@ const FRAME_COST: Duration = Duration::from_micros(20);
 /// After this much work, all connections pause for [`PAUSE_FACTOR`] times as long.
 const WORK_MAX: Duration = Duration::from_millis(2);
 const PAUSE_FACTOR: u32 = 9;
-/// Backoff after a failed accept, such as when file descriptors are exhausted.
-const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A bound socket. Dropping it removes its file.
 pub(super) struct Socket {
-    listener: UnixListener,
-    path: PathBuf,
+    pub(super) listener: Listener,
+    pub(super) path: PathBuf,
 }
 
 impl Drop for Socket {
@@ -44,33 +43,14 @@ impl Drop for Socket {
 }
 
 impl Socket {
-    /// Binds the socket of a state or games directory. Games work without it, so a failure is only logged.
-    pub(super) fn bind(dir: &Path, mode: u32) -> Option<Socket> {
-        let path = socket_path(dir);
-        let bind = || -> io::Result<UnixListener> {
-            match fs::remove_file(&path) {
-                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
-            let listener = with_address(dir, |address| UnixListener::bind(address))?;
-            fs::set_permissions(&path, Permissions::from_mode(mode))?;
-            Ok(listener)
-        };
-        let listener = bind().inspect_err(|error| {
-            let path = path.display();
-            tracing::warn!(%path, %error, "cannot listen for games' reports; gates will not see those games");
-        });
-        Some(Socket { listener: listener.ok()?, path })
-    }
-
     /// Reads reports for as long as the agent runs.
-    pub(super) async fn serve(self, live: Arc<LiveTable>) {
+    pub(super) async fn serve(mut self, live: Arc<LiveTable>) {
         // Both sockets together take one share of the descriptors.
         let connections_max = crate::descriptors::share(2 * CONNECTIONS_MAX) / 2;
         let (mut connections, busy_time) = (JoinSet::new(), Arc::new(Mutex::new(Duration::ZERO)));
         let mut has_warned = false;
         loop {
-            let accepted = tokio::select! {
+            let (stream, _) = tokio::select! {
                 accepted = self.listener.accept(), if connections.len() < connections_max.max(1) => accepted,
                 Some(_) = connections.join_next() => continue,
             };
@@ -82,22 +62,16 @@ impl Socket {
                 );
             }
             let (live, busy_time) = (live.clone(), busy_time.clone());
-            match accepted {
-                Ok((stream, _)) => drop(connections.spawn(async move {
-                    let mut presence = None;
-                    if let Err(error) = read(stream, &live, &busy_time, &mut presence).await {
-                        let kind = error.kind();
-                        if !matches!(kind, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) {
-                            presence.iter().for_each(Presence::close);
-                        }
-                        tracing::debug!(%error, "a game's report connection ended");
+            connections.spawn(async move {
+                let mut presence = None;
+                if let Err(error) = read(stream, &live, &busy_time, &mut presence).await {
+                    let kind = error.kind();
+                    if !matches!(kind, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) {
+                        presence.iter().for_each(Presence::close);
                     }
-                })),
-                Err(error) => {
-                    tracing::debug!(%error, "cannot accept a game's report connection");
-                    tokio::time::sleep(ACCEPT_BACKOFF).await;
+                    tracing::debug!(%error, "a game's report connection ended");
                 }
-            }
+            });
         }
     }
 }
@@ -138,6 +112,9 @@ fn handle_report(report: Report, table: &LiveTable, presence: &mut Option<Presen
             sdk: game.sdk.clone(),
             version: Some((game.digest, game.version.clone())),
         });
+        if let Some(loaded) = report.loaded() {
+            presence.set_loaded(loaded);
+        }
         if report.has_evaluations() {
             presence.note_evaluation();
         }

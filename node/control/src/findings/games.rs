@@ -26,7 +26,8 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
             let fix = format!("{fix}{}{}", last_change(channel), overrides(report, channel));
             Finding::new(code, message, fix).on_channel(channel)
         });
-        let all = troubles.chain(deviations(report)).chain(failed_gates(report));
+        let all =
+            troubles.chain(loading(report)).chain(deviations(report)).chain(failed_gates(report));
         all.map(|one| one.on_node(&report.name)).collect::<Vec<_>>()
     };
     // Every controller reports the same loops.
@@ -93,6 +94,27 @@ fn overrides(report: &Report, channel: &str) -> String {
         [] => String::new(),
         all => format!("; running overrides, which `cairn kill --param` stops: {}", name_list(all)),
     }
+}
+
+fn loading(report: &Report) -> impl Iterator<Item = Finding> {
+    let name = &report.name;
+    report.loading.iter().flat_map(move |(channel, one)| {
+        let fault = one.fault.as_ref().map(|games| {
+            Finding::new(
+                Code::GameCannotLoad,
+                format!("{name} on {channel}: a game cannot load the live version or its kill switches ({games})"),
+                "remove the cause on that host; the game keeps its rules, and retries",
+            )
+        });
+        let missed = one.missed_override.as_ref().map(|games| {
+            Finding::with_fix(
+                Code::OverrideMissed,
+                &format!("{name} on {channel}: a game misses an override for its host's zone or shard ({games})"),
+                "open the rules with \"@host\" as zone and shard",
+            )
+        });
+        fault.into_iter().chain(missed).map(|finding| finding.on_channel(channel))
+    })
 }
 
 fn deviations(report: &Report) -> impl Iterator<Item = Finding> {

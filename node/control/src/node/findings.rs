@@ -77,6 +77,7 @@ impl Control {
             level: crate::report::LEVEL,
             channels: status.channels.iter().cloned().map(ChannelReport::from).collect(),
             deviations: served.filter_map(|name| Deviation::of(host, name, false)).collect(),
+            loading: self.loading(host),
             disk_full: facts.cannot_store(),
             disk_hung: facts.disk_hung,
             refusals: self.refusals(now),
@@ -89,6 +90,8 @@ impl Control {
         for (_, report) in &reports {
             status.pins.extend(report.deviations.iter().filter_map(|one| one.pins(&report.name)));
         }
+        let awaited = reports.iter().flat_map(|(_, one)| one.awaited_channels());
+        status.awaits_games = BTreeSet::from_iter(awaited).into_iter().cloned().collect();
         let overrides: BTreeSet<_> = reports.iter().flat_map(|(_, one)| &one.overrides).collect();
         status.overrides = overrides.into_iter().cloned().collect();
         let stopped = self.fleet.all().filter(|one| {

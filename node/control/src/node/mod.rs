@@ -41,7 +41,7 @@ use crate::{durability, epoch};
 const IDLE_PERIOD: Duration = Duration::from_secs(1);
 /// The period during a rollout: a bad version must not wait long for its gates.
 const ROLLOUT_PERIOD: Duration = Duration::from_millis(200);
-/// The period while a canary waits for its games before it confirms a step.
+/// The period while a node waits for its games before it confirms a step or a change.
 const CONFIRMING_PERIOD: Duration = Duration::from_millis(50);
 /// The period while the node joins: reports arrive within milliseconds.
 const JOINING_PERIOD: Duration = Duration::from_millis(50);
@@ -310,6 +310,7 @@ impl Control {
         let period = match () {
             () if self.startup.is_joining() => JOINING_PERIOD,
             () if self.gatekeeper.is_confirming(now) => CONFIRMING_PERIOD,
+            () if self.own.awaited_channels().next().is_some() => CONFIRMING_PERIOD,
             () if !self.rollouts.is_empty()
                 || !self.own.rollouts.is_empty()
                 || self.awaits_members(now)

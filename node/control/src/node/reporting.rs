@@ -1,14 +1,18 @@
 //! Builds the report that a node gossips about itself.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_core::Agent;
+use cairn_games::Loading;
 use cairn_gossip::{Input, NodeId, Replica, Time};
 use cairn_types::status::{ChannelStatus, Download};
 use cairn_types::traffic::Usage;
 
-use super::{Control, Effect, JOINING_PERIOD, NodeRole, ROLLOUT_PERIOD, findings};
+use super::{
+    CONFIRMING_PERIOD, Control, Effect, JOINING_PERIOD, NodeRole, ROLLOUT_PERIOD, findings,
+};
 use crate::channel;
 use crate::deviation::Deviation;
 use crate::host::Host;
@@ -110,6 +114,7 @@ impl Control {
             runs,
             verdicts,
             downloads,
+            loading: self.loading(host),
             needs_whole_reports: self.needs_whole_reports(),
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
@@ -145,6 +150,9 @@ impl Control {
         if !report.rollouts.is_empty() {
             self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));
         }
+        if report.awaited_channels().next().is_some() {
+            self.next_poll = self.next_poll.min(now.plus(CONFIRMING_PERIOD));
+        }
         let is_awaited = !self.startup.is_joining() && confirms_change(&self.own, &report);
         let mut effects = self.set_report(report, replica, now);
         effects.extend(is_awaited.then_some(Effect::Gossip(Input::ExpediteStatus)));
@@ -153,6 +161,11 @@ impl Control {
         // Sent before the activation: if the version crashes this node, others must know that it was a canary.
         effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
         effects
+    }
+
+    pub(super) fn loading(&self, host: &dyn Host) -> BTreeMap<String, Loading> {
+        let of = |name: &String| Loading::of(&host.readers(name)).map(|one| (name.clone(), one));
+        self.profile.channels.iter().filter_map(of).collect()
     }
 
     /// Returns the downloads to report. Their progress is rate-limited, and their end is not.
@@ -259,10 +272,12 @@ impl Control {
     }
 }
 
-/// Returns whether `new` reports an activation, or that a kill switch is in effect or durable.
+/// Returns whether `new` reports an activation, the answer of its games, or that a kill switch is in effect or
+/// durable.
 fn confirms_change(old: &Report, new: &Report) -> bool {
     let kills = |one: &Report| (one.kills, one.stored.as_ref().map(|stored| stored.digests.kills));
     let mut channels = old.channels.iter().zip(&new.channels);
     kills(old) != kills(new)
+        || old.awaited_channels().count() > new.awaited_channels().count()
         || channels.any(|(old, new)| old.active_generation < new.active_generation)
 }

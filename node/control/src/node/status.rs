@@ -108,7 +108,7 @@ impl Control {
             Some(generation) => {
                 report.channel(channel).is_some_and(|one| one.generation < generation)
             }
-            None => report.kills != kills,
+            None => report.kills != kills || report.games_without_kills(channel).is_some(),
         };
         let silent =
             self.fleet.serving(channel).filter(|one| one.report.as_deref().is_some_and(is_behind));
@@ -333,10 +333,20 @@ impl Control {
 
     fn kill_progress(&self, host: &dyn Host, channel: Option<&str>, now: Time) -> Vec<KillStatus> {
         let (digest, is_written) = (self.kills.digest(), !host.facts().kills_unwritten);
+        let loading = self.loading(host);
+        let node = |name: String, has_kills: bool, games: Option<&String>| match games {
+            Some(games) if has_kills => (format!("{name} ({games})"), false),
+            _ => (name, has_kills),
+        };
         let progress = |kill: KillStatus| {
-            let own = self.own.channel(&kill.channel).map(|_| (self.own.name.clone(), is_written));
+            let own = self.own.channel(&kill.channel).map(|_| {
+                let games = loading.get(&kill.channel).and_then(|one| one.without_kills.as_ref());
+                node(self.own.name.clone(), is_written, games)
+            });
             let others = self.fleet.serving(&kill.channel).map(|member| {
-                (member.name(), member.report.as_ref().is_some_and(|report| report.kills == digest))
+                let report = member.report.as_ref().filter(|report| report.kills == digest);
+                let games = report.and_then(|report| report.games_without_kills(&kill.channel));
+                node(member.name(), report.is_some(), games)
             });
             let unknown =
                 self.is_discovering(now).then(|| ("members not discovered yet".to_owned(), false));

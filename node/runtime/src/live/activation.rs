@@ -4,6 +4,7 @@ use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Instant;
 
 use cairn_bundle::image::{IMAGE_FORMAT, IMAGE_FORMAT_NEWEST};
 use cairn_core::ActivationRecord;
@@ -66,7 +67,7 @@ impl LiveTable {
             }
             previous.loaded.unload();
         }
-        self.changes.send_modify(|count| *count += 1);
+        self.note_change(channel);
         Ok(result?)
     }
 
@@ -87,8 +88,15 @@ impl LiveTable {
         // The version's record may still be unwritten. Games would miss it if the marker announced it first.
         let format = live.loaded.version().image().format();
         let result = write_bounded(channel, &live.record, format, disabled, dir);
-        self.changes.send_modify(|count| *count += 1);
+        self.note_change(channel);
         result
+    }
+
+    fn note_change(&self, channel: &str) {
+        if let Some(usage) = self.usage.get(channel) {
+            usage.state().changed_at = Some(Instant::now());
+        }
+        self.changes.send_modify(|count| *count += 1);
     }
 }
 
@@ -165,6 +173,15 @@ fn write_files(
             Some(_) => std::fs::remove_file(&path).map_err(StoreError::io("remove", &path))?,
             None => {}
         }
+    }
+    // A game that started while the kill switches were missing reloads only if the marker differs or is a new file.
+    let (marker, next) =
+        (generation_path(dir.root(), channel), word(record.generation, disabled.changes));
+    if !disabled.kills.is_empty()
+        && !kills_path(dir.root(), channel).exists()
+        && std::fs::read(&marker).is_ok_and(|found| found == next.to_le_bytes())
+    {
+        std::fs::remove_file(&marker).map_err(StoreError::io("remove", &marker))?;
     }
     write_kills(channel, disabled, dir)?;
     let live = LiveRecord {

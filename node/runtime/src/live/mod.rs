@@ -21,6 +21,7 @@ mod parts;
 mod pity;
 #[cfg(unix)]
 mod preview;
+mod readers;
 mod roll;
 mod sample;
 mod traffic;

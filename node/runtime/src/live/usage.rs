@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
-use cairn_sdk::report::Activity;
+use cairn_sdk::report::{Activity, Loaded};
 use cairn_types::text::sanitize;
 use cairn_types::traffic::{ANY_TRIGGER, Counts, Games, NAMES_MAX, OTHER, Usage};
 
@@ -24,6 +24,8 @@ const STUCK_AFTER: Duration = Duration::from_secs(10);
 const GROUPS_MAX: usize = 8;
 /// Maximum length of a program, SDK or version name.
 const NAME_CHARS_MAX: usize = 64;
+/// Maximum length of the reason why a game cannot load something.
+const FAULT_CHARS_MAX: usize = 512;
 
 pub struct ChannelUsage {
     pub(super) is_sampling: bool,
@@ -33,7 +35,11 @@ pub struct ChannelUsage {
 #[derive(Default)]
 pub(super) struct State {
     /// Games by connection, each with the time since which it has lagged behind the live version.
-    games: BTreeMap<u64, (Game, Option<Instant>)>,
+    pub(super) games: BTreeMap<u64, (Game, Option<Instant>)>,
+    /// By connection, for the games that report it.
+    pub(super) loaded: BTreeMap<u64, Loaded>,
+    /// The last attempt to write the version or the kill switches for games.
+    pub(super) changed_at: Option<Instant>,
     last_connection_id: u64,
     pub(super) used_triggers: BTreeMap<String, Instant>,
     /// Totals since the agent started.
@@ -77,6 +83,15 @@ impl Presence {
         self.usage.state().games.entry(self.connection).or_default().0 = game;
     }
 
+    /// Replaces what the game has loaded, unless its zone or shard is invalid.
+    pub fn set_loaded(&self, loaded: Loaded) {
+        let (zone, shard) = loaded.scope.names();
+        if cairn_sdk::Scope::new(zone, shard).is_ok() {
+            let fault = loaded.fault.map(|text| sanitize_prefix(&text, FAULT_CHARS_MAX));
+            self.usage.state().loaded.insert(self.connection, Loaded { fault, ..loaded });
+        }
+    }
+
     /// Replaces the versions that the game has pinned.
     pub fn set_pins<'a>(&self, pins: impl Iterator<Item = (Digest, &'a str)>) {
         let pins = pins.map(|(digest, name)| (digest, sanitize_prefix(name, NAME_CHARS_MAX)));
@@ -109,6 +124,7 @@ impl Drop for Presence {
     fn drop(&mut self) {
         let mut state = self.usage.state();
         state.games.remove(&self.connection);
+        state.loaded.remove(&self.connection);
         state.liveness.disconnect(self.connection, Instant::now());
     }
 }

@@ -120,8 +120,8 @@ fn nothing_succeeds_until_the_games_directory_has_the_version() {
     let mut reader = Reader::open(&games, CHANNEL).unwrap();
 
     // No image can be copied, as on a small file system, but kill switches can.
-    let (images, moved) = (games.join("images"), home.path().join("moved"));
-    fs::rename(&images, &moved).unwrap();
+    let images = games.join("images");
+    until(|| fs::remove_dir_all(&images).and_then(|()| fs::write(&images, "in the way")).is_ok());
     let rollback = "rollback --from 2.0.0 --reason test --timeout";
     agent.run(&format!("{rollback} 3s")).exits(5);
     agent.run("kill pay --reason test --timeout 3s").exits(5);
@@ -130,7 +130,7 @@ fn nothing_succeeds_until_the_games_directory_has_the_version() {
     agent.run("status --check").prints(&["is not written for games", "games/images"]);
     assert_eq!(reader.pin().generation, 2);
 
-    fs::rename(&moved, &images).unwrap();
+    fs::remove_file(&images).unwrap();
     agent.run(&format!("{rollback} 60s")).ok();
     until(|| reader.tick().is_ok() && reader.pin().generation == 3);
     until(|| agent.run("status --check").code() == Some(0));

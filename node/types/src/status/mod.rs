@@ -104,6 +104,9 @@ pub struct Status {
     /// The pinned games of all live nodes, including this one.
     #[serde(default)]
     pub pins: Vec<Pins>,
+    /// The channels on which some game has yet to confirm a change of the last seconds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaits_games: Vec<String>,
     /// The scheduled overrides that are in effect on any live node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub overrides: Vec<RunningOverride>,

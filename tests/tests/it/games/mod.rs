@@ -2,10 +2,13 @@
 
 mod gates;
 mod health;
+mod loading;
 mod preview;
+mod repair;
 mod reports;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod runs;
+mod scope;
 
 use std::path::Path;
 
@@ -80,6 +83,19 @@ impl Game {
         .await
     }
 
+    /// Waits until the game runs `version` with exactly these kill switches, in spite of any faults.
+    async fn await_state(&mut self, version: &str, kills: &[&str]) -> Result<()> {
+        let reader = std::cell::RefCell::new(&mut self.0);
+        eventually(async || {
+            reader.borrow_mut().update();
+            let live = reader.borrow().pin();
+            let (has, killed) = (&live.version, live.kills().names());
+            ensure!(has == version && killed == kills, "the game runs {has} without {killed:?}");
+            Ok(())
+        })
+        .await
+    }
+
     /// Opens a chest for each seed. Returns how many of the evaluations failed.
     fn play(&mut self, seeds: std::ops::Range<u64>) -> usize {
         let mut open = |seed: u64| {
@@ -104,6 +120,33 @@ fn request(seed: u64) -> Value {
 
 async fn await_progress(cluster: &Cluster, parts: &[&str]) -> Result<()> {
     eventually(async || assert_contains(&cluster.cli(0)?.ok("rollout status").await?, parts)).await
+}
+
+/// Waits until the controller's findings with `code` contain all `parts` or, without parts, until there are none.
+async fn await_finding(cluster: &Cluster, code: &str, parts: &[&str]) -> Result<()> {
+    eventually(async || {
+        let status = cluster.status(0).await?;
+        let found = items(&status["findings"]).iter().filter(|one| one["code"] == code);
+        let text: String = found.filter_map(|one| one["message"].as_str()).collect();
+        ensure!(text.is_empty() == parts.is_empty(), "{code}: {}", status["findings"]);
+        assert_contains(&text, parts)
+    })
+    .await
+}
+
+/// Waits until an agent lists games, or until it lists none.
+async fn await_games(cluster: &Cluster, agent: usize, are_connected: bool) -> Result<()> {
+    eventually(async || {
+        let games = &cluster.status(agent).await?["usage"][0]["games"];
+        ensure!(items(games).is_empty() != are_connected, "{games}");
+        Ok(())
+    })
+    .await
+}
+
+/// Returns the name under which the games of this process report.
+fn program() -> Result<String> {
+    Ok(std::env::current_exe()?.file_name().unwrap_or_default().to_string_lossy().into_owned())
 }
 
 /// Waits until an agent has counted `count` successful evaluations.

@@ -11,6 +11,7 @@ use cairn_types::clock::wall_ms;
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
+use cairn_types::reader::ReaderState;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -63,7 +64,8 @@ impl Host for Components {
     }
 
     fn fault(&self, channel: &str, generation: u64) -> Option<StageFault> {
-        self.activator.fault(channel, generation).cloned()
+        let fault = self.activator.fault(channel, generation);
+        fault.or_else(|| self.kill_switches.fault(channel, generation)).cloned()
     }
 
     fn files(&self, channel: &str) -> Option<Reloaders<'_>> {
@@ -103,6 +105,10 @@ impl Host for Components {
 
     fn usage(&self, channel: &str) -> Option<Usage> {
         self.live.load(channel)?.usage()
+    }
+
+    fn readers(&self, channel: &str) -> Vec<ReaderState> {
+        self.live.readers(channel)
     }
 
     fn overrides(&self, channel: &str) -> Vec<RunningOverride> {

@@ -292,6 +292,7 @@ impl EventLoop {
                 io.webhooks.on_response(webhook, &response, fx.now());
                 self.poll_webhooks();
             }
+            Completion::GamesDamaged => io.kill_switches.rewrite(control.kills(), fx),
             Completion::SessionDropped(session) => io.consumers.close(session, fx),
             Completion::DeadLetters(remaining) => io.retention.set_dead_letter_count(remaining),
             Completion::Reload => {

@@ -152,7 +152,7 @@ pub(in crate::agent) fn launch(
     let core_config = core_config(&config, advertised);
     let core = cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random());
     let clock = Clock::start();
-    let games = Games::new(dir.root(), config.games.clone(), &config.channels);
+    let games = Games::open(dir.root(), config.games.clone(), &config.channels, &config.scope);
     let io = Components {
         clock,
         live: live.clone(),
@@ -217,6 +217,7 @@ pub(in crate::agent) fn launch(
         channels,
         completions,
         live,
+        games,
         metrics,
         coordinator,
         candidacy,
@@ -252,7 +253,7 @@ pub(in crate::agent) fn launch(
             "the state directory's file `runs` is damaged, so the counts of crashed runs start from zero"
         );
     }
-    event_loop.start(games);
+    event_loop.start();
     let starts = cairn_gossip::id::starts(boot);
     tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
     tokio::spawn(async move {
@@ -273,11 +274,9 @@ pub(in crate::agent) fn launch(
 
 impl EventLoop {
     /// Activates the last known good versions, without depending on any other host.
-    fn start(&mut self, games: Arc<Games>) {
-        // Games of other users need write permission to connect.
-        let shared = games.shared.as_deref().and_then(|shared| Socket::bind(shared, 0o666));
-        for socket in Socket::bind(&games.state_dir, 0o600).into_iter().chain(shared) {
-            self.fx.tasks().spawn(socket.serve(self.io.live.clone()));
+    fn start(&mut self) {
+        for (listener, path) in self.shared.games.listen() {
+            self.fx.tasks().spawn(Socket { listener, path }.serve(self.io.live.clone()));
         }
         self.input(Input::Start);
         self.io.keys.gossip(&mut self.fx);
@@ -286,7 +285,7 @@ impl EventLoop {
         self.drive();
         self.io.coordination.read_registry(&mut self.fx);
         let boot = self.core.replica().own().boot;
-        self.fx.tasks().spawn(games.beat(boot, self.io.live.clone()));
+        self.shared.games.start(boot, &self.io.live, &mut self.fx);
     }
 }
 

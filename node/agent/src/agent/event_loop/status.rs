@@ -1,8 +1,9 @@
 //! Status, readiness and metrics.
 
+use cairn_control::Host as _;
 use cairn_gossip::Replica;
 use cairn_types::health::Finding;
-use cairn_types::status::{ChannelStatus, Check, Readiness, Status};
+use cairn_types::status::{ChannelStatus, Check, DISK_CODE, Readiness, Status};
 
 use super::EventLoop;
 use crate::telemetry::NodeState;
@@ -76,6 +77,13 @@ impl EventLoop {
                     None => "no version has been activated on this node".to_owned(),
                 },
             });
+            let fault = live.and_then(|live| self.io.fault(channel, live.generation()));
+            checks.extend(fault.filter(|fault| fault.code == DISK_CODE).map(|fault| Check {
+                name: format!("games {channel}"),
+                ok: false,
+                required: self.shared.games.is_unavailable(channel),
+                detail: fault.detail,
+            }));
             // Readiness does not wait for the reload: the server may start only once this node is ready.
             checks.extend(self.io.activator.files.reloaders(channel).map(|files| Check {
                 name: format!("files {channel}"),

@@ -1,29 +1,10 @@
-//! Writes `live/api`, through which SDKs find the API. The format is in `sdk/src/events/address.rs`.
+//! The content of `live/api`, through which SDKs find the API. The format is in `sdk/src/events/address.rs`.
 
 use std::path::Path;
 
-use cairn_sdk::events::api_path;
-use cairn_types::text::with_sources;
-
-use super::games::{FILE_MODE, PRIVATE_MODE, replace};
-
-/// Lists the API's listeners in the state and games directories. A failure is only logged: the agent must
-/// start on a full disk, where the previous process's file usually still applies.
-pub fn announce_api(state: &Path, games: Option<&Path>, url: &str, socket: Option<&Path>) {
-    let socket = socket.and_then(|socket| socket.canonicalize().ok());
-    for (dir, mode) in games.map(|dir| (dir, FILE_MODE)).into_iter().chain([(state, PRIVATE_MODE)])
-    {
-        let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
-        let text = listeners(&dir, url, socket.as_deref());
-        if let Err(error) = replace(&api_path(&dir), text.as_bytes(), mode) {
-            tracing::warn!(reason = with_sources(&error), "cannot write the API address for games");
-        }
-    }
-}
-
 /// The relative path comes first, because a container may mount the shared directory elsewhere. TCP
 /// comes last, because in another network namespace that address is not this agent's.
-fn listeners(dir: &Path, url: &str, socket: Option<&Path>) -> String {
+pub(super) fn listeners(dir: &Path, url: &str, socket: Option<&Path>) -> String {
     let relative = socket.and_then(|socket| match socket.strip_prefix(dir) {
         Ok(inside) => Some(inside.to_owned()),
         Err(_) => Some(Path::new("..").join(socket.strip_prefix(dir.parent()?).ok()?)),

@@ -1,0 +1,17 @@
+//! The state of an in-process SDK, compared with that of its agent.
+
+use std::time::Duration;
+
+/// A connected reader that reports what it has loaded. SDKs before 0.8 do not.
+#[derive(Clone, Debug, Default)]
+pub struct ReaderState {
+    pub program: String,
+    /// The time since the agent last wrote the channel's version or kill switches.
+    pub since_change: Duration,
+    pub lacks_version: bool,
+    pub lacks_kills: bool,
+    /// The reason why its last attempt to load them failed.
+    pub fault: Option<String>,
+    /// A parameter whose override for this host it misses, because it gave no zone or shard.
+    pub missed_override: Option<String>,
+}
