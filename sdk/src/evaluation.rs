@@ -9,6 +9,7 @@ use crate::decision::{Decision, Outputs, Run};
 use crate::instances::{Instances, Layout};
 use crate::meter::Recorder;
 use crate::patch::Patch;
+use crate::pool::Share;
 use crate::runner::Failure;
 use crate::unit::{FragmentKills, eval_fragment};
 use crate::{Context, Error, Result, Version};
@@ -96,12 +97,23 @@ impl Evaluation {
         Decision { shapes: &self.layout.shapes, outputs, run: &self.run }
     }
 
-    /// Copies the outputs that a decision reads, for [`Outputs::Copied`].
-    pub(crate) fn copy_outputs(&self, instances: &Instances, copy: &mut [u8]) {
-        for fragment in self.run.fragments() {
-            let span = self.layout.shapes[usize::from(fragment)].span.clone();
-            copy[span].copy_from_slice(instances.output(fragment));
-        }
+    /// Runs on borrowed instances, and keeps the outputs that a decision reads, for [`Outputs::Copied`].
+    pub(crate) fn run_shared(
+        &mut self,
+        version: &Version,
+        share: &mut Share,
+        context: &Context,
+        given: &[u8],
+        copy: &mut [u8],
+    ) -> Result<()> {
+        share.lend(version, move |instances| {
+            self.run(version, instances, context, given)?;
+            for fragment in self.run.fragments() {
+                let span = self.layout.shapes[usize::from(fragment)].span.clone();
+                copy[span].copy_from_slice(instances.output(fragment));
+            }
+            Ok(())
+        })
     }
 
     /// Replaces the masks of the tables whose conditions the context's fragments evaluate.

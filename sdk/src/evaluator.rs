@@ -37,7 +37,8 @@ pub struct Evaluator {
     backend: Backend,
 }
 
-/// The source of an evaluator's instances.
+/// The source of an evaluator's instances. An explicit tag is cheaper to test than a niche.
+#[repr(u8)]
 enum Source {
     Own(Instances),
     /// Another pin may use the instances as soon as a call returns, so borrowed outputs go into `copy`.
@@ -269,14 +270,15 @@ impl Evaluator {
         self.check_version(context)?;
         let bytes = context.bytes_for_eval()?;
         outcome.clear();
-        let Evaluator { source, version, state, .. } = self;
+        let Evaluator { source, state, .. } = self;
+        let version = &*self.version;
         match source {
             Source::Own(instances) => {
                 state.run(version, instances, context, bytes)?;
                 outcome.copy_from(&state.decision(Outputs::InPlace(instances)));
                 Ok(())
             }
-            Source::Shared { share, .. } => share.lend(version, |instances| {
+            Source::Shared { share, .. } => share.lend(version, move |instances| {
                 state.run(version, instances, context, bytes)?;
                 outcome.copy_from(&state.decision(Outputs::InPlace(instances)));
                 Ok(())
@@ -293,18 +295,15 @@ impl Evaluator {
     pub fn decide(&mut self, context: &Context) -> Result<Decision<'_>> {
         self.check_version(context)?;
         let bytes = context.bytes_for_eval()?;
-        let Evaluator { source, version, state, .. } = self;
+        let Evaluator { source, state, .. } = self;
+        let version = &*self.version;
         match source {
             Source::Own(instances) => {
                 state.run(version, instances, context, bytes)?;
                 Ok(state.decision(Outputs::InPlace(instances)))
             }
             Source::Shared { share, copy } => {
-                share.lend(version, |instances| {
-                    state.run(version, instances, context, bytes)?;
-                    state.copy_outputs(instances, copy);
-                    Ok(())
-                })?;
+                state.run_shared(version, share, context, bytes, copy)?;
                 Ok(state.decision(Outputs::Copied(copy)))
             }
         }
@@ -377,17 +376,16 @@ impl Evaluator {
     // Always inlined: a call would return the `Result` through memory, which adds 1 ns to about 20 ns.
     #[inline(always)]
     pub fn eval_raw(&mut self, fragment: u16, context: &[u8]) -> Result<&[u8]> {
-        let Evaluator { source, version, state, .. } = self;
+        let Evaluator { source, state, .. } = self;
+        let version = &*self.version;
         match source {
             Source::Own(instances) => state.run_fragment(version, instances, fragment, context),
-            Source::Shared { share, copy } => {
-                let length = share.lend(version, |instances| {
-                    let out = state.run_fragment(version, instances, fragment, context)?;
-                    copy[..out.len()].copy_from_slice(out);
-                    Ok(out.len())
-                })?;
-                Ok(&copy[..length])
-            }
+            Source::Shared { share, copy } => share.lend(version, move |instances| {
+                let out = state.run_fragment(version, instances, fragment, context)?;
+                let copy = &mut copy[..out.len()];
+                copy.copy_from_slice(out);
+                Ok(&*copy)
+            }),
         }
     }
 }

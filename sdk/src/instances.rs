@@ -56,6 +56,7 @@ pub(crate) struct Instances {
     pub(crate) sandbox: Sandbox,
     /// By fragment.
     pub(crate) runners: Vec<Runner>,
+    /// By [`Layout::group`]. Empty if nothing is chained.
     pub(crate) chains: Vec<Option<Chain>>,
 }
 
@@ -81,7 +82,8 @@ impl Instances {
         let chain = |group: &Vec<u16>| {
             sandbox.chain(code, group.iter().filter_map(|at| runners.get(usize::from(*at))))
         };
-        let chains = layout.groups.iter().map(chain).collect();
+        let mut chains = Vec::from_iter(layout.groups.iter().map(chain));
+        while chains.pop_if(|last| last.is_none()).is_some() {}
         let mut instances = Instances { sandbox, runners, chains };
         instances.write_page(&version.page().values);
         Ok(instances)

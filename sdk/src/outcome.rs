@@ -111,14 +111,16 @@ impl Outcome {
     }
 
     /// Copies a decision. Costs nothing for rules that did not fire.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn copy_from(&mut self, decision: &Decision<'_>) {
         self.seed = decision.run.seed;
-        self.faults.extend(decision.faults().iter().copied());
-        self.off.extend(decision.off().iter().copied());
+        if !decision.faults().is_empty() || !decision.off().is_empty() {
+            self.faults.extend_from_slice(decision.faults());
+            self.off.extend_from_slice(decision.off());
+        }
         for (fired, output) in decision.outputs() {
             let first = self.masks.len();
-            self.masks.extend(output.masks());
+            output.masks().for_each(|mask| self.masks.push(mask));
             let masks = (first as u32, (self.masks.len() - first) as u32);
             for rule in fired {
                 self.fired.push(rule);

@@ -42,7 +42,7 @@ fn write_rules(folder: &Path) -> Result<()> {
         let mut text = format!("trigger \"t{trigger}\" {{ fields = {{ level = int(0, 100) }} }}\n");
         text.extend((0..RULES_PER_TRIGGER).map(|level| {
             format!(
-                "rule \"r{trigger}_{level}\" {{\n  on = t{trigger}\n  when = trigger.level == {level}\n  \
+                "rule \"t{trigger}_at_{level}\" {{\n  on = t{trigger}\n  when = trigger.level == {level}\n  \
                  emit \"pay\" {{ coins = {trigger} + pick(9) }}\n}}\n"
             )
         }));

@@ -11,6 +11,8 @@ const FAULT_BYTES_MAX: usize = 512;
 /// The state that the game has, or gets with its next tick. A change is reported at once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loaded {
+    /// The digest of the version.
+    pub version: Digest,
     /// The [digest](crate::Kills::digest) of the kill switches.
     pub kills: Digest,
     /// The zone and shard of the parameters.
@@ -22,13 +24,20 @@ pub struct Loaded {
 impl Loaded {
     pub(crate) fn of(version: &Version, fault: Option<&str>) -> Loaded {
         let fault = fault.map(|text| text[..text.floor_char_boundary(FAULT_BYTES_MAX)].to_owned());
-        Loaded { kills: version.kills().digest(), scope: version.scope().clone(), fault }
+        Loaded {
+            version: version.digest,
+            kills: version.kills().digest(),
+            scope: version.scope().clone(),
+            fault,
+        }
     }
 
     /// The counts that state it in a frame.
     pub fn counts(&self) -> impl Iterator<Item = Count> {
-        let stated =
-            [(Count::KILLS, self.kills.to_string()), (Count::SCOPE, host::encode(&self.scope))];
+        let stated = [
+            (Count::LOADED, format!("{} {}", self.version, self.kills)),
+            (Count::SCOPE, host::encode(&self.scope)),
+        ];
         let fault = self.fault.clone().map(|fault| (Count::FAULT, fault));
         stated.into_iter().chain(fault).map(|(kind, name)| Count { kind, name, count: 1 })
     }
@@ -39,8 +48,10 @@ impl Report {
     #[must_use]
     pub fn loaded(&self) -> Option<Loaded> {
         let text = |kind| Some(&self.batch.counts.iter().rfind(|count| count.kind == kind)?.name);
+        let (version, kills) = text(Count::LOADED)?.split_once(' ')?;
         Some(Loaded {
-            kills: text(Count::KILLS)?.parse().ok()?,
+            version: version.parse().ok()?,
+            kills: kills.parse().ok()?,
             scope: host::decode(text(Count::SCOPE)?),
             fault: text(Count::FAULT).cloned(),
         })
@@ -54,8 +65,17 @@ mod tests {
     #[test]
     fn encoding_is_stable() {
         let scope = Scope::new(Some("eu"), None).unwrap();
-        let loaded = Loaded { kills: Digest([9; 32]), scope, fault: Some("why".into()) };
-        let golden = [(8, "09".repeat(32)), (9, "zone eu\n".into()), (10, "why".into())];
+        let loaded = Loaded {
+            version: Digest([7; 32]),
+            kills: Digest([9; 32]),
+            scope,
+            fault: Some("why".into()),
+        };
+        let golden = [
+            (8, format!("{} {}", "07".repeat(32), "09".repeat(32))),
+            (9, "zone eu\n".into()),
+            (10, "why".into()),
+        ];
         let mut report = Report::default();
         assert_eq!(report.loaded(), None);
         report.batch.counts = golden.map(|(kind, name)| Count { kind, name, count: 1 }).into();

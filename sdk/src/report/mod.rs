@@ -100,8 +100,8 @@ impl Count {
     pub const ACTIVITY: u8 = 6;
     /// A pinned version, as `DIGEST VERSION`. Each frame with an activity lists the reader's current pins.
     pub const PIN: u8 = 7;
-    /// [`Loaded::kills`]. A frame with it states all of [`Loaded`].
-    pub const KILLS: u8 = 8;
+    /// [`Loaded::version`] and [`Loaded::kills`], with a space between. A frame with it states all of [`Loaded`].
+    pub const LOADED: u8 = 8;
     /// [`Loaded::scope`], in the format of `live/scope`.
     pub const SCOPE: u8 = 9;
     /// [`Loaded::fault`].

@@ -370,7 +370,8 @@ fn typescript_passes_eslint() -> Result<()> {
     let mut lint = Command::new(node());
     lint.current_dir(WORKSPACE).arg(tools("eslint").join("node_modules/eslint/bin/eslint.js"));
     lint.args(["--max-warnings=0", "--config"]).arg(config);
-    run(lint.args(["sdk/node/src", "tests/tests/it/languages/{commonjs,events,rules}*.ts"])).map(drop)
+    run(lint.args(["sdk/node/src", "tests/tests/it/languages/{commonjs,events,rules}*.ts"]))
+        .map(drop)
 }
 
 fn node() -> OsString {

@@ -26,7 +26,7 @@ impl LiveTable {
             Some(ReaderState {
                 program: state.games.get(connection)?.0.program.clone(),
                 since_change,
-                lacks_version: !state.is_current(*connection, live.digest()),
+                lacks_version: loaded.version != live.digest(),
                 lacks_kills: loaded.kills != *kills,
                 fault: loaded.fault.clone(),
                 missed_override: missed.map(str::to_owned),

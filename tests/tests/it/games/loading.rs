@@ -62,7 +62,12 @@ async fn commands_and_findings_name_a_game_until_it_recovers() -> Result<()> {
 async fn frozen_games_and_older_sdks_do_not_block_a_kill() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster_with_baseline(&[]).await?;
-    let loaded = Loaded { kills: Kills::default().digest(), scope: Scope::default(), fault: None };
+    let loaded = Loaded {
+        version: Default::default(),
+        kills: Kills::default().digest(),
+        scope: Scope::default(),
+        fault: None,
+    };
     for (counts, command) in [(loaded.counts().collect(), "kill"), (Vec::new(), "unkill")] {
         let (mut report, mut frame) = (Report::default(), Vec::new());
         (report.game.channel, report.batch.counts) = (PROD.to_owned(), counts);
