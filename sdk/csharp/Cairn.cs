@@ -626,6 +626,8 @@ namespace Cairn
             internal bool IsOpen;
             // A flow that had this draft has taken another. The caller of an async method does not see that one.
             internal bool IsSuperseded;
+            // Another flow has continued it. Otherwise its own flow may still come back to it.
+            internal bool IsHandedOver;
         }
 
         // The evaluations by name of one handle. The library has one context for each handle, so a draft is
@@ -663,12 +665,15 @@ namespace Cairn
             {
                 Draft own = Own();
                 if (own != null && (own.IsOpen || own == latest)) return own;
-                if (!isShared && !overlaps && (own == null || latest.IsOpen))
+                bool mayBeHandedOver = !isShared && !overlaps && (own == null || latest.IsOpen);
+                bool mayBeOwn = own != null && !own.IsSuperseded;
+                if (mayBeHandedOver && (!mayBeOwn || own.IsHandedOver))
                 {
+                    latest.IsHandedOver = true;
                     if (own != null) TakeLatest();
                     return latest;
                 }
-                if (own != null && !own.IsSuperseded) return own;
+                if (mayBeOwn && !mayBeHandedOver) return own;
                 isShared |= hasRefused;
                 hasRefused = true;
                 throw new CairnException(Status.Refused, "this call could belong to several evaluations: make it on the Rules that Begin returned");

@@ -1,8 +1,19 @@
 //! Failures to load a version or kill switches: which of them pass, and how they are logged.
 
 use std::io::ErrorKind;
+use std::time::{Duration, Instant};
 
 use crate::{Agent, Error, platform};
+
+/// After this long, any failure counts as lasting.
+pub(crate) const TRANSIENT_MAX: Duration = Duration::from_secs(60);
+
+/// An error that every poll has met for a while.
+#[derive(Debug)]
+pub(crate) struct Fault {
+    pub(crate) text: String,
+    pub(crate) since: Instant,
+}
 
 /// Whether a failure is expected to end by itself, so that the game does not get it as an error.
 pub(crate) fn is_transient(error: &Error, agent: Agent) -> bool {

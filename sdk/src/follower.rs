@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use crate::agent::{BEAT_BYTES, Beat, beat_path};
 use crate::bundle_file::BundleFile;
 use crate::factory::EvaluatorFactory;
+use crate::fault::{Fault, TRANSIENT_MAX};
 use crate::fork::{Section, lock};
 use crate::host::Placement;
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
@@ -57,8 +58,7 @@ pub(crate) struct Follower {
     pub(crate) file: Option<BundleFile>,
     /// Whether `state` is a bundle file, in which case no agent is expected.
     pub(crate) is_standalone: bool,
-    /// The error of the last poll. It is logged when it changes.
-    pub(crate) fault: Option<String>,
+    pub(crate) fault: Option<Fault>,
 }
 
 impl Follower {
@@ -123,6 +123,8 @@ impl Follower {
     pub(crate) fn deliver(&mut self) -> bool {
         self.read_heartbeat();
         match self.poll() {
+            // The game waits for an agent without an error. If one is connected, it must know that no change arrives.
+            Ok(None) if self.has_lost_word() => _ = self.note_fault(&self.not_live()),
             Ok(None) => self.fault = None,
             Ok(Some(ready)) => {
                 if self.fault.take().is_some() {
@@ -146,19 +148,33 @@ impl Follower {
 
     /// Logs a failed poll. Only a lasting failure is passed to the game.
     pub(crate) fn fail(&mut self, error: Error) {
-        let text = fault::describe(&error);
-        if self.fault.as_ref() != Some(&text) {
-            fault::log(&self.channel, &format!("{text}; keeping the current rules, and retrying"));
-            self.fault = Some(text);
-        }
-        if !fault::is_transient(&error, self.mailbox.agent()) {
+        if self.note_fault(&error) >= TRANSIENT_MAX
+            || !fault::is_transient(&error, self.mailbox.agent())
+        {
             self.mailbox.put(Err(error));
         }
     }
 
+    /// Logs an error, unless it repeats the last one. Returns the time for which it has lasted.
+    fn note_fault(&mut self, error: &Error) -> Duration {
+        let text = fault::describe(error);
+        self.fault.take_if(|fault| fault.text != text);
+        let fault = self.fault.get_or_insert_with(|| {
+            fault::log(&self.channel, &format!("{text}; keeping the current rules, and retrying"));
+            Fault { text, since: Instant::now() }
+        });
+        fault.since.elapsed()
+    }
+
+    fn has_lost_word(&self) -> bool {
+        let path = live::generation_path(&self.state, &self.channel);
+        self.last_word.as_ref().is_some_and(|(word, _)| !word.is_at(&path))
+    }
+
     pub(crate) fn report_loaded(&self) {
         if let Some(live) = &self.live {
-            lock(&self.reporter).set_loaded(Loaded::of(live, self.fault.as_deref()));
+            let fault = self.fault.as_ref().map(|fault| fault.text.as_str());
+            lock(&self.reporter).set_loaded(Loaded::of(live, fault));
         }
     }
 

@@ -233,7 +233,7 @@ impl Reader {
     /// # Errors
     /// As [`Reader::open`], once per failed attempt to load a new version. The pinned version stays in
     /// effect, and the background thread retries. A transient fault, such as a shortage of descriptors, is
-    /// no error. Prefer [`Reader::update`], unless the game handles these errors itself.
+    /// no error for a minute. Prefer [`Reader::update`], unless the game handles these errors itself.
     #[inline]
     pub fn tick(&mut self) -> Result<bool> {
         self.progress.set(Activity::Active);
@@ -290,11 +290,14 @@ impl Reader {
             return Ok(false);
         };
         pinned.revision = None;
-        let mut off = match kills::read(state, channel) {
+        let read = match kills::read(state, channel) {
             // The background thread meets the same fault, and reports it.
             Err(error) if fault::is_transient(&error, self.mailbox.agent()) => return Ok(false),
-            read => read?.unwrap_or_default(),
+            read => read?,
         };
+        let is_deleted =
+            read.is_none() && latest.as_ref().is_none_or(|(live, _)| !live.kills().is_empty());
+        let mut off = read.unwrap_or_default();
         pinned.revision = Some(revision);
         if let Some((version, word)) = latest {
             self.word = Some(word);
@@ -305,7 +308,7 @@ impl Reader {
         let path = live::generation_path(state, channel);
         // The loss of the agent's files must not lift a kill switch.
         let is_lost = off.is_empty() && !self.word.as_ref().is_some_and(|word| word.is_at(&path));
-        if is_lost || off == *self.live.kills() {
+        if is_deleted || is_lost || off == *self.live.kills() {
             return Ok(false);
         }
         self.live = Arc::new(self.live.under(off));

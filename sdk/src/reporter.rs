@@ -11,7 +11,7 @@ use cairn_merkle::Digest;
 use crate::Version;
 use crate::fork::{self, Connection};
 use crate::meter::Meter;
-use crate::platform::{LocalStream, connect};
+use crate::platform::{LocalStream, Reserve};
 use crate::progress::Progress;
 use crate::report::{
     Activity, Batch, Count, Game, Loaded, PINS_MAX, Report, TEXT_CHARS_MAX, with_address,
@@ -56,13 +56,14 @@ pub(crate) struct Reporter {
     /// The meters of the versions that the game may still use.
     meters: Vec<Arc<Meter>>,
     link: Option<LocalStream>,
+    reserve: Reserve,
     /// Bytes not yet written to the socket. No report is queued until they are.
     unsent: Vec<u8>,
 }
 
 impl Connection for Reporter {
     fn disown(&mut self) {
-        (self.link, self.is_inherited) = (None, true);
+        (self.link, self.reserve, self.is_inherited) = (None, Reserve::default(), true);
     }
 }
 
@@ -108,6 +109,7 @@ impl Reporter {
             is_changed: true,
             meters: Vec::new(),
             link: None,
+            reserve: Reserve::default(),
             unsent: Vec::new(),
         }
     }
@@ -197,7 +199,7 @@ impl Reporter {
         self.connect_and_flush();
         self.send_counts();
         // Pins may keep the reporter alive.
-        self.link = None;
+        (self.link, self.reserve) = (None, Reserve::default());
     }
 
     /// Sends the last report of a dropped reader. An agent before 0.8 takes it for an orderly exit.
@@ -263,11 +265,19 @@ impl Reporter {
             Err(error) => matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted),
         };
         if !self.is_inherited && !self.link.as_ref().is_some_and(is_open) {
-            (self.link, self.is_changed) = (with_address(&self.dir, connect).ok(), true);
+            self.lose_link();
+            self.link = with_address(&self.dir, |path| self.reserve.connect(path)).ok();
+            self.is_changed = true;
             self.unsent.clear();
         }
         self.flush();
         self.link.is_some() && self.unsent.is_empty()
+    }
+
+    fn lose_link(&mut self) {
+        if let Some(lost) = self.link.take() {
+            self.reserve = Reserve::replacing(lost);
+        }
     }
 
     fn send(&mut self, mut batches: Vec<Batch>) {
@@ -294,7 +304,7 @@ impl Reporter {
             match link.write(&self.unsent) {
                 Ok(count) => drop(self.unsent.drain(..count)),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return,
-                Err(_) => self.link = None,
+                Err(_) => self.lose_link(),
             }
         }
     }

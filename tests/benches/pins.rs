@@ -1,6 +1,7 @@
 //! Benchmarks the pins of a C game, on 2,000 rules and 100,000 rows. It holds 50 at once, and evaluates on each.
 //!
 //! `CAIRN_RIVAL` names an earlier release's C library, which takes turns with this one. `CAIRN_LIBRARY` replaces this one.
+#![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 mod common;
 

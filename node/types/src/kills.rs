@@ -57,7 +57,7 @@ pub struct KillStatus {
     pub confirmed: usize,
     /// Number of live nodes that serve the channel or have not reported yet.
     pub nodes: usize,
-    /// Names of nodes that have not confirmed the record. Games that are the reason follow in parentheses.
+    /// Names of nodes that have not confirmed the record. Games that cannot load it follow in parentheses.
     pub behind: Vec<String>,
     /// Digests of the signed records, which a key revocation can list to keep them valid.
     pub signed: Vec<Digest>,

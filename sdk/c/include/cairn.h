@@ -713,7 +713,7 @@ enum cairn_status cairn_idle(struct cairn_rules *rules);
  * Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`
  * reports whether the version or the kill switches changed, or a scheduled override may have begun or
  * ended; only a version with such overrides reads the clock. On failure, the handle keeps its version.
- * A transient fault, such as a shortage of descriptors, is no failure. See also `cairn_update`.
+ * A transient fault, such as a shortage of descriptors, fails only after a minute. Prefer `cairn_update`.
  */
 enum cairn_status cairn_tick(struct cairn_rules *rules,
                              bool *changed);

@@ -178,7 +178,7 @@ pub unsafe extern "C" fn cairn_idle(rules: *mut cairn_rules) -> cairn_status {
 /// Polls for a new version; call it about once a frame. Costs a memory load when nothing changed. `changed`
 /// reports whether the version or the kill switches changed, or a scheduled override may have begun or
 /// ended; only a version with such overrides reads the clock. On failure, the handle keeps its version.
-/// A transient fault, such as a shortage of descriptors, is no failure. See also `cairn_update`.
+/// A transient fault, such as a shortage of descriptors, fails only after a minute. Prefer `cairn_update`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_tick(rules: *mut cairn_rules, changed: *mut bool) -> cairn_status {
     call(|| {

@@ -45,6 +45,30 @@ pub(crate) fn connect(path: &Path) -> io::Result<LocalStream> {
     Ok(socket.into())
 }
 
+/// Keeps the descriptor of a lost connection. A game that has used up the others could never reconnect, and a
+/// restarted agent would not learn that it cannot load anything either.
+#[derive(Debug, Default)]
+pub(crate) struct Reserve(Option<Socket>);
+
+impl Reserve {
+    pub(crate) fn replacing(lost: LocalStream) -> Reserve {
+        drop(lost);
+        Reserve(Socket::new(Domain::UNIX, Type::STREAM, None).ok())
+    }
+
+    pub(crate) fn connect(&mut self, path: &Path) -> io::Result<LocalStream> {
+        let stream = connect(path).or_else(|error| {
+            if let Some(socket) = &self.0 {
+                socket.set_nonblocking(true)?;
+                socket.connect(&SockAddr::unix(path)?)?;
+            }
+            self.0.take().map(LocalStream::from).ok_or(error)
+        })?;
+        self.0 = None;
+        Ok(stream)
+    }
+}
+
 /// Whether an error says nothing about the file: the process or the host is short of something, or the disk falters.
 pub(crate) fn is_transient(error: &io::Error) -> bool {
     use libc::{EAGAIN, EINTR, EIO, EMFILE, ENFILE, ENOMEM, ESTALE};
@@ -52,7 +76,14 @@ pub(crate) fn is_transient(error: &io::Error) -> bool {
         || error.kind() == io::ErrorKind::OutOfMemory
 }
 
-/// Writes to standard error without its lock, which a forked child may have inherited.
+/// Writes to standard error, unless that would block or raise SIGPIPE. It takes no lock, which a forked child may
+/// have inherited.
 pub(crate) fn write_stderr(line: &str) -> io::Result<usize> {
+    let mut stderr = libc::pollfd { fd: libc::STDERR_FILENO, events: libc::POLLOUT, revents: 0 };
+    // SAFETY: The pointer is valid for one entry.
+    unsafe { libc::poll(&raw mut stderr, 1, 0) };
+    if stderr.revents != libc::POLLOUT {
+        return Err(io::ErrorKind::WouldBlock.into());
+    }
     Ok(rustix::io::write(io::stderr(), line.as_bytes())?)
 }

@@ -39,3 +39,16 @@ pub(crate) fn is_transient(error: &io::Error) -> bool {
 pub(crate) fn write_stderr(line: &str) -> io::Result<usize> {
     io::Write::write(&mut io::stderr(), line.as_bytes())
 }
+
+#[derive(Debug, Default)]
+pub(crate) struct Reserve(());
+
+impl Reserve {
+    pub(crate) fn replacing(_lost: LocalStream) -> Reserve {
+        Reserve(())
+    }
+
+    pub(crate) fn connect(&mut self, path: &Path) -> io::Result<LocalStream> {
+        connect(path)
+    }
+}

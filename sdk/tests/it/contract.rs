@@ -99,3 +99,21 @@ fn reader_takes_the_scope_of_its_host_only_on_request() {
     await_change(&mut early);
     assert_eq!(early.scope(), &scope("us", "7"));
 }
+
+#[test]
+fn deleted_files_lift_no_kill_switch_and_are_reported() {
+    let folder = private_dir();
+    let state = folder.path();
+    activate(state, 1, &program(1));
+    let kills = set_kills(state, &["gift"], 1, 1);
+    let listener = UnixListener::bind(socket_path(state)).unwrap();
+    let mut reader = Reader::open(state, CHANNEL).unwrap();
+    std::fs::remove_file(cairn_sdk::kills::kills_path(state, CHANNEL)).unwrap();
+    assert_eq!(reader.pinned().unwrap().pin().kills(), &kills);
+
+    std::fs::remove_dir_all(state.join("live")).unwrap();
+    let fault = accept(&listener).find_map(|report| report.loaded()?.fault);
+    assert!(fault.unwrap().contains("has no live version"));
+    assert!(!reader.tick().unwrap());
+    assert_eq!(reader.pin().kills(), &kills);
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_core::Agent;
+use cairn_games::Loading;
 use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleProgress, Input, Time};
 use cairn_merkle::Digest;
@@ -334,18 +335,20 @@ impl Control {
     fn kill_progress(&self, host: &dyn Host, channel: Option<&str>, now: Time) -> Vec<KillStatus> {
         let (digest, is_written) = (self.kills.digest(), !host.facts().kills_unwritten);
         let loading = self.loading(host);
-        let node = |name: String, has_kills: bool, games: Option<&String>| match games {
-            Some(games) if has_kills => (format!("{name} ({games})"), false),
+        let node = |name: String, has_kills: bool, games: Option<&Loading>| match games {
+            Some(Loading { without_kills: Some(games), fault, .. }) if has_kills => {
+                (if fault.is_some() { format!("{name} ({games})") } else { name }, false)
+            }
             _ => (name, has_kills),
         };
         let progress = |kill: KillStatus| {
             let own = self.own.channel(&kill.channel).map(|_| {
-                let games = loading.get(&kill.channel).and_then(|one| one.without_kills.as_ref());
+                let games = loading.get(&kill.channel);
                 node(self.own.name.clone(), is_written, games)
             });
             let others = self.fleet.serving(&kill.channel).map(|member| {
                 let report = member.report.as_ref().filter(|report| report.kills == digest);
-                let games = report.and_then(|report| report.games_without_kills(&kill.channel));
+                let games = report.and_then(|report| report.loading.get(&kill.channel));
                 node(member.name(), report.is_some(), games)
             });
             let unknown =

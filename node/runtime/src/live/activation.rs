@@ -2,15 +2,18 @@
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
 use cairn_bundle::image::{IMAGE_FORMAT, IMAGE_FORMAT_NEWEST};
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
+use cairn_sdk::Version;
 use cairn_sdk::kills::{encode, kills_path};
-use cairn_sdk::live::{LiveRecord, format_record_path, generation_path, record_paths, word};
+use cairn_sdk::live::{
+    LiveRecord, format_record_path, generation_path, image_path, record_paths, word,
+};
 use cairn_store::{StateDir, StoreError};
 
 use super::{GateMetrics, KillState, Live, LiveTable, traffic};
@@ -29,8 +32,7 @@ impl LiveTable {
         dir: &Arc<StateDir>,
     ) -> Result<(), StageError> {
         let Some(slot) = self.slots.get(channel) else { return Ok(()) };
-        let format = staged.loaded.version().image().format();
-        let result = write_bounded(channel, record, format, disabled, dir);
+        let result = write_bounded(channel, record, staged.loaded.version(), disabled, dir);
         // These faults may last, and API clients should not be held on the old version.
         let may_last =
             |error: &StoreError| error.is_full() || matches!(error, StoreError::Hung { .. });
@@ -86,8 +88,7 @@ impl LiveTable {
             slot.store(Some(Arc::new(live.with_kills(&disabled.kills))));
         }
         // The version's record may still be unwritten. Games would miss it if the marker announced it first.
-        let format = live.loaded.version().image().format();
-        let result = write_bounded(channel, &live.record, format, disabled, dir);
+        let result = write_bounded(channel, &live.record, live.loaded.version(), disabled, dir);
         self.note_change(channel);
         result
     }
@@ -140,18 +141,34 @@ fn write_marker(
     }
 }
 
-/// Runs [`write_files`] with a timeout, and with the space that is reserved for a full disk.
+/// Runs [`write_files`] with a timeout, and with the space that is reserved for a full disk. Then restores the image
+/// from its mapping, if someone has deleted it.
 fn write_bounded(
     channel: &str,
     record: &ActivationRecord,
-    format: u32,
+    version: &Arc<Version>,
     disabled: &KillState,
     dir: &Arc<StateDir>,
 ) -> Result<(), StoreError> {
     let (channel, record, disabled) = (channel.to_owned(), record.clone(), disabled.clone());
+    let version = version.clone();
     dir.write_bounded(move |dir| {
-        dir.write_urgent(|| write_files(&channel, &record, format, &disabled, dir))
+        let image = version.image();
+        dir.write_urgent(|| write_files(&channel, &record, image.format(), &disabled, dir))?;
+        let path = image_path(dir.root(), &image_name(&record));
+        if path.exists() { Ok(()) } else { dir.write_cached(&path, image.bytes()) }
     })
+}
+
+fn image_name(record: &ActivationRecord) -> String {
+    format!("{}.img", record.digest)
+}
+
+impl Live {
+    /// Returns the path at which games expect this version's image.
+    pub fn image_path(&self, dir: &Path) -> PathBuf {
+        image_path(dir, &image_name(&self.record))
+    }
 }
 
 /// Writes the files for local readers, in order: kill switches, version, change marker.
@@ -189,7 +206,7 @@ fn write_files(
         generation: record.generation,
         digest: record.digest,
         version: record.version.clone(),
-        image: format!("{}.img", record.digest),
+        image: image_name(record),
     };
     // Each image format has its own record, so older games keep the last version that they can read.
     let written =

@@ -9,7 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #define OK(call) assert((call) == CAIRN_OK)
@@ -121,6 +123,23 @@ static void fault(int word, bool is_shortage) {
     cairn_close(pin);
 }
 
+/* Plays an agent that restarts while the game takes every free descriptor. */
+static void restart(void) {
+    const struct sockaddr_un address = {AF_UNIX, "live/reports"};
+    struct pollfd agent = {socket(AF_UNIX, SOCK_STREAM, 0), POLLIN, 0};
+    assert(bind(agent.fd, (const struct sockaddr *)&address, sizeof address) == 0 && listen(agent.fd, 1) == 0);
+    const int link = accept(agent.fd, NULL, NULL);
+    /* A report shows that the SDK has the connection. */
+    char byte;
+    assert(read(link, &byte, 1) == 1 && rename("live/reports", "away") == 0 && shutdown(link, SHUT_WR) == 0);
+    while (read(link, &byte, 1) > 0) continue;
+    /* This call waits until the SDK's thread has finished its attempt to reconnect. */
+    OK(cairn_signal(rules, false, NULL));
+    const struct rlimit few = {3, 3};
+    assert(setrlimit(RLIMIT_NOFILE, &few) == 0 && rename("away", "live/reports") == 0);
+    assert(poll(&agent, 1, -1) == 1);
+}
+
 int main(int argc, char **argv) {
     assert(argc == 2);
     alarm(120);
@@ -132,6 +151,7 @@ int main(int argc, char **argv) {
     }
     if (strcmp(argv[1], "threads") == 0) threads();
     else if (strcmp(argv[1], "signals") == 0) signals(word);
+    else if (strcmp(argv[1], "restart") == 0) restart();
     else fault(word, strcmp(argv[1], "descriptors") == 0);
     cairn_close(rules);
     puts("done");

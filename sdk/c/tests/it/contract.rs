@@ -61,3 +61,8 @@ fn shortage_of_descriptors_is_logged_and_retried() {
 fn lasting_fault_fails_tick_but_not_update() {
     assert!(run("mode").contains("others may write to it"));
 }
+
+#[test]
+fn game_without_descriptors_reaches_a_restarted_agent() {
+    assert_eq!(run("restart"), "");
+}

@@ -69,6 +69,7 @@ async fn idle_agent_restores_files_modes_and_sockets() -> Result<()> {
         game.0.close();
     }
 
+    remove(&state.join("images"))?;
     remove(&games)?;
     remove(&state.join("live"))?;
     eventually(&is_restored).await?;

@@ -120,6 +120,13 @@ public static class Contract
     {
         OneCaller(rules);
         Interleave(rules);
+        using (Rules fresh = rules.Pinned())
+        {
+            // This may be a second decision or a hand-over.
+            Decide(Begin(fresh, 1), 1);
+            Start(() => Begin(fresh, 2)).Wait();
+            Throws<CairnException>(() => Decide(fresh, 1));
+        }
         using (Rules pin = rules.Pinned())
         {
             Begin(rules, 5);

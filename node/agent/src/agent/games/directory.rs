@@ -32,7 +32,6 @@ pub(super) struct Directory {
 struct Contents {
     /// Each with whether this process has written it.
     entries: Vec<(PathBuf, Entry, bool)>,
-    beat: Option<Beat>,
     has_failed: bool,
 }
 
@@ -54,15 +53,16 @@ impl Directory {
         self.write(contents);
     }
 
-    pub(super) fn set_beat(&self, beat: Beat) {
-        lock(&self.contents).beat = Some(beat);
+    /// Takes no lock, so that a heartbeat that hangs blocks no change.
+    pub(super) fn write_beat(&self, beat: &Beat) -> Result<(), StoreError> {
+        overwrite(&beat_path(&self.root), &beat.encode(), self.mode(FILE_MODE))
     }
 
-    /// Writes the heartbeat, and restores the rest. Returns `false` if a write failed or a mode was wrong, which
+    /// Restores all but the heartbeat. Returns `false` if a write failed or a mode was wrong, which
     /// casts doubt on the channels' files too.
     ///
     /// # Errors
-    /// If a directory or a mode cannot be restored.
+    /// If a directory or its mode cannot be restored.
     pub(super) fn restore(&self) -> Result<bool, StoreError> {
         let contents = &mut *lock(&self.contents);
         let was_safe = self.restore_layout();
@@ -77,7 +77,7 @@ impl Directory {
     fn restore_layout(&self) -> Result<bool, StoreError> {
         let (root, live, images) = (&self.root, self.root.join("live"), self.root.join("images"));
         let recreated: &[&PathBuf] =
-            if self.is_shared { &[root, &live, &images] } else { &[&live] };
+            if self.is_shared { &[root, &live, &images] } else { &[&live, &images] };
         for dir in recreated.iter().filter(|dir| !dir.is_dir()) {
             // A state directory that is gone has lost its lock and key, and must not reappear.
             let created = fs::DirBuilder::new().recursive(self.is_shared).create(dir);
@@ -95,7 +95,8 @@ impl Directory {
             was_safe &= protect(dir)?;
             for entry in fs::read_dir(dir).map_err(StoreError::io("list", dir))?.flatten() {
                 if entry.file_type().is_ok_and(|kind| kind.is_file()) {
-                    was_safe &= protect(&entry.path())?;
+                    // Another user's file is probably none of Cairn's. If it is, the games report it.
+                    was_safe &= protect(&entry.path()).unwrap_or(true);
                 }
             }
         }
@@ -103,10 +104,9 @@ impl Directory {
     }
 
     /// A failure is only logged: games load rules without these files, and a full disk must not stop a rollback.
-    fn write(&self, Contents { entries, beat, has_failed }: &mut Contents) {
+    fn write(&self, Contents { entries, has_failed }: &mut Contents) {
         let mode = self.mode(FILE_MODE);
-        let mut result =
-            beat.map_or(Ok(()), |beat| overwrite(&beat_path(&self.root), &beat.encode(), mode));
+        let mut result = Ok(());
         for (path, entry, is_written) in entries {
             if *is_written && path.exists() {
                 continue;

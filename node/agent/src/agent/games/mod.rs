@@ -160,27 +160,38 @@ impl Games {
         completions: mpsc::UnboundedSender<Completion>,
     ) {
         let mut sleeper = Sleeper::default();
+        let mut was_written = true;
         // The receiver is gone only after the loop has stopped.
         let request_repair = || drop(completions.send(Completion::GamesDamaged));
         for count in 1.. {
             let (next, is_shared) = (Instant::now() + BEAT, dir.is_shared);
             let (games, dir, live) = (self.clone(), dir.clone(), live.clone());
             // On a hung disk this blocks, and one blocked worker can stall the runtime.
-            let mut is_intact = tokio::task::spawn_blocking(move || {
-                dir.set_beat(Beat { run: boot, count, stale_ms: live.contact().staleness_ms() });
-                dir.restore().unwrap_or(false) && live.all().all(|one| games.has_files(&dir, &one))
+            let mut inspection = tokio::task::spawn_blocking(move || {
+                let is_intact = dir.restore().unwrap_or(false)
+                    && live.all().all(|one| games.has_files(&dir, &one));
+                let beat = Beat { run: boot, count, stale_ms: live.contact().staleness_ms() };
+                (is_intact, dir.write_beat(&beat))
             });
-            let is_intact = tokio::select! {
+            let inspected = tokio::select! {
                 biased;
-                result = &mut is_intact => result,
+                result = &mut inspection => result,
                 // Nothing else watches that disk. If it hangs, the repair fails and is reported.
                 () = sleeper.until(next), if is_shared => {
                     request_repair();
-                    is_intact.await
+                    inspection.await
                 }
             };
             // Fails only when the runtime is shutting down.
-            let Ok(is_intact) = is_intact else { return };
+            let Ok((is_intact, written)) = inspected else { return };
+            if std::mem::replace(&mut was_written, written.is_ok())
+                && let Err(error) = written
+            {
+                tracing::warn!(
+                    reason = with_sources(&error),
+                    "cannot update the heartbeat for local games"
+                );
+            }
             if !is_intact {
                 request_repair();
             }
@@ -195,6 +206,7 @@ impl Games {
         }
         generation_path(root, channel).exists()
             && format_record_path(root, channel, live.image().format()).exists()
+            && live.image_path(root).exists()
             && (live.kills().is_empty() || kills_path(root, channel).exists())
     }
 

@@ -84,6 +84,12 @@ final class Contract {
     static String share(Rules rules) {
         oneCaller(rules);
         interleave(rules);
+        try (Rules fresh = rules.pinned()) {
+            // This may be a second decision or a hand-over.
+            decide(begin(fresh, 1), 1);
+            elsewhere(() -> begin(fresh, 2));
+            Safety.thrown(CairnException.class, () -> decide(fresh, 1));
+        }
         try (Rules pin = rules.pinned()) {
             begin(rules, 5);
             begin(pin, 6);

@@ -25,6 +25,8 @@ final class Drafts {
         private final Map<Input, Handle.Command> inputs = new HashMap<>();
         /** Whether more calls are expected: the last one neither decided nor failed. */
         private boolean isOpen;
+        /** Whether another thread has continued it. Otherwise its own thread may still come back to it. */
+        private boolean isHandedOver;
     }
 
     /** Not a {@code ThreadLocal}, through which a server's threads would keep a plugin's classes loaded. */
@@ -62,7 +64,8 @@ final class Drafts {
         if (own != null && (own.isOpen || own == latest && !overlapsOtherThread)) {
             return own;
         }
-        if (!isShared && !overlaps && (own == null || latest.isOpen)) {
+        if (!isShared && !overlaps && (own == null || own.isHandedOver && latest.isOpen)) {
+            latest.isHandedOver = true;
             byThread.put(Thread.currentThread(), latest);
             return latest;
         }
