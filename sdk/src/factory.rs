@@ -47,11 +47,12 @@ impl EvaluatorFactory {
     /// Returns an evaluator for a pin. Only the first of a version is built and warmed. Call this in a section.
     pub(crate) fn shared_evaluator(&self, version: &Arc<Version>) -> Result<Evaluator> {
         let mut cell = lock(&version.pool.0);
-        if let Some(pool) = &*cell {
-            return Evaluator::sharing(pool, version);
+        if let Some(pool) = cell.clone().and_then(|pool| pool.downcast().ok()) {
+            return Evaluator::sharing(&pool, version);
         }
-        let pool = cell.insert(Arc::new(Pool::new(version, self.load(version)?)));
-        let mut evaluator = Evaluator::sharing(pool, version)?;
+        let pool = Arc::new(Pool::new(version, self.load(version)?));
+        *cell = Some(pool.clone());
+        let mut evaluator = Evaluator::sharing(&pool, version)?;
         evaluator.warm(cairn_bundle::targeting::now_ms());
         Ok(evaluator)
     }

@@ -174,7 +174,12 @@ impl Follower {
     pub(crate) fn report_loaded(&self) {
         if let Some(live) = &self.live {
             let fault = self.fault.as_ref().map(|fault| fault.text.as_str());
-            lock(&self.reporter).set_loaded(Loaded::of(live, fault));
+            lock(&self.reporter).set_loaded(Loaded::new(
+                live.digest,
+                live.kills(),
+                live.scope(),
+                fault,
+            ));
         }
     }
 

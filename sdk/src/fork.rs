@@ -5,6 +5,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "a fork handler cannot use a condition variable")]
 
+use std::any::Any;
 use std::cell::Cell;
 use std::io;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -63,6 +64,20 @@ impl Drop for Section {
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Values are only replaced as a whole, so a poisoned lock is still consistent.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Holds a value that is dropped in a section, because freeing machine code takes a lock.
+#[derive(Debug, Default)]
+pub(crate) struct SectionCell(pub(crate) Mutex<Option<Arc<dyn Any + Send + Sync>>>);
+
+impl Drop for SectionCell {
+    fn drop(&mut self) {
+        let Some(value) = self.0.get_mut().ok().and_then(Option::take) else { return };
+        match Section::checked() {
+            Ok(_section) => drop(value),
+            Err(_) => std::mem::forget(value),
+        }
+    }
 }
 
 /// The owner of a socket that a child must not keep open.

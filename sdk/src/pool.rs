@@ -101,24 +101,3 @@ impl Share {
         }
     }
 }
-
-/// A version's pool, once a pin has needed it.
-#[derive(Default)]
-pub(crate) struct PoolCell(pub(crate) Mutex<Option<Arc<Pool>>>);
-
-impl std::fmt::Debug for PoolCell {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PoolCell").finish_non_exhaustive()
-    }
-}
-
-impl Drop for PoolCell {
-    fn drop(&mut self) {
-        let Some(pool) = self.0.get_mut().ok().and_then(Option::take) else { return };
-        // Freeing machine code takes a lock.
-        match Section::checked() {
-            Ok(_section) => drop(pool),
-            Err(_) => std::mem::forget(pool),
-        }
-    }
-}

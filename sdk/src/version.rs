@@ -20,9 +20,8 @@ use cairn_bundle::value::Value;
 use cairn_merkle::Digest;
 
 use crate::bundle_file::BundleFile;
-use crate::fork::{self, Section};
+use crate::fork::{self, Section, SectionCell};
 use crate::meter::Meter;
-use crate::pool::PoolCell;
 use crate::report::Read as Lookup;
 use crate::tables::Loot;
 use crate::{Error, ImageBytes, Kills, Result};
@@ -55,7 +54,8 @@ pub struct Version {
     /// Computed for the first generated context.
     pub(crate) claims: Arc<OnceLock<Claims>>,
     schedules: Arc<OnceLock<Schedules>>,
-    pub(crate) pool: Arc<PoolCell>,
+    /// The pool of its pins, once one has needed it. The type is erased, because pools are built from versions.
+    pub(crate) pool: Arc<SectionCell>,
     kills: Kills,
     /// Present if a reader reports on this version.
     pub(crate) meter: Option<Arc<Meter>>,

@@ -3,7 +3,7 @@
 use cairn_merkle::Digest;
 
 use super::{Count, Report};
-use crate::{Scope, Version, host};
+use crate::{Kills, Scope, host};
 
 /// Maximum size of [`Loaded::fault`], which names a path before the cause.
 const FAULT_BYTES_MAX: usize = 512;
@@ -22,14 +22,14 @@ pub struct Loaded {
 }
 
 impl Loaded {
-    pub(crate) fn of(version: &Version, fault: Option<&str>) -> Loaded {
+    pub(crate) fn new(
+        version: Digest,
+        kills: &Kills,
+        scope: &Scope,
+        fault: Option<&str>,
+    ) -> Loaded {
         let fault = fault.map(|text| text[..text.floor_char_boundary(FAULT_BYTES_MAX)].to_owned());
-        Loaded {
-            version: version.digest,
-            kills: version.kills().digest(),
-            scope: version.scope().clone(),
-            fault,
-        }
+        Loaded { version, kills: kills.digest(), scope: scope.clone(), fault }
     }
 
     /// The counts that state it in a frame.
