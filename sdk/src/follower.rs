@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use crate::agent::{BEAT_BYTES, Beat, beat_path};
 use crate::bundle_file::BundleFile;
 use crate::factory::EvaluatorFactory;
-use crate::fault::{Fault, TRANSIENT_MAX};
+use crate::fault::Fault;
 use crate::fork::{Section, lock};
 use crate::host::Placement;
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
@@ -148,9 +148,8 @@ impl Follower {
 
     /// Logs a failed poll. Only a lasting failure is passed to the game.
     pub(crate) fn fail(&mut self, error: Error) {
-        if self.note_fault(&error) >= TRANSIENT_MAX
-            || !fault::is_transient(&error, self.mailbox.agent())
-        {
+        let lasted = self.note_fault(&error);
+        if !fault::is_transient(&error, lasted, self.mailbox.agent()) {
             self.mailbox.put(Err(error));
         }
     }

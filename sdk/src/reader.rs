@@ -292,7 +292,9 @@ impl Reader {
         pinned.revision = None;
         let read = match kills::read(state, channel) {
             // The background thread meets the same fault, and reports it.
-            Err(error) if fault::is_transient(&error, self.mailbox.agent()) => return Ok(false),
+            Err(error) if fault::is_transient(&error, Duration::ZERO, self.mailbox.agent()) => {
+                return Ok(false);
+            }
             read => read?,
         };
         let is_deleted =

@@ -156,8 +156,7 @@ fn write_bounded(
         let image = version.image();
         dir.write_urgent(|| write_files(&channel, &record, image.format(), &disabled, dir))?;
         let path = image_path(dir.root(), &image_name(&record));
-        let is_deleted = path.try_exists().is_ok_and(|exists| !exists);
-        if is_deleted { dir.write_cached(&path, image.bytes()) } else { Ok(()) }
+        if path.exists() { Ok(()) } else { dir.write_cached(&path, image.bytes()) }
     })
 }
 

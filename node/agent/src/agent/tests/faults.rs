@@ -96,7 +96,6 @@ async fn await_staged(agent: &AgentHandle, versions: u8) {
 #[tokio::test(flavor = "multi_thread")]
 async fn version_is_staged_on_publish_not_on_rollout() {
     let fleet = Fleet::start(2).await;
-    let states = [0, 1].map(|index| fleet.dir.path().join(format!("node-{index}")));
     let first = Bundle::published_at(&fleet.keys, "1.0.0", 1, 1);
     let second = Bundle::published_at(&fleet.keys, "1.1.0", 2, 2);
     for (generation, bundle, is_new) in
@@ -108,19 +107,11 @@ async fn version_is_staged_on_publish_not_on_rollout() {
                 await_staged(agent, generation).await;
             }
         }
-        // Make any further staging fail.
-        let backup = |state: &PathBuf| (state.join("images"), state.join("aside"));
-        for (images, backup) in states.iter().map(backup) {
-            fs::rename(&images, &backup).unwrap();
-            fs::write(&images, "in the way").unwrap();
-        }
         fleet.roll_out(&fleet.agents[1], bundle).await;
         for agent in &fleet.agents {
             await_active(agent, generation.into()).await;
-        }
-        for (images, backup) in states.iter().map(backup) {
-            fs::remove_file(&images).unwrap();
-            fs::rename(&backup, &images).unwrap();
+            let sample = format!("staging_seconds_count {}\n", generation.min(2));
+            assert!(agent.metrics().encode().contains(&sample), "the rollout staged a version");
         }
     }
     fleet.shutdown().await;
