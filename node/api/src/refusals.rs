@@ -1,4 +1,4 @@
-//! `POST /v1/refusals`: a bridge reports an object whose version does not go live.
+//! `POST /v1/refusals`: a bridge reports an object whose version does not go live, or its own fault.
 
 use axum::body::Body;
 use axum::extract::State;

@@ -98,6 +98,8 @@ codes! {
         OverrideMissed = "override_missed",
         NeverReleased = "never_released",
         ObjectRefused = "object_refused",
+        HelmRollback = "helm_rollback",
+        BridgeBroken = "bridge_broken",
         ApprovalRule = "approval_rule",
         KeyRetention = "key_retention",
         ConsumerWaiting = "consumer_waiting",
@@ -174,10 +176,22 @@ impl Finding {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
     pub channel: String,
-    /// `<namespace>/<name>`.
+    /// `<namespace>/<name>`. The name `*` stands for the bridge itself, whose faults affect every object.
     pub object: String,
     /// `None` ends the refusal.
     pub reason: Option<String>,
+}
+
+impl Refusal {
+    /// Returns a bridge's report about itself. `fault` has the form `cause; fix`.
+    pub fn of_bridge(namespace: &str, fault: Option<String>) -> Refusal {
+        Refusal { channel: "*".to_owned(), object: format!("{namespace}/*"), reason: fault }
+    }
+
+    /// Returns the namespace, if this is a bridge's report about itself.
+    pub fn bridge_namespace(&self) -> Option<&str> {
+        self.object.strip_suffix("/*")
+    }
 }
 
 /// Groups findings that have the same code and channel, and so probably the same cause. The order is kept.

@@ -1,6 +1,7 @@
 //! The fleet's findings. [`compute`] is the only definition of health: every view renders its result.
 
 mod approval;
+mod bridges;
 mod divergence;
 mod games;
 mod members;
@@ -48,7 +49,7 @@ pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(inputs.status.findings.iter().cloned());
     all.extend(games::findings(inputs));
     all.extend(divergence::findings(&inputs.reports));
-    all.extend(refused_objects(&inputs.reports));
+    all.extend(bridges::findings(&inputs.reports));
     all.extend(approval::findings(inputs));
     all.extend(inputs.status.kills.iter().filter_map(ignored_kill));
     all.sort_by_key(|finding| finding.severity);
@@ -103,18 +104,6 @@ fn ignored_kill(kill: &KillStatus) -> Option<Finding> {
         "upgrade them, or release a version without the overrides and run `cairn unkill --param {param}`"
     );
     Some(Finding::new(Code::MemberTooOld, message, fix).on_channel(channel))
-}
-
-/// Returns one finding for each object, although several bridges may report it.
-fn refused_objects(reports: &[(NodeId, &Report)]) -> Vec<Finding> {
-    let all = reports.iter().flat_map(|(_, report)| &report.refusals);
-    let all: BTreeMap<_, _> = all.map(|one| ((&one.channel, &one.object), &one.reason)).collect();
-    let findings = all.into_iter().filter_map(|((channel, object), reason)| {
-        let message = format!("the RulesetRelease {object} is refused: {}", reason.as_ref()?);
-        let fix = "`kubectl get rulesetreleases --all-namespaces --output wide` gives the fix";
-        Some(Finding::new(Code::ObjectRefused, message, fix).on_channel(channel))
-    });
-    findings.collect()
 }
 
 /// The start times of the current findings.

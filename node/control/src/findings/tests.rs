@@ -154,3 +154,31 @@ fn none_or_two_leaders_must_outlast_a_failover() {
     assert_eq!([starts(2, 87_000), starts(3, 99_000)], ["two_coordinators 87000"; 2]);
     assert_eq!([starts(0, 100_000), starts(0, 125_000)], ["", "no_leader 125000"]);
 }
+
+#[test]
+fn bridges_report_warnings_about_themselves_and_their_objects() {
+    use cairn_types::health::{Refusal, Severity};
+
+    let object = |name: &str, reason: &str| Refusal {
+        channel: "h/p".into(),
+        object: format!("games/{name}"),
+        reason: Some(reason.into()),
+    };
+    let mut fleet = Fleet::new();
+    fleet.reports[0].refusals =
+        vec![object("a", "Frozen: x"), object("b", "NothingToUndo: y"), object("c", "Restored: z")];
+    fleet.reports[1].refusals =
+        vec![Refusal::of_bridge("games", Some("403; grant it".into())), object("a", "Frozen: x")];
+    assert_eq!(
+        fleet.lines(),
+        [
+            "bridge_broken: the bridge of namespace games on n1 is broken: 403; grant it",
+            "object_refused: the RulesetRelease games/a is refused: Frozen: x",
+            "helm_rollback: a Helm rollback of the RulesetRelease games/b moved nothing: y",
+            "helm_rollback: a Helm rollback of the RulesetRelease games/c undoes an earlier rollback: z",
+        ]
+    );
+    let all = fleet.findings();
+    assert!(all.iter().all(|one| one.severity == Severity::Warning));
+    assert_eq!((&all[0].channel, &*all[0].next_step), (&None, "grant it"));
+}

@@ -34,10 +34,13 @@ impl Control {
         let cut = |text: &String| text.chars().take(chars_max).collect::<String>();
         let (channel, object) = (cut(&refusal.channel), cut(&refusal.object));
         self.refusals.retain(|(known, until)| known.object != object && now < *until);
-        if refusal.reason.is_some() && self.refusals.len() < count_max {
+        if refusal.reason.is_some() {
             let refusal = Refusal { channel, object, reason: refusal.reason.as_ref().map(cut) };
-            let index = self.refusals.partition_point(|(known, _)| known.object < refusal.object);
-            self.refusals.insert(index, (refusal, now.plus(REFUSAL_TTL)));
+            self.refusals.push((refusal, now.plus(REFUSAL_TTL)));
+            // Refused objects must not crowd out a broken bridge, here or in a full report.
+            self.refusals
+                .sort_by_key(|(one, _)| (one.bridge_namespace().is_none(), one.object.clone()));
+            self.refusals.truncate(count_max);
         }
     }
 

@@ -11,6 +11,8 @@
 //! bridge writes the status.
 
 mod breaks;
+mod findings;
+mod health;
 mod object;
 mod reconcile;
 mod retry;
@@ -83,8 +85,9 @@ impl Bridge {
             changed: Notify::new(),
         });
         let running = Running(shared);
-        let watching = watch::run(&running.0.bridge.server, |event| running.0.handle(event));
-        tokio::join!(watching, withdrawals::run(&running.0));
+        let Bridge { server, agent, .. } = &running.0.bridge;
+        let watching = watch::run(server, |event| running.0.handle(event));
+        tokio::join!(watching, withdrawals::run(&running.0), findings::run(server, agent));
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,12 +21,15 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::health::{Fault, Health, Write, pruned_field};
 use super::object::{MANAGER, Metadata, RulesetRelease, Status};
 
 /// Timeout for the TCP and TLS handshakes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for the response headers, and again for the body. The API server's own timeout is 60 s.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(65);
+/// A status write counts as failing after each such period without a response.
+const SLOW_WRITE: Duration = Duration::from_secs(5);
 /// The idle time before a TCP keepalive probe, and between probes. They end a watch whose server has vanished.
 const KEEPALIVE_PERIOD: Duration = Duration::from_secs(5);
 /// Upper bound to which `Retry-After` is clamped.
@@ -51,6 +55,7 @@ pub struct Server {
     account: Account,
     /// The end of the latest `Retry-After`. All requests wait for it.
     not_before: Mutex<Instant>,
+    health: Mutex<Health>,
 }
 
 /// A failed request. Nothing changed on the API server, unless only the response was lost.
@@ -90,6 +95,10 @@ impl ServerError {
         }
     }
 
+    pub(super) fn fault(&self) -> Fault {
+        Fault { error: self.to_string(), fix: self.hint() }
+    }
+
     /// The HTTP status, if the API server responded.
     pub(super) fn status(&self) -> Option<StatusCode> {
         match self {
@@ -108,7 +117,17 @@ impl From<serde_json::Error> for ServerError {
 impl Server {
     /// Creates a client for the API server at `host` (`HOST:PORT`).
     pub fn new(host: String, namespace: String, account: Account) -> Server {
-        Server { host, namespace, account, not_before: Mutex::new(Instant::now()) }
+        let now = Instant::now();
+        let health = Mutex::new(Health::new(now.into_std()));
+        Server { host, namespace, account, not_before: Mutex::new(now), health }
+    }
+
+    pub(super) fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
+    pub(super) fn health(&self) -> MutexGuard<'_, Health> {
+        self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Identifies the cluster by its API server's address and CA, which needs no RBAC permission. Without a
@@ -138,12 +157,31 @@ impl Server {
         let metadata = json!({ "resourceVersion": meta.resource_version, "uid": meta.uid });
         let body = json!({ "metadata": metadata, "status": status });
         let path = format!("/{}/status?fieldManager={MANAGER}", meta.name);
-        match self.read(Method::PATCH, &path, Bytes::from(body.to_string())).await {
+        let record = |write| self.health().on_write(&meta.name, write, Instant::now().into_std());
+        let mut request = pin!(self.read::<Value>(Method::PATCH, &path, body.to_string().into()));
+        let response = loop {
+            match timeout(SLOW_WRITE, &mut request).await {
+                Ok(response) => break response,
+                Err(_) => record(Write::Failed(Fault::no_response())),
+            }
+        };
+        match response {
+            Ok(stored) => {
+                let pruned = pruned_field(&body["status"], &stored["status"]);
+                record(pruned.map_or(Write::Stored, Write::Pruned));
+                Ok(Some(serde_json::from_value(stored)?))
+            }
             Err(ServerError::Refused {
                 status: StatusCode::CONFLICT | StatusCode::NOT_FOUND,
                 ..
-            }) => Ok(None),
-            written => written.map(Some),
+            }) => {
+                record(Write::Overtaken);
+                Ok(None)
+            }
+            Err(error) => {
+                record(Write::Failed(error.fault()));
+                Err(error)
+            }
         }
     }
 

@@ -14,8 +14,9 @@ use super::object::RulesetRelease;
 use super::retry::{Backoff, Throttle};
 use super::server::{RESPONSE_BYTES_MAX, Server, ServerError};
 
-/// Range of the server-side watch timeout, in seconds. The jitter spreads out reconnects.
-const WATCH_SECONDS: Range<u64> = 300..600;
+/// Range of the server-side watch timeout, in seconds. It is short, because only a new request reveals a hung
+/// server or a lost permission. The jitter spreads out reconnects.
+const WATCH_SECONDS: Range<u64> = 15..20;
 /// Grace period after the watch timeout before the connection is considered lost.
 const WATCH_MARGIN: Duration = Duration::from_secs(30);
 /// Minimum watch duration that resets the backoff.
@@ -72,7 +73,9 @@ pub(super) async fn run(server: &Server, handle: impl FnMut(Event)) {
     let mut backoff = Backoff::default();
     loop {
         let mut opened = None;
-        if let Err(error) = watch.follow(&mut opened).await {
+        let outcome = watch.follow(&mut opened).await;
+        if let Err(error) = &outcome {
+            server.health().on_watch_failed(error.fault(), Instant::now());
             if error.status() != Some(StatusCode::TOO_MANY_REQUESTS) {
                 watch.version = None;
             }
@@ -85,6 +88,9 @@ pub(super) async fn run(server: &Server, handle: impl FnMut(Event)) {
         }
         if opened.is_some_and(|at: Instant| at.elapsed() >= STABLE_AFTER) {
             backoff = Backoff::default();
+            if outcome.is_ok() {
+                continue;
+            }
         }
         sleep(backoff.next()).await;
     }
@@ -106,7 +112,9 @@ impl<F: FnMut(Event)> Watch<'_, F> {
             "?watch=1&allowWatchBookmarks=true&timeoutSeconds={seconds}&resourceVersion={version}"
         );
         let mut body = self.server.send(Method::GET, &query, Bytes::new()).await?;
-        let deadline = *opened.insert(Instant::now()) + Duration::from_secs(seconds) + WATCH_MARGIN;
+        let end = *opened.insert(Instant::now()) + Duration::from_secs(seconds);
+        self.server.health().on_watch_opened(end);
+        let deadline = end + WATCH_MARGIN;
         if self.warnings.on_success() {
             tracing::info!("the API server is reachable again");
         }
