@@ -23,7 +23,7 @@ impl Origin {
     }
 
     /// Parses the tag at the end of a reason. The preceding free text may resemble another tag.
-    pub(super) fn of(reason: &str) -> Option<Origin> {
+    pub fn of(reason: &str) -> Option<Origin> {
         let (_, tag) = reason.strip_suffix(']')?.rsplit_once('[')?;
         let (namespace, rest) = tag.split_once('/')?;
         let (name, rest) = rest.split_once(' ')?;
