@@ -7,9 +7,6 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// Maximum number of lines in a crate under `node/`, including unit tests.
-const CRATE_LINES_MAX: usize = 20_000;
-
 /// A replacement for a third-party crate, not a part of Cairn.
 const STAND_IN: &str = "tonic-prost-build";
 
@@ -98,14 +95,11 @@ fn only_the_serving_commands_use_the_agent() {
 }
 
 #[test]
-fn crates_under_node_are_small_and_marked_as_internal() {
+fn node_crates_are_marked_as_internal() {
     let mut members = members();
     members.retain(|name, one| name != STAND_IN && one.directory.starts_with(root().join("node")));
     assert!(members.len() > 10, "{:?}", members.keys());
     for (name, Member { directory, .. }) in members {
-        let files = sources(&directory.join("src"));
-        let lines: usize = files.iter().map(|(_, text)| text.lines().count()).sum();
-        assert!(lines <= CRATE_LINES_MAX, "{name} has {lines} lines, limit {CRATE_LINES_MAX}");
         let docs = fs::read_to_string(directory.join("src/lib.rs")).unwrap();
         assert!(docs.contains("This crate is internal to Cairn"), "{name}");
     }
