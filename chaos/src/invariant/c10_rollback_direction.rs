@@ -1,7 +1,6 @@
 //! C10: a rollback only moves to an earlier version in the channel's history, unless an operator names its
 //! target, and a retry moves no further. A frozen channel can only roll back. A rollout that its source no
-//! longer requests does not advance. A Helm rollback by one revision ends on the version that it names or, if that
-//! is quarantined, on the last good one.
+//! longer requests does not advance. A Helm rollback by one revision undoes that revision's release.
 //!
 //! That history (the "line") is the timeline's own [model](crate::timeline::Line).
 
@@ -161,10 +160,7 @@ fn ignored_rollback(timeline: &Timeline, index: usize) -> Option<(Time, String)>
         let directive = node.directive(back.channel)?;
         let (live, release) = (&directive.target, release_of(timeline, directive)?);
         let line = &timeline.parent(release)?.line;
-        let has_target = match is_quarantined(directive, &named) {
-            true => line.all().any(|one| !is_quarantined(directive, one)),
-            false => line.contains(&named),
-        };
+        let has_target = line.all().any(|one| !is_quarantined(directive, one));
         let is_due = left.version == Some(live.digest)
             && live.digest != named
             && release.purpose == Purpose::Apply

@@ -142,8 +142,46 @@ spec:
                 desired:
                   description: The version that this object requests.
                   type: string
+                specs:
+                  description: The last ten specs and what each changed, latest first. A Helm rollback undoes the last one's release.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      generation: {type: integer, format: int64}
+                      channel: {type: string}
+                      version:
+                        description: Absent if the spec had an override.
+                        type: string
+                      helmRollback:
+                        description: Whether `helm rollback` is known to have applied the spec.
+                        type: boolean
+                      wentLive:
+                        description: Whether the spec's own version was fully rolled out.
+                        type: boolean
+                      change:
+                        description: The spec's latest change of the channel's version. Absent if it changed nothing.
+                        type: object
+                        properties:
+                          kind:
+                            description: Either release or rollback.
+                            type: string
+                          before:
+                            description: The channel's version before the change.
+                            type: string
+                          replaced:
+                            description: Whether the channel's version has changed again since.
+                            type: boolean
+                helmRevision:
+                  description: The annotation cairn.rules/helm-revision, as last seen.
+                  type: integer
+                  format: int64
+                highestHelmRevision:
+                  description: The highest value that the annotation has had.
+                  type: integer
+                  format: int64
                 recentVersions:
-                  description: The last three versions that this object has named, latest first. They identify a Helm rollback.
+                  description: The last three versions that this object has named, latest first.
                   type: array
                   items: {type: string}
                 active:

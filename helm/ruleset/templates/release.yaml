@@ -18,8 +18,10 @@ metadata:
     app.kubernetes.io/name: {{ .Chart.Name | trunc 63 | trimAll "_" | quote }}
     app.kubernetes.io/instance: {{ .Release.Name | quote }}
     app.kubernetes.io/managed-by: {{ .Release.Service }}
-  {{- if $gates }}
   annotations:
+    {{- /* `helm rollback` applies a stored manifest, so the bridge recognizes it by the earlier number. */}}
+    cairn.rules/helm-revision: {{ .Release.Revision | quote }}
+  {{- if $gates }}
     {{- /* An outdated CRD prunes the gates but not this list, so the bridge notices the loss. */}}
     cairn.rules/gates: {{ $names | quote }}
   {{- end }}

@@ -46,6 +46,11 @@ impl Attempt {
         (self.is_handled, self.written_generation) = (true, generation);
     }
 
+    /// Records that this bridge undid the last spec's release as `generation`. The request stays queued.
+    pub fn on_undone(&mut self, generation: u64) {
+        self.written_generation = generation;
+    }
+
     /// Records the result of a [`Request::change`] that led to no directive: no change was needed, or it was
     /// refused. Neither is final without the coordinator, because the agent's record may be outdated.
     pub fn on_not_released(&mut self, refusal: Option<&Report>, status: &Status) {

@@ -207,32 +207,40 @@ fn a_request_for_the_live_version_is_recorded_only_after_a_restore() {
 
 /// Runs a script, and returns the live version's major number. A digit is a spec that names that version, and
 /// `o` makes the next one an override. `r` makes it `cairn rollout` instead, and `q` is `cairn rollback`.
+/// After `s`, the bridge writes only the spec's status, and after `w` only its directive.
 fn live_after(script: &str) -> u8 {
-    let (mut incident, mut recent, mut prefix) = (Incident::default(), Vec::new(), ' ');
-    for (generation, step) in (1..).zip(script.chars()) {
+    let (mut incident, mut ledger, mut prefix) = (Incident::default(), Ledger::default(), ' ');
+    let mut generation = 0;
+    for step in script.chars() {
         let (current, major) = (incident.current(), step.to_digit(10).unwrap_or(0) as u8);
         match (std::mem::replace(&mut prefix, step), step) {
-            (_, 'o' | 'r') => {}
+            (_, 'o' | 'r' | 's' | 'w') => {}
             (_, 'q') => incident
                 .run_command(|one| Ok(Change::to(command::previous(one)?, command::ROLLBACK))),
             ('r', _) => incident.run_command(|_| Ok(Change::to(version(major), ROLLOUT))),
             (prefix, _) => {
+                generation += 1;
                 let request = Request {
                     is_override: prefix == 'o',
                     ..request(&version(major).version, generation)
                 };
                 let mut site = site();
                 site.observe(&request.origin);
-                recent = recent_versions(&recent, &request);
-                let retreat = request.retreat(&site, &current, &incident.history).ok().flatten();
-                let change =
-                    retreat.filter(|_| request.may_retreat(&recent, &current)).or_else(|| {
-                        request
-                            .change(&current, &status(""), version(major), None, 0)
-                            .ok()
-                            .flatten()
-                    });
-                if let Some(change) = change {
+                let (mut next, named) = (ledger.clone(), Some(&*request.version));
+                next.record(generation.into(), "h/p", named.filter(|_| prefix != 'o'), None);
+                next.learn(&request.origin, &current, &incident.history);
+                let change = match next.action(&current, &incident.history).unwrap() {
+                    Action::Apply => request
+                        .change(&current, &status(""), version(major), None, 0)
+                        .ok()
+                        .flatten(),
+                    Action::Undo(change) => Some(*change),
+                    Action::Stay => None,
+                };
+                if prefix != 'w' {
+                    ledger = next;
+                }
+                if let Some(change) = change.filter(|_| prefix != 's') {
                     incident.write(&change, &site.author(&change, "helm", &request, 0));
                 }
             }
@@ -260,6 +268,84 @@ fn a_return_to_a_quarantined_version_undoes_only_the_objects_latest_release() {
     ];
     for (script, expected) in cases {
         assert_eq!(live_after(script), expected, "{script}");
+    }
+}
+
+#[test]
+fn a_return_survives_lost_writes() {
+    let cases = [
+        // The status is lost, or an outdated CRD stores none.
+        ("1r2w31", 2),
+        ("12w31", 1),
+        ("w1w2qw3w2", 1),
+        ("w1r2w3qw1", 2),
+        // A rollback was never written, and the object returns to it.
+        ("12s1s31", 1),
+        ("12s131", 1),
+        ("1r2s3s1s41", 2),
+    ];
+    for (script, expected) in cases {
+        assert_eq!(live_after(script), expected, "{script}");
+    }
+}
+
+#[test]
+fn a_return_rolls_back_a_version_that_the_object_had_adopted() {
+    assert_eq!(live_after("1r221"), 1);
+}
+
+/// Returns the ledger after specs with these versions and Helm revisions.
+fn ledger_of(specs: [(u8, Option<u32>); 3]) -> Ledger {
+    let mut ledger = Ledger::default();
+    for (generation, (major, revision)) in (2..).zip(specs) {
+        ledger.record(generation, "h/p", Some(&version(major).version), revision);
+    }
+    ledger
+}
+
+#[test]
+fn only_a_change_to_an_earlier_revision_proves_a_helm_rollback() {
+    let current = Incident::after([1]).current();
+    for (revisions, expected) in [
+        ([Some(2), Some(3), Some(2)], Action::Stay),
+        ([Some(2), None, Some(2)], Action::Stay),
+        ([Some(2), Some(3), Some(4)], Action::Apply),
+        ([Some(1), Some(1), Some(1)], Action::Apply),
+        ([None, Some(3), None], Action::Apply),
+    ] {
+        let ledger = ledger_of([(2, revisions[0]), (3, revisions[1]), (2, revisions[2])]);
+        assert_eq!(ledger.action(&current, &[]), Ok(expected), "{revisions:?}");
+    }
+}
+
+#[test]
+fn an_approval_counts_as_the_objects_release_once_the_history_shows_it() {
+    let mut incident = Incident::after([1]);
+    incident.run_command(|_| Ok(Change::to(version(3), ROLLOUT)));
+    for needs_approval in [false, true] {
+        let current = Channel { needs_approval, ..incident.current() };
+        let mut ledger = ledger_of([(2, Some(2)), (3, Some(3)), (2, Some(2))]);
+        assert!(ledger.action(&current, &[]).unwrap_err().is_tentative);
+        ledger.learn(&staged(4).origin, &current, &incident.history);
+        let action = ledger.action(&current, &incident.history).unwrap();
+        assert_eq!(matches!(action, Action::Undo(_)), needs_approval);
+    }
+}
+
+#[test]
+fn the_status_says_that_the_hosts_are_back_only_when_they_are() {
+    let mut incident = Incident::after([2, 3]);
+    let (back, undo) = (request("9.0.0", 5), Change::to(version(2), WRITER));
+    incident.write(&undo, &site().author(&undo, "helm", &back, 0));
+    let (current, mut ledger) = (incident.current(), ledger_of([(9, None), (3, None), (3, None)]));
+    ledger.learn(&back.origin, &current, &incident.history);
+    let mut fleet = Status { members: Vec::new(), ..status("") };
+    for (serves, reason) in [(3, "Converging"), (2, "Superseded")] {
+        let node = &mut fleet.channels[0];
+        (node.generation, node.active_generation) = (3, 3);
+        node.active_digest = Some(version(serves).digest);
+        let report = ledger.explain(report(&current, &fleet, "9.0.0"), &current, &fleet);
+        assert_eq!((report.reason, report.message.contains("are back")), (reason, serves == 2));
     }
 }
 

@@ -6,9 +6,10 @@ mod approval;
 mod attempt;
 #[cfg(test)]
 mod incidents;
+mod ledger;
 mod origin;
-mod retreat;
 mod site;
+mod undo;
 mod writer;
 
 use cairn_gossip::rollout::CONTROLLER;
@@ -25,13 +26,16 @@ use cairn_control::name_list;
 
 pub use self::approval::refusal;
 pub use self::attempt::Attempt;
+pub use self::ledger::Ledger;
 pub use self::origin::Origin;
-pub use self::retreat::recent_versions;
 pub use self::site::Site;
+pub use self::undo::Action;
 pub use self::writer::{Stored, Update, Writer};
 
 /// The writer of a bridge's directives.
 pub const WRITER: &str = cairn_control::command::BRIDGE;
+/// Follows the named version in the reason of a spec without an override.
+const ASKED_FOR: &str = " is asked for";
 /// The writers of the commands that keep the channel's version.
 const KEEP_VERSION: [&str; 5] =
     ["cli freeze", "cli unfreeze", "cli pause", "cli resume", "cli promote"];
@@ -143,7 +147,7 @@ impl From<Failure> for Report {
 impl Request {
     /// Returns a request without steps for `spec.version`, or for the version and reason of `spec.override`.
     pub fn new(origin: Origin, version: &str, overriding: Option<(&str, &str)>) -> Request {
-        let default_reason = format!("{version} is asked for");
+        let default_reason = format!("{version}{ASKED_FOR}");
         let (requested, cause) = overriding.unwrap_or((version, default_reason.as_str()));
         Request {
             version: requested.to_owned(),
@@ -262,8 +266,9 @@ impl Request {
         let (channel, Origin { namespace, name, .. }) = (&current.channel, &self.origin);
         let live = current.rollout.as_ref().map_or(newest, |rollout| &rollout.from.version);
         let mut parts = vec![format!("{live} is live")];
-        let has_retreated = current.latest_change().is_some_and(|step| step.reason == self.reason);
-        let left = current.versions.iter().filter(|_| has_retreated).find_map(|one| {
+        let author = current.latest_change().and_then(|step| Origin::of(&step.reason));
+        let has_undone = author.as_ref() == Some(&self.origin);
+        let left = current.versions.iter().filter(|_| has_undone).find_map(|one| {
             cairn_control::command::reverted_without_quarantine(current, &one.version)
         });
         parts.extend(left.map(|BundleRef { version, .. }| {

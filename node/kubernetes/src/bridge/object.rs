@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_bridge::{Origin, Request, recent_versions};
+use cairn_bridge::{Ledger, Origin, Request};
 use cairn_gossip::RolloutStrategy;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -13,6 +13,8 @@ use super::strategy::RolloutSpec;
 pub(super) const MANAGER: &str = "cairn-bridge";
 /// The annotation in which a rule set's chart lists the gates that it has rendered.
 const GATES: &str = "cairn.rules/gates";
+/// The annotation with the Helm revision that rendered the object.
+const REVISION: &str = "cairn.rules/helm-revision";
 
 /// The desired version of a channel.
 #[derive(Clone, Debug, Deserialize)]
@@ -99,7 +101,10 @@ pub(super) struct Status {
     /// The object's uid once that generation is handled. Bridges before 0.4 read it the same way.
     pub(super) observed_uid: Option<String>,
     pub(super) desired: Option<String>,
-    /// See [`recent_versions`]. An outdated CRD prunes it.
+    /// An outdated CRD prunes it.
+    #[serde(flatten)]
+    pub(super) ledger: Ledger,
+    /// See [`Ledger::recent_versions`].
     pub(super) recent_versions: Vec<String>,
     pub(super) active: Option<usize>,
     pub(super) rejected: Option<usize>,
@@ -150,18 +155,21 @@ impl RulesetRelease {
         }
     }
 
-    /// Returns the versions that the object has named, up to its current generation.
-    pub(super) fn recent_versions(&self) -> Vec<String> {
-        let stored = &self.status.recent_versions;
-        match &self.spec {
-            Ok(spec) if self.status.observed_generation != Some(self.metadata.generation) => {
-                // A bridge before 0.7 has recorded only the latest one.
-                let stored =
-                    if stored.is_empty() { self.status.desired.as_slice() } else { stored };
-                recent_versions(stored, &self.request(spec, None))
-            }
-            _ => stored.clone(),
+    /// Returns the stored ledger, with the current spec added.
+    pub(super) fn ledger(&self) -> Ledger {
+        let (status, generation) = (&self.status, self.metadata.generation);
+        let mut ledger = status.ledger.clone();
+        let Ok(spec) = &self.spec else { return ledger };
+        let revision = self.metadata.annotations.get(REVISION).and_then(|text| text.parse().ok());
+        let version = spec.overriding.is_none().then_some(spec.version.as_str());
+        ledger.record(generation, &spec.channel, version, revision);
+        // An older bridge or CRD has kept only this much of the last spec.
+        if let Some(last) = status.observed_generation.filter(|last| (1..generation).contains(last))
+        {
+            let is_plain = status.conditions.iter().all(|one| one.kind != "Overridden");
+            ledger.add(last, &spec.channel, status.desired.as_deref().filter(|_| is_plain));
         }
+        ledger
     }
 
     pub(super) fn origin(&self) -> Origin {

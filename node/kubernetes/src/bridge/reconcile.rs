@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cairn_bridge::{Attempt, Origin, Report, refusal, report};
+use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, refusal, report};
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
 use cairn_control::command::Change;
 use cairn_gossip::BundleRef;
-use cairn_types::channels::{Channel, History};
+use cairn_merkle::Digest;
+use cairn_types::channels::{Channel, History, Step};
 use cairn_types::clock::wall_ms;
 use cairn_types::failure::Failure;
 use cairn_types::health::Refusal;
@@ -35,6 +36,11 @@ struct Reconciliation {
     attempt: Attempt,
     breaks: BreakingCheck,
     changed_at: Instant,
+    history: Vec<Step>,
+    /// The channel's newest directive when `history` was read.
+    history_at: Option<Digest>,
+    /// See [`Ledger::warning`].
+    warning: Option<String>,
     /// Whether the agent was the leader at the last poll.
     is_leader: bool,
     /// Whether the agent may list the object as refused.
@@ -49,6 +55,9 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
         attempt,
         breaks: BreakingCheck::default(),
         changed_at: Instant::now(),
+        history: Vec::new(),
+        history_at: None,
+        warning: None,
         is_leader: false,
         may_be_listed: true,
     };
@@ -56,7 +65,8 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
     loop {
         let mut object = updates.borrow().clone();
         this.restore_pruned_gates(&mut object).await;
-        let report = this.poll(&object).await.unwrap_or_else(|report| report);
+        let mut ledger = object.ledger();
+        let report = this.poll(&object, &mut ledger).await.unwrap_or_else(|report| report);
         this.shared.record_attempt(&object.metadata.name);
         // The status may never show a tentative report, so the log must.
         if report.is_tentative && warnings.on_failure() {
@@ -66,7 +76,7 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
         let newest = updates.borrow().clone();
         let queued_ms = this.attempt.queued_ms();
         writer
-            .update(&this.shared.bridge.server, &newest, &report, queued_ms, this.is_leader)
+            .update(&this.shared.bridge.server, &newest, &report, ledger, queued_ms, this.is_leader)
             .await;
         this.list_refusal(&object, &report).await;
         let is_idle = report.is_settled() && !writer.is_waiting();
@@ -88,13 +98,14 @@ impl Reconciliation {
         }
     }
 
-    /// Keeps a lasting refusal among the agent's findings.
+    /// Keeps a lasting refusal or a warning among the agent's findings.
     async fn list_refusal(&mut self, object: &RulesetRelease, report: &Report) {
         let Report { reason, message, is_tentative, .. } = report;
         let reason = report.is_lasting_refusal().then(|| {
             // The fixes that follow would be cut off, and the object has them.
             format!("{reason}: {}", message.split("; ").next().unwrap_or_default())
         });
+        let reason = self.warning.clone().or(reason);
         let is_due = !is_tentative && (self.may_be_listed || reason.is_some());
         let Some((channel, _)) = object.requested().filter(|_| is_due) else { return };
         self.may_be_listed = reason.is_some();
@@ -111,7 +122,11 @@ impl Reconciliation {
     }
 
     /// Releases the object's version if that is due, and reports the fleet's progress or the obstacle.
-    async fn poll(&mut self, object: &RulesetRelease) -> Result<Report, Report> {
+    async fn poll(
+        &mut self,
+        object: &RulesetRelease,
+        ledger: &mut Ledger,
+    ) -> Result<Report, Report> {
         // The deletion raises the generation, which must not release the version again.
         if object.is_deleted() {
             return Err(Report::waiting("Deleting", "the object's deletion waits for a finalizer"));
@@ -127,13 +142,22 @@ impl Reconciliation {
             channel::read(&self.shared.bridge.agent, &spec.channel).await.map_err(tentative)?;
         self.is_leader = status.coordinator.leader.as_ref() == Some(&status.node);
         let request = object.request(spec, None);
-        let progress = request.explain(report(&current, &status, spec.desired_version()), &current);
+        self.read_history(&current).await;
+        ledger.learn(&request.origin, &current, &self.history);
+        self.warning = ledger.warning(&current, &self.history, wall_ms());
+        let explain = |report| request.explain(ledger.explain(report, &current, &status), &current);
+        let progress = explain(report(&current, &status, spec.desired_version()));
         if !self.attempt.is_due(&request, &self.shared.site(), &current, &status, wall_ms())? {
             return Ok(progress);
         }
-        match self.release(object, spec, &current, &status).await {
+        let action =
+            ledger.action(&current, &self.history).inspect_err(|_| self.history_at = None)?;
+        match self.release(object, spec, &action, &current, &status).await {
             Ok(Some(generation)) => {
-                self.attempt.on_released(generation);
+                match action {
+                    Action::Undo(_) => self.attempt.on_undone(generation),
+                    _ => self.attempt.on_released(generation),
+                }
                 self.changed_at = Instant::now();
                 Ok(Report::waiting("Converging", format!("wrote generation {generation}")))
             }
@@ -143,9 +167,24 @@ impl Reconciliation {
             }
             Err(refusal) => {
                 self.attempt.on_not_released(Some(&refusal), &status);
-                let refusal = request.explain(refusal, &current);
+                let refusal = explain(refusal);
                 Ok(Report { nodes: progress.nodes.filter(|_| refusal.is_stalled), ..refusal })
             }
+        }
+    }
+
+    /// Reads the channel's history after each directive. A failure must not hold back a rollback.
+    async fn read_history(&mut self, current: &Channel) {
+        let newest = current.chain.first().map(|step| step.directive);
+        if self.history_at != newest {
+            let path = format!("/v1/channels/{}/history", current.channel);
+            (self.history, self.history_at) = match self.shared.bridge.agent.read(&path).await {
+                Ok(History { generations, .. }) => (generations, newest),
+                Err(failure) => {
+                    tracing::debug!(error = failure.message, "cannot read the channel's history");
+                    (Vec::new(), None)
+                }
+            };
         }
     }
 
@@ -154,21 +193,17 @@ impl Reconciliation {
         &mut self,
         object: &RulesetRelease,
         spec: &Spec,
+        action: &Action,
         current: &Channel,
         status: &Status,
     ) -> Result<Option<u64>, Report> {
         let Bridge { server, agent, keys } = &self.shared.bridge;
         let policy = Signer::open(keys)?.strategy();
         let request = object.request(spec, policy.as_ref());
-        let mut retreat = None;
-        if request.may_retreat(&object.recent_versions(), current) {
-            let path = format!("/v1/channels/{}/history", current.channel);
-            let history: History = agent.read(&path).await?;
-            retreat = request.retreat(&self.shared.site(), current, &history.generations)?;
-        }
-        let change = match retreat {
-            Some(change) => change,
-            None => {
+        let change = match action {
+            Action::Stay => return Ok(None),
+            Action::Undo(change) => (**change).clone(),
+            Action::Apply => {
                 let (target, revision) = self.target(current, spec.desired_version()).await?;
                 let change = request.change(current, status, target, policy, channel::seed())?;
                 let Some(change) = change else { return Ok(None) };

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cairn_bridge::{Report, Stored, Update, Writer};
+use cairn_bridge::{Ledger, Report, Stored, Update, Writer};
 use cairn_bundle::value::{instant_text, parse_instant};
 use cairn_types::clock::wall_ms;
 
@@ -47,13 +47,15 @@ impl StatusWriter {
         server: &Server,
         watched: &RulesetRelease,
         report: &Report,
+        ledger: Ledger,
         queued_ms: Option<u64>,
         is_leader: bool,
     ) {
         let version = &watched.metadata.resource_version;
         self.written.take_if(|(known, _)| known != version);
         let object = self.written.as_ref().map_or(watched, |(_, written)| written);
-        let status = status(object, report, queued_ms);
+        let recent_versions = ledger.recent_versions();
+        let status = Status { ledger, recent_versions, ..status(object, report, queued_ms) };
         let is_handled = status.observed_uid.is_some();
         let update = Update { stored: stored_state(object), report, is_handled, is_leader };
         let update = (status != object.status).then_some(update);
@@ -66,13 +68,6 @@ impl StatusWriter {
             Ok(Some(written)) => {
                 if self.warnings.on_success() {
                     tracing::info!(object = name, "status updates succeed again");
-                }
-                if written.status.recent_versions.len() < status.recent_versions.len() {
-                    tracing::warn!(
-                        object = name,
-                        "the CRD is outdated, so a Helm rollback to a quarantined version moves \
-                         nothing; apply the CRD of the cairn chart"
-                    );
                 }
                 self.backoff = Backoff::default();
                 self.writer.record_write(written.status.clone(), report.clone());
@@ -112,6 +107,7 @@ fn stored_state(object: &RulesetRelease) -> Stored {
     }
 }
 
+/// Returns the status without its ledger.
 fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> Status {
     let (known, (uid, generation)) = (&object.status, object.change_id());
     let queued_ms = queued_ms.filter(|_| !object.is_handled());
@@ -150,8 +146,8 @@ fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> S
         rejected: count(report.nodes.map(|nodes| nodes.rejected), known.rejected),
         nodes: count(report.nodes.map(|nodes| nodes.all), known.nodes),
         desired,
-        recent_versions: object.recent_versions(),
         conditions: conditions.into_iter().flatten().collect(),
+        ..Status::default()
     }
 }
 

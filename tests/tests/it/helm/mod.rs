@@ -10,6 +10,7 @@ mod gitops;
 mod nodes;
 mod pods;
 mod releases;
+mod returns;
 mod roles;
 mod setup;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cairn_bridge::{Attempt, Report, Site, recent_versions};
-use cairn_control::command::{Change, ROLLBACK, breaking};
+use cairn_bridge::{Action, Attempt, Report, Site};
+use cairn_control::command::{ROLLBACK, breaking};
 use cairn_types::channels::{Channel, Step};
 
 use super::{CHANNEL, NAMESPACE};
@@ -66,7 +66,7 @@ impl Cluster {
         let (status, view) = (node.status(), node.channel(CHANNEL).ok()?);
         let is_published = node.core.replica().head(&digest).is_some()
             || view.versions.iter().chain(view.line()).any(|one| one.digest == digest);
-        let retreat = self.retreat(slot, &view).transpose().ok()?;
+        let action = self.action(slot, &view)?;
         let (release, time_ms) = (self.helm.as_mut()?, wall_ms(self.world.now));
         let Bridge { site, task } = self.processes[slot].as_mut()?.bridge.as_mut()?;
         let (object, task) = (release.object.as_mut()?, task.as_mut()?);
@@ -76,13 +76,16 @@ impl Cluster {
             return None;
         }
         let (policy, seed) = (policy_strategy(release.holder), self.rng.next() as u32);
-        let change = match is_published {
-            _ if retreat.is_some() => {
-                self.observer.coverage.count("helm rollback past a quarantined version".to_owned());
-                Ok(retreat)
+        let change = match action {
+            Action::Undo(change) => {
+                self.observer.coverage.count("helm rollback undoes a release".to_owned());
+                Ok(Some(*change))
             }
-            true => request.change(&view, &status, object.target.clone(), policy, seed),
-            false => Err(Report::waiting("NotPublished", "it is not published")),
+            Action::Stay => Ok(None),
+            Action::Apply if is_published => {
+                request.change(&view, &status, object.target.clone(), policy, seed)
+            }
+            Action::Apply => Err(Report::waiting("NotPublished", "it is not published")),
         };
         if let Ok(Some(change)) = change {
             let author = site.author(&change, "helm", request, time_ms);
@@ -94,13 +97,14 @@ impl Cluster {
         None
     }
 
-    /// Returns the rollback of the object's latest release, if it has returned to a quarantined version.
-    fn retreat(&self, slot: usize, view: &Channel) -> Option<Result<Change, Report>> {
-        let release = self.helm.as_ref().filter(|_| !self.has(Bug::BadFixStaysLive))?;
-        let request = &release.object.as_ref()?.request;
-        request.may_retreat(&release.recent_versions, view).then_some(())?;
-        let site = &self.processes[slot].as_ref()?.bridge.as_ref()?.site;
-        request.retreat(site, view, &self.recent_history(slot)?).transpose()
+    /// Updates the object's ledger, and returns its decision.
+    fn action(&mut self, slot: usize, view: &Channel) -> Option<Action> {
+        if self.has(Bug::BadFixStaysLive) {
+            return Some(Action::Apply);
+        }
+        let (history, release) = (self.recent_history(slot)?, self.helm.as_mut()?);
+        release.ledger.learn(&release.object.as_ref()?.request.origin, view, &history);
+        release.ledger.action(view, &history).ok()
     }
 
     /// Decoding the whole history at every poll would dominate the run.
@@ -115,8 +119,10 @@ impl Cluster {
         let generation = process.truth.directive(CHANNEL).map_or(0, |one| one.generation);
         let (agent, Bridge { site, task }) = (process.id(), process.bridge.as_mut()?);
         site.observe(&object.request.origin);
+        let (request, rendered) = (&object.request, release.revisions.first()?.rendered);
+        let version = (!request.is_override).then_some(request.version.as_str());
+        release.ledger.record(request.origin.generation, CHANNEL, version, rendered);
         if object.queued_ms.is_none() {
-            release.recent_versions = recent_versions(&release.recent_versions, &object.request);
             self.observer.timeline.revisions.last_mut()?.is_seen = true;
         }
         task.take_if(|task| task.reason != object.request.reason);

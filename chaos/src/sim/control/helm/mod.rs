@@ -4,7 +4,7 @@ mod bridge;
 
 use std::time::Duration;
 
-use cairn_bridge::{Origin, Request};
+use cairn_bridge::{Ledger, Origin, Request};
 use cairn_gossip::{BundleRef, Directive, RolloutStrategy, Time};
 
 pub(super) use self::bridge::Bridge;
@@ -24,11 +24,21 @@ const NAMESPACE: &str = "games";
 const REVISIONS_MAX: usize = 10;
 
 /// The chart version and the values of a revision.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 struct Spec {
     version: BundleRef,
     overriding: Option<BundleRef>,
     strategy: Option<RolloutStrategy>,
+    /// The revision in the annotation of a stored manifest; `None` until Helm renders the chart.
+    rendered: Option<u32>,
+}
+
+/// An annotation is not a part of the object's spec.
+impl PartialEq for Spec {
+    fn eq(&self, other: &Spec) -> bool {
+        (&self.version, &self.overriding, &self.strategy)
+            == (&other.version, &other.overriding, &other.strategy)
+    }
 }
 
 /// One generation of the object in the API server.
@@ -54,7 +64,9 @@ pub(super) struct Release {
     committed: Option<Spec>,
     object: Option<Object>,
     /// From the object's status.
-    recent_versions: Vec<String>,
+    ledger: Ledger,
+    /// The number of the last revision that Helm rendered.
+    rendered_count: u32,
     installs_count: u32,
     /// Whether the commands keep repeating an incident: a quarantine, a fix, and `helm rollback`.
     has_incidents: bool,
@@ -68,7 +80,8 @@ impl Release {
             revisions: Vec::new(),
             committed: None,
             object: None,
-            recent_versions: Vec::new(),
+            ledger: Ledger::default(),
+            rendered_count: 0,
             installs_count: 0,
             has_incidents: false,
         }
@@ -81,7 +94,7 @@ impl Release {
     /// Adds a revision, or uninstalls. An unchanged spec keeps the object's generation.
     fn apply(&mut self, spec: Option<Spec>) {
         let Some(spec) = spec else {
-            (self.object, self.revisions, self.recent_versions) = Default::default();
+            (self.object, self.revisions, self.ledger) = Default::default();
             return;
         };
         if self.revisions.first() != Some(&spec) {
@@ -100,7 +113,9 @@ impl Release {
                 is_handled: false,
             });
         }
-        self.revisions.insert(0, spec);
+        self.rendered_count += 1;
+        let rendered = spec.rendered.or(Some(self.rendered_count));
+        self.revisions.insert(0, Spec { rendered, ..spec });
         self.revisions.truncate(REVISIONS_MAX);
     }
 }
@@ -186,7 +201,8 @@ impl Cluster {
                 }
                 let has_steps = release.holder == Holder::DirectBridge && self.rng.percent(65);
                 let strategy = self.strategy().filter(|_| has_steps);
-                release.committed = Some(Spec { version, overriding: None, strategy });
+                release.committed =
+                    Some(Spec { version, overriding: None, strategy, rendered: None });
                 ("upgrade", release.committed.clone())
             }
         }

@@ -1,0 +1,150 @@
+//! The record, in an object's status, of its recent specs and of what each did to the channel.
+//!
+//! A bridge can stop between a directive and the status that records it, and an outdated CRD stores no ledger. So
+//! the changes are copied from the channel's history, whose directives name the generation that caused them.
+
+use cairn_gossip::directive::Kind;
+use cairn_types::channels::{Channel, Step};
+use serde::{Deserialize, Serialize};
+
+use super::{ASKED_FOR, Origin, WRITER};
+
+/// The number of specs that are kept, which is Helm's default for revisions. The oldest is dropped first.
+const SPECS_MAX: usize = 10;
+
+/// A part of the status, which is sent as a merge patch: `None` removes a field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Ledger {
+    /// Latest first. A generation that no bridge saw is missing.
+    pub(super) specs: Vec<Entry>,
+    /// The Helm revision that rendered the object, as last seen.
+    helm_revision: Option<u32>,
+    highest_helm_revision: Option<u32>,
+}
+
+/// One generation of the object.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Entry {
+    pub(super) generation: i64,
+    pub(super) channel: String,
+    /// `None` for a spec with an override.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) version: Option<String>,
+    /// Whether `helm rollback` is known to have applied the spec.
+    pub(super) helm_rollback: bool,
+    /// Whether the spec's own version was fully rolled out.
+    pub(super) went_live: bool,
+    /// The spec's latest change of the channel's version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) change: Option<Effect>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Effect {
+    pub(super) kind: Kind,
+    /// The channel's version before the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) before: Option<String>,
+    /// Whether the channel's version has changed again since.
+    pub(super) replaced: bool,
+}
+
+impl Ledger {
+    /// Adds a spec, unless its generation is known. `version` is `None` for one with an override.
+    pub fn add(&mut self, generation: i64, channel: &str, version: Option<&str>) {
+        let index = self.specs.partition_point(|one| one.generation > generation);
+        if self.specs.get(index).is_none_or(|one| one.generation != generation) {
+            let (channel, version) = (channel.to_owned(), version.map(str::to_owned));
+            self.specs.insert(index, Entry { generation, channel, version, ..Entry::default() });
+            self.specs.truncate(SPECS_MAX);
+        }
+    }
+
+    /// Records the object's current spec, and the Helm revision in its annotation.
+    pub fn record(
+        &mut self,
+        generation: i64,
+        channel: &str,
+        version: Option<&str>,
+        revision: Option<u32>,
+    ) {
+        // A status from a backup describes another object.
+        if self.specs.first().is_some_and(|one| one.generation > generation) {
+            self.specs.clear();
+        }
+        if self.specs.first().is_none_or(|one| one.generation < generation) {
+            self.add(generation, channel, version);
+            // An upgrade renders a new highest number, while a rollback applies a stored manifest.
+            self.specs[0].helm_rollback = revision.is_some()
+                && revision != self.helm_revision
+                && revision <= self.highest_helm_revision;
+        }
+        self.helm_revision = revision;
+        self.highest_helm_revision = self.highest_helm_revision.max(revision);
+    }
+
+    /// Records what the specs of `object` have changed. `history` is newest first, and may be incomplete.
+    pub fn learn(&mut self, object: &Origin, current: &Channel, history: &[Step]) {
+        let history = up_to(current, history);
+        let latest = latest_change(current, history);
+        for (index, step) in history.iter().enumerate().rev() {
+            let Some(kind @ (Kind::Release | Kind::Rollback)) = step.kind else { continue };
+            // On a channel that requires approval, an operator releases for the object.
+            let is_approval =
+                current.needs_approval && kind == Kind::Release && latest == Some(step);
+            let names_step = |one: &Entry| one.version.as_ref() == Some(&step.version);
+            let entry = match generation_of(object, step) {
+                Some(generation) => {
+                    let named = step.reason.split_once(ASKED_FOR).map(|(version, _)| version);
+                    self.add(generation, &current.channel, named);
+                    self.specs.iter_mut().find(|one| one.generation == generation)
+                }
+                None => self.specs.iter_mut().find(|one| is_approval && names_step(one)),
+            };
+            let Some(entry) = entry else { continue };
+            let since = || history[..=index].iter().rev();
+            let mut kept = since().take_while(|one| one.digest == step.digest);
+            entry.went_live = names_step(entry) && kept.any(|one| one.step.is_none());
+            entry.change = Some(Effect {
+                kind,
+                before: history.get(index + 1).map(|one| one.version.clone()),
+                replaced: since().any(|one| one.digest != step.digest),
+            });
+        }
+        if let Some(newest) = self.specs.first_mut().filter(|one| one.version.is_some()) {
+            newest.went_live |= newest.version == current.version && current.rollout.is_none();
+        }
+    }
+
+    /// Returns `status.recentVersions`, by which a bridge of 0.7 recognizes a return.
+    pub fn recent_versions(&self) -> Vec<String> {
+        let named = self.specs.iter().map(|one| one.version.as_deref().unwrap_or("(override)"));
+        let mut versions: Vec<String> = named.map(str::to_owned).collect();
+        let is_repeated = versions.first() == versions.get(1);
+        versions.dedup();
+        versions.truncate(if is_repeated { 2 } else { 3 });
+        versions
+    }
+}
+
+/// Omits the steps that were written after `current` was read.
+fn up_to<'a>(current: &Channel, history: &'a [Step]) -> &'a [Step] {
+    &history[history.partition_point(|step| step.generation > current.generation)..]
+}
+
+/// Returns the directive that set the channel's version, if the history reaches back to it.
+pub(super) fn latest_change<'a>(current: &Channel, history: &'a [Step]) -> Option<&'a Step> {
+    let steps = up_to(current, history).iter();
+    let mut since = steps.take_while(|step| Some(step.digest) == current.digest);
+    since.find(|step| step.kind != Some(Kind::Continuation)).filter(|step| step.kind.is_some())
+}
+
+/// Returns the generation of `object`, up to its current one, for which a bridge wrote `step`.
+fn generation_of(object: &Origin, step: &Step) -> Option<i64> {
+    let origin = Origin::of(&step.reason).filter(|_| step.writer == WRITER)?;
+    let generation = origin.generation;
+    let is_same = Origin { generation: object.generation, ..origin } == *object;
+    (is_same && generation <= object.generation).then_some(generation)
+}
