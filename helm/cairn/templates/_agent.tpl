@@ -52,6 +52,10 @@ The agent's container and volumes. Each template takes the chart's context and t
 {{- else if or (not $isOnHost) $root.Values.agents.sharedDirectory }}
 - {name: CAIRN_GAMES, value: /run/cairn/games}
 {{- end }}
+{{- /* An upgrade can stop all agents and the controller at once. A sidecar must end with its game. */}}
+{{- if $isOnHost }}
+- {name: CAIRN_AWAIT_CONTROLLER, value: 20s}
+{{- end }}
 {{- $health := $root.Values.agents.health | default dict }}
 {{- if and (ne $place "controller") (or $health.url $health.command) }}
 {{- range $name, $value := $health }}{{ if $value }}
@@ -103,7 +107,14 @@ The agent's container and volumes. Each template takes the chart's context and t
 {{- end }}
 {{- with $etcd.secret }}
 - {name: CAIRN_ETCD_USER, valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: username, optional: true}}}
+{{- /* Only a file follows a rotation. It excludes a password in `env`, and before 0.8 it had to exist. */}}
+{{- $needsVariable := regexMatch `^v?0\.[0-7]([.-]|$)` (toString $root.Values.image.tag) }}
+{{- range $root.Values.env }}{{ if eq .name "CAIRN_ETCD_PASSWORD" }}{{ $needsVariable = true }}{{ end }}{{ end }}
+{{- if $needsVariable }}
 - {name: CAIRN_ETCD_PASSWORD, valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: password, optional: true}}}
+{{- else }}
+- {name: CAIRN_ETCD_PASSWORD_FILE, value: /etc/cairn/etcd/password}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- if $root.Values.certificates.issuer.name }}

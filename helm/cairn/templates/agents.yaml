@@ -15,6 +15,8 @@ spec:
   template:
     metadata: {{- include "cairn.pod.metadata" (list . "agent") | nindent 6 }}
     spec:
+      # An agent waits up to 20 s for a controller, and then 10 s for a peer to take its events.
+      terminationGracePeriodSeconds: 50
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       {{- include "cairn.pod" (list . .Values.agents) | nindent 6 }}

@@ -25,8 +25,8 @@ const PACKAGE_EXAMPLES: &str = "Examples:
   cairn chart package 1.4.2 --channel treasure_hunt/prod --out charts/
   # package a staged rollout, and print the Helm --timeout that it needs
   cairn chart package 1.4.2 --steps 1%,10%,100% --bake 10m --max-p99 2ms
-  # install the chart to start the rollout
-  helm upgrade --install rules treasure_hunt-1.4.2.tgz --namespace cairn --reset-values";
+  # install the chart to start the rollout; each channel has one release name
+  helm upgrade --install treasure-hunt.prod treasure_hunt-1.4.2.tgz --namespace cairn --reset-values";
 
 /// Package published versions as Helm charts
 #[derive(Debug, clap::Args)]
@@ -115,8 +115,18 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         })?,
         Format::Table => {
             output::line(&chart);
+            let (release, namespace) = match chart::release::existing(&client, &channel).await {
+                Some(origin) => (origin.name, origin.namespace),
+                None => {
+                    output::note(&format!(
+                        "if `kubectl get rulesetreleases --all-namespaces` already lists {channel}, \
+                         use that name and namespace below: a channel must have only one release"
+                    ));
+                    (chart::release::name(&channel), "cairn".to_owned())
+                }
+            };
             let next = format!(
-                "next: helm upgrade --install rules {chart} --namespace cairn --reset-values"
+                "next: helm upgrade --install {release} {chart} --namespace {namespace} --reset-values"
             );
             output::note(&match helm_timeout {
                 _ if strategy.is_none() => next,

@@ -91,6 +91,10 @@ pub struct Args {
     #[arg(long, env = "CAIRN_ALLOW_NO_HOSTS")]
     #[arg(value_parser = clap::builder::BoolishValueParser::new())]
     allow_no_hosts: bool,
+    /// Longest time to delay a stop while no controller runs, so that it is not mistaken for a crash; a second
+    /// signal ends the wait
+    #[arg(long, env = "CAIRN_AWAIT_CONTROLLER", value_name = "DURATION", value_parser = duration::parse)]
+    await_controller: Option<Duration>,
     /// File with the cluster secret, which authenticates this node to its peers [default: cluster.key in
     /// --trust]
     #[arg(long, env = "CAIRN_CLUSTER_KEY", value_name = "FILE")]
@@ -247,6 +251,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     descriptors::raise_limit();
     let (ready_file, log) = (args.ready_file.clone(), args.log.clone());
+    let controller_wait = args.await_controller;
     if let Some(path) = &ready_file
         && !args.state.as_deref().is_some_and(cairn_store::is_locked)
     {
@@ -265,7 +270,16 @@ pub async fn run(
     let mut stop = Stop::install()?;
     let hangup = stop.take_hangup();
     let supervisor = Supervisor::from_env();
-    let mut process = Process { settings, command, format, ready_file, supervisor, stop, hangup };
+    let mut process = Process {
+        settings,
+        command,
+        format,
+        ready_file,
+        supervisor,
+        stop,
+        controller_wait,
+        hangup,
+    };
     while process.run(config.clone(), api.clone()).await? {}
     Ok(Exit::Ok)
 }
@@ -279,6 +293,7 @@ struct Process<'a> {
     pub(super) ready_file: Option<PathBuf>,
     supervisor: Supervisor,
     stop: Stop,
+    controller_wait: Option<Duration>,
     hangup: Option<Signal>,
 }
 
@@ -312,6 +327,12 @@ impl Process<'_> {
         };
         if stopped.as_ref().is_none_or(|ended| !ended.restart) {
             self.supervisor.stopping().await;
+        }
+        if let Some(limit) = self.controller_wait.filter(|_| stopped.is_none()) {
+            tokio::select! {
+                () = running.await_controller(limit) => {}
+                () = self.stop.requested() => {}
+            }
         }
         running.stop().await;
         match stopped {

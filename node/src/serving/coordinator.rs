@@ -107,7 +107,9 @@ impl Args {
         config.user.clone_from(&self.etcd_user);
         match &self.etcd_password_file {
             Some(file) if prefers(settings, "etcd_password_file", "etcd_password")? => {
-                config.password_file = Some(file.clone());
+                // The chart names the file without knowing whether its Secret has a user and a password.
+                let is_used = config.user.is_some() || file.exists();
+                config.password_file = is_used.then(|| file.clone());
             }
             _ => config.password = self.etcd_password.clone().map(Zeroizing::new),
         }

@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use cairn_agent::agent::{self, AgentConfig, AgentHandle, StartError};
 use cairn_agent::controller::{self, ControllerHandle};
@@ -14,6 +15,8 @@ use cairn_api::{ApiConfig, ApiError, ApiServer};
 use serde::Serialize;
 
 use super::agent_page;
+
+const CONTROLLER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct Node {
     agent: AgentHandle,
@@ -116,6 +119,22 @@ impl Node {
         telemetry::set_filter(log)?;
         self.agent.reload();
         Ok(())
+    }
+
+    /// Keeps serving until a controller would record this node's stop, or for `limit`.
+    pub(super) async fn await_controller(&self, limit: Duration) {
+        let is_missing = async || matches!(self.agent.is_stop_witnessed().await, Ok(false));
+        let returned = async {
+            if is_missing().await {
+                tracing::info!("waiting for a controller before stopping");
+            }
+            while is_missing().await {
+                tokio::time::sleep(CONTROLLER_POLL_INTERVAL).await;
+            }
+        };
+        if tokio::time::timeout(limit, returned).await.is_err() {
+            tracing::warn!("stopping without a controller, which may list this agent as down");
+        }
     }
 
     /// Stops the controller and the API, then the agent that both depend on. Returns once all have stopped.

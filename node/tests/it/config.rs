@@ -76,6 +76,9 @@ fn precedence_resolves_mutually_exclusive_settings() {
     user.ok(&[&args[..], &["--etcd-password-file", &password]].concat());
     let missing = with_password.run(&[&args[..], &["--etcd-password-file", "/nowhere"]].concat());
     assert!(missing.text().contains("CAIRN_ETCD_PASSWORD_FILE: /nowhere"), "{missing:?}");
+    let without_user = cairn().args(&args).arg("--etcd-password-file");
+    without_user.ok("/nowhere");
+    without_user.run(&[password.as_str()]).exits(2).prints(&["CAIRN_ETCD_USER: required"]);
 }
 
 #[test]

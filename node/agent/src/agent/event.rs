@@ -145,6 +145,9 @@ pub(crate) enum Request {
         channel: String,
         reply: oneshot::Sender<super::EventChannel>,
     },
+    IsStopWitnessed {
+        reply: oneshot::Sender<bool>,
+    },
     IsTimerFallback {
         reply: oneshot::Sender<bool>,
     },

@@ -273,6 +273,11 @@ impl AgentHandle {
             .await?
     }
 
+    /// Returns whether a controller would record this node's stop.
+    pub async fn is_stop_witnessed(&self) -> Result<bool, Stopped> {
+        self.request(|reply| Request::IsStopWitnessed { reply }).await
+    }
+
     /// Returns whether this node fires the timers while no leader is elected.
     pub async fn is_timer_fallback(&self) -> Result<bool, Stopped> {
         self.request(|reply| Request::IsTimerFallback { reply }).await

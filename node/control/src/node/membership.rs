@@ -43,6 +43,15 @@ impl Control {
         self.startup.is_overdue(now)
     }
 
+    /// Returns whether a controller would record this node's stop. Agents know of a stop only in memory, so
+    /// without one the stop is lost with the last of them, and the stored census lists the node as missing.
+    pub fn is_stop_witnessed(&mut self, replica: &Replica) -> bool {
+        self.fleet.apply_changes(replica);
+        let mut others = self.fleet.priority_reports();
+        self.profile.role != NodeRole::Agent
+            || others.any(|(member, _)| member.is_controller() && member.knows_members())
+    }
+
     /// Returns whether the first phase of the start-up has ended.
     pub(super) fn has_joined(&mut self, now: Time) -> bool {
         let has_answer = self.startup.is_joining()

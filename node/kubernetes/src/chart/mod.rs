@@ -1,6 +1,7 @@
 //! A published version as a Helm chart.
 
 mod archive;
+pub mod release;
 
 use std::io;
 use std::time::Duration;

@@ -101,7 +101,18 @@ fn reissue(args: &Args) -> Result<Report, Failure> {
     let (seeds, channels) =
         keys.record.clone().map(|record| (record.seeds, record.channels)).unwrap_or_default();
     let (seeds, channels) = (given_or(&args.seed, seeds), given_or(&args.channel, channels));
-    let Some(fleet) = keys.fleet(args.fleet)?.filter(|_| !seeds.is_empty()) else {
+    let fleet = keys.fleet(args.fleet)?;
+    // Only `--kubernetes` records a fleet without seeds.
+    if let Some(record) =
+        keys.record.clone().filter(|_| seeds.is_empty() && !args.join_file.exists())
+    {
+        let warning = "no join string was written, because pods need none; for hosts outside \
+                       Kubernetes, pass --seed HOST:PORT";
+        let next = "repeat `cairn setup --kubernetes`, and apply its secrets.yaml";
+        let (warnings, next) = (vec![warning.to_owned()], vec![next.to_owned()]);
+        return Ok(Report { warnings, next, ..Report::of(&keys.join_string(record)) });
+    }
+    let Some(fleet) = fleet.filter(|_| !seeds.is_empty()) else {
         return Err(Failure::usage(format!("{dir} does not record a fleet and its seeds"))
             .hint("pass --seed HOST:PORT, and --fleet with the id in `cairn status -o json`"));
     };

@@ -3,6 +3,7 @@
 mod agent;
 mod api;
 mod changes;
+mod chart;
 mod console;
 mod contexts;
 mod designers;

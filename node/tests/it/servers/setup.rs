@@ -136,6 +136,8 @@ fn kubernetes_files_are_repeatable_and_belong_to_one_fleet() {
         setup.ok("staging");
     }
     setup.fails(7, "prod", &["its own --keys"]);
+    cli.run("setup --reissue --keys keys").ok().prints(&["no join string", "secrets.yaml"]);
+    cli.fails(2, "setup --reissue --keys keys --join-file staging/values.yaml", &["--seed"]);
     assert_eq!(contents(home.path()), complete);
 
     cli.ok("keys add keys next --role controller --out next.key");

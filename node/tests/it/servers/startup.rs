@@ -13,6 +13,7 @@ use cairn_harness::slot;
 use cairn_merkle::Digest;
 use tempfile::TempDir;
 
+use super::launch::{self, Server};
 use crate::{CAIRN, HUNT, cairn};
 
 /// Creates keys, and returns the CLI with a controller's settings, which flags override.
@@ -190,4 +191,46 @@ fn status_warns_of_a_channel_that_never_had_a_release() {
         "hunt/prd has never had a release, but is served by game-1; did you mean `hunt/prod`?";
     until(|| cli.json("status")["warnings"] == serde_json::json!([warning]));
     cli.ok("status --check --strict");
+}
+
+#[test]
+fn restarted_controller_tells_a_stop_from_a_crash() {
+    let _slot = slot::take();
+    let home = tempfile::tempdir().unwrap();
+    let start = |name: &str, flags: &str| {
+        let agent = launch::agent(home.path(), &cairn().dir(&home));
+        let common =
+            format!("--gossip 127.0.0.1:0 --channel hunt/prod --state {name} --name {name}");
+        let server = Server::agent(home.path(), &agent.args(&common).args(flags));
+        let seed = format!("--seed {}", server.process.ready_file()["gossip"].as_str().unwrap());
+        (server, seed)
+    };
+    let is_stopped = |at: &Server, name: &str| {
+        let status = at.cli.json("status");
+        let member = status["members"].as_array()?.iter().find(|one| one["name"] == name)?;
+        Some(member["state"] == "stopped")
+    };
+    let (mut controller, seed) = start("controller", "--embedded --await-controller 1h");
+    let (mut patient, patient_seed) = start("patient", &format!("{seed} --await-controller 1h"));
+    let (mut hasty, _) = start("hasty", &format!("{seed} --await-controller 1ms"));
+    let (crashed, _) = start("crashed", &seed);
+    until(|| ["hasty", "crashed"].iter().all(|name| is_stopped(&patient, name).is_some()));
+    until(|| [&patient, &hasty].iter().all(|at| is_stopped(at, "controller").is_some()));
+    controller.process.stop(Signal::TERM).ok();
+    for agent in [&patient, &hasty] {
+        until(|| {
+            let status = agent.cli.json("status");
+            let mut members = status["members"].as_array().unwrap().iter();
+            !members.any(|one| one["name"] == "controller" && one["alive"] == true)
+        });
+    }
+    drop(crashed);
+    hasty.process.stop(Signal::TERM).ok().prints(&["stopping without a controller"]);
+    patient.process.signal(Signal::TERM);
+    patient.process.until_stderr("waiting for a controller");
+
+    let (controller, _) = start("controller", &format!("--embedded {patient_seed}"));
+    patient.process.wait().ok();
+    until(|| is_stopped(&controller, "patient") == Some(true));
+    until(|| is_stopped(&controller, "crashed") == Some(false));
 }

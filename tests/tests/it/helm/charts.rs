@@ -70,6 +70,22 @@ fn only_controllers_get_webhooks_gates_and_their_secret() {
 
 #[test]
 #[ignore = "needs helm"]
+fn etcd_password_is_a_file_unless_the_agent_would_refuse_it() {
+    for (setting, is_file) in [
+        ("image.tag=", true),
+        ("image.tag=0.10.0", true),
+        ("image.tag=0.7.0", false),
+        ("env[0].name=CAIRN_ETCD_PASSWORD,env[0].value=own", false),
+    ] {
+        let settings = [&CAIRN_VALUES[..], &["etcd.secret=etcd", setting]].concat();
+        let all = render(Helm::Four, "cairn", &settings);
+        assert_eq!(all.contains("/etc/cairn/etcd/password"), is_file, "{setting}");
+        assert_eq!(all.contains("\"CAIRN_ETCD_PASSWORD\""), !is_file, "{setting}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn helm_versions_render_identically_and_containers_are_unprivileged() {
     for (chart, settings) in [("cairn", &CAIRN_VALUES[..]), ("ruleset", &RULESET_VALUES)] {
         let [three, four] = HELMS.map(|version| render(version, chart, settings));
@@ -82,6 +98,7 @@ fn helm_versions_render_identically_and_containers_are_unprivileged() {
     let count = |part: &str| all.matches(part).count();
     let containers = count("image: ");
     assert_eq!(containers, 3, "{all}");
+    assert_eq!(count("CAIRN_AWAIT_CONTROLLER"), 1, "only the DaemonSet");
     for guard in [
         "allowPrivilegeEscalation: false",
         "readOnlyRootFilesystem: true",

@@ -26,6 +26,15 @@ async fn chart_accepts_the_secrets_and_values_of_setup() -> Result<()> {
     cluster
         .helm_ok(Helm::Four, &["install", "cairn", &chart, "-n", "cairn", "-f", &values])
         .await?;
+
+    let patch = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"maxUnavailable":2}}}}"#;
+    cluster.kubectl_ok(&["patch", "daemonset/cairn-agents", "-n", "cairn", "-p", patch]).await?;
+    let upgrade = ["upgrade", "cairn", &chart, "-n", "cairn", "-f", &values];
+    let refused = cluster.helm_ok(Helm::Four, &upgrade).await;
+    ensure!(refused.is_err_and(|error| error.to_string().contains("conflict")));
+    let forced = [&upgrade[..], &["--server-side=true", "--force-conflicts"]].concat();
+    cluster.helm_ok(Helm::Four, &forced).await?;
+
     let values = path("with-etcd/values.yaml");
     let rendered = cluster.helm_ok(Helm::Three, &["template", &chart, "-f", &values]).await?;
     ensure!(rendered.contains("https://etcd.example:2379"), "{rendered}");

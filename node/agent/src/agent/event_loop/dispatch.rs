@@ -72,6 +72,9 @@ impl EventLoop {
                     older_agents: control.without_event_channels(),
                 }))
             }
+            Request::IsStopWitnessed { reply } => {
+                _ = reply.send(control.is_stop_witnessed(replica))
+            }
             Request::IsTimerFallback { reply } => _ = reply.send(control.is_fallback_leader(core)),
             Request::KnownKeys { keys, reply } => {
                 let known = keys.iter().filter(|key| replica.contains_key(key));
