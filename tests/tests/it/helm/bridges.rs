@@ -4,8 +4,8 @@ use anyhow::{Result, ensure};
 use cairn_harness::slot;
 use cairn_tests::fleet::{CHANNEL, small_rules};
 
-use super::Helm;
 use super::fixture::{OBJECT, TestEnv, VERSIONS, condition, current_reason};
+use super::{Helm, charts};
 
 /// Kills every agent and bridge, and removes the agents' state, as the deletion of their pods does.
 async fn delete_pods(env: &mut TestEnv) -> Result<()> {
@@ -132,24 +132,58 @@ async fn rollout_reverts_when_its_object_changes_or_is_deleted() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
-async fn refused_status_update_is_logged_and_retried() -> Result<()> {
+async fn broken_bridge_is_a_finding_until_it_is_repaired() -> Result<()> {
     let _slot = slot::take();
     let mut env = TestEnv::without_bridge(Helm::Four, true).await?;
-    let grant = async |env: &TestEnv, name: &str, verbs: &str, resource: &str| {
+    for (name, verbs, resource) in [
+        ("read", "get,list,watch", "rulesetreleases"),
+        ("write", "patch", "rulesetreleases/status"),
+    ] {
         env.kubectl(&["create", "role", name, "--verb", verbs, "--resource", resource]).await?;
+    }
+    let grant = async |env: &TestEnv, name: &str| {
         let account = "--serviceaccount=games:limited";
         env.kubectl(&["create", "rolebinding", name, "--role", name, account]).await
     };
+    let field = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/specs";
+    let patch = format!(r#"--patch=[{{"op":"remove","path":"{field}"}}]"#);
+    env.kubectl(&["patch", "crd/rulesetreleases.cairn.rules", "--type=json", &patch]).await?;
     env.kubectl(&["create", "serviceaccount", "limited"]).await?;
-    grant(&env, "read", "get,list,watch", "rulesetreleases").await?;
+    grant(&env, "read").await?;
     let token = env.kubectl(&["create", "token", "limited"]).await?;
     std::fs::write(env.cluster.path("token"), token)?;
     env.start_bridge(0)?;
 
     env.release(VERSIONS[0]).await?;
     env.await_live(VERSIONS[0]).await?;
-    let is_warning = |line: &str| ["WARN", "status update", "403"].iter().all(|s| line.contains(s));
-    env.until("a warning", async || Ok(env.log().lines().any(is_warning))).await?;
-    grant(&env, "write", "patch", "rulesetreleases/status").await?;
-    env.await_reason(OBJECT, "Live").await.map(drop)
+    let await_warning = async |text: &str| {
+        let is_warning = |line: &str| ["WARN", text, "403"].iter().all(|part| line.contains(part));
+        env.until(text, async || Ok(env.log().lines().any(is_warning))).await
+    };
+    // This agent has no bridge, so it learns of the fault by gossip.
+    let cli = env.fleet.cli(1)?;
+    let finding = async || -> Result<Option<String>> {
+        let status = cli.json("status").await?;
+        let mut all = status["findings"].as_array().into_iter().flatten();
+        Ok(all.find(|one| one["code"] == "bridge_broken").map(|one| one["message"].to_string()))
+    };
+    let await_finding = async |text: &str| {
+        env.until(text, async || Ok(finding().await?.is_some_and(|one| one.contains(text)))).await
+    };
+    await_warning("status update").await?;
+
+    // The faults overlap, so that they share one grace period. Each repair uncovers the next one.
+    env.kubectl(&["delete", "rolebinding", "read"]).await?;
+    await_warning("cannot list or watch").await?;
+    await_finding("cannot watch its objects: the API server rejected the request, 403").await?;
+    let doctor = cli.run("doctor").await?.stdout;
+    ensure!(doctor.contains("the bridge of namespace games"), "{doctor}");
+    grant(&env, "read").await?;
+    await_finding("an object's status: the API server rejected the request, 403").await?;
+    grant(&env, "write").await?;
+    await_finding("the CRD is outdated: it lacks status.specs").await?;
+    env.await_reason(OBJECT, "Live").await?;
+    let crds = charts().join("cairn/crds").display().to_string();
+    env.kubectl(&["apply", "--server-side", "--force-conflicts", "--filename", &crds]).await?;
+    env.until("the finding ends", async || Ok(finding().await?.is_none())).await
 }
