@@ -153,6 +153,10 @@ spec:
                       version:
                         description: Absent if the spec had an override.
                         type: string
+                      seenAt:
+                        description: The channel's generation when a bridge first compared it with the spec.
+                        type: integer
+                        format: int64
                       helmRollback:
                         description: Whether `helm rollback` is known to have applied the spec.
                         type: boolean
@@ -180,6 +184,9 @@ spec:
                   description: The highest value that the annotation has had.
                   type: integer
                   format: int64
+                idleHelmRollback:
+                  description: Whether Helm's last command was a rollback between two revisions of one version.
+                  type: boolean
                 recentVersions:
                   description: The last three versions that this object has named, latest first.
                   type: array

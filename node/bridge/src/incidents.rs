@@ -234,7 +234,7 @@ fn live_after(script: &str) -> u8 {
                         .change(&current, &status(""), version(major), None, 0)
                         .ok()
                         .flatten(),
-                    Action::Undo(change) => Some(*change),
+                    Action::Undo { change, .. } => Some(*change),
                     Action::Stay => None,
                 };
                 if prefix != 'w' {
@@ -294,6 +294,17 @@ fn a_return_rolls_back_a_version_that_the_object_had_adopted() {
     assert_eq!(live_after("1r221"), 1);
 }
 
+#[test]
+fn a_return_from_another_channel_keeps_a_hotfix() {
+    let mut incident = Incident::after([1]);
+    incident.run_command(|_| Ok(Change::to(version(2), ROLLOUT)));
+    let mut ledger = Ledger::default();
+    for (generation, channel) in [(1, "h/p"), (2, "h/typo"), (3, "h/p")] {
+        ledger.record(generation, channel, Some("1.0.0"), None);
+    }
+    assert_eq!(ledger.action(&incident.current(), &incident.history), Ok(Action::Stay));
+}
+
 /// Returns the ledger after specs with these versions and Helm revisions.
 fn ledger_of(specs: [(u8, Option<u32>); 3]) -> Ledger {
     let mut ledger = Ledger::default();
@@ -319,25 +330,39 @@ fn only_a_change_to_an_earlier_revision_proves_a_helm_rollback() {
 }
 
 #[test]
-fn an_approval_counts_as_the_objects_release_once_the_history_shows_it() {
-    let mut incident = Incident::after([1]);
-    incident.run_command(|_| Ok(Change::to(version(3), ROLLOUT)));
-    for needs_approval in [false, true] {
+fn an_approval_is_the_release_of_the_spec_that_waited_for_it() {
+    for (needs_approval, has_waited) in [(false, true), (true, false), (true, true)] {
+        let (mut incident, mut ledger) = (Incident::after([1]), Ledger::default());
+        let before = incident.current();
+        incident.run_command(|_| Ok(Change::to(version(3), ROLLOUT)));
         let current = Channel { needs_approval, ..incident.current() };
-        let mut ledger = ledger_of([(2, Some(2)), (3, Some(3)), (2, Some(2))]);
+        ledger.import(3, "h/p", &["3.0.0".to_owned(), "2.0.0".to_owned()]);
+        ledger.learn(&staged(3).origin, if has_waited { &before } else { &current }, &[]);
+        ledger.record(4, "h/p", Some("2.0.0"), None);
         assert!(ledger.action(&current, &[]).unwrap_err().is_tentative);
         ledger.learn(&staged(4).origin, &current, &incident.history);
         let action = ledger.action(&current, &incident.history).unwrap();
-        assert_eq!(matches!(action, Action::Undo(_)), needs_approval);
+        assert_eq!(matches!(action, Action::Undo { .. }), needs_approval && has_waited);
     }
 }
 
 #[test]
+fn a_helm_rollback_of_values_keeps_a_hotfix() {
+    let mut incident = Incident::after([1]);
+    incident.run_command(|_| Ok(Change::to(version(2), ROLLOUT)));
+    let ledger = ledger_of([(1, Some(2)), (1, Some(3)), (1, Some(2))]);
+    assert_eq!(ledger.action(&incident.current(), &incident.history), Ok(Action::Stay));
+}
+
+#[test]
 fn the_status_says_that_the_hosts_are_back_only_when_they_are() {
-    let mut incident = Incident::after([2, 3]);
+    let mut incident = Incident::default();
+    incident.apply(&request("2.0.0", 1), 2);
+    incident.apply(&request("3.0.0", 3), 3);
     let (back, undo) = (request("9.0.0", 5), Change::to(version(2), WRITER));
     incident.write(&undo, &site().author(&undo, "helm", &back, 0));
     let (current, mut ledger) = (incident.current(), ledger_of([(9, None), (3, None), (3, None)]));
+    ledger.record(5, "h/p", Some("9.0.0"), None);
     ledger.learn(&back.origin, &current, &incident.history);
     let mut fleet = Status { members: Vec::new(), ..status("") };
     for (serves, reason) in [(3, "Converging"), (2, "Superseded")] {

@@ -11,6 +11,8 @@ use super::{ASKED_FOR, Origin, WRITER};
 
 /// The number of specs that are kept, which is Helm's default for revisions. The oldest is dropped first.
 const SPECS_MAX: usize = 10;
+/// Stands for a spec with an override in `recentVersions`.
+const OVERRIDDEN: &str = "(override)";
 
 /// A part of the status, which is sent as a merge patch: `None` removes a field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +23,8 @@ pub struct Ledger {
     /// The Helm revision that rendered the object, as last seen.
     helm_revision: Option<u32>,
     highest_helm_revision: Option<u32>,
+    /// Whether Helm's last command was a rollback between two revisions of one version.
+    pub(super) idle_helm_rollback: bool,
 }
 
 /// One generation of the object.
@@ -32,6 +36,9 @@ pub(super) struct Entry {
     /// `None` for a spec with an override.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) version: Option<String>,
+    /// The channel's generation when a bridge first compared it with the spec.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seen_at: Option<u64>,
     /// Whether `helm rollback` is known to have applied the spec.
     pub(super) helm_rollback: bool,
     /// Whether the spec's own version was fully rolled out.
@@ -53,12 +60,22 @@ pub(super) struct Effect {
 
 impl Ledger {
     /// Adds a spec, unless its generation is known. `version` is `None` for one with an override.
-    pub fn add(&mut self, generation: i64, channel: &str, version: Option<&str>) {
+    fn add(&mut self, generation: i64, channel: &str, version: Option<&str>) {
         let index = self.specs.partition_point(|one| one.generation > generation);
         if self.specs.get(index).is_none_or(|one| one.generation != generation) {
             let (channel, version) = (channel.to_owned(), version.map(str::to_owned));
             self.specs.insert(index, Entry { generation, channel, version, ..Entry::default() });
             self.specs.truncate(SPECS_MAX);
+        }
+    }
+
+    /// Adds the `recentVersions` of the status of `generation`, which are all that an older bridge or CRD keeps.
+    pub fn import(&mut self, generation: i64, channel: &str, versions: &[String]) {
+        for (generation, version) in (1..=generation).rev().zip(versions) {
+            if self.specs.iter().any(|one| one.generation == generation) {
+                break;
+            }
+            self.add(generation, channel, (version != OVERRIDDEN).then_some(version));
         }
     }
 
@@ -74,12 +91,19 @@ impl Ledger {
         if self.specs.first().is_some_and(|one| one.generation > generation) {
             self.specs.clear();
         }
-        if self.specs.first().is_none_or(|one| one.generation < generation) {
+        let is_new = self.specs.first().is_none_or(|one| one.generation < generation);
+        let has_helm_run = revision != self.helm_revision;
+        // An upgrade renders a new highest number, while a rollback applies a stored manifest.
+        let is_rollback =
+            has_helm_run && revision.is_some() && revision <= self.highest_helm_revision;
+        if is_new || has_helm_run {
+            let last = self.specs.first().filter(|one| one.channel == channel);
+            self.idle_helm_rollback =
+                is_rollback && last.is_some_and(|one| one.version.as_deref() == version);
+        }
+        if is_new {
             self.add(generation, channel, version);
-            // An upgrade renders a new highest number, while a rollback applies a stored manifest.
-            self.specs[0].helm_rollback = revision.is_some()
-                && revision != self.helm_revision
-                && revision <= self.highest_helm_revision;
+            self.specs[0].helm_rollback = is_rollback;
         }
         self.helm_revision = revision;
         self.highest_helm_revision = self.highest_helm_revision.max(revision);
@@ -89,6 +113,8 @@ impl Ledger {
     pub fn learn(&mut self, object: &Origin, current: &Channel, history: &[Step]) {
         let history = up_to(current, history);
         let latest = latest_change(current, history);
+        let named = self.specs.first().and_then(|one| one.version.as_ref());
+        let is_quarantined = current.quarantined.iter().any(|one| Some(&one.version) == named);
         for (index, step) in history.iter().enumerate().rev() {
             let Some(kind @ (Kind::Release | Kind::Rollback)) = step.kind else { continue };
             // On a channel that requires approval, an operator releases for the object.
@@ -99,9 +125,17 @@ impl Ledger {
                 Some(generation) => {
                     let named = step.reason.split_once(ASKED_FOR).map(|(version, _)| version);
                     self.add(generation, &current.channel, named);
-                    self.specs.iter_mut().find(|one| one.generation == generation)
+                    let mut entry = self.specs.iter_mut().find(|one| one.generation == generation);
+                    // `import` can only estimate generations.
+                    entry.iter_mut().for_each(|one| one.version = named.map(str::to_owned));
+                    entry
                 }
-                None => self.specs.iter_mut().find(|one| is_approval && names_step(one)),
+                // It belongs to the spec that waited for it. A return to a quarantined version is no retry
+                // of an upgrade, so it needs no such proof.
+                None => self.specs.iter_mut().find(|one| {
+                    let has_waited = one.seen_at.is_some_and(|seen| seen < step.generation);
+                    is_approval && names_step(one) && (has_waited || is_quarantined)
+                }),
             };
             let Some(entry) = entry else { continue };
             let since = || history[..=index].iter().rev();
@@ -114,13 +148,14 @@ impl Ledger {
             });
         }
         if let Some(newest) = self.specs.first_mut().filter(|one| one.version.is_some()) {
+            newest.seen_at.get_or_insert(current.generation);
             newest.went_live |= newest.version == current.version && current.rollout.is_none();
         }
     }
 
     /// Returns `status.recentVersions`, by which a bridge of 0.7 recognizes a return.
     pub fn recent_versions(&self) -> Vec<String> {
-        let named = self.specs.iter().map(|one| one.version.as_deref().unwrap_or("(override)"));
+        let named = self.specs.iter().map(|one| one.version.as_deref().unwrap_or(OVERRIDDEN));
         let mut versions: Vec<String> = named.map(str::to_owned).collect();
         let is_repeated = versions.first() == versions.get(1);
         versions.dedup();

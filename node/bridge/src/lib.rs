@@ -279,8 +279,8 @@ impl Request {
         }));
         if !self.is_override {
             parts.push(format!(
-                "to stay on it, run `helm upgrade {name} CHART --version {live} --namespace {namespace} \
-                 --reset-values --set channel={channel}`"
+                "to stay on {live}, apply its chart, from Git or with `helm upgrade {name} CHART --version {live} \
+                 --namespace {namespace} --reset-values --set channel={channel}`"
             ));
         }
         parts.extend(current.rollout.as_ref().map(|_| format!("{newest} is rolling out")));

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use cairn_types::channels::{Channel, Step};
 
-use super::{ASKED_FOR, KEEP_VERSION, Origin, Request, WRITER};
+use super::{KEEP_VERSION, Origin, Request, WRITER};
 use cairn_control::command::{Author, Change, WITHDRAWN};
 
 /// Maximum number of uids that a bridge tracks. The least recently seen is evicted first.
@@ -40,13 +40,7 @@ impl Site {
     /// Returns the author of a request's change. `actor` is the program that modified the object.
     pub fn author(&self, change: &Change, actor: &str, request: &Request, time_ms: u64) -> Author {
         let suffix = if change.rollout.is_some() { self.suffix.as_str() } else { "" };
-        let Request { version, origin, reason, .. } = request;
-        // An undo must not count as the request's own directive, which may follow it.
-        let reason = match change.target.version == *version {
-            true => reason.clone(),
-            false => format!("{version}{ASKED_FOR} again, which undoes the last release {origin}"),
-        };
-        Author { actor: format!("{actor}{suffix}"), reason, time_ms }
+        Author { actor: format!("{actor}{suffix}"), reason: request.reason.clone(), time_ms }
     }
 
     /// Returns the object that a directive names, if it belongs to this site.

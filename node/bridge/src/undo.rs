@@ -8,7 +8,7 @@ use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
 use super::ledger::{Effect, Entry, Ledger, latest_change};
-use super::{Report, WRITER, report};
+use super::{ASKED_FOR, Report, Request, WRITER, report};
 
 /// The time for which a version that a Helm rollback has brought back is a finding. It may be intended.
 const RESTORED_MS: u64 = 60 * 60_000;
@@ -16,22 +16,37 @@ const RESTORED_MS: u64 = 60 * 60_000;
 /// The next step for an object's current spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Make the named version live, with [`Request::change`](super::Request::change).
+    /// Make the named version live, with [`Request::change`].
     Apply,
-    /// Roll back the last spec's release, and then decide again.
-    Undo(Box<Change>),
+    /// Roll back the last spec's release. Unless that `is_final`, the named version is released next.
+    Undo { change: Box<Change>, is_final: bool },
     /// Leave the channel as it is.
     Stay,
+}
+
+impl Request {
+    /// Returns the request to name in the directive of `action`. Bridges of every release take a request's own
+    /// reason to mean that nothing is left to do.
+    pub fn for_action(&self, action: &Action) -> Request {
+        let Request { version, origin, .. } = self;
+        let reason = match action {
+            Action::Undo { is_final: false, .. } => {
+                format!("{version}{ASKED_FOR} again, so the last release is undone first {origin}")
+            }
+            _ => self.reason.clone(),
+        };
+        Request { reason, ..self.clone() }
+    }
 }
 
 /// A spec that names the version of the spec before the last.
 struct Return<'a> {
     now: &'a Entry,
     named: &'a str,
-    /// The specs that it leaves, which all name one version. Empty if no bridge saw them.
-    left: &'a [Entry],
+    /// The specs that it leaves, which all name one version. Empty if no bridge saw them, or if that is the named one.
+    left: Vec<&'a Entry>,
     /// The specs before those.
-    earlier: &'a [Entry],
+    earlier: Vec<&'a Entry>,
 }
 
 impl Ledger {
@@ -61,8 +76,9 @@ impl Ledger {
         else {
             return plain;
         };
+        let channel = &current.channel;
         let outcome = match &now.change {
-            None => format!("the return to {named} moved nothing, and the channel stays on {live}"),
+            None => format!("the return to {named} moved nothing, and {channel} stays on {live}"),
             Some(Effect { kind: Kind::Rollback, before: Some(left), replaced: false }) => {
                 let hosts = report(current, status, live);
                 if hosts.ready != "True" {
@@ -77,10 +93,7 @@ impl Ledger {
         };
         let rest = match plain.reason {
             "WentBack" => plain.message,
-            _ => format!(
-                "to release {named}, run `cairn rollout {named} --channel {} --reason TEXT`",
-                current.channel
-            ),
+            _ => format!("{named} goes live only with `cairn rollout`"),
         };
         Report { message: format!("{outcome}; {rest}"), ..plain }
     }
@@ -88,11 +101,18 @@ impl Ledger {
     /// Returns a finding, as `REASON: TEXT`, if a return has moved nothing although its version is not live, or if
     /// a Helm rollback has recently undone a rollback, which is usually a mistaken retry.
     pub fn warning(&self, current: &Channel, history: &[Step], time_ms: u64) -> Option<String> {
+        let desired = current.version.as_ref()?;
+        if self.idle_helm_rollback && self.specs.first()?.version == current.version {
+            return Some(format!("NothingToUndo: both revisions name {desired}, as after a rerun"));
+        }
         let back = self.as_return(current)?;
-        let (Return { now, named, .. }, desired) = (&back, current.version.as_ref()?);
+        let Return { now, named, .. } = &back;
         let Some(change) = &now.change else {
             return (!now.went_live && back.action(current) == Action::Stay).then(|| {
-                format!("NothingToUndo: it names {named}, and the channel stays on {desired}")
+                format!(
+                    "NothingToUndo: it names {named}, and {} stays on {desired}",
+                    current.channel
+                )
             });
         };
         let age_ms = time_ms.saturating_sub(latest_change(current, history)?.time_ms);
@@ -102,18 +122,23 @@ impl Ledger {
     }
 
     fn as_return(&self, current: &Channel) -> Option<Return<'_>> {
-        let plain = self
-            .specs
-            .iter()
-            .take_while(|one| one.version.is_some() && one.channel == current.channel);
-        let (now, rest) = self.specs[..plain.count()].split_first()?;
-        let (named, last) = (now.version.as_deref()?, rest.first()?);
+        // A spec for another channel has changed nothing here, like one that no bridge saw.
+        let specs = self.specs.iter().filter(|one| one.channel == current.channel);
+        let mut plain = specs.take_while(|one| one.version.is_some());
+        let now = plain.next()?;
+        let mut left: Vec<&Entry> = plain.collect();
+        let (named, last) = (now.version.as_deref()?, *left.first()?);
         if last.version == now.version {
             let has_missed = last.generation + 1 < now.generation;
-            return has_missed.then_some(Return { now, named, left: &[], earlier: rest });
+            return (has_missed || now.helm_rollback).then_some(Return {
+                now,
+                named,
+                left: Vec::new(),
+                earlier: left,
+            });
         }
-        let (left, earlier) =
-            rest.split_at(rest.iter().take_while(|one| one.version == last.version).count());
+        let earlier =
+            left.split_off(left.iter().take_while(|one| one.version == last.version).count());
         let preceding = earlier.first()?;
         // Only Helm can show that the spec is one that no bridge saw.
         let was_missed = now.helm_rollback
@@ -146,7 +171,10 @@ impl Return<'_> {
         if let Some(target) = undone {
             // Setting `freeze` explicitly allows the change on a frozen channel.
             let freeze = Some(current.frozen);
-            return Action::Undo(Box::new(Change { freeze, ..Change::to(target.clone(), WRITER) }));
+            let change = Box::new(Change { freeze, ..Change::to(target.clone(), WRITER) });
+            let is_final =
+                self.now.helm_rollback || is_earlier || is_quarantined(current, self.named);
+            return Action::Undo { change, is_final };
         }
         let applies = match is_earlier {
             // Otherwise a rollback would remove nothing but someone else's releases.
@@ -165,7 +193,7 @@ impl Return<'_> {
     }
 
     fn last_change(&self) -> Option<(&Entry, &Effect)> {
-        self.left.iter().find_map(|entry| Some((entry, entry.change.as_ref()?)))
+        self.left.iter().find_map(|entry| Some((*entry, entry.change.as_ref()?)))
     }
 
     /// Whether the last spec rolled back to its own version, and thereby removed the named one.
@@ -184,6 +212,9 @@ impl Return<'_> {
 /// Whether `version` is the desired one, or an earlier one of the channel's line that is not quarantined.
 fn is_on_line(current: &Channel, version: &str) -> bool {
     let mut line = current.versions.first().into_iter().chain(current.line());
-    line.any(|one| one.version == version)
-        && current.quarantined.iter().all(|one| one.version != version)
+    line.any(|one| one.version == version) && !is_quarantined(current, version)
+}
+
+fn is_quarantined(current: &Channel, version: &str) -> bool {
+    current.quarantined.iter().any(|one| one.version == version)
 }

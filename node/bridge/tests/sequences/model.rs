@@ -21,13 +21,20 @@ pub(crate) struct Model {
     removed: Vec<u8>,
     has_restored: bool,
     has_moved_nothing: bool,
+    /// The version that both revisions of the last Helm rollback name.
+    repeated: Option<u8>,
 }
 
 impl Model {
     pub(crate) fn outcome(&self) -> Outcome {
-        let (is_frozen, has_warning) =
-            (self.is_frozen, self.has_restored || self.has_moved_nothing);
-        Outcome { changes: self.changes.clone(), live: self.live(), is_frozen, has_warning }
+        let is_repeated = self.repeated == Some(self.canary.unwrap_or(self.live()));
+        let has_warning = self.has_restored || self.has_moved_nothing || is_repeated;
+        Outcome {
+            changes: self.changes.clone(),
+            live: self.live(),
+            is_frozen: self.is_frozen,
+            has_warning,
+        }
     }
 
     pub(crate) fn hotfix(&mut self, number: u8) {
@@ -41,9 +48,16 @@ impl Model {
     }
 
     pub(crate) fn reconcile(&mut self, object: Object) {
-        if self.seen.last().is_none_or(|last| last.generation != object.generation) {
+        let is_new = self.seen.last().is_none_or(|last| last.generation != object.generation);
+        let has_helm_run = self.revisions.last() != Some(&object.revision);
+        let is_known = has_helm_run && self.revisions.iter().any(|seen| object.revision <= *seen);
+        if is_new || has_helm_run {
+            let is_same = self.seen.last().is_some_and(|last| last.version == object.version);
+            self.repeated = (is_known && is_same).then_some(object.version.0);
+        }
+        if is_new {
             let count = self.changes.len();
-            self.on_spec(object);
+            self.on_spec(object.version, is_known);
             let is_idle = self.changes.len() == count && self.queued.is_none();
             self.has_moved_nothing = is_idle && self.changes[count - 1].0 != object.version.0;
             self.seen.push(object);
@@ -58,10 +72,8 @@ impl Model {
         }
     }
 
-    fn on_spec(&mut self, Object { version, revision, .. }: Object) {
+    fn on_spec(&mut self, version: Version, is_known: bool) {
         let named = version.0;
-        let is_known = self.revisions.last() != Some(&revision)
-            && self.revisions.iter().any(|earlier| revision <= *earlier);
         let last = self.seen.last().map(|last| last.version.0);
         let left = last.filter(|last| *last != named);
         let preceding = self.seen.windows(2).rfind(|pair| Some(pair[0].version.0) != last);

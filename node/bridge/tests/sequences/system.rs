@@ -111,8 +111,10 @@ impl System {
         let (current, fleet) = (self.current.clone(), self.fleet.clone());
         self.ledger.learn(&request.origin, &current, &self.history);
         attempt.is_due(request, site, &current, &fleet, self.time_ms).unwrap().then_some(())?;
-        let change = match self.ledger.action(&current, &self.history).unwrap() {
-            Action::Undo(change) => {
+        let action = self.ledger.action(&current, &self.history).unwrap();
+        let request = &request.for_action(&action);
+        let change = match action {
+            Action::Undo { change, .. } => {
                 self.write(&change, &site.author(&change, "helm", request, self.time_ms));
                 attempt.on_undone(self.current.generation);
                 return Some(());

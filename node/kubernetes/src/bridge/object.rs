@@ -155,20 +155,21 @@ impl RulesetRelease {
         }
     }
 
+    pub(super) fn helm_revision(&self) -> Option<u32> {
+        self.metadata.annotations.get(REVISION)?.parse().ok()
+    }
+
     /// Returns the stored ledger, with the current spec added.
     pub(super) fn ledger(&self) -> Ledger {
         let (status, generation) = (&self.status, self.metadata.generation);
         let mut ledger = status.ledger.clone();
         let Ok(spec) = &self.spec else { return ledger };
-        let revision = self.metadata.annotations.get(REVISION).and_then(|text| text.parse().ok());
         let version = spec.overriding.is_none().then_some(spec.version.as_str());
-        ledger.record(generation, &spec.channel, version, revision);
-        // An older bridge or CRD has kept only this much of the last spec.
-        if let Some(last) = status.observed_generation.filter(|last| (1..generation).contains(last))
-        {
-            let is_plain = status.conditions.iter().all(|one| one.kind != "Overridden");
-            ledger.add(last, &spec.channel, status.desired.as_deref().filter(|_| is_plain));
-        }
+        // A bridge before 0.7 has recorded only the latest version.
+        let recent = &status.recent_versions;
+        let recent = if recent.is_empty() { status.desired.as_slice() } else { recent };
+        ledger.import(status.observed_generation.unwrap_or(0), &spec.channel, recent);
+        ledger.record(generation, &spec.channel, version, self.helm_revision());
         ledger
     }
 
@@ -237,6 +238,14 @@ pub(super) mod tests {
                 (Some(("h/p", version)), "kubectl-patch")
             );
         }
+    }
+
+    #[test]
+    fn ledger_continues_the_status_of_an_older_bridge() {
+        let mut known = object("null");
+        known.status.recent_versions = ["1.5.0", "1.4.2", "1.3.0"].map(str::to_owned).into();
+        known.metadata.generation = 8;
+        assert_eq!(known.ledger().recent_versions(), ["1.4.2", "1.5.0", "1.4.2"]);
     }
 
     #[test]

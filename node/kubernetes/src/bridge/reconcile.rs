@@ -15,7 +15,6 @@ use cairn_types::failure::Failure;
 use cairn_types::health::Refusal;
 use cairn_types::status::Status;
 use cairn_types::versions::Versions;
-use hyper::Method;
 use tokio::sync::watch::Receiver;
 use tokio::time::sleep;
 
@@ -23,7 +22,7 @@ use super::breaks::BreakingCheck;
 use super::object::{RulesetRelease, Spec};
 use super::retry::{Throttle, WARNING_GRACE};
 use super::status::{StatusWriter, queued_ms};
-use super::{Bridge, Shared};
+use super::{Bridge, Shared, findings};
 
 /// Bounds of the polling interval, which is a quarter of the time since the object changed or was released.
 const POLL_MIN: Duration = Duration::from_millis(20);
@@ -48,7 +47,7 @@ struct Reconciliation {
 }
 
 /// Runs until it is cancelled. `updates` carries the changes of the object's status and metadata.
-pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) {
+pub(super) async fn run(shared: Arc<Shared>, mut updates: Receiver<RulesetRelease>) {
     let attempt = Attempt::new(queued_ms(&updates.borrow()).unwrap_or_else(wall_ms));
     let mut this = Reconciliation {
         shared,
@@ -81,7 +80,11 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
         this.list_refusal(&object, &report).await;
         let is_idle = report.is_settled() && !writer.is_waiting();
         let limit = if is_idle { SETTLED_MAX } else { POLL_MAX };
-        sleep((this.changed_at.elapsed() / 4).clamp(POLL_MIN, limit)).await;
+        let rerun = updates.wait_for(|new| new.helm_revision() != object.helm_revision());
+        tokio::select! {
+            () = sleep((this.changed_at.elapsed() / 4).clamp(POLL_MIN, limit)) => {}
+            Ok(_) = rerun => {}
+        }
     }
 }
 
@@ -112,13 +115,7 @@ impl Reconciliation {
         let Origin { namespace, name, .. } = object.origin();
         let refusal =
             Refusal { channel: channel.to_owned(), object: format!("{namespace}/{name}"), reason };
-        let body = serde_json::to_vec(&refusal).unwrap_or_default();
-        let headers = [("content-type", "application/json".to_owned())];
-        let sent =
-            self.shared.bridge.agent.send(Method::POST, "/v1/refusals", &headers, body.into());
-        if let Err(failure) = sent.await.and_then(|response| response.success()) {
-            tracing::debug!(object = name, error = failure.message, "cannot report a refusal");
-        }
+        findings::send(&self.shared.bridge.agent, &refusal).await;
     }
 
     /// Releases the object's version if that is due, and reports the fleet's progress or the obstacle.
@@ -142,12 +139,14 @@ impl Reconciliation {
             channel::read(&self.shared.bridge.agent, &spec.channel).await.map_err(tentative)?;
         self.is_leader = status.coordinator.leader.as_ref() == Some(&status.node);
         let request = object.request(spec, None);
+        let is_due =
+            self.attempt.is_due(&request, &self.shared.site(), &current, &status, wall_ms())?;
         self.read_history(&current).await;
         ledger.learn(&request.origin, &current, &self.history);
         self.warning = ledger.warning(&current, &self.history, wall_ms());
         let explain = |report| request.explain(ledger.explain(report, &current, &status), &current);
         let progress = explain(report(&current, &status, spec.desired_version()));
-        if !self.attempt.is_due(&request, &self.shared.site(), &current, &status, wall_ms())? {
+        if !is_due {
             return Ok(progress);
         }
         let action =
@@ -155,7 +154,7 @@ impl Reconciliation {
         match self.release(object, spec, &action, &current, &status).await {
             Ok(Some(generation)) => {
                 match action {
-                    Action::Undo(_) => self.attempt.on_undone(generation),
+                    Action::Undo { .. } => self.attempt.on_undone(generation),
                     _ => self.attempt.on_released(generation),
                 }
                 self.changed_at = Instant::now();
@@ -199,10 +198,10 @@ impl Reconciliation {
     ) -> Result<Option<u64>, Report> {
         let Bridge { server, agent, keys } = &self.shared.bridge;
         let policy = Signer::open(keys)?.strategy();
-        let request = object.request(spec, policy.as_ref());
+        let request = object.request(spec, policy.as_ref()).for_action(action);
         let change = match action {
             Action::Stay => return Ok(None),
-            Action::Undo(change) => (**change).clone(),
+            Action::Undo { change, .. } => (**change).clone(),
             Action::Apply => {
                 let (target, revision) = self.target(current, spec.desired_version()).await?;
                 let change = request.change(current, status, target, policy, channel::seed())?;

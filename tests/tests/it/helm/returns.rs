@@ -54,7 +54,7 @@ async fn a_helm_rollback_undoes_exactly_what_the_upgrade_did() -> Result<()> {
     cli.ok(&["rollout", hotfix, "--reason", "incident"]).await?;
     cli.ok(&["rollout", "freeze", "--reason", "incident"]).await?;
     ensure!(env.upgrade(untried, &["--wait", "--rollback-on-failure"]).await.is_err());
-    env.expect_stalled("Superseded", "the channel stays on 1.1.0").await?;
+    env.expect_stalled("Superseded", "stays on 1.1.0").await?;
     cli.ok(&["rollout", "unfreeze", "--reason", "resolved"]).await?;
 
     // The preceding version never left its canary.
@@ -80,6 +80,14 @@ async fn a_helm_rollback_undoes_exactly_what_the_upgrade_did() -> Result<()> {
     env.roll_back().await?;
     env.roll_back().await?;
     env.await_warning("has brought back 4.0.0").await?;
+
+    // After a rerun, the preceding revision has the same spec.
+    env.upgrade(second_fix, &WAIT).await?;
+    let revision = env.status(r"{.metadata.annotations.cairn\.rules/helm-revision}").await?;
+    let is_seen = async || Ok(env.status("{.status.helmRevision}").await? == revision);
+    env.until("the bridge sees the rerun", is_seen).await?;
+    env.roll_back().await?;
+    env.await_warning("both revisions name 4.0.0").await?;
 
     let mut versions = env.history("version").await?;
     versions.reverse();

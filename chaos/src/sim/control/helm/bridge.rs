@@ -76,8 +76,9 @@ impl Cluster {
             return None;
         }
         let (policy, seed) = (policy_strategy(release.holder), self.rng.next() as u32);
+        let request = &request.for_action(&action);
         let change = match action {
-            Action::Undo(change) => {
+            Action::Undo { change, .. } => {
                 self.observer.coverage.count("helm rollback undoes a release".to_owned());
                 Ok(Some(*change))
             }
