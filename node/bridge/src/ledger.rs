@@ -127,7 +127,9 @@ impl Ledger {
                     self.add(generation, &current.channel, named);
                     let mut entry = self.specs.iter_mut().find(|one| one.generation == generation);
                     // `import` can only estimate generations.
-                    entry.iter_mut().for_each(|one| one.version = named.map(str::to_owned));
+                    if let Some(plain) = entry.as_mut().filter(|one| one.version.is_some()) {
+                        plain.version = named.map(str::to_owned);
+                    }
                     entry
                 }
                 // It belongs to the spec that waited for it. A return to a quarantined version is no retry
