@@ -104,6 +104,10 @@ codes! {
         KeyRetention = "key_retention",
         ConsumerWaiting = "consumer_waiting",
         WebhookFailing = "webhook_failing",
+        WebhookMissing = "webhook_missing",
+        SecretsDiffer = "secrets_differ",
+        SettingsDiffer = "settings_differ",
+        ControllerLockedOut = "controller_locked_out",
     }
 }
 
