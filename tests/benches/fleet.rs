@@ -160,6 +160,7 @@ impl Agents {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         };
         let signed = identity::sign_directive(&directive, &self.operator)?;
         let waits: Vec<_> = self

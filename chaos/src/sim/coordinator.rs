@@ -87,6 +87,7 @@ impl Coordinator {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         };
         let body = directive.encode().ok()?;
         let signed = SignedDirective { signature: sign(&OPERATOR, &body), key: OPERATOR, body };

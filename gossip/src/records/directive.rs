@@ -136,6 +136,10 @@ pub struct Directive {
     /// The rollback candidates and the completion state of rollbacks. Needs [`EXTENDED_FORMAT`].
     #[serde(skip)]
     pub lineage: Lineage,
+    /// Whether [`Limits::rolls_back_on_stall`] is set, and encoded as a field that agents before 0.8 skip. Only the
+    /// leader acts on it, and a required field would lock older hosts out for as long as the chain has the plan.
+    #[serde(skip)]
+    pub is_on_stall_optional: bool,
 }
 
 /// A directive of format 1. No program ever wrote one with a rollout.
@@ -179,6 +183,7 @@ impl From<DirectiveV1> for Directive {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         }
     }
 }
@@ -272,17 +277,32 @@ impl Directive {
             .unwrap_or_default();
         let (delegation, lineage) = (self.delegation.clone(), self.lineage.clone());
         let spares_first = lineage.spared.is_some();
-        Extensions { delegation, limits, widened, deleted: self.deleted, lineage, spares_first }
+        Extensions {
+            delegation,
+            limits,
+            widened,
+            deleted: self.deleted,
+            lineage,
+            spares_first,
+            is_on_stall_optional: self.is_on_stall_optional,
+        }
     }
 
     fn with_extensions(mut self, fields: &Fields) -> Result<Directive, Fault> {
-        let Extensions { delegation, limits, widened, deleted, mut lineage, spares_first } =
-            Extensions::decode("directive", fields)?;
+        let Extensions {
+            delegation,
+            limits,
+            widened,
+            deleted,
+            mut lineage,
+            spares_first,
+            is_on_stall_optional,
+        } = Extensions::decode("directive", fields)?;
         if spares_first && !self.quarantined.is_empty() {
             lineage.spared = Some(Box::new(self.quarantined.remove(0)));
         }
         let rollout = self.rollout.map(|rollout| Rollout { limits, widened, ..rollout });
-        Ok(Directive { rollout, delegation, deleted, lineage, ..self })
+        Ok(Directive { rollout, delegation, deleted, lineage, is_on_stall_optional, ..self })
     }
 
     fn check(&self, encoded_bytes: usize) -> Result<(), Fault> {

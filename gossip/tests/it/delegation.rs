@@ -45,6 +45,7 @@ fn operator_directive(base: Option<&ChannelRecord>, increment: u64, target: u8) 
         delegation: None,
         deleted: false,
         lineage: Default::default(),
+        is_on_stall_optional: false,
         target,
     }
 }

@@ -162,6 +162,7 @@ fn directives() {
         delegation: None,
         deleted: false,
         lineage: Default::default(),
+        is_on_stall_optional: false,
     };
     assert_golden(include_str!("golden/directive-2.hex"), &directive);
     let first = Directive {
@@ -214,6 +215,7 @@ fn delegated_directive() {
         plan: None,
         deleted: false,
         lineage: Default::default(),
+        is_on_stall_optional: false,
         delegation: Some(Box::new(DelegationProof {
             policy: Signed { body, key: [0x44; 32], signature: Signature([0x55; 64]) },
             head: BundleHead {
@@ -273,6 +275,10 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let mut unattended = staged.clone();
     unattended.rollout.as_mut().unwrap().limits.rolls_back_on_stall = true;
     let sample = from_hex(include_str!("golden/directive-4-on-stall.hex"));
+    assert_eq!(hex(&unattended.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(unattended.clone()));
+    unattended.is_on_stall_optional = true;
+    let sample = from_hex(include_str!("golden/directive-4-optional-on-stall.hex"));
     assert_eq!(hex(&unattended.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(unattended));
     let mut traced = staged.clone();

@@ -63,6 +63,7 @@ fn responses(count: usize) -> Responses {
         withdrawn: None,
         rollbacks: Vec::new(),
         has_old_agents: false,
+        reads_optional_on_stall: false,
         generation_floor: 0,
         needs_approval: false,
         revoked_publishers: Default::default(),

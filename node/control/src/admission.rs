@@ -44,6 +44,8 @@ pub struct ChannelView {
     pub before_0_6: Vec<String>,
     /// The live nodes that run a release before 0.7.
     pub before_0_7: Vec<String>,
+    /// Whether a live node runs a release before 0.8.
+    pub has_node_before_0_8: bool,
     /// The live nodes that reject values by time and player, and cannot follow approval rules. Includes `before_0_6`.
     pub without_targeting: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel and retains.
@@ -157,8 +159,18 @@ impl ChannelView {
     /// # Errors
     /// 500 if the record does not decode.
     pub fn view(&self) -> Result<Channel, Problem> {
-        let channel = Channel::of(&self.channel, self.record.as_ref())?;
+        let mut channel = Channel::of(&self.channel, self.record.as_ref())?;
+        // Older nodes see a spared version in the quarantine, and reject a bridge's directive that omits it.
+        if self.has_node_before_0_8
+            && let Some(newest) = self.record.as_ref().and_then(ChannelRecord::newest)
+            && let Some(spared) =
+                Directive::decode(&newest.body).ok().and_then(|one| one.lineage.spared)
+        {
+            channel.quarantined.insert(0, (*spared).into());
+            channel.withdrawn = None;
+        }
         Ok(Channel {
+            reads_optional_on_stall: !self.has_node_before_0_8,
             revoked: self.revoked,
             generation_floor: self.floor,
             restored: self.restored,

@@ -564,6 +564,7 @@ fn channel_history_outlives_the_record_and_is_bounded() {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         };
         let body = directive.encode().unwrap();
         let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };

@@ -45,3 +45,25 @@ fn init_succeeds_with_a_warning_and_prints_the_first_row() {
     cli.run("init --table mobs.csv").ok().prints(&[first, "is unlike the rows below it"]);
     cli.run("check . --deny-warnings").exits(3).prints(&["`first_row = 3` to skip it"]);
 }
+
+#[test]
+fn types_and_a_second_heading_fail_but_a_record_that_differs_does_not() {
+    let folder = tempfile::tempdir().unwrap();
+    let rules = RULES.replace("= int", "= text").replace("= decimal", "= text");
+    fs::write(folder.path().join("all.rules.hcl"), rules).unwrap();
+    for (first, code) in [
+        ("unarmed,none,none,rare", 0),
+        ("String,String,Int,String", 3),
+        ("nom,fichier,butin,taux", 3),
+        ("名前,画像,,確率", 3),
+    ] {
+        let sheet =
+            format!("name,icon,drop,rate\n{first}\nrat,rat.png,1,rare\nbat,bat.png,2,often\n");
+        fs::write(folder.path().join("mobs.csv"), sheet).unwrap();
+        cairn()
+            .dir(folder.path())
+            .run("check . --deny-warnings")
+            .exits(code)
+            .prints(&["is unlike"]);
+    }
+}

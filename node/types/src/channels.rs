@@ -84,6 +84,9 @@ pub struct Channel {
     /// entry of `versions`.
     #[serde(default)]
     pub has_old_agents: bool,
+    /// Whether every member runs 0.8 or later, so that `--on-stall` can be a field that older agents skip.
+    #[serde(default)]
+    pub reads_optional_on_stall: bool,
 }
 
 /// A recent rollback, and the outcome of its command.
@@ -163,12 +166,7 @@ impl Channel {
         let newest = record.and_then(ChannelRecord::newest);
         let directive = newest.and_then(|newest| Directive::decode(&newest.body).ok());
         let quarantined = record.map(ChannelRecord::quarantined).unwrap_or_default();
-        let quarantined = quarantined.into_iter().map(|one| Quarantined {
-            version: one.version.version,
-            digest: one.version.digest,
-            envelope_bytes: one.version.envelope_bytes,
-            reason: one.reason,
-        });
+        let quarantined = quarantined.into_iter().map(Quarantined::from);
         let rollout = directive.as_ref().and_then(|directive| directive.rollout.as_ref());
         let generation = chain.first().map_or(0, |step| step.generation);
         let versions = record.map(ChannelRecord::versions).unwrap_or_default();
@@ -202,6 +200,7 @@ impl Channel {
             withdrawn,
             rollbacks: Vec::new(),
             has_old_agents: false,
+            reads_optional_on_stall: false,
             deleted: directive.is_some_and(|directive| directive.deleted),
             generation_floor: generation,
             restored: false,
@@ -225,6 +224,13 @@ pub struct Quarantined {
     pub digest: Digest,
     pub envelope_bytes: u32,
     pub reason: String,
+}
+
+impl From<cairn_gossip::Quarantined> for Quarantined {
+    fn from(entry: cairn_gossip::Quarantined) -> Quarantined {
+        let BundleRef { digest, version, envelope_bytes } = entry.version;
+        Quarantined { version, digest, envelope_bytes, reason: entry.reason }
+    }
 }
 
 /// The plan and the current step of a staged rollout.

@@ -253,11 +253,11 @@ impl<'a> RowReader<'a> {
         unlike.retain(is_read);
         let has_only_types =
             |row: &GridRow<'_>| row.cells().all(|cell| shape::is_type(&cell.text.to_lowercase()));
-        let is_unlike = (unlike.len() > like.len() && unlike.len() * below.len() > 1)
+        let is_unlike = unlike.len() > like.len() && unlike.len() * below.len() > 1;
+        let is_types = (!unlike.is_empty() && shape::is_row_of_types(first, below))
             || (has_only_types(first)
                 && first.cells().count() > 1
                 && !below.iter().any(has_only_types));
-        let is_types = !unlike.is_empty() && shape::is_row_of_types(first, below);
         if (is_unlike || is_types) && self.spec.first_row.is_none() {
             let cells = Vec::from_iter(first.cells().map(|cell| cell.text)).join(", ");
             let (name, number) = (self.grid.row_name(first), first.number);
@@ -269,7 +269,9 @@ impl<'a> RowReader<'a> {
                 "declare `first_row = {}` to skip it, or `first_row = {number}` if it is data",
                 number + 1
             );
-            report.warning(self.grid.error(message).at(first.line, 0).help(help));
+            let mut problem = self.grid.error(message).at(first.line, 0).help(help);
+            problem.is_remark = !is_types && !shape::is_heading(first, below, &unlike);
+            report.warning(problem);
         }
     }
 

@@ -95,3 +95,20 @@ pub(crate) fn is_row_of_types(row: &GridRow<'_>, below: &[GridRow<'_>]) -> bool 
             || (unlike.len() > 1 && row.cells().any(|cell| names_type(&cell))))
         && 2 * row.cells().filter(is_odd).count() > row.cells().count()
 }
+
+/// Whether a row whose `unlike` cells differ from their columns is a second heading, such as a translated one.
+/// In a record, only one value stands out, as a setting that is text or the placeholder `none` does.
+pub(crate) fn is_heading(
+    row: &GridRow<'_>,
+    below: &[GridRow<'_>],
+    unlike: &[GridCell<'_>],
+) -> bool {
+    let style =
+        |cell: GridCell<'_>| (cell.text.is_ascii(), cell.text.starts_with(char::is_uppercase));
+    let stands_out = |cell: GridCell<'_>| {
+        let mut column = below.iter().filter_map(|other| other.cell(cell.column));
+        unlike.iter().any(|one| one.column == cell.column)
+            || column.all(|other| style(other) != style(cell))
+    };
+    unlike.windows(2).any(|pair| pair[0].text != pair[1].text) || row.cells().all(stands_out)
+}

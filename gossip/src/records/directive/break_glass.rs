@@ -142,6 +142,7 @@ mod tests {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         };
         ChannelRecord::following(record, signed(&directive))
     }

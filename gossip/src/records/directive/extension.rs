@@ -27,6 +27,7 @@ const ROLLS_BACK_ON_STALL: u16 = 15;
 const UNREPORTED: u16 = 16;
 const REVISION: u16 = 18;
 const SPARES_FIRST: u16 = 20;
+const OPTIONAL_ON_STALL: u16 = 22;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -41,10 +42,15 @@ pub(super) struct Extensions {
     pub(super) lineage: Lineage,
     /// The first entry of the quarantine list is [`Lineage::spared`].
     pub(super) spares_first: bool,
+    pub(super) is_on_stall_optional: bool,
 }
 
 impl Extensions {
     pub(super) fn encode(&self) -> Fields {
+        let on_stall = |is_optional| {
+            (self.limits.rolls_back_on_stall && self.is_on_stall_optional == is_optional)
+                .then_some(())
+        };
         [
             field(DELEGATION, self.delegation.as_ref()),
             field(PROGRESS_DEADLINE, self.limits.progress_deadline_ms),
@@ -56,10 +62,11 @@ impl Extensions {
             field(LINE, self.lineage.line.as_ref()),
             field(METRIC_GATES, Some(&self.limits.metric_gates).filter(|all| !all.is_empty())),
             field(EXPECTS_RECEIPT, self.lineage.expects_receipt.then_some(())),
-            field(ROLLS_BACK_ON_STALL, self.limits.rolls_back_on_stall.then_some(())),
+            field(ROLLS_BACK_ON_STALL, on_stall(false)),
             field(UNREPORTED, Some(&self.lineage.unreported).filter(|all| !all.is_empty())),
             field(REVISION, self.lineage.revision.as_ref()),
             field(SPARES_FIRST, self.spares_first.then_some(())),
+            field(OPTIONAL_ON_STALL, on_stall(true)),
         ]
         .into_iter()
         .flatten()
@@ -93,6 +100,10 @@ impl Extensions {
                 UNREPORTED => found.lineage.unreported = value(subject, bytes)?,
                 REVISION => found.lineage.revision = Some(value(subject, bytes)?),
                 SPARES_FIRST => found.spares_first = true,
+                OPTIONAL_ON_STALL => {
+                    found.limits.rolls_back_on_stall = true;
+                    found.is_on_stall_optional = true;
+                }
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");

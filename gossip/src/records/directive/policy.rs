@@ -267,10 +267,16 @@ impl Directive {
             ));
         }
         let replaced = Quarantined::new(&older.target, "");
-        let extended = digests(&replaced.prepend_to(older.quarantined.clone(), &target.digest));
         let own = digests(&self.quarantined);
-        // Format 1 has no quarantine list.
-        if older.format == 1 || own == known || own == extended {
+        let keeps = |list: Vec<Quarantined>| {
+            own == digests(&list)
+                || own == digests(&replaced.clone().prepend_to(list, &target.digest))
+        };
+        // Format 1 has no quarantine list. Agents before 0.8 see a spared version in it.
+        if older.format == 1
+            || keeps(older.quarantined.clone())
+            || keeps(older.encoded_quarantine())
+        {
             return Ok(());
         }
         Err("it changes the list of quarantined versions".to_owned())
@@ -411,6 +417,7 @@ mod tests {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         }
     }
 
@@ -497,5 +504,18 @@ mod tests {
         for length in 0..body.len() {
             assert!(Policy::decode(&body[..length]).is_err());
         }
+    }
+
+    #[test]
+    fn a_bridge_may_keep_a_spared_version_in_the_quarantine() {
+        let spared = Quarantined::new(&version(8), "silent");
+        let next = Directive { quarantined: vec![spared.clone()], ..bridged(4, None) };
+        let mut before = older();
+        assert!(next.check_follows(&before).is_err());
+        before.lineage.spared = Some(Box::new(spared));
+        assert_eq!(
+            (next.check_follows(&before), bridged(4, None).check_follows(&before)),
+            (Ok(()), Ok(()))
+        );
     }
 }

@@ -317,7 +317,7 @@ impl Directive {
                 next.prior = prior_versions(next.prior, &rollout.baseline.digest);
                 next.quarantined = unquarantine(next.quarantined, &rollout.baseline.digest);
                 let is_withdrawal = action == RolloutAction::Withdraw;
-                if !(is_withdrawal && rollout.limits.rolls_back_on_stall) {
+                if !(is_withdrawal && self.requires_on_stall()) {
                     let abandoned = Quarantined::new(&self.target, &next.reason);
                     next.quarantined =
                         abandoned.prepend_to(next.quarantined, &rollout.baseline.digest);
@@ -326,7 +326,14 @@ impl Directive {
                 }
             }
         }
+        next.is_on_stall_optional &= next.rollout.is_some();
         Some(next)
+    }
+
+    /// Returns whether every node that reads this directive knows that a stalled step is rolled back.
+    pub fn requires_on_stall(&self) -> bool {
+        !self.is_on_stall_optional
+            && self.rollout.as_ref().is_some_and(|rollout| rollout.limits.rolls_back_on_stall)
     }
 
     /// Checks that the leader may derive this directive from an operator's `plan`.
@@ -370,8 +377,12 @@ impl Directive {
         let is_valid = match &self.rollout {
             _ if transitions == 0 => false,
             Some(current) => {
-                let expected =
+                let mut expected =
                     Rollout { step: current.step, widened: current.widened, ..planned.clone() };
+                // A leader that was downgraded during the rollout drops the field.
+                if plan.is_on_stall_optional {
+                    expected.limits.rolls_back_on_stall = self.is_on_stall_optional;
+                }
                 let steps = current.step.checked_sub(planned.step);
                 let is_reached = steps.is_some_and(|steps| spans(steps.into()))
                     && current.widened >= planned.widened;
@@ -389,8 +400,7 @@ impl Directive {
                     abandoned.prepend_to(plan.quarantined.clone(), &planned.baseline.digest);
                 let unchanged = unquarantine(plan.quarantined.clone(), &planned.baseline.digest);
                 let encoded = digests(&self.encoded_quarantine());
-                let is_withdrawal =
-                    planned.limits.rolls_back_on_stall && encoded == digests(&unchanged);
+                let is_withdrawal = plan.requires_on_stall() && encoded == digests(&unchanged);
                 self.target == planned.baseline
                     && self.prior == prior_versions(plan.prior.clone(), &planned.baseline.digest)
                     && (encoded == digests(&quarantined) || is_withdrawal)
@@ -456,6 +466,7 @@ mod tests {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         }
     }
 
@@ -529,6 +540,25 @@ mod tests {
             (&version(3), &None, 10)
         );
         assert_eq!(current.prior, plan.prior);
+    }
+
+    #[test]
+    fn agents_that_skip_on_stall_agree_with_those_that_read_it() {
+        let mut plan = Directive { format: EXTENDED_FORMAT, is_on_stall_optional: true, ..plan() };
+        plan.rollout.as_mut().unwrap().limits.rolls_back_on_stall = true;
+        let skip = |one: &Directive| {
+            postcard::take_from_bytes::<Directive>(&one.encode().unwrap()).unwrap().0
+        };
+        for action in [RolloutAction::Advance, RolloutAction::Withdraw] {
+            let next = successor(&plan, action);
+            assert_eq!(Directive::decode(&next.encode().unwrap()).as_ref(), Ok(&next));
+            assert!(next.quarantined.is_empty() && !next.requires_on_stall());
+            for (next, plan) in
+                [(&next, &plan), (&skip(&next), &skip(&plan)), (&skip(&next), &plan)]
+            {
+                assert_eq!(next.check_plan(plan), Ok(()), "{action:?}");
+            }
+        }
     }
 
     #[test]

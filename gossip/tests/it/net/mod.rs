@@ -612,6 +612,7 @@ pub(crate) fn directive_with(
         delegation: None,
         deleted: false,
         lineage: Default::default(),
+        is_on_stall_optional: false,
     };
     edit(&mut directive);
     let body = directive.encode().unwrap();

@@ -172,3 +172,26 @@ fn generation_above_recovery_floor_is_admitted_even_after_withdrawal() {
     assert!(!state.needs_signing());
     assert!(crate::command::release(&state, first.target, None, false).unwrap().is_some());
 }
+
+#[test]
+fn older_members_decide_how_a_rollback_without_quarantine_is_recorded() {
+    use crate::command::{Author, Change, ROLLOUT, fixture};
+
+    for has_node_before_0_8 in [false, true] {
+        let view = |history: &fixture::History| {
+            let record = history.record.clone();
+            ChannelView { record, has_node_before_0_8, ..ChannelView::default() }.view().unwrap()
+        };
+        let mut history = fixture::History::released(1);
+        let mut rollout = history.steps();
+        rollout.limits.rolls_back_on_stall = true;
+        let change = Change { rollout: Some(rollout), ..Change::to(fixture::version(2), ROLLOUT) };
+        let author = Author { actor: String::new(), reason: String::new(), time_ms: 0 };
+        let plan = change.directive(&view(&history), &author, None).unwrap();
+        assert_eq!(plan.requires_on_stall(), has_node_before_0_8);
+
+        history.stage(2, ROLLOUT);
+        history.leader_step(cairn_gossip::rollout::RolloutAction::Withdraw);
+        assert_eq!(view(&history).quarantined.len(), usize::from(has_node_before_0_8));
+    }
+}

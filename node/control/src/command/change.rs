@@ -3,7 +3,7 @@
 use cairn_gossip::directive::{
     EXTENDED_FORMAT, Kind, Lineage, PRIOR_MAX, prior_versions, unquarantine,
 };
-use cairn_gossip::policy::BRIDGED_MAX;
+use cairn_gossip::policy::{BRIDGED_MAX, Policy};
 use cairn_gossip::rollout::PLAN_SPAN;
 use cairn_gossip::{BundleRef, DelegationProof, Directive, Quarantined, Rollout};
 use cairn_types::channels::Channel;
@@ -88,6 +88,11 @@ impl Change {
         let starts_chain = current.revoked || current.deleted || deleted;
         let skipped =
             if delegation.is_none() && self.outranks_others(current) { PLAN_SPAN } else { 0 };
+        // Older agents compare a rollout's limits with those of the bridge's policy.
+        let policy = delegation.as_ref().and_then(|proof| Policy::decode(&proof.policy.body).ok());
+        let is_on_stall_optional = current.reads_optional_on_stall
+            && policy.is_none_or(|policy| policy.strategy.is_none())
+            && self.rollout.as_ref().is_some_and(|rollout| rollout.limits.rolls_back_on_stall);
         let mut directive = Directive {
             format: 0,
             channel: current.channel.clone(),
@@ -114,6 +119,7 @@ impl Change {
             delegation: delegation.map(Box::new),
             deleted,
             lineage: Lineage::default(),
+            is_on_stall_optional,
         };
         if !deleted {
             let line = line::after_change(current, &self.target.digest, is_rollback);

@@ -165,7 +165,7 @@ fn of_state(
 /// Returns the feature level and the release that can read a directive.
 fn required_level(directive: &Directive) -> (u8, &'static str) {
     match directive.rollout.as_ref().map(|rollout| &rollout.limits) {
-        Some(limits) if limits.rolls_back_on_stall => (LEVEL_SERVERS, "0.7"),
+        _ if directive.requires_on_stall() => (LEVEL_SERVERS, "0.7"),
         Some(limits) if limits.ignores_games || !limits.metric_gates.is_empty() => {
             (LEVEL_GAMES, "0.6")
         }

@@ -20,7 +20,7 @@ use crate::admission::ChannelView;
 use crate::fleet::{Member, members};
 use crate::host::Host;
 use crate::recovery::Start;
-use crate::report::{LEVEL_SERVERS, Report};
+use crate::report::{LEVEL_RUNS, LEVEL_SERVERS, Report};
 use crate::{blockers, channel, supply};
 
 /// Time that a node may be ahead of a record before that is reported. A report can overtake its directive.
@@ -256,6 +256,11 @@ impl Control {
                 before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
                 before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
                 before_0_7: self.fleet.before_0_7().map(Member::name).collect(),
+                has_node_before_0_8: self
+                    .fleet
+                    .active()
+                    .filter_map(|member| member.report.as_ref())
+                    .any(|report| report.level < LEVEL_RUNS),
                 without_targeting: self.fleet.without_targeting().map(Member::name).collect(),
                 without_content_support: self
                     .fleet

@@ -36,6 +36,7 @@ fn directive(generation: u64, target: u8) -> Directive {
         delegation: None,
         deleted: false,
         lineage: Default::default(),
+        is_on_stall_optional: false,
     }
 }
 

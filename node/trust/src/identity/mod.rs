@@ -323,6 +323,7 @@ mod tests {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         };
         let signed = sign_directive(&plan, &operator).unwrap();
         assert_eq!(verifier.directive(&signed), Ok(plan.clone()));
@@ -388,6 +389,7 @@ mod tests {
             })),
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         };
         let allowed = directive(&policy, operator, head(publisher));
         let signed = sign_directive(&allowed, bridge).unwrap();

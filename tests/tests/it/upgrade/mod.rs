@@ -19,7 +19,7 @@ use cairn_harness::slot;
 
 use self::cluster::{Cluster, HOSTS, Release, Via};
 use self::load::Load;
-use self::release::{OLDEST, PREVIOUS};
+use self::release::{BEFORE_0_7, OLDEST, PREVIOUS};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and the previous release"]
@@ -55,6 +55,22 @@ async fn oldest_release_upgrades_under_load() -> Result<()> {
 async fn new_rollout_options_are_refused_until_every_agent_is_upgraded() -> Result<()> {
     let _slot = slot::take();
     gate_new_options(&mut Cluster::start(OLDEST).await?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and release 0.6.0"]
+async fn a_host_that_is_downgraded_after_on_stall_follows_the_next_rollback() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = &mut Cluster::start_with(Release::Current, BEFORE_0_7).await?;
+    let via = Via { cli: Release::Current, host: 0 };
+    let good = cluster.release(via).await?;
+    let bad = cluster.publish(via).await?;
+    let rollout =
+        format!("rollout {bad} --steps 50%,100% --bake 500ms --on-stall rollback --watch");
+    cluster.change(via, &rollout).await?;
+    cluster.restart(1, Release::Old).await?;
+    cluster.change(via, "rollback").await?;
+    cluster.all_serve(&good).await
 }
 
 /// Under the old leader, every operation runs when the number of upgraded hosts is in `checked_at`.

@@ -220,6 +220,7 @@ impl Fleet {
             delegation: None,
             deleted: false,
             lineage: Default::default(),
+            is_on_stall_optional: false,
         };
         (sign_directive(&directive, &self.keys.operator).unwrap(), expected)
     }
