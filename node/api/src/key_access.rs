@@ -2,7 +2,7 @@
 //!
 //! Each request is checked against the current key list, so a revocation also affects open connections. A
 //! scope limits requests to its rule sets. The exact channel of a change is checked with the signature in
-//! its body, by every node.
+//! its body, by every node. The handler of an unsigned change applies the [`KeyScope`] itself.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use cairn_bundle::key::{KeyId, PublicKey};
 use cairn_bundle::trust::{KeyEntry, Keyring, Role};
-use cairn_gossip::policy::covers;
 use cairn_merkle::Digest;
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use serde::Deserialize;
 
+use crate::key_scope::KeyScope;
 use crate::routes::{KeyAccess, Route, Subject};
 use crate::{Api, stored};
 
@@ -68,18 +68,18 @@ impl ClientKeys {
                 _ => role_missing(route, &listed),
             });
         }
-        let scope: Vec<String> = scopes.concat();
+        let scope = KeyScope(scopes.concat());
+        request.extensions.insert(scope.clone());
         let Some(target) = target(api, subject, request).await? else { return Ok(()) };
         let is_covered = match subject {
-            Subject::ExactChannel => covers(&scope, &target),
-            _ => scope.iter().any(|pattern| ruleset_of(pattern) == target),
+            Subject::ExactChannel => scope.covers(&target),
+            _ => scope.0.iter().any(|pattern| ruleset_of(pattern) == target),
         };
         if is_covered {
             return Ok(());
         }
-        let scope = scope.join(", ");
-        Err(forbidden("out-of-scope")
-            .detail(format!("the key is limited to {scope}, which does not include {target:.128}"))
+        Err(scope
+            .refuse(&target)
             .hint("choose a channel in that scope with --channel, or use another key"))
     }
 }
@@ -105,7 +105,7 @@ struct Selection {
 }
 
 /// Returns the rule set that the route's handler will use, or the channel for [`Subject::ExactChannel`].
-/// Returns `None` for a request about the whole fleet.
+/// Returns `None` if the head of the request selects none.
 async fn target(
     api: &Api,
     subject: Subject,
@@ -113,7 +113,8 @@ async fn target(
 ) -> Result<Option<String>, Problem> {
     let Query(query) = Query::<Selection>::from_request_parts(request, api).await?;
     let channel = match (subject, query) {
-        (Subject::Fleet, _) | (Subject::ChannelOrFleet, Selection { channel: None, .. }) => {
+        (Subject::Fleet | Subject::SignedBody | Subject::Handler, _)
+        | (Subject::ChannelOrFleet, Selection { channel: None, .. }) => {
             return Ok(None);
         }
         (Subject::Path, _) => {

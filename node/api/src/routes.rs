@@ -11,7 +11,8 @@ use cairn_types::suggest;
 
 use self::Method::{Delete, Get, Post, Put};
 use self::Subject::{
-    Channel, ChannelOrFleet, DigestOrChannel, ExactChannel, Fleet, Path, RulesetOrChannel,
+    Channel, ChannelOrFleet, DigestOrChannel, ExactChannel, Fleet, Handler, Path, RulesetOrChannel,
+    SignedBody,
 };
 use crate::{
     Api, bundle, bundles, channels, consumers, dead_letters, evaluate, events, files, heads,
@@ -41,8 +42,12 @@ pub(crate) struct KeyAccess {
 /// The part of a request that selects the rule set, which must be in the key's scope.
 #[derive(Clone, Copy)]
 pub(crate) enum Subject {
-    /// None: the route returns an overview of the fleet, or takes a body whose signature has the scope.
+    /// None: the route returns an overview of the fleet. It must change nothing.
     Fleet,
+    /// The body, which is verified against the scope of the key that signed it.
+    SignedBody,
+    /// The channels that the handler acts on, which it compares with the request's `KeyScope`.
+    Handler,
     /// `{ruleset}` in the path.
     Path,
     /// `?channel=`, or else the only channel.
@@ -100,7 +105,7 @@ pub static ROUTES: &[Route] = &[
     route(Delete, "/v1/consumers/{name}", READER, NO_KEY, |method| on(method, consumers::delete)),
     route(Post, "/v1/consumers/{name}/ack", READER, NO_KEY, |method| on(method, consumers::ack)),
     route(Get, "/v1/bundle", READER, allow(SIGNERS, DigestOrChannel), |method| on(method, bundle::read)),
-    route(Put, "/v1/bundles", PUBLISHER, allow(PUBLISHERS, Fleet), |method| on(method, bundles::upload)),
+    route(Put, "/v1/bundles", PUBLISHER, allow(PUBLISHERS, SignedBody), |method| on(method, bundles::upload)),
     route(Get, "/v1/channels", READER, allow(SIGNERS, Fleet), |method| on(method, channels::list)),
     route(Get, "/v1/channels/{ruleset}/{name}", READER, allow(SIGNERS, Path), |method| on(method, channels::read)),
     route(Post, "/v1/channels/{ruleset}/{name}", READER, allow(RELEASERS, Path), |method| on(method, channels::propose)),
@@ -112,12 +117,12 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/versions", READER, allow(SIGNERS, RulesetOrChannel), |method| on(method, versions::list)),
     route(Get, "/v1/heads/{digest}", READER, allow(SIGNERS, Fleet), |method| on(method, heads::read)),
     route(Get, "/v1/kills", READER, allow(SIGNERS, ChannelOrFleet), |method| on(method, kills::list)),
-    route(Post, "/v1/kills", READER, allow(OPERATORS, Fleet), |method| on(method, kills::submit)),
-    route(Post, "/v1/receipts", READER, allow(RELEASERS, Fleet), |method| on(method, receipts::store)),
-    route(Post, "/v1/refusals", PUBLISHER, allow(RELEASERS, Fleet), |method| on(method, refusals::report)),
-    route(Post, "/v1/repair", PUBLISHER, allow(OPERATORS, Fleet), |method| on(method, repair::run)),
+    route(Post, "/v1/kills", READER, allow(OPERATORS, SignedBody), |method| on(method, kills::submit)),
+    route(Post, "/v1/receipts", READER, allow(RELEASERS, SignedBody), |method| on(method, receipts::store)),
+    route(Post, "/v1/refusals", PUBLISHER, allow(RELEASERS, Handler), |method| on(method, refusals::report)),
+    route(Post, "/v1/repair", PUBLISHER, allow(OPERATORS, Handler), |method| on(method, repair::run)),
     route(Get, "/v1/keys", READER, allow(SIGNERS, Fleet), |method| on(method, keys::read)),
-    route(Post, "/v1/keys", READER, allow(SIGNERS, Fleet), |method| on(method, keys::install)),
+    route(Post, "/v1/keys", READER, allow(SIGNERS, SignedBody), |method| on(method, keys::install)),
     route(Get, "/v1/status", READER, allow(SIGNERS, Fleet), |method| on(method, status::read)),
     route(Post, "/ofrep/v1/evaluate/flags", READER, NO_KEY, |method| on(method, ofrep::bulk)),
     route(Post, "/ofrep/v1/evaluate/flags/{*key}", READER, NO_KEY, |method| on(method, ofrep::single)),
@@ -134,6 +139,10 @@ const fn route(
     keys: KeyAccess,
     handler: fn(MethodFilter) -> MethodRouter<Api>,
 ) -> Route {
+    assert!(
+        matches!(method, Get) || keys.roles.is_empty() || !matches!(keys.subject, Fleet),
+        "a route that lets keys change something must apply their scope"
+    );
     Route { method, path, role, keys, handler }
 }
 

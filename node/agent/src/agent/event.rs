@@ -201,6 +201,7 @@ pub(crate) enum Request {
         reply: oneshot::Sender<()>,
     },
     Repair {
+        channels: Vec<String>,
         reply: oneshot::Sender<Vec<oneshot::Receiver<cairn_types::repair::Repair>>>,
     },
     Refusal {

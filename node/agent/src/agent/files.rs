@@ -188,8 +188,15 @@ impl Files {
     }
 
     /// Restores the files of every server, and reloads those that may differ from them. Returns their results.
-    pub(super) fn repair(&mut self, fx: &mut Effects) -> Vec<oneshot::Receiver<Repair>> {
-        let servers = self.servers.values_mut().filter(|server| server.live.is_some());
+    pub(super) fn repair(
+        &mut self,
+        channels: &[String],
+        fx: &mut Effects,
+    ) -> Vec<oneshot::Receiver<Repair>> {
+        let servers = self
+            .servers
+            .values_mut()
+            .filter(|one| one.live.is_some() && channels.contains(&one.deployer.server().channel));
         let start = |server: &mut Managed| {
             let (reply, result) = oneshot::channel();
             server.repair_requests.push(reply);

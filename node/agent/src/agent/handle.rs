@@ -313,9 +313,9 @@ impl AgentHandle {
         self.request(|reply| Request::Refusal { refusal, reply }).await
     }
 
-    /// Restores the files of this host's servers, and waits for the reloads that this requires.
-    pub async fn repair(&self) -> Result<Repairs, Stopped> {
-        let results = self.request(|reply| Request::Repair { reply }).await?;
+    /// Restores the files of this host's servers on `channels`, and waits for the reloads that this requires.
+    pub async fn repair(&self, channels: Vec<String>) -> Result<Repairs, Stopped> {
+        let results = self.request(|reply| Request::Repair { channels, reply }).await?;
         let servers = futures::future::try_join_all(results).await;
         Ok(Repairs { servers: servers.map_err(|_| self.stopped_error())? })
     }

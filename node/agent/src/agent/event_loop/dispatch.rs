@@ -105,7 +105,9 @@ impl EventLoop {
             Request::ChannelViews { channel: None, reply } => {
                 drop(reply.send(control.channel_views(core, replica.channels(), now)))
             }
-            Request::Repair { reply } => drop(reply.send(io.activator.files.repair(fx))),
+            Request::Repair { channels, reply } => {
+                drop(reply.send(io.activator.files.repair(&channels, fx)));
+            }
             Request::Refusal { refusal, reply } => {
                 control.record_refusal(&refusal, now);
                 _ = reply.send(());
