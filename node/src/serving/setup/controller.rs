@@ -55,8 +55,9 @@ pub(super) fn set_up(args: &Args) -> Result<Report, Failure> {
         files::replace(&keys.path.join("address"), line.as_bytes(), files::PRIVATE)?;
     }
     let join = keys.join_string(record);
-    let mut warnings = host.install(&join, Some(controller_key.as_bytes()))?;
+    let mut warnings = host.install(&join, &keys.cluster_key, Some(controller_key.as_bytes()))?;
     write_join_file(&args.join_file, &join)?;
+    warnings.extend(keys.rotation_warning());
 
     let (dir, file) = (args.keys.display(), args.join_file.display());
     let flag = if join.channels.is_empty() { " --channel RULESET/NAME" } else { "" };

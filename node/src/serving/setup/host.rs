@@ -166,6 +166,7 @@ impl Host {
     pub(super) fn install(
         &mut self,
         join: &JoinString,
+        cluster_key: &[u8],
         controller_key: Option<&[u8]>,
     ) -> Result<Vec<String>, Failure> {
         let (directories, access) = (self.access(0o700), self.access(0o600));
@@ -175,7 +176,7 @@ impl Host {
         let root = join.keyring.root().to_file();
         files::create(&self.trust.join("root.pub"), root.as_bytes(), access)?;
         files::create(&self.trust.join(KEYS_LIST), &join.keyring.signed().encode(), access)?;
-        let mut secrets = vec![(self.cluster_key_file(), join.cluster_key.as_slice())];
+        let mut secrets = vec![(self.cluster_key_file(), cluster_key)];
         secrets.extend(controller_key.map(|key| (self.trust.join("controller.key"), key)));
         let mut warnings = Vec::new();
         for (path, bytes) in secrets {

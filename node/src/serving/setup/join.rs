@@ -81,7 +81,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     // The controller may start later, and the agent then finds it unaided.
     match &reached {
         Err(failure) if failure.exit != Exit::Unreachable => return Err(failure.clone()),
-        _ => warnings.extend(host.install(&join, None)?),
+        _ => warnings.extend(host.install(&join, &join.cluster_key, None)?),
     }
     let added = host.settings.added_lines();
     let (next, settings) = (vec![host.start_step()], Some(host.settings.path));

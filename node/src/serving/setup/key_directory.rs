@@ -40,7 +40,9 @@ pub(super) struct KeyDirectory {
     pub(super) path: PathBuf,
     pub(super) keyring: Keyring,
     pub(super) record: Option<FleetRecord>,
-    cluster_key: Zeroizing<Vec<u8>>,
+    /// The whole file, of which a join string may have only a part.
+    pub(super) cluster_key: Zeroizing<Vec<u8>>,
+    secrets: ClusterSecrets,
 }
 
 impl KeyDirectory {
@@ -58,14 +60,15 @@ impl KeyDirectory {
     pub(super) fn read(path: &Path, received: Option<&[u8]>) -> Result<KeyDirectory, Failure> {
         let failed = |error: directory::TrustDirError| to_failure(&error);
         let keyring = directory::open_with(path, received).map_err(failed)?;
-        ClusterSecrets::open(path).map_err(failed)?;
-        let cluster_key = directory::read_secret(&path.join("cluster.key")).map_err(failed)?;
+        let file = path.join("cluster.key");
+        let cluster_key = directory::read_secret(&file).map_err(failed)?;
+        let secrets = ClusterSecrets::parse(file, &cluster_key).map_err(failed)?;
         let file = path.join(RECORD_FILE);
         let record = files::read_text(&file)?
             .map(|text| serde_json::from_str::<FleetRecord>(text.trim_start_matches('\u{feff}')))
             .transpose()
             .map_err(|error| files::failure("read", &file, &error.into()))?;
-        Ok(KeyDirectory { path: path.to_owned(), keyring, record, cluster_key })
+        Ok(KeyDirectory { path: path.to_owned(), keyring, record, cluster_key, secrets })
     }
 
     /// Generates the keys. A new directory appears complete or not at all.
@@ -117,8 +120,18 @@ impl KeyDirectory {
 
     pub(super) fn join_string(&self, record: FleetRecord) -> JoinString {
         let FleetRecord { fleet, seeds, channels } = record;
-        let (keyring, cluster_key) = (self.keyring.clone(), self.cluster_key.clone());
-        JoinString { fleet, keyring, cluster_key, seeds, channels }
+        let cluster_key = Zeroizing::new(self.secrets.for_new_hosts().as_bytes().to_vec());
+        JoinString { fleet, keyring: self.keyring.clone(), cluster_key, seeds, channels }
+    }
+
+    /// Returns a warning if the join string has a secret that a rotation is about to remove.
+    pub(super) fn rotation_warning(&self) -> Option<String> {
+        let (new, old) = (self.secrets.successor()?, self.secrets.fingerprints().swap_remove(0));
+        Some(format!(
+            "the secret {new} is not presented yet, so hosts that join with this string accept the \
+             old secret {old}, even after its removal. Finish the rotation, then run \
+             `cairn setup --reissue`"
+        ))
     }
 }
 

@@ -120,7 +120,8 @@ fn reissue(args: &Args) -> Result<Report, Failure> {
     // New seeds replace those of a controller that has moved, also in later join strings.
     let record = keys.record.clone().map(|record| FleetRecord { seeds: seeds.clone(), ..record });
     let unsaved = record.and_then(|record| keys.save(&record).err());
-    let warnings = Vec::from_iter(unsaved.map(|error| format!("the seeds are not saved: {error}")));
+    let unsaved = unsaved.map(|error| format!("the seeds are not saved: {error}"));
+    let warnings = unsaved.into_iter().chain(keys.rotation_warning()).collect();
     let join = keys.join_string(FleetRecord { fleet, seeds, channels });
     write_join_file(&args.join_file, &join)?;
     Ok(Report { join_file: Some(args.join_file.clone()), warnings, ..Report::of(&join) })

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use cairn_harness::blocking::Cli;
 use cairn_harness::slot;
+use cairn_trust::directory::ClusterSecrets;
 use tempfile::TempDir;
 
 use super::launch::Server;
@@ -164,6 +165,31 @@ fn join_string_has_three_sources_and_stays_private() {
     }
     let trusted = names(&home.path().join("second/trust"));
     assert_eq!(trusted, [".gitignore", "cluster.key", "keys.list", "root.pub"]);
+}
+
+#[test]
+fn join_string_omits_a_replaced_secret_and_warns_until_it_can() {
+    let (home, cli) = set_up();
+    let open = |dir: &str| ClusterSecrets::open(&home.path().join(dir)).unwrap().unwrap();
+    let check = |secrets: &[String], warns: bool| {
+        for command in [SETUP, "setup --reissue --keys keys"] {
+            let output = cli.run(command).ok();
+            assert_eq!(output.text().contains("is not presented yet"), warns, "{output}");
+            cli.args(JOIN).ok("cairn.join --no-check");
+            assert_eq!(open("second/trust").fingerprints(), secrets);
+            fs::remove_dir_all(home.path().join("second")).unwrap();
+        }
+    };
+    let mut secrets = open("keys");
+    secrets.add().unwrap();
+    let names = secrets.fingerprints();
+    check(&names, true);
+    secrets.make_primary(&names[1]).unwrap();
+    check(&names[1..], false);
+
+    // A second rotation begins before the first has ended.
+    secrets.add().unwrap();
+    check(&[names[1].clone(), secrets.successor().unwrap()], true);
 }
 
 #[test]

@@ -43,7 +43,7 @@ impl ClusterSecrets {
         let contents = new_cluster_key();
         files::create(&path, contents.as_bytes())?;
         files::sync_dir(dir)?;
-        ClusterSecrets::parse(path, &contents)
+        ClusterSecrets::parse(path, contents.as_bytes())
     }
 
     /// Reads `cluster.key`, which must be private. Returns `None` if the file is missing, as in a directory
@@ -54,11 +54,13 @@ impl ClusterSecrets {
             return Ok(None);
         }
         let bytes = files::read_secret(&path)?;
-        // Invalid UTF-8 is reported as a missing header.
-        ClusterSecrets::parse(path, std::str::from_utf8(&bytes).unwrap_or_default()).map(Some)
+        ClusterSecrets::parse(path, &bytes).map(Some)
     }
 
-    fn parse(path: PathBuf, text: &str) -> Result<ClusterSecrets, TrustDirError> {
+    /// Parses the content of the `cluster.key` at `path`.
+    pub fn parse(path: PathBuf, bytes: &[u8]) -> Result<ClusterSecrets, TrustDirError> {
+        // Invalid UTF-8 is reported as a missing header.
+        let text = std::str::from_utf8(bytes).unwrap_or_default();
         let secrets = parse_secrets(text).map_err(|reason| content(&path, &reason))?;
         Ok(ClusterSecrets { path, secrets })
     }
@@ -89,10 +91,20 @@ impl ClusterSecrets {
 
     /// Returns the fingerprint of the last secret that was added to replace the presented one.
     pub fn successor(&self) -> Option<String> {
-        let presented = &self.secrets[0];
-        let at =
-            self.secrets.iter().rposition(|one| one.ends_with(&successor_tag(presented, one)))?;
+        let at = self.secrets.iter().rposition(|one| self.is_successor(one))?;
         Some(self.fingerprints().swap_remove(at))
+    }
+
+    fn is_successor(&self, secret: &str) -> bool {
+        secret.ends_with(&successor_tag(&self.secrets[0], secret))
+    }
+
+    /// Returns the `cluster.key` for a join string: the presented secret and those added to replace it.
+    ///
+    /// A string outlives the rotation, so an earlier secret in it would be accepted again by each new host.
+    pub fn for_new_hosts(&self) -> Zeroizing<String> {
+        let successors = self.secrets[1..].iter().filter(|one| self.is_successor(one));
+        file_text(&Vec::from_iter(self.secrets[..1].iter().chain(successors).cloned()))
     }
 
     /// Makes the secret with this fingerprint the one presented to peers; the others are still accepted.
