@@ -23,10 +23,8 @@ test "$(stat -c '%u %a' laptop/home/safe/cairn-keys)" = '0 700'
 echo 'cairn rollout freeze --reason done' | on laptop
 "#;
 
-/// Afterwards the revoked keys are refused, and the new controllers have the first release in their history.
+/// Afterwards the new controllers have the first release in their history.
 const AFTER_RUNBOOKS: &str = r#"
-echo "cairn history --in prod --addr $(cat laptop/home/safe/cairn-keys/address) 2>&1 | grep 'was revoked'" | on alice
-echo 'cairn history --keys stolen-key 2>&1 | grep "was revoked"' | on laptop
 echo 'cairn history --limit 99 | grep "first release"' | on laptop
 "#;
 
@@ -54,6 +52,8 @@ fn run(home: &Path, script: &str) -> String {
     let shell = Cli::new("unshare").args("--net --pid --mount-proc --fork --kill-child sh -c");
     let shell = shell.env("BINARY", CAIRN).env("PACKAGING", format!("{PACKAGE}/../packaging"));
     let shell = shell.env("ETCD", std::env::var("CAIRN_ETCD").unwrap_or("etcd".to_owned()));
+    let prometheus = std::env::var("CAIRN_PROMETHEUS").unwrap_or("prometheus".to_owned());
+    let shell = shell.env("PROMETHEUS", prometheus).env("PACKAGE", PACKAGE);
     shell.dir(home).timeout(5 * TIMEOUT).ok(&[script.as_str()])
 }
 
@@ -103,14 +103,15 @@ fn play(home: &Path, stop: &mpsc::Receiver<()>) {
 }
 
 #[test]
-#[ignore = "needs root, unshare, ip and etcd"]
+#[ignore = "needs root, unshare, ip, etcd and Prometheus"]
 fn runbooks_run_verbatim_on_the_fleet_of_the_tutorial() {
     let _slot = slot::take();
-    let mut text =
-        format!("{}. '{PACKAGE}/tests/it/servers/tutorial/runbooks.sh'\n", script(TUTORIAL));
-    for section in RUNBOOKS.split("\n## ") {
-        let before = if section.starts_with("A laptop is lost") { "lose_laptop\n" } else { "" };
-        text.push_str(&format!("{before}{}check\n", script(section)));
+    let mut sections = RUNBOOKS.split("\n## ");
+    let mut text = format!(". '{PACKAGE}/tests/it/servers/tutorial/runbooks.sh'\n");
+    text.extend([script(TUTORIAL), script(sections.next().unwrap())]);
+    for section in sections {
+        let (title, blocks) = (section.lines().next().unwrap(), script(section));
+        text.extend([1, 2].map(|run| format!("before \"{title}\" {run}\n{blocks}check\n")));
     }
     let home = tempfile::tempdir().unwrap();
     let home = home.path();

@@ -17,11 +17,16 @@ cat > bin/systemctl <<'END'
 #!/bin/sh -eu
 case $* in
     "restart cairn" | "disable --now cairn")
-        kill "$(cat /run/cairn.pid)"
-        flock /var/lib/cairn/lock true
-        test "$1" = restart || exit 0
-        mv "$HOME/../log" "$HOME/../earlier-log" ;;
-    *) test "$*" = "enable --now cairn" ;;
+        if test -e /run/cairn.pid; then
+            kill "$(cat /run/cairn.pid)"
+            flock /var/lib/cairn/lock true
+            rm /run/cairn.pid
+            mv "$HOME/../log" "$HOME/../earlier-log"
+        fi
+        test "$1" = restart || exit 0 ;;
+    "reload cairn") kill -HUP "$(cat /run/cairn.pid)"; exit ;;
+    "enable --now cairn") test ! -e /run/cairn.pid || exit 0 ;;
+    *) exit 1 ;;
 esac
 install -d -o cairn -g cairn /run/cairn
 cd /
@@ -38,7 +43,11 @@ for argument; do
 done
 cp "$@"
 END
-chmod +x bin/systemctl bin/scp
+cat > bin/ssh <<'END'
+#!/bin/sh -eu
+exec nsenter --net --mount --uts --target "$(cat "$MACHINES/${1#root@}/pid")" sh -c "$2"
+END
+chmod +x bin/systemctl bin/scp bin/ssh
 
 OTHERS="host-1 host-2 host-3 host-4 host-5 host-6 alice"
 mkdir -p laptop/home/safe
