@@ -28,6 +28,69 @@ const KEYS: [(char, &str, &str, &str); 7] = [
     ('B', "race-deploy", "bridge", "--channel race/prod"),
 ];
 
+/// Requests, some with a body, and the keys that may send them. A key may relay a body that another has signed.
+const PERMISSIONS: &[(&str, &str)] = &[
+    ("GET /v1/ruleset", "pob"),
+    ("GET /v1/params", "pob"),
+    ("GET /v1/params?channel=race%2Fprod", "bPOB"),
+    ("GET /v1/params?ruleset=race", "pob"),
+    ("GET /v1/params/{name}", "pob"),
+    ("GET /v1/tables", "pob"),
+    ("GET /v1/tables/{name}", "pob"),
+    ("GET /v1/tables/{name}/{*key}", "pob"),
+    ("GET /v1/files", "pob"),
+    ("GET /v1/files/{*path}", "pob"),
+    ("POST /v1/evaluate", "o"),
+    ("POST /v1/evaluate?channel=hunt/staging", ""),
+    ("POST /v1/roll", "pob"),
+    ("GET /v1/bundle", "pob"),
+    ("GET /v1/bundle?digest={digest}&channel=race/prod", "pob"),
+    ("PUT /v1/bundles", "pP"),
+    ("GET /v1/channels", "pobPOB"),
+    ("GET /v1/channels/{ruleset}/{name}", "pob"),
+    ("GET /v1/channels/hunt/staging?channel=race/prod", "pob"),
+    ("POST /v1/channels/{ruleset}/{name}", "ob"),
+    ("GET /v1/channels/{ruleset}/{name}/history", "pob"),
+    ("GET /v1/channels/{ruleset}/{name}/rollout", "pob"),
+    ("GET /v1/channels/{ruleset}/{name}/traffic", "pob"),
+    ("POST /v1/channels/{ruleset}/{name}/preview", "pob"),
+    ("GET /v1/versions", "pob"),
+    ("GET /v1/versions?ruleset=hunt&channel=race/prod", "pob"),
+    ("GET /v1/heads/{digest}", "pobPOB"),
+    ("GET /v1/kills", "pobPOB"),
+    ("GET /v1/kills?channel=hunt/prod", "pob"),
+    ("POST /v1/kills", "oO"),
+    ("POST /v1/receipts", "obOB"),
+    (r#"POST /v1/refusals {"channel":"hunt/prod","object":"games/a"}"#, "ob"),
+    (r#"POST /v1/refusals {"channel":"hunt/staging","object":"games/a"}"#, "b"),
+    (r#"POST /v1/refusals {"channel":"hunt/prod","object":"games/*"}"#, "ob"),
+    (r#"POST /v1/refusals {"channel":"*","object":"games/a"}"#, "b"),
+    (r#"POST /v1/refusals {"channel":"*","object":"games/*"}"#, "obOB"),
+    ("POST /v1/repair", "o"),
+    ("POST /v1/repair?channel=race/prod", "o"),
+    ("GET /v1/keys", "pobPOB"),
+    ("POST /v1/keys", "pobPOB"),
+    ("GET /v1/status", "pobPOB"),
+    ("GET /livez", "pobPOB"),
+    ("GET /readyz", "pobPOB"),
+    ("DELETE /v1/params", ""),
+    ("HEAD /v1/events", ""),
+    ("GET /v1/socket", ""),
+    ("GET /v1/events", ""),
+    ("POST /v1/events", ""),
+    ("POST /v1/events/batch", ""),
+    ("GET /v1/events/aside", ""),
+    ("POST /v1/events/aside", ""),
+    ("GET /v1/consumers", ""),
+    ("DELETE /v1/consumers/{name}", ""),
+    ("POST /v1/consumers/{name}/ack", ""),
+    ("POST /v1/signals", ""),
+    ("POST /ofrep/v1/evaluate/flags", ""),
+    ("POST /ofrep/v1/evaluate/flags/{*key}", ""),
+    ("GET /openapi.json", ""),
+    ("GET /metrics", ""),
+];
+
 /// A controller on which version 1.0.0 of `hunt/prod` is live.
 struct Fleet {
     _controller: Process,
@@ -39,7 +102,7 @@ struct Fleet {
 }
 
 impl Fleet {
-    fn start() -> Fleet {
+    fn start(flags: &str) -> Fleet {
         let home = tempfile::tempdir().unwrap();
         let cli = cairn().dir(home.path()).env("CAIRN_CONTEXTS", home.path().join("contexts.toml"));
         cli.ok("keys new keys");
@@ -49,11 +112,11 @@ impl Fleet {
         }
         files::copy(home.path().join("keys"), home.path().join("trust"));
         let cluster = directory::open_with(&home.path().join("keys"), None).unwrap().cluster();
-        let (_controller, host) = agent(&cli, "controller", "--embedded");
+        let (_controller, host) = agent(&cli, "controller", flags);
         let fleet =
             Fleet { _controller, home, host, cluster, cli, runtime: Runtime::new().unwrap() };
         fleet.user("ci").ok(&["publish", HUNT, "--version", "1.0.0"]);
-        fleet.user("alice").ok("rollout 1.0.0 --reason first");
+        fleet.user("alice").ok("rollout 1.0.0 --channel hunt/prod --reason first");
         fleet
     }
 
@@ -71,8 +134,8 @@ impl Fleet {
         })
     }
 
-    fn status_of(&self, line: &str, connection: TlsStream<TcpStream>) -> u16 {
-        let request = Request::new("https://controller.example", line);
+    fn status_of(&self, line: &str, body: &str, connection: TlsStream<TcpStream>) -> u16 {
+        let request = Request::new("https://controller.example", line).body(body.to_owned());
         self.runtime.block_on(request.send_over(connection)).unwrap().status
     }
 }
@@ -93,75 +156,63 @@ fn agent(cli: &Cli, name: &str, flags: &str) -> (Process, String) {
 #[test]
 fn each_key_is_authorized_only_for_its_role_and_scope() {
     let _slot = slot::take();
-    let fleet = Fleet::start();
+    let fleet = Fleet::start("--embedded");
     // Local clients still use plain HTTP on the same port.
     let live = Request::new(&format!("http://{}", fleet.host), "GET /v1/ruleset").json();
-    let mut table: Vec<(String, &str)> = [
-        ("GET /v1/ruleset", "pob"),
-        ("GET /v1/params", "pob"),
-        ("GET /v1/params?channel=race%2Fprod", "bPOB"),
-        ("GET /v1/params?ruleset=race", "pob"),
-        ("GET /v1/params/{name}", "pob"),
-        ("GET /v1/tables", "pob"),
-        ("GET /v1/tables/{name}", "pob"),
-        ("GET /v1/tables/{name}/{*key}", "pob"),
-        ("GET /v1/files", "pob"),
-        ("GET /v1/files/{*path}", "pob"),
-        ("POST /v1/evaluate", "o"),
-        ("POST /v1/evaluate?channel=hunt/staging", ""),
-        ("POST /v1/roll", "pob"),
-        ("GET /v1/bundle", "pob"),
-        ("GET /v1/bundle?digest={digest}&channel=race/prod", "pob"),
-        ("PUT /v1/bundles", "pP"),
-        ("GET /v1/channels", "pobPOB"),
-        ("GET /v1/channels/{ruleset}/{name}", "pob"),
-        ("GET /v1/channels/hunt/staging?channel=race/prod", "pob"),
-        ("POST /v1/channels/{ruleset}/{name}", "ob"),
-        ("GET /v1/channels/{ruleset}/{name}/history", "pob"),
-        ("GET /v1/channels/{ruleset}/{name}/rollout", "pob"),
-        ("GET /v1/channels/{ruleset}/{name}/traffic", "pob"),
-        ("POST /v1/channels/{ruleset}/{name}/preview", "pob"),
-        ("GET /v1/versions", "pob"),
-        ("GET /v1/versions?ruleset=hunt&channel=race/prod", "pob"),
-        ("GET /v1/heads/{digest}", "pobPOB"),
-        ("GET /v1/kills", "pobPOB"),
-        ("GET /v1/kills?channel=hunt/prod", "pob"),
-        ("POST /v1/kills", "oO"),
-        ("POST /v1/receipts", "obOB"),
-        ("POST /v1/refusals", "obOB"),
-        ("POST /v1/repair", "oO"),
-        ("GET /v1/keys", "pobPOB"),
-        ("POST /v1/keys", "pobPOB"),
-        ("GET /v1/status", "pobPOB"),
-        ("GET /livez", "pobPOB"),
-        ("GET /readyz", "pobPOB"),
-        ("DELETE /v1/params", ""),
-        ("HEAD /v1/events", ""),
-    ]
-    .map(|(line, allowed)| (line.to_owned(), allowed))
-    .to_vec();
-    // Every other route is closed to all keys.
+    let table = PERMISSIONS.iter().map(|(request, allowed)| {
+        let (line, body) = request.split_at(request.find(" {").unwrap_or(request.len()));
+        (line, body, *allowed)
+    });
     for route in ROUTES {
         let line = format!("{} {}", route.method.as_str(), route.path);
-        if table.iter().all(|(known, _)| *known != line) {
-            table.push((line, ""));
-        }
+        assert!(table.clone().any(|(known, ..)| known == line), "add {line} to PERMISSIONS");
     }
-    for (line, expected) in table {
+    for (line, body, expected) in table {
         let line = line.replace("{ruleset}/{name}", "hunt/prod");
         let line =
             line.replace("{digest}", live["digest"].as_str().unwrap()).replace(['{', '*', '}'], "");
         let allowed = KEYS.iter().filter(|(_, name, role, _)| {
-            !matches!(fleet.status_of(&line, fleet.connect(name, role)), 401 | 403)
+            !matches!(fleet.status_of(&line, body, fleet.connect(name, role)), 401 | 403)
         });
-        assert_eq!(allowed.map(|key| key.0).collect::<String>(), expected, "{line}");
+        assert_eq!(allowed.map(|key| key.0).collect::<String>(), expected, "{line}{body}");
     }
+}
+
+#[test]
+fn repair_leaves_servers_outside_the_scope_alone() {
+    let _slot = slot::take();
+    let servers = tempfile::tempdir().unwrap();
+    let instances = servers.path().join("instances.toml");
+    let instance =
+        |name| format!("[instance.{name}]\nchannel = 'hunt/{name}'\ndirectory = '{name}'\n");
+    files::write(&instances, instance("prod") + &instance("staging"));
+    let fleet = Fleet::start(&format!("--embedded --instances {}", instances.display()));
+    let (rules, admin) = (fleet.home.path().join("rules"), fleet.user("keys"));
+    files::copy(HUNT, &rules);
+    files::write(rules.join("files.rules.hcl"), r#"files "config" { from = "config" }"#);
+    files::write(rules.join("config/server.cfg"), "released");
+    admin.ok("publish rules --version 1.1.0");
+    let configs = ["prod", "staging"].map(|name| {
+        admin.ok(&format!("rollout 1.1.0 --channel hunt/{name} --reason files"));
+        servers.path().join(name).join("config/server.cfg")
+    });
+    for config in &configs {
+        files::write(config, "edited");
+    }
+    let contents = || configs.each_ref().map(|config| fs::read_to_string(config).unwrap());
+
+    fleet.user("bob").fails(2, "repair", &["limited to race/*", "hunt/prod"]);
+    assert_eq!(contents(), ["edited", "edited"]);
+    fleet.user("alice").ok("repair");
+    assert_eq!(contents(), ["released", "edited"]);
+    admin.ok("repair");
+    assert_eq!(contents(), ["released", "released"]);
 }
 
 #[test]
 fn one_key_operates_the_fleet_through_rotations_until_it_is_revoked() {
     let _slot = slot::take();
-    let fleet = Fleet::start();
+    let fleet = Fleet::start("--embedded");
     let [ci, alice, deploy, admin] = ["ci", "alice", "deploy", "keys"].map(|name| fleet.user(name));
     ci.ok(&["plan", HUNT]);
     ci.ok(&["publish", HUNT, "--version", "1.1.0"]);
@@ -209,7 +260,7 @@ fn one_key_operates_the_fleet_through_rotations_until_it_is_revoked() {
     let open = fleet.connect("alice", "operator");
     admin.ok("keys revoke keys alice --keep-live");
     admin.ok("keys send keys");
-    assert_eq!(fleet.status_of("GET /v1/status", open), 401);
+    assert_eq!(fleet.status_of("GET /v1/status", "", open), 401);
     alice.fails(2, "status", &["`alice`", "was revoked"]);
     ci.ok("status");
 }
