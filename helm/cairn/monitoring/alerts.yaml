@@ -224,15 +224,36 @@ groups:
             Only the node that accepted them has them. Find it with the query `cairn_events_set_aside > 0`, and
             run `cairn events aside` there to list them, then publish them again or drop them.
 
-  # Each node lists the whole fleet's findings, so these rules take the maximum. They omit the codes that have an alert
-  # above.
+  # Each node lists the whole fleet's findings, so these rules take the maximum.
   - name: cairn.findings
     rules:
+      # A problem is omitted only while an alert above reports it for the same fleet, because those alerts test other
+      # metrics. The listed codes wait five more minutes, so that a restart can end and that alert can fire first.
+      # The two alerts that wait ten minutes also count while they are pending. CairnWarnings reports `member_down`.
       - alert: CairnProblems
         expr: |
           max by (job, fleet, code) (
-            (cairn_findings{severity="problem", code!~"coordinator_.*|rollout_stalled|no_controller_key|revoked_record|generation_ahead|certificate_expiring|content_missing|foreign_fleet|two_coordinators|not_durable|seed_unreachable|member_down|member_lagging|version_rejected|disk_full|dead_letters"} > 0)
+            (
+              cairn_findings{severity="problem", code!="member_down"} > 0
+              unless (
+                cairn_findings{code=~"coordinator_.*|rollout_stalled|no_controller_key|revoked_record|generation_ahead|certificate_expiring|content_missing|foreign_fleet|two_coordinators|not_durable|seed_unreachable|member_lagging|version_rejected|disk_full|dead_letters"}
+                unless (min_over_time(cairn_findings{severity="problem"}[5m]) > 0 and cairn_findings{severity="problem"} offset 5m > 0)
+              )
+            )
             * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          )
+          unless on (job, fleet, code) (
+            label_replace(ALERTS{alertstate="firing", alertname="CairnRolloutsBlocked"}, "code", "$1", "kind", "(.*)")
+            or label_replace(ALERTS{alertstate="firing", alertname=~"Cairn(CoordinatorUnreachable|AgentsIsolated)"}, "code", "coordinator_unreachable", "", "")
+            or label_replace(ALERTS{alertstate="firing", alertname=~"Cairn(AgentsIsolated|AgentsNotReady)"}, "code", "seed_unreachable", "", "")
+            or label_replace(ALERTS{alertstate="firing", alertname="CairnRolloutStalled"}, "code", "rollout_stalled", "", "")
+            or label_replace(ALERTS{alertstate="firing", alertname="CairnDecisionNotDurable"}, "code", "not_durable", "", "")
+            or label_replace(ALERTS{alertstate="firing", alertname="CairnNodesBehind"}, "code", "member_lagging", "", "")
+            or label_replace(ALERTS{alertstate="firing", alertname="CairnVersionRejected"}, "code", "version_rejected", "", "")
+            or label_replace(ALERTS{alertstate="firing", alertname="CairnDiskFull"}, "code", "disk_full", "", "")
+            or label_replace(ALERTS{alertstate="firing", alertname="CairnEventsDeadLettered"}, "code", "dead_letters", "", "")
+            or label_replace(ALERTS{alertname="CairnCertificateExpiring"}, "code", "certificate_expiring", "", "")
+            or label_replace(ALERTS{alertname="CairnSeveralLeaders"}, "code", "two_coordinators", "", "")
           )
         for: 2m
         labels: {severity: critical}
@@ -254,13 +275,18 @@ groups:
           description: >-
             `cairn status` names the nodes and the next step. docs/troubleshooting.md has an entry for each code.
 
-      # A restarted agent needs 30 s to find a divergence again, which must not resolve the alert.
+      # A restarted agent needs 30 s to find a divergence again, which must not resolve the alert. While a target
+      # does not answer, `member_down` waits two more minutes, so that CairnAgentsDown can fire instead.
       - alert: CairnWarnings
         expr: |
           max by (job, fleet, code) (
             (
               max_over_time(cairn_findings{severity="warning", code!~"no_leader|reload_pending|games_pinned"}[90s]) > 0
               or (cairn_findings{code="member_down"} > 0 unless on (job) up == 0)
+              or (
+                cairn_findings{code="member_down"} > 0 and cairn_findings{code="member_down"} offset 2m > 0
+                unless on (job) ALERTS{alertstate="firing", alertname="CairnAgentsDown"}
+              )
             )
             * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
           )

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use anyhow::Result;
+use cairn_types::health::{Code, Severity};
 use serde_json::{Value, json};
 
 use super::{monitoring_file, promtool};
@@ -27,11 +28,6 @@ const UNREACHABLE: &str = r#"cairn_blocked{kind="coordinator_unreachable"}"#;
 const STALLED: &str = r#"cairn_blocked{kind="rollout_stalled"}"#;
 const EXPIRING: &str = r#"cairn_blocked{kind="certificate_expiring"}"#;
 const NO_KEY: &str = r#"cairn_blocked{kind="no_controller_key"}"#;
-const CRASH_LOOP: &str = r#"cairn_findings{code="crash_loop",severity="problem"}"#;
-const DOWN: &str = r#"cairn_findings{code="member_down",severity="problem"}"#;
-const GONE: &str = r#"cairn_findings{code="game_gone",severity="game_warning"}"#;
-const DIVERGED: &str = r#"cairn_findings{code="diverged",severity="warning"}"#;
-const PENDING: &str = r#"cairn_findings{code="reload_pending",severity="warning"}"#;
 const REPLACEMENT: &str = r#"cairn_node_info{fleet="a",pod="replacement"}"#;
 const EXPIRY: &str = "cairn_certificate_expiry_timestamp_seconds";
 /// Wildcard for every series of a node.
@@ -45,6 +41,17 @@ type Fault = (&'static [&'static str], &'static str, &'static str, Range<usize>)
 /// A case's name, its faults, and the alerts that fire without the prefix `Cairn`.
 type Case = (&'static str, Vec<Fault>, &'static [&'static str]);
 
+/// Returns the series that counts the findings of a code.
+fn finding(code: Code) -> &'static str {
+    let (name, severity) = (code.name(), code.severity().name());
+    format!(r#"cairn_findings{{code="{name}",severity="{severity}"}}"#).leak()
+}
+
+/// Returns the fault that the controller lists a finding.
+fn listed(code: Code) -> Fault {
+    (&FLEET[..1], finding(code), "1", LONG)
+}
+
 #[rustfmt::skip]
 fn cases() -> Vec<Case> {
     let down = |nodes| vec![(nodes, ALL, STALE, LONG), (nodes, "up", "0", LONG)];
@@ -55,12 +62,14 @@ fn cases() -> Vec<Case> {
     let outage = |minutes: Range<usize>| vec![
         (FLEET, "cairn_coordinator_reachable", "0", minutes.clone()),
         (FLEET, "cairn_has_leader", "0", minutes.clone()),
+        (FLEET, finding(Code::CoordinatorUnreachable), "1", minutes.clone()),
         (FLEET, UNREACHABLE, "1", minutes),
     ];
     let starts = |node, at: usize| [
         (node, ALL, STALE, 0..at + 2),
         (node, "up", "0", at..at + 2),
         (node, "cairn_ready", "0", at + 2..at + 6),
+        (node, finding(Code::SeedUnreachable), "1", at + 2..at + 6),
         (node, "cairn_members", "0", at + 2..at + 6),
     ];
     vec![
@@ -69,11 +78,11 @@ fn cases() -> Vec<Case> {
         ("agents are down", down(AGENTS), &["AgentsDown"]),
         ("a rolling restart", vec![(&FLEET[..1], "up", "0", 10..14), (AGENTS, "up", "0", 14..18)], &[]),
         ("pods start in turn", [starts(&AGENTS[..1], 10), starts(&AGENTS[1..], 14)].concat(), &[]),
-        ("no version", vec![(AGENTS, "cairn_ready", "0", LONG)], &["AgentsNotReady"]),
-        ("isolated agents miss a release", release(&[(AGENTS, "cairn_members", "0", LONG)]), &["AgentsIsolated"]),
+        ("no version", vec![(AGENTS, "cairn_ready", "0", LONG), listed(Code::SeedUnreachable)], &["AgentsNotReady"]),
+        ("isolated agents miss a release", release(&[(AGENTS, "cairn_members", "0", LONG), listed(Code::SeedUnreachable), listed(Code::CoordinatorUnreachable)]), &["AgentsIsolated"]),
         ("a fleet of one", vec![(AGENTS, ALL, STALE, 0..20), (&FLEET[..1], "cairn_members", "0", 0..21)], &[]),
-        ("full disks miss a release", release(&[(AGENTS, "cairn_disk_full", "1", LONG)]), &["DiskFull"]),
-        ("renewal is overdue", vec![(FLEET, EXPIRING, "1", LONG)], &["CertificateExpiring"]),
+        ("full disks miss a release", release(&[(AGENTS, "cairn_disk_full", "1", LONG), listed(Code::DiskFull)]), &["DiskFull"]),
+        ("renewal is overdue", vec![(FLEET, EXPIRING, "1", LONG), listed(Code::CertificateExpiring)], &["CertificateExpiring"]),
         ("a short-lived certificate", vec![(FLEET, EXPIRY, "7200", LONG)], &[]),
         (
             "a certificate expires within hours",
@@ -85,30 +94,42 @@ fn cases() -> Vec<Case> {
         ("some nodes do not reach etcd", vec![(AGENTS, "cairn_coordinator_reachable", "0", LONG)], &[]),
         ("no leader", vec![(FLEET, "cairn_has_leader", "0", LONG)], &["NoLeader"]),
         ("an election", vec![(FLEET, "cairn_has_leader", "0", 10..12)], &[]),
-        ("two coordinators", vec![(AGENTS, "cairn_is_leader", "1", LONG)], &["SeveralLeaders"]),
+        ("two coordinators", vec![(AGENTS, "cairn_is_leader", "1", LONG), listed(Code::TwoCoordinators)], &["SeveralLeaders"]),
         ("one leader", vec![(&FLEET[..1], "cairn_is_leader", "1", LONG)], &[]),
         (
             "a pod is replaced while nodes reject a version",
             release(&[(AGENTS, REJECTED, "1", LONG), (&AGENTS[..1], REPLACEMENT, "1", 12..20)]),
             &["VersionRejected"],
         ),
-        ("not durable", vec![(FLEET, "cairn_not_durable", "1", LONG)], &["DecisionNotDurable"]),
+        ("not durable", vec![(FLEET, "cairn_not_durable", "1", LONG), listed(Code::NotDurable)], &["DecisionNotDurable"]),
         ("durable soon", vec![(FLEET, "cairn_not_durable", "1", 10..12)], &[]),
-        ("no controller key", vec![(FLEET, NO_KEY, "1", LONG)], &["RolloutsBlocked"]),
-        ("a stalled rollout", vec![(FLEET, STALLED, "1", LONG)], &["RolloutStalled"]),
+        ("no controller key", vec![(FLEET, NO_KEY, "1", LONG), listed(Code::NoControllerKey)], &["RolloutsBlocked"]),
+        ("a stalled rollout", vec![(FLEET, STALLED, "1", LONG), listed(Code::RolloutStalled)], &["RolloutStalled"]),
         ("a failed canary", vec![(&FLEET[..1], "cairn_automatic_rollbacks_total", "1", LONG)], &["RolloutRolledBack"]),
-        ("a rejected version", release(&[(AGENTS, REJECTED, "1", LONG)]), &["VersionRejected"]),
-        ("a missed release", release(&[]), &["NodesBehind"]),
+        ("a rejected version", release(&[(AGENTS, REJECTED, "1", LONG), listed(Code::VersionRejected)]), &["VersionRejected"]),
+        ("a missed release", release(&[listed(Code::MemberLagging)]), &["NodesBehind"]),
+        ("another fleet's alert hides nothing", vec![(OTHER, REJECTED, "1", LONG), listed(Code::VersionRejected)], &["Problems", "VersionRejected"]),
+        ("another cause's alert hides nothing", vec![(AGENTS, REJECTED, "1", LONG), listed(Code::MemberLagging)], &["Problems", "VersionRejected"]),
+        (
+            "restarts do not hide a member that is down",
+            LONG.step_by(3).map(|at| (AGENTS, "up", "0", at..at + 1)).chain([listed(Code::MemberDown)]).collect(),
+            &["Warnings"],
+        ),
+        (
+            "hosts reboot and catch up",
+            vec![(AGENTS, "up", "0", 10..14), (FLEET, finding(Code::MemberDown), "2", 10..14), (FLEET, finding(Code::MemberLagging), "2", 14..18)],
+            &[],
+        ),
         ("a partition hides a release", release(&[(AGENTS, DESIRED, "7", LONG)]), &["NodesBehind"]),
         ("a slow download", release(&[(AGENTS, GENERATION, "8", 12..30)]), &[]),
         ("consumer gaps", vec![(AGENTS, "cairn_consumer_gaps_total", "1", LONG)], &["EventsLost"]),
-        ("dead letters", vec![(AGENTS, "cairn_events_set_aside", "4", LONG)], &["EventsDeadLettered"]),
-        ("a crash loop", vec![(FLEET, CRASH_LOOP, "2", LONG)], &["Problems"]),
-        ("a finding with an alert of its own", [down(AGENTS), vec![(&FLEET[..1], DOWN, "2", LONG)]].concat(), &["AgentsDown"]),
-        ("a host that is not scraped is down", vec![(FLEET, DOWN, "1", LONG)], &["Warnings"]),
-        ("a game is gone", vec![(FLEET, GONE, "1", LONG)], &["GameWarnings"]),
-        ("a diverged node", vec![(FLEET, DIVERGED, "1", LONG)], &["Warnings"]),
-        ("a match postpones a reload", vec![(FLEET, PENDING, "1", LONG)], &["ServersNotUpdated"]),
+        ("dead letters", vec![(AGENTS, "cairn_events_set_aside", "4", LONG), listed(Code::DeadLetters)], &["EventsDeadLettered"]),
+        ("a crash loop", vec![(FLEET, finding(Code::CrashLoop), "2", LONG)], &["Problems"]),
+        ("a finding with an alert of its own", [down(AGENTS), vec![(&FLEET[..1], finding(Code::MemberDown), "2", LONG)]].concat(), &["AgentsDown"]),
+        ("a host that is not scraped is down", vec![(FLEET, finding(Code::MemberDown), "1", LONG)], &["Warnings"]),
+        ("a game is gone", vec![(FLEET, finding(Code::GameGone), "1", LONG)], &["GameWarnings"]),
+        ("a diverged node", vec![(FLEET, finding(Code::Diverged), "1", LONG)], &["Warnings"]),
+        ("a match postpones a reload", vec![(FLEET, finding(Code::ReloadPending), "1", LONG)], &["ServersNotUpdated"]),
     ]
 }
 
@@ -120,11 +141,6 @@ fn series(node: &str, faults: &[Fault]) -> Vec<Value> {
     };
     let ones = ["up", info, "cairn_ready", "cairn_coordinator_reachable", "cairn_has_leader"];
     let zeros = [REJECTED, UNREACHABLE, STALLED, EXPIRING, NO_KEY].into_iter().chain([
-        CRASH_LOOP,
-        DOWN,
-        GONE,
-        DIVERGED,
-        PENDING,
         "cairn_is_leader",
         "cairn_disk_full",
         "cairn_not_durable",
@@ -140,6 +156,9 @@ fn series(node: &str, faults: &[Fault]) -> Vec<Value> {
         (REPLACEMENT, STALE),
     ];
     let healthy = ones.map(|name| (name, "1")).into_iter().chain(zeros.map(|name| (name, "0")));
+    let findings = faults.iter().map(|(_, name, ..)| (*name, "0"));
+    let findings: BTreeSet<_> =
+        findings.filter(|(name, _)| name.starts_with("cairn_findings")).collect();
     let with_faults = |(name, healthy): (&str, &str)| {
         let mut samples = vec![healthy; MINUTES + 1];
         for (nodes, faulty, sample, minutes) in faults {
@@ -151,7 +170,7 @@ fn series(node: &str, faults: &[Fault]) -> Vec<Value> {
         let series = format!(r#"{name}{{job="cairn",namespace="games",instance="{node}",{labels}"#);
         json!({"series": series, "values": samples.join(" ")})
     };
-    healthy.chain(others).map(with_faults).collect()
+    healthy.chain(others).chain(findings).map(with_faults).collect()
 }
 
 fn test((name, faults, alerts): &Case) -> Value {
@@ -179,6 +198,26 @@ fn each_fault_fires_only_its_alerts_once() -> Result<()> {
     promtool("check rules --lint-fatal input", &std::fs::read_to_string(&rules)?)?;
     let tests: Vec<Value> = cases().iter().map(test).collect();
     promtool("test rules input", &json!({"rule_files": [rules], "tests": tests}).to_string())
+}
+
+/// Only one node lists the findings, and every other metric is healthy. Each alert must name its code.
+#[test]
+#[ignore = "needs promtool"]
+fn every_code_that_fails_the_check_fires_an_alert() -> Result<()> {
+    let codes = Code::ALL.iter().copied().filter(|code| code.severity() != Severity::Warning);
+    let faults: Vec<_> = codes.clone().map(listed).collect();
+    let input: Vec<_> = FLEET.iter().flat_map(|node| series(node, &faults)).collect();
+    let once = |code: Code| json!({"labels": format!(r#"{{code="{}"}}"#, code.name()), "value": 1});
+    let all: Vec<_> = codes.map(once).collect();
+    let expr = r#"count by (code) (ALERTS{alertstate="firing",severity!="info"})"#;
+    let checks =
+        [(LONG.start + 1, &[][..]), (LONG.start + 7, &all), (LONG.end - 1, &all), (LONG.end, &[])];
+    let checks = checks.map(|(minute, expected)| {
+json!({"eval_time": format!("{minute}m"), "expr": expr, "exp_samples": expected})
+});
+    let test = json!({"interval": "1m", "input_series": input, "promql_expr_test": checks});
+    let file = json!({"rule_files": [monitoring_file("alerts.yaml")], "tests": [test]});
+    promtool("test rules input", &file.to_string())
 }
 
 #[test]
