@@ -56,6 +56,8 @@ fn report(flags: u16) -> Report {
         freezes_count: 0,
         downloads: Vec::new(),
         loading: Default::default(),
+        fingerprints: None,
+        disagreements: Default::default(),
         runs: Default::default(),
         verdicts: Default::default(),
         name: "game-1".into(),
@@ -300,6 +302,37 @@ fn report_with_games_that_lack_something() {
         Report { level: 7, loading: [("hunt/prod".into(), one)].into(), ..Report::default() };
     let bytes = golden("report-loading.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_disagreements() {
+    use crate::disagreement::{Fingerprints, Setting, Subject};
+    let (webhook, gate) = (Setting::Webhook("ops".into()), Setting::Gate("errors".into()));
+    let subjects = [
+        Subject::Secrets,
+        Subject::LockedOut("c2".into()),
+        Subject::MissingWebhook("chat".into()),
+        Subject::Setting(gate.clone()),
+    ];
+    let report = Report {
+        level: 7,
+        fingerprints: Some(Fingerprints::new(
+            Some(b"key"),
+            [(webhook, "a".into()), (gate, "b".into())],
+        )),
+        disagreements: subjects.map(|one| (one, "cause".into())).into(),
+        ..Report::default()
+    };
+    let bytes = golden("report-disagreements.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn outbox_of_a_missing_webhook() {
+    use crate::notify::Outbox;
+    let outbox = Outbox::default().marked_missing(604).unwrap();
+    let bytes = golden("outbox-1-missing.bin", &outbox.encode());
+    assert_eq!(Outbox::decode(&bytes).unwrap(), outbox);
 }
 
 #[test]

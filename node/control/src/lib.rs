@@ -8,6 +8,7 @@
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
 //! | node | [`startup`], [`recovery`] | the agent's start-up |
 //! | node | [`notify`] | the controller's webhooks |
+//! | node | [`disagreement`] | the controller's comparison of settings |
 //! | node | [`probe`] | the agent's health probes |
 //! | node | [`survey`] | the agent's queries to other nodes about their games |
 //! | client | [`command`] | the command line and `cairn-bridge` |
@@ -26,6 +27,7 @@ mod channel;
 pub mod command;
 mod defects;
 mod deviation;
+pub mod disagreement;
 pub mod disk;
 pub mod durability;
 pub mod election;

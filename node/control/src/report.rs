@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use crate::archive::digests::StateDigests;
 use crate::deviation::Deviation;
+use crate::disagreement::{Disagreements, Fingerprints};
 
 const FORMAT: u8 = 1;
 /// The feature level of release 0.2: directive format 4, scoped keys and long reports.
@@ -142,6 +143,9 @@ pub(crate) struct Report {
     pub(crate) downloads: Vec<Download>,
     /// By channel. It is not rate-limited, so the report that confirms a change also shows the games that lack it.
     pub(crate) loading: BTreeMap<String, Loading>,
+    /// Set by a controller since 0.8, like `disagreements`.
+    pub(crate) fingerprints: Option<Fingerprints>,
+    pub(crate) disagreements: Disagreements,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -319,6 +323,7 @@ impl Report {
             return full;
         }
         (self.labels, self.api, self.secrets) = (None, None, Vec::new());
+        self.fingerprints = None;
         for usage in &mut self.usage {
             usage.games.clear();
             usage.triggers.truncate(1);
@@ -346,6 +351,7 @@ impl Report {
             let bytes = self.to_bytes();
             if bytes.len() > bytes_max
                 && (self.diverged.pop().is_some()
+                    || self.disagreements.pop_last().is_some()
                     || self.overrides.pop().is_some()
                     || self.refusals.pop().is_some()
                     || self.usage.pop().is_some()
@@ -446,8 +452,15 @@ impl Report {
             &self.last_runs,
             &self.pod_loops,
         );
-        let since_0_8 =
-            (&self.runs, &self.verdicts, self.freezes_count, &self.downloads, &self.loading);
+        let since_0_8 = (
+            &self.runs,
+            &self.verdicts,
+            self.freezes_count,
+            &self.downloads,
+            &self.loading,
+            &self.fingerprints,
+            &self.disagreements,
+        );
         let mut bytes =
             postcard::to_extend(&(fields, tail, &lengths, since_0_8), bytes).unwrap_or_default();
         // An empty field takes one byte, and is omitted while it is last.
@@ -474,6 +487,8 @@ impl Report {
             self.freezes_count == 0,
             self.downloads.is_empty(),
             self.loading.is_empty(),
+            self.fingerprints.is_none(),
+            self.disagreements.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -549,6 +564,8 @@ impl Report {
         report.freezes_count = take_or_default(rest);
         report.downloads = take_or_default(rest);
         report.loading = take_or_default(rest);
+        report.fingerprints = take_or_default(rest);
+        report.disagreements = take_or_default(rest);
         report.rollouts.iter_mut().zip(lengths).for_each(|(part, one)| part.lengths = one);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);

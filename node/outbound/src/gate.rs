@@ -30,6 +30,20 @@ pub struct Gate {
     pub timeout: Duration,
 }
 
+impl Gate {
+    /// Returns what all controllers must agree on, which excludes paths, proxies and tokens. It reads `url_file`,
+    /// and is a secret. Controllers of different releases compare it, so its form is fixed.
+    pub fn definition(&self) -> String {
+        let source = match &self.source {
+            Source::Prometheus(server) => server.definition(),
+            Source::Command(line) => line.as_str().into(),
+        };
+        let MetricGate { min, max, interval } = self.rule;
+        serde_json::json!([source, min, max, interval.as_millis(), self.timeout.as_millis()])
+            .to_string()
+    }
+}
+
 /// The source of a gate's values.
 #[derive(Clone)]
 pub enum Source {
@@ -109,6 +123,15 @@ mod tests {
             rule,
             MetricGate { min: Some(-1.0), max: Some(0.5), interval: DEFAULT_INTERVAL }
         );
+        for (keys, definition) in [
+            (r#""command":"x","max":"1","interval":"15s""#, r#"["x",null,1.0,15000,10000]"#),
+            (
+                r#""url":"http://a.test/","query":"up","min":1"#,
+                r#"[["http://a.test","up"],1.0,null,15000,10000]"#,
+            ),
+        ] {
+            assert_eq!(gate(keys).unwrap()["a"].definition(), definition);
+        }
         for (keys, error) in [
             (r#""max":1"#, "or `command`"),
             (r#""command":"x""#, "no threshold"),

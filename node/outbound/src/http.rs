@@ -30,6 +30,11 @@ impl Endpoint {
         request(table, |_| {}).map(|_| Endpoint(Arc::new(table.clone())))
     }
 
+    /// Reads the current URL, which is a secret.
+    pub(crate) fn url(&self) -> Option<String> {
+        read_url(&self.0, "url").ok()?.map(String::from)
+    }
+
     /// Posts `body` to the URL after `adjust`, and returns as soon as the response's head has arrived.
     pub(crate) async fn post(
         &self,

@@ -38,6 +38,13 @@ impl Prometheus {
         Ok(Prometheus { endpoint, template: template.to_owned() })
     }
 
+    pub(crate) fn definition(&self) -> Value {
+        serde_json::json!([
+            self.endpoint.url().as_deref().map(|url| url.trim_end_matches('/')),
+            self.template
+        ])
+    }
+
     /// Returns the current value of every series in the query's result.
     pub async fn measure(&self, query: &Query, timeout: Duration) -> Reading {
         let body = format!(

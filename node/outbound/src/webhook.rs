@@ -59,6 +59,17 @@ impl Webhook {
         Ok(Webhook { name: table.name.clone(), findings, format, endpoint: Endpoint::new(table)? })
     }
 
+    /// Returns what all controllers must agree on, which excludes paths, proxies and tokens. It reads `url_file`,
+    /// and is a secret. Controllers of different releases compare it, so its form is fixed.
+    pub fn definition(&self) -> String {
+        let format = match self.format {
+            Format::Json => "json",
+            Format::Slack => "slack",
+            Format::Discord => "discord",
+        };
+        serde_json::json!([self.endpoint.url(), format, self.findings]).to_string()
+    }
+
     /// Posts once. `signer` names the message's key. The response's body is not read: it may quote the URL.
     pub async fn post(&self, message: &Message, signer: Option<&str>) -> Response {
         let (id, body) = (message.id.to_string(), self.format.body(message, signer).to_string());
@@ -128,5 +139,6 @@ mod tests {
         std::fs::write(&file, "\u{feff}http://127.0.0.1:1/hidden\r\n").unwrap();
         let webhooks = parse(json!({"url_file": file.path()})).unwrap();
         assert!(!format!("{webhooks:?}").contains("hidden"));
+        assert_eq!(webhooks[0].definition(), r#"["http://127.0.0.1:1/hidden","json",null]"#);
     }
 }

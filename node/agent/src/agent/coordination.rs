@@ -56,6 +56,8 @@ pub(super) struct Coordination {
     versions: Vec<BundleHead>,
     /// The other nodes in the registry. For an agent, its last peers.
     seeds: BTreeMap<NodeId, Address>,
+    /// The names of the other nodes in the registry, as the running watch has delivered them.
+    registered: BTreeMap<NodeId, String>,
     last_peers: LastPeers,
 }
 
@@ -83,6 +85,7 @@ impl Coordination {
             writing_back: BTreeSet::new(),
             versions: Vec::new(),
             seeds: BTreeMap::new(),
+            registered: BTreeMap::new(),
         }
     }
 
@@ -152,6 +155,10 @@ impl Coordination {
         !self.seeds.is_empty()
     }
 
+    pub(super) fn registered(&self) -> &BTreeMap<NodeId, String> {
+        &self.registered
+    }
+
     pub(super) fn start_watching(&mut self, fx: &mut Effects) {
         let Some(coordinator) = self.coordinator.clone() else { return };
         tracing::info!("started watching the coordinator");
@@ -179,6 +186,7 @@ impl Coordination {
     pub(super) fn clear_records(&mut self) {
         self.stored.clear();
         self.records.clear();
+        self.registered.clear();
     }
 
     /// Verifies the coordinator's records again after the key list has changed.
@@ -266,9 +274,15 @@ impl Coordination {
             }
             WatchEvent::Repaired { key } => control
                 .on_storage_event(durability::Event::Checked { part: key, result: Ok(Vec::new()) }),
-            WatchEvent::Node(node) => self.add_seed(&node, fx),
+            WatchEvent::Node(node) => {
+                self.add_seed(&node, fx);
+                if node.id != self.own_record.id {
+                    self.registered.insert(node.id, node.name.chars().take(64).collect());
+                }
+            }
             WatchEvent::NodeGone { id } => {
                 self.seeds.remove(&id);
+                self.registered.remove(&id);
                 self.announce_seeds(fx);
             }
             WatchEvent::Version(record) => {

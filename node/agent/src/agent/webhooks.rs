@@ -40,6 +40,19 @@ impl Webhooks {
         self.all.iter().map(|(_, notifier)| notifier.outbox())
     }
 
+    pub(super) fn configured(&self) -> Vec<Webhook> {
+        self.all.iter().map(|(webhook, _)| webhook.clone()).collect()
+    }
+
+    /// Returns the fleet's outboxes that have no live sender.
+    pub(super) fn orphans(&self, replica: &Replica) -> Vec<Outbox> {
+        self.stored(replica).filter(|outbox| !is_sender_alive(outbox, replica)).collect()
+    }
+
+    fn stored(&self, replica: &Replica) -> impl Iterator<Item = Outbox> {
+        replica.notices(Notice::OUTBOX).filter_map(|one| self.verifier.outbox(one).ok())
+    }
+
     /// Reads the stored outboxes, channels and kill switches, after one of them has changed.
     pub(super) fn observe(&mut self, replica: &Replica, control: &Control) {
         let messages = control.messages(replica);
@@ -93,17 +106,15 @@ impl Webhooks {
         }
     }
 
-    /// Returns the findings about the fleet's webhooks. A removed webhook has no live sender, and none.
+    /// Returns the findings about the deliveries of the webhooks that have a live sender.
     pub(super) fn findings(&self, replica: &Replica, has_key: bool) -> Vec<Finding> {
-        let stored =
-            replica.notices(Notice::OUTBOX).filter_map(|one| self.verifier.outbox(one).ok());
         let keyless = self.outboxes().filter(|_| !has_key).map(|Outbox { webhook, .. }| {
             let message = format!(
                 "this controller cannot post to webhook {webhook}: it has no valid controller.key"
             );
             Finding::new(Code::WebhookFailing, message, "put a valid one into its trust directory")
         });
-        stored
+        self.stored(replica)
             .filter(|outbox| is_sender_alive(outbox, replica))
             .flat_map(|outbox| outbox.findings(wall_ms()))
             .chain(keyless)

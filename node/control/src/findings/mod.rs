@@ -49,6 +49,7 @@ pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(inputs.status.findings.iter().cloned());
     all.extend(games::findings(inputs));
     all.extend(divergence::findings(&inputs.reports));
+    all.extend(crate::disagreement::findings(&inputs.reports));
     all.extend(bridges::findings(&inputs.reports));
     all.extend(approval::findings(inputs));
     all.extend(inputs.status.kills.iter().filter_map(ignored_kill));

@@ -1,6 +1,6 @@
 //! Gathers the inputs of the fleet's findings, and this node's part in them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::{Directive, NodeId, Replica, Time};
@@ -9,9 +9,11 @@ use cairn_types::status::Status;
 
 use super::{Control, NodeRole};
 use crate::deviation::Deviation;
+use crate::disagreement::{Fingerprints, View};
 use crate::findings::{self, Inputs};
 use crate::fleet::Member;
 use crate::host::Host;
+use crate::notify::Outbox;
 use crate::report::{ChannelReport, LEVEL_TARGETING, Report};
 
 /// The period at which a controller computes the findings, for their start times and for webhooks.
@@ -56,6 +58,35 @@ impl Control {
     /// Returns whether the shell should call [`Control::status`], although nobody has asked for it.
     pub fn are_findings_due(&self, now: Time) -> bool {
         self.profile.role != NodeRole::Agent && now.since(self.findings_at) >= PERIOD
+    }
+
+    pub fn set_fingerprints(&mut self, fingerprints: Fingerprints) {
+        self.fingerprints = Some(fingerprints);
+    }
+
+    /// Compares the members' settings; a controller calls it every few seconds. `registered` has the other nodes
+    /// in the coordinator's registry, and `orphans` the outboxes without a live sender. Returns outboxes to write.
+    pub fn compare_settings(
+        &mut self,
+        replica: &Replica,
+        registered: &BTreeMap<NodeId, String>,
+        orphans: &[Outbox],
+        time_ms: u64,
+        now: Time,
+    ) -> Vec<Outbox> {
+        self.fleet.refresh(replica);
+        let others = self.fleet.active().filter_map(|one| one.report.as_deref());
+        let absent = registered
+            .iter()
+            .filter(|(node, _)| self.election.is_synced() && replica.member(node).is_none());
+        let view = View {
+            reports: [&self.own].into_iter().chain(others).collect(),
+            absent: absent.map(|(_, name)| name).collect(),
+            orphans,
+            time_ms,
+        };
+        let writes = self.disagreements.observe(&view, now);
+        if self.election.is_leader() { writes } else { Vec::new() }
     }
 
     /// Returns a member's name, or a prefix of its id.

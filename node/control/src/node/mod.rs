@@ -23,6 +23,7 @@ use cairn_types::health::{Finding, Refusal};
 use self::membership::CachedCensus;
 pub use self::storage::Snapshot;
 use crate::defects::Defects;
+use crate::disagreement::{self, Fingerprints};
 use crate::election::{self, Candidacy, Election};
 use crate::findings::{Leaders, Onsets};
 use crate::fleet::{Fleet, Lag, PortCheck, PortState, Ports, Queries};
@@ -151,6 +152,8 @@ pub struct Control {
     overloaded_since: Option<Time>,
     /// The refusals that bridges have reported here, each with its expiry.
     refusals: Vec<(Refusal, Time)>,
+    fingerprints: Option<Fingerprints>,
+    disagreements: disagreement::Tracker,
     onsets: Onsets,
     leaders: Leaders,
     /// A controller's last findings, and their time.
@@ -205,6 +208,8 @@ impl Control {
             ahead_since: BTreeMap::new(),
             overloaded_since: None,
             refusals: Vec::new(),
+            fingerprints: None,
+            disagreements: disagreement::Tracker::default(),
             onsets: Onsets::default(),
             leaders: Leaders::default(),
             findings: Vec::new(),

@@ -92,6 +92,8 @@ impl Control {
             is_embedded: self.profile.role == NodeRole::Embedded,
             deviations: deviations.collect(),
             secrets: host.secrets(),
+            fingerprints: self.fingerprints.clone(),
+            disagreements: self.disagreements.lasting.clone(),
             gate_holds: self.rollouts.gate_holds(),
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
             channels: channels.into_iter().map(ChannelReport::from).collect(),

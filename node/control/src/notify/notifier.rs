@@ -155,6 +155,7 @@ impl Notifier {
             return actions;
         }
         if is_ready {
+            self.outbox.missing_ms = None;
             self.claim(view, now);
         }
         let (is_sender, is_changed) = (self.is_sender(), self.outbox != self.stored);

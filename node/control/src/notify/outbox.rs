@@ -46,6 +46,9 @@ pub struct Outbox {
     /// The causes of findings whose beginning is queued or delivered, and whose end is not.
     #[serde(skip)]
     pub(super) announced: BTreeMap<Cause, Severity>,
+    /// The time at which the leader found that no controller has the webhook. It follows the `Tail`.
+    #[serde(skip)]
+    pub(crate) missing_ms: Option<u64>,
 }
 
 impl Outbox {
@@ -62,9 +65,10 @@ impl Outbox {
             self.announced.clone(),
         );
         // Serialising into memory cannot fail.
-        let bytes = match tail == Tail::default() {
-            true => postcard::to_extend(&base, vec![FORMAT]),
-            false => postcard::to_extend(&(base, tail), vec![FORMAT]),
+        let bytes = match self.missing_ms {
+            None if tail == Tail::default() => postcard::to_extend(&base, vec![FORMAT]),
+            None => postcard::to_extend(&(base, tail), vec![FORMAT]),
+            Some(_) => postcard::to_extend(&(base, tail, self.missing_ms), vec![FORMAT]),
         };
         bytes.unwrap_or_default().into()
     }
@@ -79,7 +83,8 @@ impl Outbox {
                 for (index, message) in messages {
                     outbox.queue.insert(index.min(outbox.queue.len()), message);
                 }
-                Ok(Outbox { announced, ..outbox })
+                let missing_ms = crate::report::take_or_default(&mut rest);
+                Ok(Outbox { announced, missing_ms, ..outbox })
             }
             Some((&other, _)) => Err(Fault::UnknownFormat {
                 subject: DOCUMENT,
@@ -108,6 +113,12 @@ impl Outbox {
                 Finding::new(Code::WebhookFailing, message, fix)
             })
             .collect()
+    }
+
+    /// Returns the successor that records that the webhook is missing, unless this outbox does.
+    pub(crate) fn marked_missing(&self, time_ms: u64) -> Option<Outbox> {
+        let (order, missing_ms) = (self.order.saturating_add(1), Some(time_ms));
+        self.missing_ms.is_none().then(|| Outbox { order, missing_ms, ..self.clone() })
     }
 
     fn knows(&self, id: &Id) -> bool {

@@ -26,6 +26,8 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
     rollouts[channels_count - 1].failed =
         Some(Rejection { code: "gate.slow".to_owned(), reason: "slow".to_owned() });
     Report {
+        fingerprints: None,
+        disagreements: Default::default(),
         runs: Default::default(),
         verdicts: Default::default(),
         freezes_count: 0,

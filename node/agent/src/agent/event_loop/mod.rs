@@ -1,5 +1,6 @@
 //! The event loop: it feeds events to the two pure cores, and routes their outputs to the components.
 
+mod comparison;
 mod components;
 mod dispatch;
 mod outputs;
@@ -47,6 +48,7 @@ struct EventLoop {
     timers: Timers,
     /// Holds staged versions until a peer has sent its kill switches.
     barrier: Barrier<Input>,
+    comparison: comparison::Comparison,
     /// The requests that wait for their receipts to reach the disk.
     receipts: Vec<(Notice, oneshot::Sender<()>)>,
     /// The long polls that wait for the fleet to activate a generation of a channel.
@@ -175,6 +177,7 @@ impl EventLoop {
             io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
             let effects = self.control.poll(&self.core, &self.io, now);
             effects.into_iter().for_each(|effect| self.apply(effect));
+            self.compare_settings();
             if self.control.are_findings_due(now) {
                 self.status();
             }

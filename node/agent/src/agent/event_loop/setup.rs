@@ -238,6 +238,7 @@ pub(in crate::agent) fn launch(
         candidacy: candidacy_tx,
         timers: Timers::default(),
         barrier: Barrier::default(),
+        comparison: Default::default(),
         receipts: Vec::new(),
         activation_waits: Vec::new(),
         drain: None,
