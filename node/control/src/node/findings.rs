@@ -35,7 +35,9 @@ impl Control {
         let (count_max, chars_max) = REFUSALS_MAX;
         let cut = |text: &String| text.chars().take(chars_max).collect::<String>();
         let (channel, object) = (cut(&refusal.channel), cut(&refusal.object));
-        self.refusals.retain(|(known, until)| known.object != object && now < *until);
+        // The sender may be authorized for this channel only.
+        let is_other = |known: &Refusal| known.channel != channel || known.object != object;
+        self.refusals.retain(|(known, until)| is_other(known) && now < *until);
         if refusal.reason.is_some() {
             let refusal = Refusal { channel, object, reason: refusal.reason.as_ref().map(cut) };
             self.refusals.push((refusal, now.plus(REFUSAL_TTL)));

@@ -176,6 +176,18 @@ fn each_key_is_authorized_only_for_its_role_and_scope() {
         });
         assert_eq!(allowed.map(|key| key.0).collect::<String>(), expected, "{line}{body}");
     }
+    // A key cannot end another channel's refusal by naming its own channel.
+    let report = |name, body| {
+        assert_eq!(
+            fleet.status_of("POST /v1/refusals", body, fleet.connect(name, "operator")),
+            204
+        );
+        let status = Request::new(&format!("http://{}", fleet.host), "GET /v1/status").json();
+        status["findings"].to_string().contains("object_refused")
+    };
+    assert!(report("alice", r#"{"channel":"hunt/prod","object":"games/a","reason":"Frozen"}"#));
+    assert!(report("bob", r#"{"channel":"race/prod","object":"games/a"}"#));
+    assert!(!report("alice", r#"{"channel":"hunt/prod","object":"games/a"}"#));
 }
 
 #[test]
