@@ -306,7 +306,7 @@ fn report_with_games_that_lack_something() {
 
 #[test]
 fn report_with_disagreements() {
-    use crate::disagreement::{Fingerprints, Setting, Subject};
+    use crate::report::settings::{Fingerprints, Setting, Subject};
     let (webhook, gate) = (Setting::Webhook("ops".into()), Setting::Gate("errors".into()));
     let subjects = [
         Subject::Secrets,

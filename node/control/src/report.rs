@@ -5,6 +5,7 @@
 //! report as incomplete.
 
 pub(crate) mod details;
+pub(crate) mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -25,9 +26,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use self::settings::{Disagreements, Fingerprints};
 use crate::archive::digests::StateDigests;
 use crate::deviation::Deviation;
-use crate::disagreement::{Disagreements, Fingerprints};
 
 const FORMAT: u8 = 1;
 /// The feature level of release 0.2: directive format 4, scoped keys and long reports.

@@ -3,7 +3,6 @@
 //! Controllers compare them periodically, and report the differences that last, so every node shows them without
 //! any work per member. What a member does not report is unknown, and differs from nothing.
 
-mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -13,11 +12,11 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 use cairn_types::health::{Code, Finding};
 use cairn_types::text::name_list;
-use serde::{Deserialize, Serialize};
 
-pub use self::settings::{Fingerprints, Setting};
 use crate::notify::Outbox;
 use crate::report::Report;
+use crate::report::settings::{Disagreements, Subject};
+pub use crate::report::settings::{Fingerprints, Setting};
 
 /// Outlasts a restart, and the lease on which a crashed controller stays registered.
 const GRACE: Duration = Duration::from_secs(30);
@@ -27,17 +26,6 @@ const MISSING_WARNING_MS: u64 = 24 * 3_600_000;
 const REPORTED_MAX: usize = 16;
 /// Maximum length of a cause. A longer one is cut.
 const CAUSE_CHARS_MAX: usize = 600;
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Subject {
-    Secrets,
-    LockedOut(String),
-    MissingWebhook(String),
-    Setting(Setting),
-}
-
-/// The cause of each disagreement.
-pub(crate) type Disagreements = BTreeMap<Subject, String>;
 
 /// A controller's current knowledge of its fleet.
 pub(crate) struct View<'a> {

@@ -1,4 +1,4 @@
-//! The fingerprints of a controller's webhooks and metric gates.
+//! What a controller reports about settings: the fingerprints of its own, and the disagreements that it finds.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,24 @@ pub enum Setting {
     Gate(String),
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Subject {
+    Secrets,
+    LockedOut(String),
+    MissingWebhook(String),
+    Setting(Setting),
+}
+
+/// The cause of each disagreement.
+pub(crate) type Disagreements = BTreeMap<Subject, String>;
+
 /// Every member receives these, so they are keyed: without the secret, nobody can test a guess of a URL or a
 /// command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprints {
     /// Identifies the secret. Only fingerprints under the same one are comparable.
-    pub(super) key: Fingerprint,
-    pub(super) settings: BTreeMap<Setting, Fingerprint>,
+    pub(crate) key: Fingerprint,
+    pub(crate) settings: BTreeMap<Setting, Fingerprint>,
 }
 
 impl Fingerprints {
