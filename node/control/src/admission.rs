@@ -44,7 +44,7 @@ pub struct ChannelView {
     pub before_0_6: Vec<String>,
     /// The live nodes that run a release before 0.7.
     pub before_0_7: Vec<String>,
-    /// Whether a live node runs a release before 0.8.
+    /// Whether a node that is live or may return runs a release before 0.8.
     pub has_node_before_0_8: bool,
     /// The live nodes that reject values by time and player, and cannot follow approval rules. Includes `before_0_6`.
     pub without_targeting: Vec<String>,

@@ -49,17 +49,22 @@ fn init_succeeds_with_a_warning_and_prints_the_first_row() {
 #[test]
 fn types_and_a_second_heading_fail_but_a_record_that_differs_does_not() {
     let folder = tempfile::tempdir().unwrap();
-    let rules = RULES.replace("= int", "= text").replace("= decimal", "= text");
-    fs::write(folder.path().join("all.rules.hcl"), rules).unwrap();
-    for (first, code) in [
-        ("unarmed,none,none,rare", 0),
-        ("String,String,Int,String", 3),
-        ("nom,fichier,butin,taux", 3),
-        ("名前,画像,,確率", 3),
+    for (sheet, code) in [
+        ("name,icon|unarmed,none|bow,bow.png|axe,axe.png", 0),
+        ("name,icon,drop|Unarmed,None,-|Bow,bow.png,1|Axe,axe.png,2", 0),
+        ("name,value|MOTD,Welcome|slots,16|port,8303", 0),
+        ("name,value,default|motd,Welcome,Hello|slots,16,8|port,8303,80", 0),
+        ("name,value|String,Int|slots,16|port,8303", 3),
+        ("name,value|名前,値|slots,16|port,8303", 3),
+        ("name,level|Nom,Niveau|Rat,1|Bat,2", 3),
+        ("name,icon,drop|nom,fichier,butin|rat,rat.png,1|bat,bat.png,2", 3),
     ] {
-        let sheet =
-            format!("name,icon,drop,rate\n{first}\nrat,rat.png,1,rare\nbat,bat.png,2,often\n");
-        fs::write(folder.path().join("mobs.csv"), sheet).unwrap();
+        let mut rules = RULES.split("  column").next().unwrap().to_owned();
+        for name in sheet.split('|').next().unwrap().split(',') {
+            rules += &format!("  column \"{name}\" {{ type = text }}\n");
+        }
+        fs::write(folder.path().join("all.rules.hcl"), rules + "}\n").unwrap();
+        fs::write(folder.path().join("mobs.csv"), sheet.replace('|', "\n")).unwrap();
         cairn()
             .dir(folder.path())
             .run("check . --deny-warnings")

@@ -270,7 +270,13 @@ impl<'a> RowReader<'a> {
                 number + 1
             );
             let mut problem = self.grid.error(message).at(first.line, 0).help(help);
-            problem.is_remark = !is_types && !shape::is_heading(first, below, &unlike);
+            let columns = self.spec.def.declared_columns();
+            let is_mixed = |column: usize| {
+                self.readers[column]
+                    .iter()
+                    .any(|at| ["value", "default"].contains(&&*columns[*at].name))
+            };
+            problem.is_remark = !is_types && !shape::is_heading(first, below, &unlike, is_mixed);
             report.warning(problem);
         }
     }

@@ -6,6 +6,7 @@ use super::grid::{CellKind, GridCell, GridRow};
 
 const TYPES: &str = "int uint integer long short byte float double decimal number bool boolean \
                      str string text list array map enum datetime";
+const PLACEHOLDERS: [&str; 6] = ["none", "null", "n/a", "-", "default", "any"];
 
 /// The shape of a cell, unless it is arbitrary text.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -96,19 +97,26 @@ pub(crate) fn is_row_of_types(row: &GridRow<'_>, below: &[GridRow<'_>]) -> bool 
         && 2 * row.cells().filter(is_odd).count() > row.cells().count()
 }
 
-/// Whether a row whose `unlike` cells differ from their columns is a second heading, such as a translated one.
-/// In a record, only one value stands out, as a setting that is text or the placeholder `none` does.
+/// Whether a row whose `unlike` cells differ from their columns is a second heading, such as a translated one,
+/// and not a record with a placeholder or a setting that is text. `is_mixed` tells the columns of settings.
 pub(crate) fn is_heading(
     row: &GridRow<'_>,
     below: &[GridRow<'_>],
     unlike: &[GridCell<'_>],
+    is_mixed: impl Fn(usize) -> bool,
 ) -> bool {
-    let style =
-        |cell: GridCell<'_>| (cell.text.is_ascii(), cell.text.starts_with(char::is_uppercase));
+    let is_label = |cell: GridCell<'_>| {
+        !cell.text.is_ascii()
+            || (cell.text.starts_with(char::is_uppercase) && cell.text.contains(char::is_lowercase))
+    };
     let stands_out = |cell: GridCell<'_>| {
         let mut column = below.iter().filter_map(|other| other.cell(cell.column));
         unlike.iter().any(|one| one.column == cell.column)
-            || column.all(|other| style(other) != style(cell))
+            || (is_label(cell) && !column.any(is_label))
     };
-    unlike.windows(2).any(|pair| pair[0].text != pair[1].text) || row.cells().all(stands_out)
+    let is_evidence = |cell: &&GridCell<'_>| {
+        !is_mixed(cell.column) && !PLACEHOLDERS.contains(&cell.text.to_lowercase().as_str())
+    };
+    let count = unlike.iter().filter(is_evidence).count();
+    count > 1 || (count == 1 && row.cells().all(is_label)) || row.cells().all(stands_out)
 }

@@ -258,7 +258,8 @@ impl Control {
                 before_0_7: self.fleet.before_0_7().map(Member::name).collect(),
                 has_node_before_0_8: self
                     .fleet
-                    .active()
+                    .all()
+                    .filter(|member| member.live.is_some() || !member.is_ephemeral)
                     .filter_map(|member| member.report.as_ref())
                     .any(|report| report.level < LEVEL_RUNS),
                 without_targeting: self.fleet.without_targeting().map(Member::name).collect(),
