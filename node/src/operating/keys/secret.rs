@@ -6,7 +6,7 @@ use cairn_cli::executor::runtime;
 use cairn_cli::flags::NodeArgs;
 use cairn_cli::output;
 use cairn_client::keys::to_failure;
-use cairn_trust::directory::ClusterSecrets;
+use cairn_trust::directory::{self, ClusterSecrets};
 use cairn_types::status::Status;
 use cairn_types::suggest;
 use serde::Serialize;
@@ -39,8 +39,8 @@ pub(super) struct SecretArgs {
     /// Remove all secrets except the presented one
     #[arg(long, group = "step")]
     remove_old: bool,
-    /// With --remove-old, proceed even if that removes a newer secret or disconnects hosts
-    #[arg(long, requires = "remove_old", conflicts_with_all = ["add", "present"])]
+    /// Proceed even if cluster.key is outdated, or the step removes a newer secret or disconnects hosts
+    #[arg(long, requires = "step")]
     force: bool,
     #[command(flatten)]
     node: NodeArgs,
@@ -65,6 +65,19 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
         output::note(&format!("the hosts were not checked: {}", failure.message));
     }
     let fleet = status.as_ref().ok().and_then(Option::as_ref);
+    let is_outdated = !args.force
+        && fleet.zip(opened.as_ref()).is_some_and(|(fleet, own)| !shares_secret(fleet, own));
+    let update = format!(
+        "copy the current cluster.key from a host to {dir}; `cairn keys pull` does not fetch it"
+    );
+    if is_outdated {
+        let message = format!("the fleet's agent has none of the secrets in {dir}");
+        if args.add || args.present.is_some() || args.remove_old {
+            return Err(Failure::new(Exit::Conflict, message)
+                .hint(format!("{update}. If the agent's file is the outdated one, add --force")));
+        }
+        output::note(&format!("warning: {message}"));
+    }
     let secrets = match opened {
         None if args.add => {
             ClusterSecrets::create(&args.dir).map_err(|error| to_failure(&error))?
@@ -85,7 +98,9 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
     let newest = successor.as_ref().unwrap_or(&secrets[0]);
     let hosts = fleet.map(|status| Hosts::of(status, newest));
     let copy = "copy cluster.key to every machine";
+    let lagging = hosts.as_ref().and_then(|hosts| hosts.list(State::Presented));
     let next = match secrets.as_slice() {
+        _ if is_outdated => format!("unless the agent's file is the outdated one, {update}"),
         [_] if args.remove_old => format!(
             "{copy}, and replace any join string from before the rotation: \
              cairn setup --reissue --keys {dir}"
@@ -100,7 +115,12 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
         [_, _, ..] => {
             "a rotation is in progress: continue with --present NAME or --remove-old".to_owned()
         }
-        _ => "a machine needs cluster.key to join; --add starts a rotation".to_owned(),
+        _ => match lagging {
+            Some(hosts) => {
+                format!("copy cluster.key to the hosts that still accept another secret: {hosts}")
+            }
+            None => "a machine needs cluster.key to join; --add starts a rotation".to_owned(),
+        },
     };
     match format {
         Format::Json => output::json(&Report { dir, secrets, hosts, next })?,
@@ -121,11 +141,19 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
 fn fleet_status(args: &SecretArgs, secrets: &ClusterSecrets) -> Result<Status, Failure> {
     let client = args.node.admin_client(&args.dir)?;
     let status: Status = runtime()?.block_on(client.read("/v1/status"))?;
+    if status.secrets.is_empty() {
+        return Err(Failure::usage("the agent has no cluster.key, or is older than 0.6"));
+    }
     // The agent may belong to another fleet, such as that of `cairn dev`.
-    if !secrets.fingerprints().iter().any(|name| status.secrets.contains(name)) {
-        return Err(Failure::usage("the agent has none of these secrets, or is older than 0.6"));
+    let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;
+    if keyring.cluster() != status.keys.cluster && !shares_secret(&status, secrets) {
+        return Err(Failure::usage("the agent belongs to another fleet"));
     }
     Ok(status)
+}
+
+fn shares_secret(status: &Status, secrets: &ClusterSecrets) -> bool {
+    secrets.fingerprints().iter().any(|name| status.secrets.contains(name))
 }
 
 /// Refuses a `--remove-old` that would remove the new secret, or disconnect a live host.

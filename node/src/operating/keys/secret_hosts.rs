@@ -59,10 +59,16 @@ impl Hosts {
             State::Presented => "is presented",
             State::Complete => "is the only secret",
         };
+        let count = plural(names.len(), "host");
+        Some(format!("{} {text} on {count}: {}", self.secret, self.list(state)?))
+    }
+
+    /// Names the hosts in a state, if there are any.
+    pub(super) fn list(&self, state: State) -> Option<String> {
+        let names = self.names.get(&state)?;
         let listed = names[..names.len().min(NAMED_MAX)].join(", ");
         let more = if names.len() > NAMED_MAX { ", … (-o json lists all)" } else { "" };
-        let count = plural(names.len(), "host");
-        Some(format!("{} {text} on {count}: {}{more}", self.secret, sanitize(&listed)))
+        Some(format!("{}{more}", sanitize(&listed)))
     }
 
     pub(super) fn lines(&self) -> Vec<String> {

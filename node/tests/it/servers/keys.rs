@@ -234,6 +234,7 @@ fn rotation_shows_the_hosts_that_lack_the_new_secret() {
     let _slot = slot::take();
     let keys = Keys::new();
     keys.copy_for_agent("game");
+    keys.copy_for_agent("stale");
     let Server { process: controller, cli, .. } = &start(&keys, "keys");
     let seed = cli.json("status")["gossip"].as_str().unwrap().to_owned();
     let agent = keys.cli().args("agent --api 127.0.0.1:0 --gossip 127.0.0.1:0 --name game-1");
@@ -260,6 +261,25 @@ fn rotation_shows_the_hosts_that_lack_the_new_secret() {
     fs::copy(keys.path("keys/cluster.key"), keys.path("game/cluster.key")).unwrap();
     reaches("presented");
     secret.run("--remove-old").ok().prints(&["is presented on 2 hosts"]);
+    controller.signal(Signal::HUP);
+    until(|| secret.json("")["hosts"]["complete"].is_array());
+    secret.run("").ok().prints(&["next: copy cluster.key", "another secret: game-1"]);
+    fs::copy(keys.path("keys/cluster.key"), keys.path("game/cluster.key")).unwrap();
+    reaches("complete");
+    secret.run("").ok().prints(&["--add starts a rotation"]);
+
+    // A copy from before the rotation must not bring the removed secret back.
+    let stale = cli.args("keys secret stale");
+    let before = fs::read(keys.path("stale/cluster.key")).unwrap();
+    stale.run("").ok().prints(&["none of the secrets in stale", "from a host"]);
+    for step in ["--add", "--present any", "--remove-old"] {
+        stale.fails(7, step, &["none of the secrets in stale", "keys pull", "--force"]);
+    }
+    assert_eq!(fs::read(keys.path("stale/cluster.key")).unwrap(), before);
+    stale.fails(2, "--force", &["--add"]);
+    assert!(stale.json("--add --force")["secrets"][1].is_string());
+    keys.ok("new other");
+    cli.run("keys secret other --add").ok().prints(&["not checked", "another fleet"]);
 }
 
 #[test]
