@@ -25,6 +25,7 @@ case $* in
         fi
         test "$1" = restart || exit 0 ;;
     "reload cairn") kill -HUP "$(cat /run/cairn.pid)"; exit ;;
+    "enable cairn") exit ;;
     "enable --now cairn") test ! -e /run/cairn.pid || exit 0 ;;
     *) exit 1 ;;
 esac

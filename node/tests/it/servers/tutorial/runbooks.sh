@@ -35,7 +35,8 @@ before() {
     case "$1 $2" in
         "A colleague leaves 1") removed_keys="$removed_keys alice/home/my-key" ;;
         "A laptop is lost 1")
-            mv laptop/home/my-key stolen-key
+            # The new laptop has the stolen key too, from a backup.
+            cp -a laptop/home/my-key stolen-key
             rm -r laptop/home/.config
             removed_keys="$removed_keys stolen-key" ;;
         "Rotate the cluster secret "*)
