@@ -30,9 +30,11 @@ impl Endpoint {
         request(table, |_| {}).map(|_| Endpoint(Arc::new(table.clone())))
     }
 
-    /// Reads the current URL, which is a secret.
+    /// Reads the current URL without its user and password. The rest is still a secret.
     pub(crate) fn url(&self) -> Option<String> {
-        read_url(&self.0, "url").ok()?.map(String::from)
+        let mut url = read_url(&self.0, "url").ok()??;
+        url.set_password(None).and(url.set_username("")).ok()?;
+        Some(url.into())
     }
 
     /// Posts `body` to the URL after `adjust`, and returns as soon as the response's head has arrived.

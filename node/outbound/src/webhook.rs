@@ -140,5 +140,7 @@ mod tests {
         let webhooks = parse(json!({"url_file": file.path()})).unwrap();
         assert!(!format!("{webhooks:?}").contains("hidden"));
         assert_eq!(webhooks[0].definition(), r#"["http://127.0.0.1:1/hidden","json",null]"#);
+        std::fs::write(&file, "http://user:password@127.0.0.1:1/hidden").unwrap();
+        assert_eq!(webhooks[0].definition(), r#"["http://127.0.0.1:1/hidden","json",null]"#);
     }
 }
