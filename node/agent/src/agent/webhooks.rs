@@ -81,7 +81,8 @@ impl Webhooks {
             }
             let view = View {
                 is_synchronized,
-                is_sender_alive: is_sender_alive(notifier.outbox(), replica),
+                is_sender_alive: is_sender_alive(notifier.outbox(), replica)
+                    || control.defers_to_sender(notifier.outbox()),
                 has_outbox: replica.notice(Notice::OUTBOX, &webhook.name).is_some(),
             };
             let Actions { write, post } = notifier.poll(view, fx.now());

@@ -42,9 +42,15 @@ pub(crate) struct View<'a> {
 pub(crate) struct Tracker {
     since: BTreeMap<Subject, Time>,
     pub(crate) lasting: Disagreements,
+    /// The controllers whose lockout has lasted.
+    pub(crate) locked_out: BTreeSet<NodeId>,
 }
 
 impl Tracker {
+    pub(crate) fn is_locked_out(&self, name: &str) -> bool {
+        self.lasting.contains_key(&Subject::LockedOut(name.to_owned()))
+    }
+
     /// Compares the settings. Returns the outboxes in which to record that their webhook is missing, so that no
     /// restart prolongs the warning.
     pub(crate) fn observe(&mut self, view: &View<'_>, now: Time) -> Vec<Outbox> {

@@ -83,12 +83,21 @@ impl Control {
             .filter(|(node, _)| self.election.is_synced() && replica.member(node).is_none());
         let view = View {
             reports: [&self.own].into_iter().chain(others).collect(),
-            absent: absent.map(|(_, name)| name).collect(),
+            absent: absent.clone().map(|(_, name)| name).collect(),
             orphans,
             time_ms,
         };
         let writes = self.disagreements.observe(&view, now);
+        let locked_out = absent.filter(|(_, name)| self.disagreements.is_locked_out(name));
+        self.disagreements.locked_out = locked_out.map(|(node, _)| *node).collect();
         if self.election.is_leader() { writes } else { Vec::new() }
+    }
+
+    /// Returns whether to leave an outbox to its sender, although that is no live member. Controllers without
+    /// gossip still share the outbox through etcd, and would take it from each other forever, so only the leader does.
+    pub fn defers_to_sender(&self, outbox: &Outbox) -> bool {
+        !self.election.is_leader()
+            && outbox.sender.is_some_and(|one| self.disagreements.locked_out.contains(&one.node))
     }
 
     /// Returns a member's name, or a prefix of its id.

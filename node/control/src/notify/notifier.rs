@@ -27,7 +27,7 @@ const CAUSE_BYTES_MAX: usize = 256;
 pub struct View {
     /// Whether it has the records of its peers and of the coordinator.
     pub is_synchronized: bool,
-    /// Whether [`Outbox::sender`] is a live member.
+    /// Whether [`Outbox::sender`] is a live member, or a locked-out controller to which this one defers.
     pub is_sender_alive: bool,
     /// Whether its replica has an outbox. Revoking `controller.key` removes it.
     pub has_outbox: bool,
