@@ -4,6 +4,7 @@ mod chaos;
 mod content_api;
 mod control;
 mod coordinator_etcd;
+mod disagreements;
 mod dropped;
 mod durability;
 mod edge;
