@@ -169,7 +169,7 @@ impl Form<'_> {
                     label for="reason" { "Reason" }
                     input id="reason" name="reason" required autocomplete="off" value=(self.field("reason"));
                 }
-                button class="main" { (title) }
+                button class="main" { (title) " on " (self.view.channel) }
             }
             @if let Some(command) = self.command() {
                 h2 { "Equivalent command" }

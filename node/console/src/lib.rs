@@ -17,6 +17,7 @@
 )]
 
 pub mod actions;
+pub mod address;
 pub mod arguments;
 pub mod changes;
 pub mod editor;

@@ -127,7 +127,7 @@ pub fn subpage(title: &str, base: &str, refresh: bool, body: &Markup) -> String 
         (DOCTYPE)
         html lang="en" {
             (head(title, base, refresh))
-            body { main class="sheet" { (body) } }
+            body { main class="sheet" { header id="channel" {} (body) } }
         }
     })
 }

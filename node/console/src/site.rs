@@ -20,6 +20,7 @@ use cairn_types::query::Query;
 use futures::Stream;
 use maud::html;
 
+use crate::address::pin_html;
 use crate::page::{Controls, PageContext, page, sections, subpage, title};
 use crate::parts::{POLICY, STYLE, sentence};
 use crate::poller::{AgentApi, CachedView, ChannelQuery, FAST_PERIOD, Poller};
@@ -143,7 +144,8 @@ fn updates<A: AgentApi>(
             viewer.period = if is_busy { FAST_PERIOD } else { cached.period() };
             for (id, section) in sections(&cached.view, &context) {
                 if viewer.sent.get(id) != Some(&section) {
-                    viewer.queue.push_back(Message::default().event("section").data(&section));
+                    let pinned = pin_html(&section, &cached.view.channel);
+                    viewer.queue.push_back(Message::default().event("section").data(pinned));
                     viewer.sent.insert(id, section);
                 }
             }

@@ -5,6 +5,7 @@ mod change;
 mod editor;
 mod issued;
 mod pages;
+mod pinning;
 mod session;
 
 use std::net::{Ipv4Addr, SocketAddr};

@@ -29,6 +29,7 @@ use maud::{Markup, html};
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
+use super::pinning::{Chosen, requested};
 use super::session::Session;
 
 /// Fits a whole source file in URL encoding. Larger submissions are rejected.
@@ -47,7 +48,9 @@ struct Editor {
     workspace: Workspace,
     client: Client,
     session: Arc<Session>,
-    /// The channel that plans prefer as their baseline.
+    /// The channel for addresses that name none of this rule set.
+    default_channel: Option<String>,
+    /// The channel of the current request, which [`handle`] sets.
     channel: Option<String>,
     /// The last draft whose tests passed.
     passed: Option<Digest>,
@@ -70,7 +73,8 @@ pub(super) fn routes(
         workspace,
         client,
         session,
-        channel,
+        default_channel: channel,
+        channel: None,
         passed: None,
         saved: html! {},
         previous: None,
@@ -97,16 +101,23 @@ async fn handle(
     work: impl FnOnce(&mut Editor) -> Page + Send + 'static,
 ) -> Response {
     let mut editor = editor.lock_owned().await;
-    let page = tokio::task::spawn_blocking(move || work(&mut editor)).await;
-    page.unwrap_or_else(|error| Err(Failure::internal(error.to_string()))).unwrap_or_else(
-        |failure| {
-            let body = html! {
-                (pages::alert("Error:", &failure))
-                p { a class="button" href=(uri.path()) { "Open it again" } }
-            };
-            (status(&failure), Html(pages::page("Cannot continue", &body))).into_response()
-        },
-    )
+    let channel = requested(&uri);
+    let task = tokio::task::spawn_blocking(move || {
+        editor.channel = editor.choose_channel(channel);
+        (editor.channel.clone(), work(&mut editor))
+    });
+    let (channel, page) = task
+        .await
+        .unwrap_or_else(|error| (requested(&uri), Err(Failure::internal(error.to_string()))));
+    let mut response = page.unwrap_or_else(|failure| {
+        let body = html! {
+            (pages::alert("Error:", &failure))
+            p { a class="button" href=(uri.path()) { "Open it again" } }
+        };
+        (status(&failure), Html(pages::page("Cannot continue", &body))).into_response()
+    });
+    response.extensions_mut().insert(Chosen(channel));
+    response
 }
 
 fn status(failure: &Failure) -> StatusCode {
@@ -179,6 +190,7 @@ impl Editor {
         let Some(sent) = sent else {
             let (context, mut adopted) = (self.context(&sources, timer), query.clone());
             adopted.remove("override");
+            adopted.remove("channel");
             return Ok(Html(pages::form((&form, &context), &token, &adopted, None)).into_response());
         };
         if sent.get("token") != Some(&token) {

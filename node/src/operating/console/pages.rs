@@ -38,6 +38,7 @@ use serde::Deserialize;
 use super::super::summary::REVERTS_TIMEOUT;
 use super::super::{history, kill, pending};
 use super::issued::{IssuedForm, scope};
+use super::pinning;
 use super::session::Session;
 
 /// Resource limits for a comparison.
@@ -77,8 +78,9 @@ pub(super) fn routes(client: Client, session: Arc<Session>, editor: Router) -> R
         .route("/changes", get(compare))
         .route("/pending", get(unreleased))
         .with_state(console)
-        .merge(site::routes(site))
+        .merge(site::routes(site.clone()))
         .merge(editor)
+        .layer(from_fn_with_state(site, pinning::layer))
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
         .layer(from_fn_with_state(session, authenticate))
         // Reject cross-site requests and DNS rebinding.

@@ -10,6 +10,7 @@ use cairn_console::editor::Context;
 use cairn_ruleset::calendar::TimeZone;
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::ir::Schedule;
+use cairn_ruleset::lang::raw::scan_blocks;
 use cairn_ruleset::lang::{Options, Source};
 use cairn_ruleset::plan::settings::differences;
 use cairn_types::channels::Channel;
@@ -25,6 +26,23 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const NEXT_COUNT: usize = 5;
 
 impl Editor {
+    /// Returns the channel of a request. Only a channel of another rule set is replaced, so that an outage or
+    /// a typo never moves an edit to another channel.
+    pub(super) fn choose_channel(&self, requested: Option<String>) -> Option<String> {
+        let mut named = requested.into_iter().chain(self.default_channel.clone());
+        let sources = self.read().unwrap_or_default();
+        let mut blocks = sources.iter().flat_map(|file| scan_blocks(&file.text));
+        let Some(ruleset) = blocks.find(|block| block.kind == "ruleset") else {
+            return named.next();
+        };
+        let is_ours = |name: &String| name.split('/').next() == Some(&ruleset.label);
+        named.find(is_ours).or_else(|| {
+            let client = self.client.with_timeout(TIMEOUT);
+            let status = Handle::current().block_on(channel::loaded_status(&client)).ok()?;
+            status.fleet_channels().into_iter().map(str::to_owned).find(is_ours)
+        })
+    }
+
     /// Returns the rule set's channels, the selected one first.
     pub(super) async fn channels(
         &self,

@@ -149,7 +149,7 @@ impl Editor {
                             @if let Some((old, name)) = old.zip(channels.first()) { "Compared with " (old.label) ", which is live on " (name) ". Times that end in Z are in UTC." }
                             @else { "There is no live version to compare with." }
                             @for name in channels.iter().skip(1) {
-                                " " a href=(format!("/edit/plan?channel={}", escape(name))) { "Compare with " (name) }
+                                " " a href=(format!("/edit/plan?channel={}", escape(name))) { "Switch to " (name) }
                             }
                         }
                         @if let Some(changes) = &changes { (changes) }
@@ -186,7 +186,7 @@ impl Editor {
             p { "Players get this version when it is rolled out. A channel can require a second person for that." }
             @if let Some(name) = channels.first() { p class="buttons" {
                 a class="button" id="release" href=(format!("/do/release?channel={}&version={}", escape(name), escape(version))) {
-                    "Roll out " (version) "…"
+                    "Roll out " (version) " on " (name) "…"
                 }
                 a class="button" href=(format!("/pending?channel={}", escape(name))) { "Unreleased versions" }
             } }
