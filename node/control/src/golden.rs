@@ -55,6 +55,7 @@ fn report(flags: u16) -> Report {
     Report {
         freezes_count: 0,
         downloads: Vec::new(),
+        game_zones: Vec::new(),
         loading: Default::default(),
         fingerprints: None,
         disagreements: Default::default(),

@@ -46,6 +46,11 @@ pub trait Host {
         Vec::new()
     }
 
+    /// Returns the zones that games have named, sorted.
+    fn game_zones(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the scheduled overrides that are in effect on a channel.
     fn overrides(&self, _channel: &str) -> Vec<RunningOverride> {
         Vec::new()

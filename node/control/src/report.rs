@@ -147,6 +147,7 @@ pub(crate) struct Report {
     /// Set by a controller since 0.8, like `disagreements`.
     pub(crate) fingerprints: Option<Fingerprints>,
     pub(crate) disagreements: Disagreements,
+    pub(crate) game_zones: Vec<String>,
 }
 
 /// A node's [recovery floor](crate::recovery).
@@ -351,7 +352,8 @@ impl Report {
         loop {
             let bytes = self.to_bytes();
             if bytes.len() > bytes_max
-                && (self.diverged.pop().is_some()
+                && (self.game_zones.pop().is_some()
+                    || self.diverged.pop().is_some()
                     || self.disagreements.pop_last().is_some()
                     || self.overrides.pop().is_some()
                     || self.refusals.pop().is_some()
@@ -461,6 +463,7 @@ impl Report {
             &self.loading,
             &self.fingerprints,
             &self.disagreements,
+            &self.game_zones,
         );
         let mut bytes =
             postcard::to_extend(&(fields, tail, &lengths, since_0_8), bytes).unwrap_or_default();
@@ -490,6 +493,7 @@ impl Report {
             self.loading.is_empty(),
             self.fingerprints.is_none(),
             self.disagreements.is_empty(),
+            self.game_zones.is_empty(),
         ];
         let omitted = are_empty.iter().rev().take_while(|is_empty| **is_empty).count();
         bytes.truncate(bytes.len().saturating_sub(omitted));
@@ -567,6 +571,7 @@ impl Report {
         report.loading = take_or_default(rest);
         report.fingerprints = take_or_default(rest);
         report.disagreements = take_or_default(rest);
+        report.game_zones = take_or_default(rest);
         report.rollouts.iter_mut().zip(lengths).for_each(|(part, one)| part.lengths = one);
         report.rollouts.iter_mut().zip(servers).for_each(|(part, one)| part.servers = one);
         report.channels.retain(|served| served.channel != NO_CHANNEL);

@@ -17,6 +17,8 @@ const ITEMS_MAX: usize = 64;
 pub const OTHER: &str = "(other)";
 /// Placeholder in [`Usage::triggers`] for more triggers than a node can list.
 pub const ANY_TRIGGER: &str = "*";
+/// Stands for all zones, if games have named too many.
+pub const ANY_ZONE: &str = "*";
 
 /// Counts by name.
 pub type Tally = BTreeMap<String, u64>;

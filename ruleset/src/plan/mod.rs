@@ -27,6 +27,8 @@ mod loot;
 mod odds;
 mod odds_change;
 mod params;
+#[doc(hidden)]
+pub mod remarks;
 mod renames;
 #[doc(hidden)]
 pub mod reverts;

@@ -17,7 +17,7 @@ const HIDDEN_MAX: usize = 8;
 
 /// A parameter from the schema or from the content. A new type can move it from one to the other.
 pub(super) struct Param<'a> {
-    name: &'a str,
+    pub(super) name: &'a str,
     ty: String,
     unit: Option<&'a str>,
     doc: &'a str,
@@ -236,6 +236,24 @@ fn hidden(old: &[Targeted], new: &[Targeted], at_ms: i64) -> impl Iterator<Item 
 }
 
 impl<'a> Param<'a> {
+    /// Whether an override by time or player has not ended at `at_ms`.
+    pub(super) fn is_targeted(&self, at_ms: i64) -> bool {
+        self.targeted.iter().any(|one| one.reach.when.until_ms.is_none_or(|until| at_ms < until))
+    }
+
+    /// Returns the zones of the overrides that `old` lacks, or has with another value.
+    pub(super) fn changed_zones(&self, old: Option<&Param<'a>>) -> BTreeSet<&str> {
+        let plain = self
+            .overrides
+            .iter()
+            .filter(|(scope, value)| old.and_then(|old| old.overrides.get(*scope)) != Some(value));
+        let targeted =
+            self.targeted.iter().filter(|one| old.is_none_or(|old| !old.targeted.contains(one)));
+        let scopes =
+            plain.map(|(scope, _)| *scope).chain(targeted.map(|one| &one.reach.when.scope));
+        scopes.filter_map(|scope| scope.zone.as_deref()).collect()
+    }
+
     /// Returns the override for exactly this scope, or the default if `scope` is `None`.
     fn setting(&self, scope: Option<&'a Scope>) -> Option<&Setting<'a>> {
         scope.map_or(Some(&self.default), |scope| self.overrides.get(scope))

@@ -1,5 +1,6 @@
 //! Tests plans for small edits to one rule set. Each witness is verified on both versions.
 
+mod completeness;
 mod content;
 mod equivalence;
 mod loot;

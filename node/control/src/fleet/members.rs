@@ -103,6 +103,7 @@ fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
         usage: report.usage.clone(),
         trials: report.rollouts.iter().map(Into::into).collect(),
         downloads: report.downloads.clone(),
+        game_zones: report.game_zones.clone(),
         ..unknown
     }
 }

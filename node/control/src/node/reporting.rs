@@ -117,6 +117,7 @@ impl Control {
             verdicts,
             downloads,
             loading: self.loading(host),
+            game_zones: host.game_zones(),
             needs_whole_reports: self.needs_whole_reports(),
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),

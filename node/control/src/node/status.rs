@@ -49,6 +49,7 @@ impl Control {
             has_games: selector.has_games,
             controller: self.profile.role != NodeRole::Agent,
             downloads: self.own.downloads.clone(),
+            game_zones: host.game_zones(),
             durability: Some(durability),
             startup,
             joining: self.is_discovering(now),

@@ -32,6 +32,7 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
         verdicts: Default::default(),
         freezes_count: 0,
         downloads: Vec::new(),
+        game_zones: Vec::new(),
         loading: Default::default(),
         name: "game-1".to_owned(),
         api: None,

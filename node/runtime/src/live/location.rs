@@ -46,6 +46,9 @@ impl Live {
             Ok(Some(name.clone()))
         };
         let zone = resolve(&location.zone, &default.zone, "zone")?;
+        if let (Some(zone), Some(traffic)) = (&zone, &self.traffic) {
+            traffic.usage.zones.note(zone);
+        }
         Ok(Cow::Owned(Scope { zone, shard: resolve(&location.shard, &default.shard, "shard")? }))
     }
 

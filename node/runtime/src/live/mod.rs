@@ -26,6 +26,7 @@ mod roll;
 mod sample;
 mod traffic;
 mod usage;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,7 +1,7 @@
 //! Compares what in-process games have loaded with the live version.
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_bundle::targeting::Override;
@@ -11,6 +11,11 @@ use cairn_types::reader::ReaderState;
 use super::{Live, LiveTable, wall_ms};
 
 impl LiveTable {
+    /// Returns the zones that games have named, on any channel.
+    pub fn game_zones(&self) -> BTreeSet<String> {
+        self.usage.values().flat_map(|usage| usage.zones.names()).collect()
+    }
+
     /// Returns the state of a channel's readers.
     pub fn readers(&self, channel: &str) -> Vec<ReaderState> {
         let Some((live, usage)) = self.load(channel).zip(self.usage.get(channel)) else {

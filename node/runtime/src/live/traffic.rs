@@ -18,7 +18,7 @@ use super::{EvalError, Live};
 
 /// The traffic of one generation.
 pub(super) struct Traffic {
-    usage: Arc<ChannelUsage>,
+    pub(super) usage: Arc<ChannelUsage>,
     /// For the agent's own evaluations. Most games evaluate in their own process.
     meter: OnceLock<Meter>,
     /// For the timers that the agent fires, which are no use of a trigger by a game.

@@ -13,6 +13,7 @@ use cairn_types::traffic::{ANY_TRIGGER, Counts, Games, NAMES_MAX, OTHER, Usage};
 
 use super::liveness::LivenessTracker;
 use super::sample::Sample;
+use super::zones::Zones;
 
 /// Time for which a trigger counts as used after its last successful evaluation.
 const TRIGGER_TTL: Duration = Duration::from_secs(3_600);
@@ -29,6 +30,7 @@ const FAULT_CHARS_MAX: usize = 512;
 
 pub struct ChannelUsage {
     pub(super) is_sampling: bool,
+    pub(super) zones: Zones,
     state: Mutex<State>,
 }
 
@@ -87,6 +89,7 @@ impl Presence {
     pub fn set_loaded(&self, loaded: Loaded) {
         let (zone, shard) = loaded.scope.names();
         if cairn_sdk::Scope::new(zone, shard).is_ok() {
+            zone.into_iter().for_each(|zone| self.usage.zones.note(zone));
             let fault = loaded.fault.map(|text| sanitize_prefix(&text, FAULT_CHARS_MAX));
             self.usage.state().loaded.insert(self.connection, Loaded { fault, ..loaded });
         }
@@ -131,7 +134,7 @@ impl Drop for Presence {
 
 impl ChannelUsage {
     pub(super) fn new(is_sampling: bool) -> ChannelUsage {
-        ChannelUsage { is_sampling, state: Mutex::default() }
+        ChannelUsage { is_sampling, zones: Zones::default(), state: Mutex::default() }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {

@@ -123,6 +123,9 @@ pub struct MemberStatus {
     /// The long downloads that are making progress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub downloads: Vec<Download>,
+    /// The zones that games have named since the agent started, or [`ANY_ZONE`](crate::traffic::ANY_ZONE).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub game_zones: Vec<String>,
 }
 
 /// A node's download of a channel's desired version.

@@ -95,6 +95,9 @@ pub struct Status {
     /// This node's long downloads that are making progress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub downloads: Vec<Download>,
+    /// The zones that games have named since the agent started, or [`ANY_ZONE`](crate::traffic::ANY_ZONE).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub game_zones: Vec<String>,
     /// The games on this node, for each channel that has any.
     #[serde(default)]
     pub usage: Vec<Usage>,

@@ -46,7 +46,7 @@ const WEAPONS: &str = "id,name,damage,rarity\naxe,Axe,12,common\nclub,Club,3,rar
 
 /// The rule source, the table sources, and the plain files under `config/`.
 #[derive(Clone)]
-struct Folder(BTreeMap<&'static str, Vec<u8>>);
+pub(super) struct Folder(BTreeMap<&'static str, Vec<u8>>);
 
 impl Inputs for Folder {
     fn table(&self, from: &str, _: Option<&str>) -> Result<std::sync::Arc<Grid>, Problem> {
@@ -64,24 +64,24 @@ impl Inputs for Folder {
 }
 
 impl Folder {
-    fn new() -> Folder {
+    pub(super) fn new() -> Folder {
         let empty = Folder(BTreeMap::new());
         empty.with("rules", RULES).with("weapons.csv", WEAPONS).with("config/a.txt", "a\n")
     }
 
-    fn with(mut self, path: &'static str, bytes: impl Into<Vec<u8>>) -> Folder {
+    pub(super) fn with(mut self, path: &'static str, bytes: impl Into<Vec<u8>>) -> Folder {
         self.0.insert(path, bytes.into());
         self
     }
 
     #[track_caller]
-    fn edit(self, path: &'static str, from: &str, to: &str) -> Folder {
+    pub(super) fn edit(self, path: &'static str, from: &str, to: &str) -> Folder {
         let text = String::from_utf8(self.0[path].clone()).unwrap();
         assert!(text.contains(from), "{from}");
         self.with(path, text.replace(from, to))
     }
 
-    fn contents(&self, has_sources: bool) -> Contents {
+    pub(super) fn contents(&self, has_sources: bool) -> Contents {
         let text = String::from_utf8(self.0["rules"].clone()).unwrap();
         let source = Source { name: "shop.rules.hcl".to_owned(), text };
         let compiled = lang::compile(&[source], self, Options::default());
@@ -96,7 +96,7 @@ impl Folder {
     }
 }
 
-fn compared<T>(
+pub(super) fn compared<T>(
     old: &Folder,
     new: &Folder,
     has_sources: bool,
@@ -363,4 +363,24 @@ fn a_changed_cell_of_a_composite_key_has_a_witness() {
     let old = old.with("levels.csv", format!("party,level,coins\n{rows}"));
     let new = old.clone().edit("levels.csv", "3,58,287", "3,58,5");
     assert_eq!(compared(&old, &new, true, |comparison| comparison.plan().differing()), 1);
+}
+
+#[test]
+fn remarks_name_killed_overrides_and_changed_ones_for_unknown_zones() {
+    use crate::plan::remarks::{Fleet, remarks};
+
+    let check = |edit: &str, zones: Option<&str>, expected: &[&str]| {
+        let zones = zones.map(|zone| [zone.to_owned()].into());
+        let fleet = Fleet { killed: ["motd".to_owned()].into(), zones };
+        let new = Folder::new().edit("rules", "zone  = \"eu\"", edit).contents(false);
+        let found = remarks(&Folder::new().contents(false), &new, &fleet, AT);
+        assert_eq!(found.len(), expected.len(), "{found:?}");
+        assert!(found.iter().zip(expected).all(|(one, part)| one.contains(part)), "{found:?}");
+    };
+    check(r#"zone = "eu""#, Some("us"), &[]);
+    check(r#"zone = "us""#, Some("us"), &[]);
+    check(r#"zone = "ue""#, None, &[]);
+    check(r#"zone = "ue""#, Some("eu"), &["did you mean `eu`?"]);
+    check(r#"until = "2020-01-01T00:00:00Z""#, None, &[]);
+    check(r#"until = "2030-01-01T00:00:00Z""#, None, &["cairn unkill --param motd"]);
 }

@@ -107,6 +107,10 @@ impl Host for Components {
         self.live.load(channel)?.usage()
     }
 
+    fn game_zones(&self) -> Vec<String> {
+        self.live.game_zones().into_iter().collect()
+    }
+
     fn readers(&self, channel: &str) -> Vec<ReaderState> {
         self.live.readers(channel)
     }
