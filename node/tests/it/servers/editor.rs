@@ -57,11 +57,12 @@ impl Browser {
         Browser { origin: origin.to_owned(), cookie: cookie.to_owned() }
     }
 
+    pub(super) fn request(&self, path: &str) -> Request {
+        Request::new(&self.origin, &format!("GET {path}")).header("cookie", &self.cookie)
+    }
+
     pub(super) fn get(&self, path: &str) -> String {
-        Request::new(&self.origin, &format!("GET {path}"))
-            .header("cookie", &self.cookie)
-            .returns(200)
-            .text()
+        self.request(path).returns(200).text()
     }
 
     /// Opens the form at `shown`, and prepares a submission to `target` without the cookie.

@@ -33,6 +33,7 @@ mod service;
 mod setup;
 mod socket;
 mod startup;
+mod tabs;
 mod targeting;
 mod tutorial;
 mod webhooks;
