@@ -134,7 +134,8 @@ pub(super) async fn check(
         }
     };
     let is_extended = |contents: &Contents| contents.tables.iter().any(TableDef::is_extended);
-    if is_extended(&new) && !is_extended(&old) {
+    if is_extended(&new) && !is_extended(&old) && breaking::may_have_sdk_before(5, status, current)
+    {
         output::note(&format!("warning: {EXTENDED_LOOT}"));
     }
     let has_targeting = !new.targeting().is_empty();
@@ -143,7 +144,10 @@ pub(super) async fn check(
     if let Some(games) = outdated.filter(|_| has_targeting || rules_only) {
         let caveat = if rules_only { "this version is too large to check; " } else { "" };
         output::note(&format!("warning: {caveat}{TARGETING}; not upgraded yet: {games}"));
-    } else if has_targeting && old.targeting().is_empty() {
+    } else if has_targeting
+        && old.targeting().is_empty()
+        && breaking::may_have_sdk_before(6, status, current)
+    {
         output::note(&format!("warning: {TARGETING}"));
     }
     let breaks = compare::breaking_changes(&old, &new)?;

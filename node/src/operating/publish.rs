@@ -8,7 +8,8 @@ use std::time::Instant;
 use cairn_authoring::{build, local};
 use cairn_cli::flags::NodeArgs;
 use cairn_cli::output::{self, Format};
-use cairn_client::{Client, directive, keys};
+use cairn_client::{Client, channel, directive, keys};
+use cairn_control::command::breaking;
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
@@ -61,11 +62,12 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if !args.revision.is_empty() && args.revision != manifest.provenance.revision {
         output::note("warning: a bundle keeps its own revision; pass --revision to `cairn build`");
     }
-    if let Some(warning) = compatibility_warning(&manifest, &blobs) {
-        output::note(&format!("warning: {warning}"));
-    }
+    let warning = compatibility_warning(&manifest, &blobs);
     let client = args.node.client()?;
     let stored = upload(&client, &manifest, blobs, &key).await?;
+    if let Some(warning) = concerning(&client, &stored.ruleset, warning).await {
+        output::note(&format!("warning: {warning}"));
+    }
     match format {
         Format::Json => output::json(&stored)?,
         Format::Table => output::line(&format!(
@@ -142,6 +144,27 @@ type Content = (Manifest, BTreeMap<Digest, Vec<u8>>);
 
 /// Maximum number of loot tables that agents of the initial 0.1.0 build accept.
 const LEGACY_TABLES_MAX: usize = 4_096;
+
+/// Keeps a [`compatibility_warning`] if a channel of the rule set may have such agents or SDKs, or cannot be read.
+pub(super) async fn concerning(
+    client: &Client,
+    ruleset: &str,
+    warning: Option<String>,
+) -> Option<String> {
+    let warning = warning?;
+    // Releases before 0.5 cannot be told apart.
+    let minor = if warning == super::preflight::TARGETING { 6 } else { 5 };
+    let Ok(status) = client.read::<Status>("/v1/status").await else { return Some(warning) };
+    let mut names = status.fleet_channels();
+    names.retain(|name| name.split_once('/').is_some_and(|(own, _)| own == ruleset));
+    for name in names {
+        let channel = channel::read(client, name).await.ok();
+        if channel.is_none_or(|channel| breaking::may_have_sdk_before(minor, &status, &channel)) {
+            return Some(warning);
+        }
+    }
+    None
+}
 
 /// Returns a warning if older agents or SDKs cannot load this version.
 pub(super) fn compatibility_warning(

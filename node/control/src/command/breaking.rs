@@ -99,6 +99,15 @@ pub fn outdated_games(status: &Status, channel: &str) -> Option<String> {
     (!games.is_empty()).then(|| sanitize(&name_list(&games)).into_owned())
 }
 
+/// Whether a channel shows signs of a game with an SDK before 0.`minor`: one that says so, one that does not
+/// identify itself, as before 0.5, or old agents, which may not report their games.
+pub fn may_have_sdk_before(minor: u32, status: &Status, channel: &Channel) -> bool {
+    let is_old =
+        |sdk: &str| sdk.is_empty() || (0..minor).any(|old| sdk.contains(&format!(" 0.{old}.")));
+    let mut games = usage_by_node(status, &channel.channel).flat_map(|(_, usage)| &usage.games);
+    channel.has_old_agents || games.any(|one| is_old(&one.sdk))
+}
+
 /// Returns the name and the games of each node that has any on a channel. A node that has just gone down
 /// counts, because its games keep running.
 fn usage_by_node<'a>(
@@ -137,6 +146,23 @@ mod tests {
             line: None,
             ..empty
         }
+    }
+
+    #[test]
+    fn old_sdks_are_suspected_only_on_evidence() {
+        let suspected = |name: &str, sdk: &str| {
+            let game = Games { program: "game".into(), sdk: sdk.into(), stuck_on: None, count: 1 };
+            let usage = Usage { channel: name.into(), triggers: Vec::new(), games: vec![game] };
+            let status = Status { usage: vec![usage], ..Status::default() };
+            [5, 6].map(|minor| may_have_sdk_before(minor, &status, &channel()))
+        };
+        assert_eq!(suspected("hunt/prod", ""), [true, true]);
+        assert_eq!(suspected("hunt/prod", "go 0.5.1"), [false, true]);
+        assert_eq!(suspected("hunt/prod", "go 0.6.0"), [false, false]);
+        assert_eq!(suspected("hunt/prod", "go 0.10.0"), [false, false]);
+        assert_eq!(suspected("hunt/staging", "go 0.5.1"), [false, false]);
+        let mixed = Channel { has_old_agents: true, ..channel() };
+        assert!(may_have_sdk_before(6, &Status::default(), &mixed));
     }
 
     fn refused(current: &Channel, target: u8, channel: &str, used: &str) -> Option<String> {

@@ -176,6 +176,7 @@ impl Editor {
         let runtime = Handle::current();
         let stored =
             runtime.block_on(publish::upload(&self.client, &built.manifest, built.blobs, &key))?;
+        let warning = runtime.block_on(publish::concerning(&self.client, &stored.ruleset, warning));
         let channels = runtime.block_on(self.channels(&stored.ruleset, query)).unwrap_or_default();
         let body = html! {
             p class="notice well" role="status" {
