@@ -102,8 +102,10 @@ pub fn outdated_games(status: &Status, channel: &str) -> Option<String> {
 /// Whether a channel shows signs of a game with an SDK before 0.`minor`: one that says so, one that does not
 /// identify itself, as before 0.5, or old agents, which may not report their games.
 pub fn may_have_sdk_before(minor: u32, status: &Status, channel: &Channel) -> bool {
-    let is_old =
-        |sdk: &str| sdk.is_empty() || (0..minor).any(|old| sdk.contains(&format!(" 0.{old}.")));
+    // The SDK is empty for the games that exceed a node's list.
+    let is_old = |sdk: &str| {
+        matches!(sdk, "unknown" | "") || (0..minor).any(|old| sdk.contains(&format!(" 0.{old}.")))
+    };
     let mut games = usage_by_node(status, &channel.channel).flat_map(|(_, usage)| &usage.games);
     channel.has_old_agents || games.any(|one| is_old(&one.sdk))
 }
@@ -156,7 +158,7 @@ mod tests {
             let status = Status { usage: vec![usage], ..Status::default() };
             [5, 6].map(|minor| may_have_sdk_before(minor, &status, &channel()))
         };
-        assert_eq!(suspected("hunt/prod", ""), [true, true]);
+        assert_eq!(suspected("hunt/prod", "unknown"), [true, true]);
         assert_eq!(suspected("hunt/prod", "go 0.5.1"), [false, true]);
         assert_eq!(suspected("hunt/prod", "go 0.6.0"), [false, false]);
         assert_eq!(suspected("hunt/prod", "go 0.10.0"), [false, false]);
