@@ -30,6 +30,7 @@ pub mod pending;
 pub mod poller;
 pub mod problems;
 pub mod responses;
+mod schedule;
 pub mod site;
 pub mod summary;
 pub mod survey;

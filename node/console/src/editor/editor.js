@@ -17,6 +17,41 @@ const zone = document.getElementById("time_zone");
 if (zone instanceof HTMLInputElement) zone.value ||= Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /**
+ * Returns a field's text as a picker's value. A time with an offset is converted to the form's time zone.
+ * @param {string} text
+ */
+function pickerValue(text) {
+  const value = text.trim().replace(" ", "T").replaceAll(" ", "");
+  if (!/T.*[Z+-]/.test(value) || !(zone instanceof HTMLInputElement)) return value;
+  try {
+    // Swedish dates follow ISO 8601.
+    return new Date(value).toLocaleString("sv", { timeZone: zone.value.trim() });
+  } catch {
+    return "";
+  }
+}
+
+// A picker fills in its text field, which can also hold what a picker cannot: an offset.
+for (const field of document.querySelectorAll("input")) {
+  if (!field.dataset.picker) continue;
+  const picker = document.createElement("input");
+  Object.assign(picker, { type: field.dataset.picker, tabIndex: -1, ariaHidden: "true" });
+  // Without a form, its value cannot block a submission.
+  picker.setAttribute("form", "");
+  picker.addEventListener("input", () => (field.value = picker.value.replace("T", " ")));
+  const button = document.createElement("button");
+  Object.assign(button, { type: "button", textContent: "Pick…", ariaLabel: `Pick: ${field.labels?.[0]?.textContent}` });
+  button.addEventListener("click", () => {
+    picker.value = pickerValue(field.value);
+    picker.showPicker();
+  });
+  const row = Object.assign(document.createElement("span"), { className: "picker" });
+  field.replaceWith(row);
+  row.append(field, button, picker);
+  if (field.autofocus) field.focus();
+}
+
+/**
  * Returns each weight's share of the total, or NaN for all if one is invalid. `null` is an absent entry.
  * @param {(string | null | undefined)[]} texts
  */

@@ -6,9 +6,14 @@ use cairn_ruleset::lang::{Source, raw};
 use cairn_ruleset::value::parse_duration;
 use cairn_types::failure::Failure;
 
+use super::new_timer;
 use super::patch::Patch;
-use super::value::Kind;
+use super::value::{Kind, quote};
 use crate::arguments::Fields;
+
+const CRON_HELP: &str =
+    "Minute, hour, day, month and weekday: 30 20 * * FRI is every Friday at 20:30.";
+const UNTIL_HELP: &str = "Its end, such as 2027-01-08 18:00. Empty means that it repeats forever.";
 
 /// The top-level blocks of a rule set.
 pub struct Rules<'a>(Vec<(&'a Source, RawBlock<'a>)>);
@@ -59,7 +64,7 @@ pub(super) struct Input<'a> {
     pub(super) kind: Kind,
     /// Whether an empty input removes the attribute.
     pub(super) optional: bool,
-    /// `None` in a new override.
+    /// `None` in a new block.
     pub(super) block: Option<Block<'a>>,
     pub(super) attribute: &'static str,
     /// The smallest and the largest value, as text. The compiler checks those that are not numbers or durations.
@@ -139,6 +144,8 @@ pub(super) enum Part<'a> {
     Declaration,
     Override(Block<'a>),
     NewOverride,
+    /// A timer that will follow the form's block.
+    NewTimer,
 }
 
 impl<'a> Rules<'a> {
@@ -160,7 +167,18 @@ impl<'a> Rules<'a> {
     }
 
     /// Returns a declaration's form. `part` selects a parameter's override: its index, or `new`.
+    /// The kind `new` with the name `timer` creates a timer.
     pub fn form(&'a self, kind: &'a str, name: &str, part: Option<&str>) -> Option<Form<'a>> {
+        if (kind, name) == ("new", "timer") {
+            let places = self.all("ruleset").chain(self.all("timer"));
+            let block = places.filter(|block| block.is_editable()).last()?;
+            return Some(Form {
+                rules: self,
+                block,
+                part: Part::NewTimer,
+                inputs: new_timer_inputs(),
+            });
+        }
         let block = self.find(kind, name).filter(|block| block.is_editable())?;
         let part = match part {
             None => Part::Declaration,
@@ -306,9 +324,8 @@ pub(super) fn entry_inputs() -> [Input<'static>; 4] {
 fn timer_inputs(timer: Block<'_>) -> Vec<Input<'_>> {
     let input =
         |attribute, label, help| Input::new(Some(timer), attribute, label, Kind::Word, help);
-    let cron = "Minute, hour, day, month and weekday: 30 20 * * FRI is every Friday at 20:30.";
     let schedule = [
-        input("cron", "Schedule", cron),
+        input("cron", "Schedule", CRON_HELP),
         input(
             "zone",
             "Time zone",
@@ -318,7 +335,23 @@ fn timer_inputs(timer: Block<'_>) -> Vec<Input<'_>> {
     ];
     let present = schedule.into_iter().filter(|input| input.source().is_some());
     let duration = input("duration", "Duration", "How long it stays active, such as 2h.");
-    present.map(|input| Input { optional: false, ..input }).chain([duration]).collect()
+    let until = input("until", "Until", UNTIL_HELP);
+    present.map(|input| Input { optional: false, ..input }).chain([duration, until]).collect()
+}
+
+fn new_timer_inputs() -> Vec<Input<'static>> {
+    let input = |name, label, help| Input::new(None, name, label, Kind::Word, help);
+    let days = Kind::Enum(new_timer::DAYS.map(|(name, _)| name.to_owned()).into());
+    vec![
+        Input { optional: false, ..input("name", "Name", "Such as double_gold.") },
+        input("time_zone", "Time zone", "The schedule follows its daylight saving time."),
+        Input { optional: false, kind: days, ..input("days", "Days", "") },
+        input("start", "Start time", "Such as 20:30."),
+        input("cron", "Or a cron expression", CRON_HELP),
+        input("every", "Or a period", "A duration, such as 1h30m."),
+        input("duration", "Duration", "How long it stays active, such as 2h. Overrides need one."),
+        input("until", "Until", UNTIL_HELP),
+    ]
 }
 
 impl Form<'_> {
@@ -327,12 +360,36 @@ impl Form<'_> {
         self.block.file
     }
 
+    /// Summarizes a submission for its commit.
+    pub fn message(&self, fields: &Fields) -> String {
+        match self.part {
+            Part::NewTimer => format!("Add timer {}", field(fields, "name")),
+            _ => format!("Change {} {}", self.block.raw.kind, self.block.raw.label),
+        }
+    }
+
+    fn add_timer(&self, patch: &mut Patch<'_>, fields: &Fields) -> Result<(), String> {
+        let name = checked_name(field(fields, "name"))?;
+        if self.rules.find("timer", name).is_some() {
+            return Err(format!("`{name}` already exists; choose another name"));
+        }
+        let body = new_timer::attributes(|name| field(fields, name))?;
+        let body: Vec<_> = body.into_iter().map(|(name, text)| (name, quote(&text))).collect();
+        patch.add_timer(self.block.raw, name, &body);
+        Ok(())
+    }
+
     /// Returns the file's text after a submission. Absent and unchanged fields keep their source text.
     ///
     /// # Errors
     /// Exit code 2, naming the first invalid input.
     pub fn apply(&self, fields: &Fields) -> Result<String, Failure> {
         let mut patch = Patch::new(&self.file().text);
+        if let Part::NewTimer = self.part {
+            self.add_timer(&mut patch, fields)
+                .map_err(|reason| Failure::usage(format!("New event: {reason}")))?;
+            return Ok(patch.finish());
+        }
         if let (Part::Override(block), true) = (self.part, fields.contains_key("remove")) {
             patch.remove_block(block.raw);
             return Ok(patch.finish());
@@ -393,6 +450,13 @@ fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {
     fields.get(name).map_or("", |text| text.trim())
 }
 
+fn checked_name(name: &str) -> Result<&str, String> {
+    match name.is_empty() || name.contains(|c: char| !matches!(c, 'a'..='z' | '0'..='9' | '_')) {
+        true => Err(format!("`{name}` is not a name; use a to z, 0 to 9 and _")),
+        false => Ok(name),
+    }
+}
+
 /// Returns the name and the share's literal, if the submission creates an audience.
 fn new_audience(fields: &Fields) -> Result<Option<(&str, String)>, Failure> {
     let invalid = |reason: &str| Failure::usage(format!("New audience: {reason}"));
@@ -402,11 +466,8 @@ fn new_audience(fields: &Fields) -> Result<Option<(&str, String)>, Failure> {
             Err(invalid("leave it empty, or choose no existing audience"))
         }
         ("", _) | (_, "") => Err(invalid("enter both a name and a share")),
-        (name, _) if name.contains(|c: char| !matches!(c, 'a'..='z' | '0'..='9' | '_')) => {
-            Err(invalid(&format!("`{name}` is not a name; use a to z, 0 to 9 and _")))
-        }
         (name, share) => Ok(Some((
-            name,
+            checked_name(name).map_err(|reason| invalid(&reason))?,
             Kind::Percent.literal(share, "", "").map_err(|reason| invalid(&reason))?,
         ))),
     }

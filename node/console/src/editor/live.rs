@@ -59,7 +59,7 @@ impl Context {
                 {
                     notes.extend(self.attributes(form, typed, (None, live, saved.as_ref())));
                 }
-                (_, _, Part::Override(_) | Part::NewOverride) => {}
+                (_, _, Part::Override(_) | Part::NewOverride | Part::NewTimer) => {}
                 (None, ..) => notes.push(note(format!("is not in {version}."), None)),
                 (Some(live), None, _) => {
                     let url = if is_override {

@@ -4,7 +4,9 @@
 //! tests the edited text before it writes it.
 
 mod form;
+pub mod history;
 mod live;
+mod new_timer;
 pub mod pages;
 mod patch;
 #[cfg(test)]
@@ -15,5 +17,5 @@ pub use form::{Form, Rules};
 pub use live::Context;
 pub use value::instant_ms;
 
-/// Filters the index, proposes the browser's time zone, and updates odds while the user types.
+/// Filters the index, proposes the browser's time zone, adds date pickers, and updates odds while the user types.
 pub const SCRIPT: &str = include_str!("editor.js");

@@ -11,13 +11,15 @@ use super::value::Kind;
 use crate::arguments::Fields;
 use crate::page::subpage;
 use crate::parts::{confirmation, sentence};
+use crate::schedule::words;
 
 /// Renders a whole page with the editor's navigation.
 pub fn page(title: &str, body: &Markup) -> String {
     let body = html! {
         nav aria-label="Editor" {
             strong { "Cairn" } a href="/" { "Fleet" } a href="/edit" { "Rules" }
-            a href="/edit/calendar" { "Calendar" } a href="/edit/player" { "Player" } a href="/edit/plan" { "Review changes" }
+            a href="/edit/calendar" { "Calendar" } a href="/edit/player" { "Player" }
+            a href="/edit/history" { "History" } a href="/edit/plan" { "Review changes" }
         }
         h1 { (title) }
         // `subpage` would display line breaks and tabs as escapes.
@@ -42,6 +44,10 @@ fn link(block: Block<'_>) -> Markup {
     html! {
         @if block.is_editable() { a href=(block.url()) { (block.raw.label) } } @else { (block.raw.label) " (imported)" }
     }
+}
+
+fn schedule(block: Block<'_>) -> Option<String> {
+    words(&format!("{} {}", block.text("cron"), block.text("zone")))
 }
 
 fn summary(block: Block<'_>) -> String {
@@ -83,6 +89,7 @@ pub fn index(rules: &Rules<'_>, context: &Context) -> String {
     ];
     let body = html! {
         p { label for="filter" { "Filter" } input id="filter" type="search" autofocus autocomplete="off"; }
+        p { a class="button" href="/edit/new/timer" { "Create an event…" } }
         (uncompared(context))
         @for (kind, title, column) in sections {
             @if rules.all(kind).next().is_some() {
@@ -94,6 +101,7 @@ pub fn index(rules: &Rules<'_>, context: &Context) -> String {
                             td { (link(block)) small { (block.text("doc")) } }
                             td {
                                 (summary(block))
+                                @if let Some(schedule) = schedule(block) { small { (schedule) } }
                                 @if block.children("override").next().is_some() { small { "has overrides" } }
                                 @if context.of(block).next().is_some() { small class="live" { "differs from " (context.live) ", which is live" } }
                             }
@@ -137,12 +145,20 @@ pub fn form(
         Part::Declaration => (name.clone(), "/edit".to_owned()),
         Part::Override(_) => (format!("Override of {name}"), block.url()),
         Part::NewOverride => (format!("New override of {name}"), block.url()),
+        Part::NewTimer => ("New event".to_owned(), "/edit".to_owned()),
     };
     let is_time = |input: &Input<'_>| {
         [Kind::Instant, Kind::List(Box::new(Kind::Instant))].contains(&input.kind)
     };
     let body = html! {
-        p { (block.text("doc")) small { (block.file.name) } }
+        p {
+            @if let Part::NewTimer = form.part {
+                "An event is a timer. After saving it, give a parameter an override during that timer."
+            } @else if let Some(schedule) = schedule(block) {
+                "As saved, it starts " (schedule) "."
+            } @else { (block.text("doc")) }
+            small { (block.file.name) }
+        }
         @if let Some(error) = error { (alert("Nothing was saved:", error)) }
         (uncompared(context))
         @if others.clone().next().is_some() { ul class="notice moving" id="differences" { @for one in others { li { (note(one)) } } } }
@@ -151,6 +167,9 @@ pub fn form(
             @if block.raw.kind == "loot_table" {
                 (weights(form, filled))
                 fieldset { legend { "Add an entry" } div class="pair" { @for input in &entry_inputs() { (field(input, filled)) } } }
+            } @else if let Part::NewTimer = form.part {
+                @for pair in form.inputs.chunks(2) { div class="pair" { @for input in pair { (field(input, filled)) } } }
+                (zones())
             } @else if let Part::Declaration = form.part {
                 @for input in &form.inputs { (field(input, filled)) }
                 @if form.inputs.iter().any(is_time) { (time_zone(filled)) } @else if block.raw.kind == "timer" { (zones()) }
@@ -177,7 +196,7 @@ pub fn form(
 }
 
 /// Renders a form whose submission was based on another text of the file. Saving the submitted values again
-/// would undo the concurrent change, so they are only listed, except in a new override.
+/// would undo the concurrent change, so they are only listed, except in a new block.
 pub fn conflict(
     shown: (&Form<'_>, &Context),
     token: &str,
@@ -185,7 +204,7 @@ pub fn conflict(
     mut error: Failure,
 ) -> String {
     let current = shown.0;
-    if let Part::NewOverride = current.part {
+    if let Part::NewOverride | Part::NewTimer = current.part {
         return form(shown, token, sent, Some(&error.hint("check your input, and save again")));
     }
     let added = entry_inputs();
@@ -319,6 +338,11 @@ fn control(input: &Input<'_>, Filled { typed, notes }: Filled<'_>) -> Markup {
     let help = help.or((!input.help.is_empty()).then(|| format!("{name}-help")));
     let has_zones = name == "time_zone"
         || input.block.is_some_and(|it| it.raw.kind == "timer") && name == "zone";
+    let picker = match (&input.kind, name) {
+        (Kind::Instant, _) | (_, "until") => Some("datetime-local"),
+        (_, "start") => Some("time"),
+        _ => None,
+    };
     let focus = typed.is_empty() && ["value", "default"].contains(&name);
     html! {
         @match &input.kind {
@@ -335,7 +359,7 @@ fn control(input: &Input<'_>, Filled { typed, notes }: Filled<'_>) -> Markup {
             // Not `type="number"`: Chromium ignores keys that it does not expect, so `0,5` would become 5.
             Kind::Int | Kind::Decimal | Kind::Percent | Kind::Count | Kind::Instant | Kind::Word | Kind::Player => {
                 input id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] required[required] value=(value)
-                    aria-invalid=[invalid] list=[has_zones.then_some("zones")];
+                    aria-invalid=[invalid] list=[has_zones.then_some("zones")] data-picker=[picker];
             }
         }
         @if let Some(fault) = &fault { small class="fault" id=(format!("{name}-fault")) { (sentence(fault)) "." } }

@@ -67,11 +67,19 @@ impl<'a> Patch<'a> {
         self.insert(raw::line_end(self.text, last.inside.end), &entry);
     }
 
-    /// Adds a one-line declaration after a top-level block.
-    pub(super) fn add_after(&mut self, block: &RawBlock<'_>, line: &str) {
+    /// Adds a declaration after a top-level block.
+    pub(super) fn add_after(&mut self, block: &RawBlock<'_>, declaration: &str) {
         let at = raw::line_end(self.text, block.inside.end);
         let gap = if self.text[..at].ends_with('\n') { "\n" } else { "\n\n" };
-        self.insert(at, &format!("{gap}{line}\n"));
+        self.insert(at, &format!("{gap}{declaration}\n"));
+    }
+
+    /// Adds a timer after a top-level block, whose indentation it takes.
+    pub(super) fn add_timer(&mut self, after: &RawBlock<'_>, name: &str, body: &[(&str, String)]) {
+        let indent = Some(self.indent(after)).filter(|text| !text.is_empty()).unwrap_or("  ");
+        let width = body.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+        let lines = body.iter().map(|(name, value)| format!("{indent}{name:width$} = {value}\n"));
+        self.add_after(after, &format!("timer \"{name}\" {{\n{}}}", lines.collect::<String>()));
     }
 
     /// Returns the edited text. A file that passed `cairn fmt --check` still does.

@@ -94,6 +94,40 @@ fn new_override_follows_the_layout() {
 }
 
 #[test]
+fn new_timer_takes_exactly_one_schedule() {
+    let form = |more: &[(&'static str, &'static str)]| {
+        [&[("name", "raid"), ("time_zone", "Asia/Tokyo"), ("days", "Every day")], more].concat()
+    };
+    for (pairs, body) in [
+        (
+            form(&[("days", "Friday"), ("start", "20:05"), ("duration", "2h")]),
+            "cron     = \"5 20 * * FRI\"\n\tzone     = \"Asia/Tokyo\"\n\tduration = \"2h\"",
+        ),
+        (form(&[("cron", "0 9 1 * *")]), "cron = \"0 9 1 * *\"\n\tzone = \"Asia/Tokyo\""),
+        (form(&[("every", "1h")]), "every = \"1h\""),
+    ] {
+        check(
+            "new timer",
+            &pairs,
+            "r@1\"\n}",
+            &format!("r@1\"\n}}\n\ntimer \"raid\" {{\n\t{body}\n}}"),
+        );
+        let added = edit(RULES, "new timer", &pairs).unwrap();
+        assert!(edit(&added, "new timer", &pairs).unwrap_err().contains("already exists"));
+    }
+    for (pairs, message) in [
+        (form(&[]), "enter a start time"),
+        (form(&[("start", "24:00")]), "`24:00` is not a time from"),
+        (form(&[("start", "20:00"), ("every", "1h")]), "only one of"),
+        (form(&[("days", "Friday"), ("every", "1h")]), "needs a start time"),
+        (form(&[("start", "20:00"), ("time_zone", "")]), "enter a time zone"),
+        (form(&[("name", "a\" {")]), "is not a name"),
+    ] {
+        assert!(edit(RULES, "new timer", &pairs).unwrap_err().contains(message), "{message}");
+    }
+}
+
+#[test]
 fn formatted_file_stays_formatted() {
     let edited = edit(&lang::format(RULES).unwrap(), "param rate 0", &[("shard", "a")]).unwrap();
     assert!(edited.contains("shard    = \"a\""), "{edited}");

@@ -209,7 +209,7 @@ fn count(text: &str) -> Result<String, String> {
     }
 }
 
-fn quote(text: &str) -> String {
+pub(super) fn quote(text: &str) -> String {
     let mut quoted = String::from('"');
     for c in text.chars() {
         match c {

@@ -1,6 +1,7 @@
 //! The routes that edit a rule directory. An edit is checked and tested in memory, and only then written.
 
 mod commit;
+mod history;
 mod live;
 mod review;
 mod views;
@@ -87,6 +88,7 @@ pub(super) fn routes(
         )
         .route("/edit/plan", get(review::show).post(review::submit))
         .route("/edit/calendar", get(views::calendar))
+        .route("/edit/history", get(history::show))
         .route("/edit/player", get(views::player))
         .route("/edit/odds.csv", get(views::odds))
         .route("/edit/{kind}/{name}", get(show).post(submit))
@@ -202,7 +204,7 @@ impl Editor {
             let page = pages::conflict(shown, &token, sent, Failure::new(Exit::Conflict, message));
             return Ok((StatusCode::CONFLICT, Html(page)).into_response());
         }
-        let message = format!("Change {kind} {name}");
+        let message = form.message(sent);
         Ok(match form.apply(sent).and_then(|text| self.save(&sources, file, &text, &message)) {
             Ok(()) => Redirect::to("/edit/plan?saved").into_response(),
             Err(failure) => {
