@@ -7,7 +7,7 @@ use super::content::{ContentChange, Extent, Totals};
 use super::data_table::Tables;
 use super::file::{self, Diff, Unified};
 use super::lookups::Lookups;
-use super::{Action, AnyKind, Machine, Plan, Version, params};
+use super::{Action, AnyKind, Change, Machine, Plan, Version, params};
 use crate::breaking;
 use crate::content::Content;
 use crate::contents::Contents;
@@ -22,6 +22,7 @@ pub struct Comparison<'a> {
     old: Image<&'a [u8]>,
     new: Image<&'a [u8]>,
     entries: Vec<Entry>,
+    local_notes: BTreeMap<(String, String), String>,
 }
 
 /// A changed table or file.
@@ -86,21 +87,35 @@ impl<'a> Comparison<'a> {
             entry.breaks = breaks.remove(&(entry.kind, entry.name.clone())).unwrap_or_default();
         }
 
-        let params = params::changes(
-            &params::collect(old.0, Some(prev)),
-            &params::collect(new.0, Some(curr)),
-            at_ms,
-        );
+        let (params, local_notes) = {
+            let (old, new) =
+                (params::collect(old.0, Some(prev)), params::collect(new.0, Some(curr)));
+            (params::changes(&old, &new, at_ms), params::local_notes(&old, &new, at_ms))
+        };
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };
         let plan = super::assemble(before, after, at_ms, params, findings, lookups, budget);
-        Ok(Comparison { plan, old: images.0, new: images.1, entries })
+        Ok(Comparison { plan, old: images.0, new: images.1, entries, local_notes })
     }
 
     /// The changes to everything but data tables and files, including text and list parameters.
     #[must_use]
     pub fn plan(&self) -> &Plan {
         &self.plan
+    }
+
+    /// Returns a change of [`Comparison::plan`] for display: where overrides overlap during a timer, the time is
+    /// in that timer's zone instead of UTC.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn localized(&self, change: &Change) -> Change {
+        let mut change = change.clone();
+        for detail in &mut change.details {
+            if let Some(local) = self.local_notes.get(&(change.name.clone(), detail.what.clone())) {
+                detail.what.clone_from(local);
+            }
+        }
+        change
     }
 
     /// The changed data tables by name, and then the changed files by path.

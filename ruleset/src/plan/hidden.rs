@@ -1,6 +1,7 @@
 //! Finds the first time at which two overrides of one parameter can both apply, so that one hides the other.
 
 use crate::contents::Contents;
+use crate::ir::Schedule;
 use crate::schedule::Clockwork;
 use crate::targeting::Condition;
 
@@ -11,13 +12,19 @@ const STEPS_MAX: usize = 1_000;
 pub(super) struct Reach {
     pub(super) when: Condition,
     timer: Option<(Clockwork, u64)>,
+    /// The name of the timer's time zone. Empty if there is none.
+    pub(super) zone: String,
 }
 
 impl Reach {
     pub(super) fn of(contents: &Contents, when: Condition) -> Reach {
         let timer = when.during.and_then(|at| contents.timers.get(usize::from(at)));
+        let zone = timer.map_or("", |def| match &def.schedule {
+            Schedule::Cron { zone, .. } => zone,
+            Schedule::Every { .. } => &def.except.zone,
+        });
         let timer = timer.and_then(|def| Some((contents.clockwork(def)?, def.duration_ms)));
-        Reach { when, timer }
+        Reach { when, timer, zone: zone.to_owned() }
     }
 
     /// Returns the first instant from `at_ms` on at which both can hold for one game and player.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use super::hidden::Reach;
 use super::{Action, Change, Detail, Kind, join_by_name};
+use crate::calendar::TimeZone;
 use crate::content::{self, Cell, CellType, Content};
 use crate::contents::{Contents, short_instant};
 use crate::scope::Scope;
@@ -214,23 +215,42 @@ fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>, at_ms: i64) ->
         details.push(Detail { what: format!("{name} (default {default})"), old, new });
         details.extend(timing.map(|what| Detail { what, old: None, new: None }));
     }
-    details.extend(hidden(old, new, at_ms).map(|what| Detail { what, old: None, new: None }));
+    details.extend(hidden(old, new, at_ms).map(|[what, _]| Detail { what, old: None, new: None }));
     details
 }
 
+/// Maps a parameter's name and a note about it to that note in its timer's time zone.
+pub(super) fn local_notes<'a>(
+    old: &[Param<'a>],
+    new: &[Param<'a>],
+    at_ms: i64,
+) -> BTreeMap<(String, String), String> {
+    let mut notes = BTreeMap::new();
+    for (name, prev, curr) in join_by_name(old, new, |param| param.name) {
+        let [old, new] = [prev, curr].map(|param| param.map_or(&[][..], |param| &param.targeted));
+        notes.extend(hidden(old, new, at_ms).map(|[utc, local]| ((name.clone(), utc), local)));
+    }
+    notes
+}
+
 /// Describes the pairs in `new` in which one override hides another, unless `old` had them in that order.
-fn hidden(old: &[Targeted], new: &[Targeted], at_ms: i64) -> impl Iterator<Item = String> {
+/// Each is given in UTC, and in the time zone of the pair's timer.
+fn hidden(old: &[Targeted], new: &[Targeted], at_ms: i64) -> impl Iterator<Item = [String; 2]> {
     let before: Vec<_> = new.iter().map(|one| old.iter().position(|known| known == one)).collect();
     let pairs = (0..new.len()).flat_map(|later| (0..later).map(move |first| (first, later)));
     let added = pairs.filter(move |(a, b)| before[*a].zip(before[*b]).is_none_or(|(a, b)| a >= b));
     let notes = added.take(PAIRS_MAX).filter_map(move |(first, later)| {
         let at = new[first].reach.first_overlap(&new[later].reach, at_ms)?;
-        let time = match at > at_ms {
-            true => format!(", first at {}", short_instant(at)),
-            false => String::new(),
-        };
+        let zones = [first, later].map(|index| &new[index].reach.zone);
+        let local = zones
+            .into_iter()
+            .filter(|zone| *zone != "UTC")
+            .find_map(|zone| Some(format!("{} ({zone})", TimeZone::named(zone).ok()?.text(at))));
         let (winner, first, later) = (&new[first].description, first + 1, later + 1);
-        Some(format!("override #{first} hides override #{later} where both apply{time}: {winner}"))
+        Some([short_instant(at), local.unwrap_or_else(|| short_instant(at))].map(|time| {
+            let time = if at > at_ms { format!(", first at {time}") } else { String::new() };
+            format!("override #{first} hides override #{later} where both apply{time}: {winner}")
+        }))
     });
     notes.take(HIDDEN_MAX)
 }
