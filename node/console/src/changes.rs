@@ -1,8 +1,12 @@
 //! Renders the differences between two versions in the terms of the rule source. No I/O.
 
-use cairn_ruleset::plan::{Action, Change, Comparison, ContentChange, Decision, Detail, Extent};
+use cairn_ruleset::plan::{
+    Action, Change, Comparison, ContentChange, Decision, Detail, Extent, Kind,
+};
 use cairn_types::text::sanitize;
 use maud::{Markup, PreEscaped, html};
+
+use crate::schedule::words;
 
 /// Display limits: rule changes and content changes per page, and details per change. `cairn plan --full`
 /// shows everything.
@@ -17,7 +21,7 @@ pub fn changes(comparison: &Comparison<'_>) -> Markup {
     html! {
         @if comparison.is_empty() { p { "No semantic changes." } }
         ul class="changes" {
-            @for change in rules.iter().take(CHANGES_MAX) { (rule_change(change)) }
+            @for change in rules.iter().take(CHANGES_MAX) { (rule_change(&comparison.localized(change))) }
             @for change in files.take(CHANGES_MAX) { (content(change)) }
         }
         @if more > 0 { p { "and " (more) " more, which `cairn plan --full` shows" } }
@@ -29,7 +33,10 @@ fn rule_change(change: &Change) -> Markup {
     html! {
         li {
             (head(change.action, kind, name))
-            @for one in change.details.iter().take(DETAILS_MAX) { (detail(&Extent::Brief.detail(one))) }
+            @for one in change.details.iter().take(DETAILS_MAX) {
+                (detail(&Extent::Brief.detail(one)))
+                @if change.kind == Kind::Timer && one.what == "schedule" { (in_words(one)) }
+            }
             @if change.details.len() > DETAILS_MAX {
                 p class="soft" { "and " (change.details.len() - DETAILS_MAX) " more details" }
             }
@@ -39,6 +46,11 @@ fn rule_change(change: &Change) -> Markup {
             }
         }
     }
+}
+
+fn in_words(schedule: &Detail) -> Markup {
+    let [old, new] = [&schedule.old, &schedule.new].map(|side| words(side.as_ref()?));
+    html! { @if old != new { (detail(&Detail { what: "starts".to_owned(), old, new })) } }
 }
 
 fn content(change: ContentChange<'_>) -> Markup {

@@ -554,6 +554,10 @@ fn change_item(change: &Change, view: &View, ctx: &PageContext) -> Markup {
                         escape(&view.channel), escape(before), escape(&change.version))) {
                         "changes from " (before)
                     }
+                    @if ctx.controls.as_ref().is_some_and(|controls| controls.has_editor) {
+                        " · "
+                        a href=(format!("/edit/history?old={}&new={}", escape(before), escape(&change.version))) { "former values" }
+                    }
                 }
             }
         }

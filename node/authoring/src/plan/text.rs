@@ -18,7 +18,10 @@ pub(super) struct Text<W> {
 impl<W: Write> Text<W> {
     pub(super) fn comparison(&mut self, comparison: &Comparison<'_>) -> io::Result<()> {
         let (changes, shown) = (&comparison.plan().changes, self.limit(CHANGE_COUNT_SHOWN));
-        changes.iter().take(shown).try_for_each(|change| self.change(change))?;
+        changes
+            .iter()
+            .take(shown)
+            .try_for_each(|change| self.change(&comparison.localized(change)))?;
         self.more("", changes.len().saturating_sub(shown))?;
         let content = comparison.content(self.extent);
         let more = content.len().saturating_sub(shown);

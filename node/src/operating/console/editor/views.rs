@@ -76,7 +76,8 @@ impl Editor {
                 div class="pair" {
                     @for [name, label, help] in inputs { p {
                         label for=(name) { (label) }
-                        input id=(name) name=(name) value=(field(query, name)) aria-describedby=(format!("{name}-help"));
+                        input id=(name) name=(name) value=(field(query, name)) aria-describedby=(format!("{name}-help"))
+                            data-picker=[picker(name)];
                         small id=(format!("{name}-help")) { (help) }
                     } }
                     p {
@@ -96,6 +97,15 @@ impl Editor {
         };
         (result.as_ref().err().map_or(StatusCode::OK, status), Html(pages::page(title, &body)))
             .into_response()
+    }
+}
+
+/// The type of the picker that the editor's script adds to a field.
+fn picker(name: &str) -> Option<&'static str> {
+    match name {
+        "from" | "to" => Some("date"),
+        "at" => Some("datetime-local"),
+        _ => None,
     }
 }
 

@@ -1,6 +1,6 @@
 // @ts-check
 // Alice changes a spawn rate and adds a loot entry. Bob's checkout lacks both; he moves a timer, schedules a weekend,
-// kills it, and looks up a player.
+// kills it, looks up a player, creates an event, and restores former values.
 
 import { browser, check, follow, look, open, origins, page, says, send, tabTo, wrong } from "./browser.mjs";
 
@@ -103,6 +103,32 @@ await page.locator("#running").waitFor({ state: "hidden" });
 await page.goto(lookup);
 await shows("#values", /4.*a kill switch disables it/s);
 await look("player");
+
+await follow("Rules", "Edit rules");
+await follow("Create an event", "New event");
+await type({ name: "raid", time_zone: "Asia/Tokyo", start: "20:30", duration: "2h", until: "2999-01-08 18:00Z" });
+await tabTo("Pick");
+await page.keyboard.press("Enter");
+const picker = page.locator("#until ~ input");
+check((await picker.inputValue()) === "2999-01-09T03:00", "the picker opens in the form's time zone");
+await page.keyboard.press("Escape");
+await picker.fill("2999-01-10T03:00");
+check((await page.inputValue("#until")) === "2999-01-10 03:00", "the picker fills in its field");
+await look("new-event");
+await save();
+await shows(".changes", /raid.*every day at 20:30, Asia.Tokyo time/s);
+
+await follow("History", "History");
+await look("history");
+await follow("Restore schedule", "rush_hour");
+await save();
+await follow("History", "History");
+await shows("#former tr", /^rush_hour.*Already as before/s);
+await follow("1.0.0", "History");
+await shows("#former", /ring.*absent.*weight 10/s);
+await follow("Restore default", RATE);
+await save();
+await shows(".changes", /monsters_per_player.*4 → 3/s);
 
 check(wrong.length === 0, wrong.join("\n"));
 await browser.close();
