@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use cairn_cli::output::{self, Format};
 use cairn_ruleset::calendar::{
-    Calendar, PeriodError, TimeZone, calendar, document, with_overrides,
+    Calendar, Overview, PeriodError, TimeZone, calendar, document, with_overrides,
 };
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::ir::{Schedule, TimerDef};
@@ -95,7 +95,10 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     if let Some(path) = &args.page {
         let title = format!("Events of {}", contents.schema.ruleset);
-        page::write(path, &title, (zone_name, zone), (from_ms, to_ms), &calendar)?;
+        let draw =
+            if args.timer.is_empty() { Overview::with_overrides } else { Overview::of_timers };
+        let overview = draw(&contents, from_ms, to_ms).map_err(invalid)?;
+        page::write(path, &title, (zone_name, zone), (from_ms, to_ms), &overview)?;
     }
     match format {
         Format::Json => output::json(&Report {
@@ -125,8 +128,8 @@ pub fn markup(contents: &Contents, [from, to, zone_name]: [&str; 3]) -> Result<M
     let from_ms = if from.is_empty() { minute } else { zone.first(from).map_err(invalid)? };
     let to_ms =
         if to.is_empty() { from_ms + DEFAULT_PERIOD_MS } else { zone.last(to).map_err(invalid)? };
-    let calendar = with_overrides(contents, from_ms, to_ms).map_err(invalid)?;
-    Ok(page::markup((zone_name, zone), (from_ms, to_ms), &calendar))
+    let overview = Overview::with_overrides(contents, from_ms, to_ms).map_err(invalid)?;
+    Ok(page::markup((zone_name, zone), (from_ms, to_ms), &overview))
 }
 
 fn invalid(error: PeriodError) -> Failure {

@@ -7,6 +7,7 @@
 mod day;
 mod ics;
 mod overrides;
+mod overview;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use crate::contents::Contents;
 pub use day::{PeriodError, TimeZone};
 pub use ics::document;
 pub use overrides::with_overrides;
+pub use overview::Overview;
 
 /// Maximum number of windows per timer. Truncation is recorded in [`Calendar::cut`].
 pub const TIMER_WINDOWS_MAX: usize = 1_000;
@@ -73,6 +75,18 @@ pub struct Calendar {
 /// # Errors
 /// If the period ends before it begins, or exceeds [`PERIOD_MS_MAX`].
 pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calendar, PeriodError> {
+    let mut calendar = windows(contents, from_ms, to_ms, TIMER_WINDOWS_MAX)?;
+    overlaps(&mut calendar);
+    Ok(calendar)
+}
+
+/// Lists up to `count_max` windows of each timer, without overlaps.
+fn windows(
+    contents: &Contents,
+    from_ms: i64,
+    to_ms: i64,
+    count_max: usize,
+) -> Result<Calendar, PeriodError> {
     if to_ms < from_ms {
         return Err(PeriodError::Backwards { from_ms, to_ms });
     }
@@ -86,7 +100,7 @@ pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calenda
         let is_open = |start: &i64| end(*start) > from_ms || *start == from_ms;
         // Windows that began before the period may still be open. Find the earliest.
         let mut next = schedule.previous_at_or_before(from_ms).filter(is_open);
-        for _ in 0..TIMER_WINDOWS_MAX {
+        for _ in 0..count_max {
             let before = next.and_then(|start| schedule.previous_at_or_before(start - 1));
             let Some(before) = before.filter(is_open) else { break };
             next = Some(before);
@@ -96,7 +110,7 @@ pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calenda
         // End of the timer's continuous activity since the start of the period.
         let mut active_until = from_ms;
         while let Some(start) = next.filter(|start| *start <= to_ms) {
-            if count == TIMER_WINDOWS_MAX || calendar.windows.len() == WINDOWS_MAX {
+            if count == count_max || calendar.windows.len() == WINDOWS_MAX {
                 calendar.cut.insert(timer.name.clone(), start);
                 break;
             }
@@ -116,7 +130,6 @@ pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calenda
     }
     calendar.always.sort();
     calendar.windows.sort();
-    overlaps(&mut calendar);
     Ok(calendar)
 }
 

@@ -1,5 +1,7 @@
 //! Adds the windows of scheduled overrides to a calendar.
 
+use std::collections::BTreeSet;
+
 use super::{Calendar, OVERLAPS_MAX, PeriodError, WINDOWS_MAX, Window, calendar, overlaps};
 use crate::contents::Contents;
 
@@ -17,6 +19,17 @@ pub fn with_overrides(
     to_ms: i64,
 ) -> Result<Calendar, PeriodError> {
     let mut all = calendar(contents, from_ms, to_ms)?;
+    add_overrides(contents, (from_ms, to_ms), &mut all, &mut BTreeSet::new());
+    Ok(all)
+}
+
+/// An override during one of the `bands` becomes a band itself.
+pub(super) fn add_overrides(
+    contents: &Contents,
+    (from_ms, to_ms): (i64, i64),
+    all: &mut Calendar,
+    bands: &mut BTreeSet<String>,
+) {
     let (timers, targeting) = (all.windows.clone(), contents.targeting());
     for overrides in contents.targeted_overrides().chunk_by(|a, b| a.param == b.param) {
         let mut own = Calendar::default();
@@ -33,6 +46,8 @@ pub fn with_overrides(
             let timer = when.during.and_then(|at| contents.timers.get(usize::from(at)));
             let open = if timer.is_none() && until.is_none() { " (no end)" } else { "" };
             let name = format!("{}{open}", name.trim_end());
+            let is_band = timer.is_some_and(|timer| bands.contains(&timer.name));
+            bands.extend(is_band.then(|| name.clone()));
             let spans = match timer {
                 None => vec![(from.unwrap_or(from_ms), until.unwrap_or(to_ms + 1))],
                 Some(timer) => (timers.iter().filter(|window| window.timer == timer.name))
@@ -45,11 +60,12 @@ pub fn with_overrides(
                 if start_ms.max(from_ms) >= end_ms.min(to_ms + 1) {
                     continue;
                 }
-                if all.windows.len() + own.windows.len() == WINDOWS_MAX {
+                if all.windows.len() + own.windows.len() >= WINDOWS_MAX {
                     all.cut.insert(name, start_ms);
                     break;
                 }
-                own.windows.push(Window { start_ms, end_ms, timer: name.clone() });
+                let windows = if is_band { &mut all.windows } else { &mut own.windows };
+                windows.push(Window { start_ms, end_ms, timer: name.clone() });
             }
         }
         own.windows.sort();
@@ -61,5 +77,4 @@ pub fn with_overrides(
     }
     all.windows.sort();
     all.overlaps.sort();
-    Ok(all)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cairn_console::parts;
-use cairn_ruleset::calendar::{Calendar, TimeZone, Window};
+use cairn_ruleset::calendar::{Overview, TimeZone, Window};
 use cairn_ruleset::value::duration_text;
 use cairn_types::text::plural;
 use maud::{Markup, html};
@@ -22,20 +22,24 @@ pub(super) fn write(
     title: &str,
     zone: (&str, TimeZone),
     period: (i64, i64),
-    calendar: &Calendar,
+    overview: &Overview,
 ) -> Result<(), Failure> {
-    parts::write(path, title, &html! { h1 { (title) } (markup(zone, period, calendar)) })
+    parts::write(path, title, &html! { h1 { (title) } (markup(zone, period, overview)) })
 }
 
 pub(super) fn markup(
     (zone_name, zone): (&str, TimeZone),
     (from_ms, to_ms): (i64, i64),
-    calendar: &Calendar,
+    Overview { calendar, bands, .. }: &Overview,
 ) -> Markup {
     let mut timers: BTreeMap<&str, Vec<&Window>> = BTreeMap::new();
     for window in &calendar.windows {
         timers.entry(&window.timer).or_default().push(window);
     }
+    let how_often = |timer: &str, count: usize| match bands.contains(timer) {
+        true => "frequent".to_owned(),
+        false => plural(count, "time"),
+    };
     html! {
         p { (zone.text(from_ms)) " to " (zone.text(to_ms)) ", time zone " (zone_name) }
         @for timer in &calendar.always { p { strong { (timer) } " is active throughout." } }
@@ -53,10 +57,15 @@ pub(super) fn markup(
                 @for (timer, windows) in &timers {
                     tr {
                         th { (timer) }
-                        td class="wide" { (timeline(windows, from_ms, to_ms)) }
-                        td class="number" { (plural(windows.len(), "time")) }
+                        td class="wide" { (timeline(windows, bands.contains(*timer), from_ms, to_ms)) }
+                        td class="number" { (how_often(timer, windows.len())) }
                     }
                 }
+            }
+        }
+        @if !bands.is_empty() {
+            p class="soft" {
+                "A pale band is a timer that fires too often to draw. Choose a shorter period to see its occurrences and overlaps."
             }
         }
         @if calendar.windows.is_empty() { p { "No timer is active in this period." } }
@@ -79,11 +88,15 @@ pub(super) fn markup(
         @if !timers.is_empty() { h2 { "All occurrences" } }
         @for (timer, windows) in &timers {
             details {
-                summary { strong { (timer) } ", " (plural(windows.len(), "time")) }
+                summary { strong { (timer) } ", " (how_often(timer, windows.len())) }
                 ul {
                     @for window in windows.iter().take(LISTED_MAX) {
                         @let duration = window.end_ms - window.start_ms;
-                        li { (zone.text(window.start_ms)) @if duration > 0 { ", for " (duration_text(duration)) } }
+                        li {
+                            (zone.text(window.start_ms))
+                            @if bands.contains(*timer) { ", then repeatedly through " (zone.text(window.end_ms)) }
+                            @else if duration > 0 { ", for " (duration_text(duration)) }
+                        }
                     }
                     (more(windows.len()))
                 }
@@ -101,7 +114,7 @@ fn more(count: usize) -> Markup {
 }
 
 /// Renders a timer's active windows over the period.
-fn timeline(windows: &[&Window], from_ms: i64, to_ms: i64) -> Markup {
+fn timeline(windows: &[&Window], is_band: bool, from_ms: i64, to_ms: i64) -> Markup {
     let period_ms = (to_ms - from_ms).max(1) as f64;
     let at = |ms: i64| (ms.clamp(from_ms, to_ms) - from_ms) as f64 / period_ms * WIDTH;
     html! {
@@ -109,7 +122,7 @@ fn timeline(windows: &[&Window], from_ms: i64, to_ms: i64) -> Markup {
             @for window in windows {
                 @let (start, end) = (at(window.start_ms), at(window.end_ms));
                 rect class="v0" x=(format!("{start:.1}")) width=(format!("{:.1}", (end - start).max(2.0)))
-                    height="10" {}
+                    height="10" opacity=[is_band.then_some("0.5")] {}
             }
         }
     }
