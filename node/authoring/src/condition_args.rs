@@ -13,7 +13,7 @@ use crate::scope_args::ScopeArgs;
 use crate::state_args::StateArgs;
 use crate::version::Version;
 
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct ConditionArgs {
     /// Trigger for which conditional entries are evaluated; without it they are left out
     #[arg(long, value_name = "TRIGGER")]

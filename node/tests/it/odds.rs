@@ -141,3 +141,26 @@ fn amounts_have_their_own_chances() {
     let amounts = &cli.json("")["tables"][0]["items"][0]["amounts"];
     assert_eq!(json!([amounts[1]["min"], amounts[1]["base_chance"]]), json!([4000, 0.01]));
 }
+
+#[test]
+fn a_downloaded_sheet_has_each_case_of_the_conditional_entries() {
+    let sheet = |conditional: usize| {
+        let entry =
+            |n| format!("entry \"e{n}\" {{\n weight = 1\n when = trigger.level > 1{n}\n}}\n");
+        let entries: String = (0..conditional).map(entry).collect();
+        let (dir, _) = rules(&format!(
+            "loot_table \"t\" {{\n on = kill\n entry \"coin\" {{ weight = 3 }}\n{entries}}}\n"
+        ));
+        let version = cairn_authoring::version::Version::open(dir.path()).unwrap();
+        cairn_authoring::export::odds_sheet(&version, "t").unwrap()
+    };
+    let text = sheet(1);
+    for row in [
+        "coin,1,1,Applies while e0 cannot drop.",
+        "coin,0.75,0.75,Applies while e0 can drop.",
+        "e0,0.25,0.25,Applies while e0 can drop.",
+    ] {
+        assert!(text.contains(row), "{text}");
+    }
+    assert_eq!([0, 1, 4, 5].map(|count| sheet(count).matches(",coin,").count()), [1, 2, 16, 2]);
+}

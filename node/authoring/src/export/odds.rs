@@ -10,7 +10,7 @@ use cairn_client::channel;
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::ir::{Loot, TableDef};
 use cairn_ruleset::sim::{Plan, odds};
-use cairn_runtime::live::{Eligible, Live};
+use cairn_runtime::live::Live;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
@@ -25,6 +25,8 @@ const HEAD: [&str; 7] =
 const AMOUNT_HEAD: [&str; 3] = ["Min", "Max", "Mean per roll"];
 /// Chances are rounded to this many decimals, which hides floating-point noise.
 const DECIMALS: i32 = 12;
+/// Maximum number of conditional entries for which a sheet has every combination.
+const COMBINED_MAX: usize = 4;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct OddsArgs {
@@ -87,6 +89,9 @@ pub(crate) struct Terms<'a> {
     /// Conditional entries that are eligible.
     included: Vec<String>,
     left_out: Vec<String>,
+    /// The table and entry indexes of `included`.
+    #[serde(skip)]
+    positions: Vec<(usize, usize)>,
 }
 
 #[derive(Serialize)]
@@ -110,6 +115,7 @@ impl<'a> Terms<'a> {
                     continue;
                 }
                 terms.included.extend(entry.conditional.then(|| name.clone()));
+                terms.positions.extend(entry.conditional.then_some((usize::from(at), index)));
                 if let Some(pity) =
                     table.pities.iter().find(|pity| usize::from(pity.entry) == index)
                 {
@@ -180,7 +186,8 @@ pub(super) async fn run(args: &OddsArgs, format: Format) -> Result<Exit, Failure
         select_tables(contents, names)?.iter().map(|table| table.name.as_str()).collect();
     let live = version.evaluator(has_trigger)?;
     let (eligible, _) = args.conditions.eligible((&version, &live), &names, 0)?;
-    let tables = compute(contents, &live, &names, &eligible)?;
+    let masks: Vec<u64> = eligible.iter().map(|one| one.mask).collect();
+    let tables = compute(contents, &live, &names, &masks)?;
     for table in tables.iter().filter(|table| !table.note(args.amounts).is_empty()) {
         output::note(&format!("{}: {}", table.table, table.note(args.amounts)));
     }
@@ -202,15 +209,33 @@ pub(super) async fn run(args: &OddsArgs, format: Format) -> Result<Exit, Failure
     Ok(Exit::Findings)
 }
 
-/// Returns the CSV of `--amounts` for one table, without its conditional entries.
+/// Returns the CSV of `--amounts` for one table, with rows for each combination of its conditional entries,
+/// from none to all. Above `COMBINED_MAX` such entries, it has only those two cases.
 ///
 /// # Errors
 /// Exit code 2 for an unknown table.
 pub fn sheet(version: &Version, table: &str) -> Result<String, Failure> {
     let (contents, live) = (&version.contents, version.evaluator(false)?);
     let names = [select_tables(contents, &[table.to_owned()])?[0].name.as_str()];
-    let (eligible, _) = ConditionArgs::default().eligible((version, &live), &names, 0)?;
-    let tables = compute(contents, &live, &names, &eligible)?;
+    let all = vec![u64::MAX; contents.tables.len()];
+    let complete = compute(contents, &live, &names, &all)?;
+    let entries: Vec<_> = complete.iter().flat_map(|table| &table.terms.positions).collect();
+    let cases: usize = if entries.len() <= COMBINED_MAX { (1 << entries.len()) - 1 } else { 1 };
+    let mut tables = Vec::new();
+    for case in 0..cases {
+        let mut masks = all.clone();
+        for (bit, (table, entry)) in entries.iter().enumerate() {
+            if case == 0 || case >> bit & 1 == 0 {
+                masks[*table] &= !(1 << entry);
+            }
+        }
+        // A case that leaves a table nothing to draw has no odds.
+        tables.extend(compute(contents, &live, &names, &masks).unwrap_or_default());
+    }
+    tables.extend(complete);
+    // Cases that differ only inside a table that is left out are the same.
+    let mut seen = BTreeSet::new();
+    tables.retain(|table| seen.insert(table.terms.positions.clone()));
     crate::csv::text(&head(true), &rows(contents, &tables, true), b',')
 }
 
@@ -218,12 +243,12 @@ fn compute<'a>(
     contents: &'a Contents,
     live: &'a Live,
     names: &[&str],
-    eligible: &[Eligible],
+    masks: &[u64],
 ) -> Result<Vec<Table<'a>>, Failure> {
     let chance = |odds: Option<odds::Declared>| odds.map(|odds| rounded(odds.share));
     let mut tables = Vec::new();
     for table in names.iter().filter_map(|name| live.image().table_named(name)) {
-        let masks = eligible.iter().map(|one| one.mask).collect();
+        let masks = masks.to_vec();
         let plan =
             Plan { table: table.index, hash: 0, runs: 1, rolls_per_player: 1, seed: 0, masks };
         let failed = |error| {
