@@ -1,4 +1,5 @@
-# The crypt by day and by night. Friday, 20 November 2026, 20:00 in Paris is 19:00 UTC.
+# The crypt by day and by night. A test says which timers are `active`, so that designers can move them.
+# To test a schedule itself, give a time instead: `now = "2026-11-20T19:00:00Z"`.
 
 test "a veteran may find something in the crypt" {
   on      = boss_kill
@@ -19,11 +20,8 @@ test "night opal falls in a hunt night alone" {
   params  = { drop_bonus = 5.0 }
   seed    = 5
   cases = [
-    { name = "a minute before", now = "2026-11-20T18:59:00Z", rolls = 1, not_eligible = [night_opal] },
-    { name = "from eight o'clock", now = "2026-11-20T19:00:00Z", rolls = 2, eligible = [night_opal] },
-    { name = "until ten", now = "2026-11-20T20:59:59Z", rolls = 2, eligible = [night_opal] },
-    { name = "and then no more", now = "2026-11-20T21:00:00Z", rolls = 1, not_eligible = [night_opal] },
-    { name = "not on a Thursday", now = "2026-11-19T19:30:00Z", rolls = 1, not_eligible = [night_opal] },
+    { name = "by day", active = { night_hunt = false }, rolls = 1, not_eligible = [night_opal] },
+    { name = "by night", active = { night_hunt = true }, rolls = 2, eligible = [night_opal] },
   ]
   expect "drop" { rule = crypt_drop }
 }
@@ -108,7 +106,6 @@ test "a riddle of the crypt gives three friends two relics" {
 test "a hunt night begins with a dragon" {
   on            = timer.night_hunt
   params        = { dragon_hp = 500 }
-  now           = "2026-11-20T19:00:00Z"
   fired_exactly = [dragon_night]
   cases = [
     { payload = { hp = 500 } },

@@ -358,3 +358,22 @@ fn failing_test_lists_the_inputs_it_omits() {
     let (text, _) = run("  active  = { dawn = true }\n");
     assert!(text.contains("1 case of fair passed"), "{text}");
 }
+
+#[test]
+fn shipped_tests_accept_a_moved_event_and_a_removed_item() {
+    let home = tempfile::tempdir().unwrap();
+    let cli = cairn().dir(home.path());
+    cli.ok("init starter");
+    copy(EXAMPLE, home.path().join("example"));
+    let crown = "  entry \"crown\" {\n    weight = 2\n    when   = trigger.level >= 10\n  }\n";
+    for (name, file, old, new) in [
+        ("starter", "loot.rules.hcl", crown, ""),
+        ("example", "zones/crypt.rules.hcl", "0 20 * * FRI", "0 0 * * THU"),
+    ] {
+        let path = home.path().join(name).join(file);
+        let text = std::fs::read_to_string(&path).unwrap();
+        assert!(text.contains(old), "{text}");
+        std::fs::write(path, text.replace(old, new)).unwrap();
+        cli.ok(&["test", name]);
+    }
+}

@@ -20,11 +20,12 @@ test "twice as many come in the rush hour" {
   expect "spawn" { payload = { monsters = 24 } }
 }
 
-test "crowns begin at level 10" {
+# To protect an entry's condition, add `not_eligible = [crown]` to the first case and `eligible = [crown]` to the second.
+test "a chest is rolled once at any level" {
   on = chest_open
   cases = [
-    { trigger = { level = 9 }, not_eligible = [crown] },
-    { trigger = { level = 10 }, eligible = [crown] },
+    { trigger = { level = 9 } },
+    { trigger = { level = 10 } },
   ]
   expect "drop" { rolls = 1 }
 }
