@@ -1,6 +1,6 @@
 //! `GET /v1/bundle`: the complete bundle of the live or an older version, for tools that compare versions.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
 use axum::body::Body;
@@ -34,6 +34,8 @@ pub struct BundleQuery {
     /// Leave out files, data tables, and text and list parameters. The result is not signed.
     #[serde(default)]
     rules_only: bool,
+    /// Leave out the fragments of this version, which the client has.
+    without: Option<Digest>,
 }
 
 /// Size of each disk read, which bounds the memory held for a slow client.
@@ -60,20 +62,28 @@ pub async fn read(
         Some(digest) => digest,
         None => live_digest(&api, query.channel.as_deref()).await?,
     };
-    let tag = format!("\"{digest}{}\"", if query.rules_only { "-rules" } else { "" });
+    let without = query.without.map(|known| format!("-{known}")).unwrap_or_default();
+    let tag = format!("\"{digest}{}{without}\"", if query.rules_only { "-rules" } else { "" });
     if etag::matches(&headers, &tag) {
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, tag)]).into_response());
     }
     let store = api.agent.store().clone();
     let opened = tokio::task::spawn_blocking({
         let store = store.clone();
-        move || open(&store, digest, query.rules_only)
+        move || {
+            let open = |digest| open(&store, digest, query.rules_only);
+            (open(digest), query.without.map(open).transpose())
+        }
     });
-    let opened = opened.await.map_err(Problem::stopped)?;
-    let (head, fragments) = opened.map_err(|reason| match query.digest {
+    let (opened, known) = opened.await.map_err(Problem::stopped)?;
+    let (head, mut fragments) = opened.map_err(|reason| match query.digest {
         Some(_) => stored::unknown_version(reason),
         None => bundle_lost(digest, &reason),
     })?;
+    if let Some((_, known)) = known.map_err(stored::unknown_version)? {
+        let known: BTreeSet<Digest> = known.iter().map(|one| one.digest).collect();
+        fragments.retain(|one| !known.contains(&one.digest));
+    }
     let length: u64 =
         head.len() as u64 + fragments.iter().map(|rest| u64::from(rest.length)).sum::<u64>();
     let body = Body::from_stream(stream::try_unfold(

@@ -1,18 +1,22 @@
 //! `cairn plan`: shows the semantic difference between two versions.
 
+pub mod checkout;
 pub mod odds;
 pub mod reverts;
+pub mod served;
 mod text;
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
+use cairn_client::compare::Downloads;
 use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, Odds};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
+use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::preview::Factor;
@@ -21,7 +25,8 @@ use maud::Markup;
 use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
 
-use self::reverts::Revert;
+use self::checkout::Checkout;
+use self::reverts::{Found, New, Revert};
 use super::version::Version;
 use crate::diagnostics;
 
@@ -73,6 +78,9 @@ struct Report<'a> {
     /// Only with `--max-odds-change`.
     #[serde(flatten)]
     odds: Option<&'a odds::Check>,
+    /// Only during a rollout: the plans for the baseline's hosts and for the canaries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    rollout: Vec<Report<'a>>,
 }
 
 /// The changes to rules and to content, as one list.
@@ -98,15 +106,30 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             (Version::live(&args.node, &args.channel).await?, new)
         }
     };
-    let mut undone = Vec::new();
+    let (mut found, mut groups) = (Found::default(), Vec::new());
     if args.second.is_none() {
-        match find_reverts(args, [&old, &new]).await {
-            Ok(found) => undone = found,
-            Err(failure) => warn(&format!("cannot check for reverts: {}", failure.message)),
+        let client = args.node.client()?;
+        let downloads = Downloads::new(&client, []);
+        let current = async {
+            let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+            channel::read(&client, &name).await
+        };
+        match current.await {
+            Ok(current) => {
+                groups =
+                    rollout_groups(&downloads, &current, args.max_odds_change.is_some()).await?;
+                let new = (
+                    New::Local(&new),
+                    new.contents.source.as_ref().map(|_| Checkout::Path(&args.first)),
+                );
+                found = reverts::find(&downloads, &current, new, Duration::MAX).await;
+            }
+            Err(failure) => found.unchecked = Some(failure.message),
         }
     }
-    let exit = print(&old, &new, at_ms, (args.full, args.max_odds_change, &undone), format)?;
-    reverts::lines(&undone).iter().for_each(|line| warn(line));
+    let options = (args.full, args.max_odds_change, &found.reverts[..]);
+    let exit = print((&old, &groups), &new, at_ms, options, format)?;
+    found.print();
     Ok(exit)
 }
 
@@ -114,10 +137,31 @@ fn warn(text: &str) {
     output::note(&format!("warning: {}", sanitize(text)));
 }
 
-async fn find_reverts(args: &Args, versions: [&Version; 2]) -> Result<Vec<Revert>, Failure> {
-    let client = args.node.client()?;
-    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
-    reverts::find(&client, &channel::read(&client, &name).await?, versions, false).await
+/// Names a running rollout, and returns its versions with their headings. A limit needs both of them.
+async fn rollout_groups(
+    downloads: &Downloads<'_>,
+    current: &Channel,
+    has_limit: bool,
+) -> Result<Vec<(String, Version)>, Failure> {
+    served::rollout_notice(current).iter().for_each(|notice| warn(notice));
+    let mut groups = Vec::new();
+    for one in served::versions(current) {
+        let Some(heading) = one.heading.clone() else { continue };
+        match one.download(downloads).await {
+            Ok(version) => groups.push((heading, version)),
+            Err(failure) => {
+                let message =
+                    format!("cannot compare with {}: {}", one.version.version, failure.message);
+                if has_limit {
+                    return Err(
+                        Failure::new(failure.exit, message).hint("name a controller with --addr")
+                    );
+                }
+                warn(&message);
+            }
+        }
+    }
+    Ok(groups)
 }
 
 /// Prints the changes from `old` to `new`. Timers are compared from `at_ms` on.
@@ -128,23 +172,41 @@ pub fn between(
     full: bool,
     format: Format,
 ) -> Result<Exit, Failure> {
-    print(old, new, at_ms, (full, None, &[]), format)
+    print((old, &[]), new, at_ms, (full, None, &[]), format)
 }
 
+/// The plan for the hosts that have `old`.
+struct Part<'a> {
+    heading: Option<&'a str>,
+    old: &'a Version,
+    comparison: Comparison<'a>,
+    check: Option<odds::Check>,
+}
+
+/// `groups` has the versions of a rollout. They affect the exit code only through `odds_max`.
 fn print(
-    old: &Version,
+    (old, groups): (&Version, &[(String, Version)]),
     new: &Version,
     at_ms: i64,
     (full, odds_max, reverts): (bool, Option<Factor>, &[Revert]),
     format: Format,
 ) -> Result<Exit, Failure> {
-    let comparison = compare(old, new, at_ms)?;
-    let check = odds_max.map(|max| odds::Check::new([old, new], &comparison, at_ms, max));
+    let mut olds: Vec<_> = groups.iter().map(|(heading, old)| (Some(&**heading), old)).collect();
+    let own = olds.iter().position(|(_, one)| one.digest == old.digest).unwrap_or_else(|| {
+        olds.push(((!groups.is_empty()).then_some("For this agent"), old));
+        groups.len()
+    });
+    let mut parts = Vec::new();
+    for (heading, old) in olds {
+        let comparison = compare(old, new, at_ms)?;
+        let check = odds_max.map(|max| odds::Check::new([old, new], &comparison, at_ms, max));
+        parts.push(Part { heading, old, comparison, check });
+    }
     let extent = if full { Extent::Full } else { Extent::Brief };
-    let mut out = output::Stream::default();
-    let written = match format {
-        Format::Json => {
-            let report = Report {
+    if format == Format::Json {
+        let report = |at: usize| {
+            let Part { old, comparison, check, .. } = &parts[at];
+            Report {
                 old: &old.label,
                 new: &new.label,
                 at_ms,
@@ -153,27 +215,41 @@ fn print(
                 removed: comparison.count(Action::Removed),
                 decide_differently: comparison.plan().differing(),
                 breaking: comparison.breaking(),
-                changes: Changes(&comparison, extent),
+                changes: Changes(comparison, extent),
                 summary: comparison.summary(),
-                reverts,
+                reverts: &[],
                 odds: check.as_ref(),
-            };
-            let written = serde_json::to_writer(&mut out, &report).map_err(io::Error::from);
-            written.and_then(|()| writeln!(out))
-        }
-        Format::Table => {
-            output::note(&format!("{} → {}", old.label, new.label));
-            let colour = diagnostics::colour_on_stdout();
-            text::Text { out: &mut out, extent, colour }.comparison(&comparison)
-        }
-    };
-    out.finish(written)?;
-    let has_odds = comparison.plan().changes.iter().any(|change| change.kind == Kind::LootTable);
-    if has_odds && format == Format::Table {
-        output::note(&odds_note());
+                rollout: Vec::new(),
+            }
+        };
+        let rollout = (0..groups.len()).map(report).collect();
+        let report = Report { old: &old.label, reverts, rollout, ..report(own) };
+        let mut out = output::Stream::default();
+        let written = serde_json::to_writer(&mut out, &report).map_err(io::Error::from);
+        let written = written.and_then(|()| writeln!(out));
+        out.finish(written)?;
     }
-    check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&sanitize(&line)));
-    let passed = check.map_or(comparison.is_empty(), |check| check.odds_over_limit.is_empty());
+    for Part { heading, old, comparison, check } in &parts {
+        if format == Format::Table {
+            match heading {
+                Some(heading) => output::line(&format!("\n{}:", sanitize(heading))),
+                None => output::note(&format!("{} → {}", old.label, new.label)),
+            }
+            let (mut out, colour) = (output::Stream::default(), diagnostics::colour_on_stdout());
+            let written = text::Text { out: &mut out, extent, colour }.comparison(comparison);
+            out.finish(written)?;
+            if comparison.plan().changes.iter().any(|change| change.kind == Kind::LootTable) {
+                output::note(&odds_note());
+            }
+        }
+        check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&sanitize(&line)));
+    }
+    let passed = match odds_max {
+        Some(_) => {
+            parts.iter().flat_map(|one| &one.check).all(|one| one.odds_over_limit.is_empty())
+        }
+        None => parts[own].comparison.is_empty(),
+    };
     Ok(if passed { Exit::Ok } else { Exit::Findings })
 }
 

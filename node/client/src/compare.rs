@@ -1,16 +1,21 @@
 //! Downloads versions to compare them before a release, and requests previews from the fleet.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_bundle::envelope::Envelope;
+use cairn_bundle::manifest::Manifest;
 use cairn_control::command::breaking::Break;
 use cairn_gossip::BundleRef;
+use cairn_merkle::Digest;
 use cairn_ruleset::breaking;
 use cairn_ruleset::contents::Contents;
-use cairn_ruleset::upload::Upload;
+use cairn_ruleset::upload::{self, Upload};
 use cairn_types::failure::Failure;
 use cairn_types::preview::{Preview, Request};
 use hyper::{Method, StatusCode};
+use tokio::sync::Mutex;
 
 use crate::Client;
 
@@ -28,23 +33,92 @@ pub async fn download(
     version: &BundleRef,
     rules_only: bool,
 ) -> Result<Contents, Failure> {
-    let get = async |query: &str| {
-        let path = format!("/v1/bundle?digest={}{query}", version.digest);
-        client.send(Method::GET, &path, &[], Bytes::new()).await
-    };
-    let mut response = get(if rules_only { "&rules_only=true" } else { "" }).await?;
-    // An agent before 0.5 does not know the parameter, and has no content to leave out.
-    if rules_only && response.status == StatusCode::BAD_REQUEST {
-        response = get("").await?;
+    Downloads { client, rules_only, kept: Mutex::default() }.get(version).await
+}
+
+/// Downloads a series of versions, each without the fragments that it shares with the one before.
+pub struct Downloads<'a> {
+    pub client: &'a Client,
+    /// As for [`download`].
+    pub rules_only: bool,
+    /// The first [`Downloads::KEPT`] versions and the latest one.
+    kept: Mutex<Vec<(Digest, Arc<Upload>)>>,
+}
+
+impl<'a> Downloads<'a> {
+    /// A release, its baseline and a canary's version are each read more than once.
+    const KEPT: usize = 3;
+
+    /// Omits all content if one of `sized_by` is larger than [`SMALL_ENVELOPE_BYTES`].
+    pub fn new<'b>(client: &'a Client, sized_by: impl IntoIterator<Item = &'b BundleRef>) -> Self {
+        let rules_only = sized_by.into_iter().any(|one| one.envelope_bytes > SMALL_ENVELOPE_BYTES);
+        Downloads { client, rules_only, kept: Mutex::default() }
     }
-    let unreadable = |error: &dyn std::fmt::Display| {
-        Failure::internal(format!("cannot read version {}: {error}", version.version))
-    };
-    let upload = Upload::decode(&response.success()?.body).map_err(|error| unreadable(&error))?;
-    // On its own thread, so that two versions are validated in parallel.
-    let contents =
-        tokio::task::spawn_blocking(move || Contents::of_bundle(&upload.manifest, &upload.blobs));
-    contents.await.map_err(|error| unreadable(&error))?.map_err(|error| unreadable(&error))
+
+    pub async fn get(&self, version: &BundleRef) -> Result<Contents, Failure> {
+        let upload = self.bundle(version).await?;
+        // On its own thread, so that two versions are validated in parallel.
+        let contents = tokio::task::spawn_blocking(move || {
+            Contents::of_bundle(&upload.manifest, &upload.blobs)
+        });
+        let contents = contents.await.map_err(|error| unreadable(version, error))?;
+        contents.map_err(|error| unreadable(version, error))
+    }
+
+    async fn bundle(&self, version: &BundleRef) -> Result<Arc<Upload>, Failure> {
+        let mut kept = self.kept.lock().await;
+        if let Some((_, upload)) = kept.iter().find(|(digest, _)| *digest == version.digest) {
+            return Ok(Arc::clone(upload));
+        }
+        let upload = Arc::new(self.fetch(version, kept.last()).await?);
+        kept.truncate(Self::KEPT);
+        kept.push((version.digest, Arc::clone(&upload)));
+        Ok(upload)
+    }
+
+    async fn fetch(
+        &self,
+        version: &BundleRef,
+        known: Option<&(Digest, Arc<Upload>)>,
+    ) -> Result<Upload, Failure> {
+        let get = async |query: &str| {
+            let path = format!("/v1/bundle?digest={}{query}", version.digest);
+            self.client.send(Method::GET, &path, &[], Bytes::new()).await
+        };
+        let query = if self.rules_only { "&rules_only=true" } else { "" };
+        if let Some((digest, known)) = known {
+            let response = get(&format!("{query}&without={digest}")).await?;
+            // An agent before 0.8 refuses this, as does one that lacks the known version.
+            if response.status.is_success() {
+                let upload = complete(&response.body, known);
+                return upload.ok_or_else(|| unreadable(version, "it does not match its manifest"));
+            }
+        }
+        let mut response = get(query).await?;
+        // An agent before 0.5 does not know the parameter, and has no content to leave out.
+        if self.rules_only && response.status == StatusCode::BAD_REQUEST {
+            response = get("").await?;
+        }
+        Upload::decode(&response.success()?.body).map_err(|error| unreadable(version, error))
+    }
+}
+
+fn unreadable(version: &BundleRef, error: impl std::fmt::Display) -> Failure {
+    Failure::internal(format!("cannot read version {}: {error}", version.version))
+}
+
+/// Decodes and checks a bundle that was sent without the fragments of `known`.
+fn complete(bytes: &[u8], known: &Upload) -> Option<Upload> {
+    let (header, mut rest) = bytes.split_at_checked(upload::head(&[]).len())?;
+    let length = u32::from_le_bytes(*header.last_chunk()?);
+    let envelope = Envelope::decode(rest.split_off(..length as usize)?).ok()?;
+    let manifest = Manifest::decode(&envelope.manifest).ok()?;
+    let blobs = upload::distinct(&manifest).map(|entry| {
+        let shared = known.blobs.get(&entry.digest).map(Vec::as_slice);
+        let blob = shared.or_else(|| rest.split_off(..entry.length_bytes as usize))?;
+        Some((entry.digest, blob.to_vec()))
+    });
+    Upload::new(envelope, blobs.collect::<Option<_>>()?).ok().filter(|_| rest.is_empty())
 }
 
 /// Fails if an image is invalid, which [`download`] rules out.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cairn_authoring::version::Version;
 use cairn_cli::output::{self, Format};
-use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
-use cairn_client::{Client, channel};
+use cairn_client::channel;
+use cairn_client::compare::{self, Downloads};
 use cairn_control::approval::enforcement;
 use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::{line, lockout};
@@ -101,7 +101,7 @@ pub(super) fn check_key_list(
 /// # Errors
 /// If `is_guarded`: exit code 3 if `target` breaks triggers that games use, and any comparison failure.
 pub(super) async fn check(
-    client: &Client,
+    downloads: &Downloads<'_>,
     (current, status): (&Channel, &Status),
     (target, is_staged): (&BundleRef, bool),
     is_guarded: bool,
@@ -109,12 +109,10 @@ pub(super) async fn check(
 ) -> Result<Option<Summary>, Failure> {
     let Some(baseline) = breaking::baseline(current, target, is_staged) else { return Ok(None) };
     let history = format!("`cairn history {} {}`", baseline.version, target.version);
-    let rules_only = baseline.envelope_bytes.max(target.envelope_bytes) > SMALL_ENVELOPE_BYTES;
+    let rules_only = downloads.rules_only;
     let wait = if is_guarded { ARRIVAL_TIMEOUT } else { Duration::ZERO };
-    let downloaded = tokio::try_join!(
-        compare::download(client, &baseline, rules_only),
-        download_with_retry(client, target, rules_only, wait),
-    );
+    let downloaded =
+        tokio::try_join!(downloads.get(&baseline), download_with_retry(downloads, target, wait),);
     let (old, new) = match downloaded {
         Ok(both) => both,
         Err(failure) if is_guarded => {
@@ -175,14 +173,13 @@ pub(super) async fn check(
 
 /// Downloads a version, which the agent may still be fetching.
 async fn download_with_retry(
-    client: &Client,
+    downloads: &Downloads<'_>,
     version: &BundleRef,
-    rules_only: bool,
     timeout: Duration,
 ) -> Result<Contents, Failure> {
     let deadline = Instant::now() + timeout;
     loop {
-        match compare::download(client, version, rules_only).await {
+        match downloads.get(version).await {
             Err(_) if Instant::now() < deadline => tokio::time::sleep(ARRIVAL_POLL).await,
             result => return result,
         }

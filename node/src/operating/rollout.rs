@@ -1,8 +1,12 @@
 //! `cairn rollout`: deploys a version to a channel, at once or as a staged rollout.
 
+use cairn_authoring::plan::checkout::Checkout;
+use cairn_authoring::plan::reverts::{self, New};
+use cairn_authoring::plan::served;
 use cairn_cli::flags::{ChannelArgs, ChannelSource, NodeArgs, RecordArgs, actor, non_empty};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
+use cairn_client::compare::Downloads;
 use cairn_control::command::guard::{self, Snapshot};
 use cairn_control::command::{self, Change, Goal, Planner, breaking};
 use cairn_types::channels::{Channel, Proposed};
@@ -13,6 +17,7 @@ use cairn_types::versions::Version;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
+use super::summary::REVERTS_TIMEOUT;
 use super::{kill, preflight, rollback, rollout_status};
 
 const EXAMPLES: &str = "Examples:
@@ -217,10 +222,18 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let options = (format, args.node.timeout);
     let checked = operation.current.clone();
     let is_guarded = !args.allow_breaking && breaking::is_guarded(&checked, &target, &status);
-    let check =
-        || Box::pin(preflight::check(&client, (&checked, &status), release, is_guarded, options));
-    // Only a check that can refuse the release may delay it.
+    let served = served::versions(&checked);
+    let downloads = Downloads::new(&client, served.iter().map(|one| one.version).chain([&target]));
+    let check = || {
+        Box::pin(preflight::check(&downloads, (&checked, &status), release, is_guarded, options))
+    };
+    // The comparison delays the release only if it can refuse it.
     let summary = if is_guarded { check().await? } else { None };
+    if breaking::baseline(&checked, &target, strategy.is_some()).is_some() {
+        let new = (New::Published(&target), revision.as_deref().map(Checkout::Revision));
+        let timeout = args.node.timeout.min(REVERTS_TIMEOUT);
+        reverts::find(&downloads, &checked, new, timeout).await.print();
+    }
     let wait = operation.start_wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
@@ -242,9 +255,6 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         });
         for warning in channel::earlier_rollbacks(&client, &goal.channel, &target).await {
             output::note(&format!("warning: {warning}"));
-        }
-        if let Some(summary) = &summary {
-            summary.warn_reverts(&client, &checked).await;
         }
         super::summary::print(summary, args.node.timeout).await;
     };

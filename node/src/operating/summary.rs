@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use cairn_authoring::plan::{self, reverts};
+use cairn_authoring::plan;
 use cairn_authoring::version::Version;
 use cairn_cli::output::{self, Format};
-use cairn_client::Client;
-use cairn_types::channels::Channel;
 use cairn_types::text::sanitize;
 use tokio::sync::oneshot;
 
@@ -23,19 +21,6 @@ pub(super) struct Summary {
     /// Whether the versions were downloaded without their files and data tables.
     pub(super) rules_only: bool,
     pub(super) format: Format,
-}
-
-impl Summary {
-    /// Warns about the changes that undo earlier work on the channel, whose state `before` the release is given.
-    pub(super) async fn warn_reverts(&self, client: &Client, before: &Channel) {
-        let search = reverts::find(client, before, [&self.old, &self.new], self.rules_only);
-        let lines = match tokio::time::timeout(REVERTS_TIMEOUT, search).await {
-            Ok(Ok(found)) => reverts::lines(&found),
-            Ok(Err(failure)) => vec![format!("cannot check for reverts: {}", failure.message)],
-            Err(_) => vec!["the check for reverts takes too long, and was skipped".to_owned()],
-        };
-        lines.iter().for_each(|line| output::note(&format!("warning: {}", sanitize(line))));
-    }
 }
 
 /// Prints the summary, if there is one and it is ready within [`TIMEOUT`] and `timeout`.

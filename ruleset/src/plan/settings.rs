@@ -53,6 +53,16 @@ impl Setting {
         names.into_iter().filter(|name| self.get(name) != other.get(name)).collect()
     }
 
+    /// Returns the values that can be edited separately: a row's cells by column, or else the attributes.
+    pub(super) fn fields(&self) -> BTreeMap<&str, &str> {
+        match &self.0[..] {
+            [("cells", _), pairs @ ..] => {
+                pairs.chunks_exact(2).map(|pair| (&*pair[0].1, &*pair[1].1)).collect()
+            }
+            all => all.iter().map(|(name, value)| (*name, &**value)).collect(),
+        }
+    }
+
     fn and(mut self, name: &'static str, value: Option<impl ToString>) -> Setting {
         self.0.extend(value.map(|value| (name, value.to_string())));
         self
@@ -100,8 +110,8 @@ pub fn differences(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Difference
         image.content().table(name).map(|one| Digest::of(one.bytes()))
     };
     let has_changed = |name: &str| rows(&old.0, name) != rows(&new.0, name);
-    let [old, new] =
-        [&old, &new].map(|(image, contents)| Settings::read(contents, image, at_ms, &has_changed));
+    let [old, new] = [&old, &new]
+        .map(|(image, contents)| Settings::read(contents, image, at_ms, &has_changed, None));
     let keys: BTreeSet<&Key> = old.0.keys().chain(new.0.keys()).collect();
     let changed = keys.into_iter().filter(|key| match (old.get(key), new.get(key)) {
         (Some(only), None) | (None, Some(only)) => only.get(ASPECT).is_empty(),
@@ -132,7 +142,8 @@ impl Settings {
     pub fn of(contents: &Contents, at_ms: i64, wanted: &[Difference]) -> Settings {
         let Ok(image) = Image::open(&contents.image[..]) else { return Settings::default() };
         let has_rows = |name: &str| wanted.iter().any(|one| one.key.name == name);
-        let mut all = Settings::read(contents, &image, at_ms, &has_rows).0;
+        let rows = wanted.iter().map(|one| &*one.key.part).collect();
+        let mut all = Settings::read(contents, &image, at_ms, &has_rows, Some(&rows)).0;
         Settings(wanted.iter().filter_map(|one| all.remove_entry(&one.key)).collect())
     }
 
@@ -142,12 +153,13 @@ impl Settings {
         self.0.get(key)
     }
 
-    /// `has_rows` selects the data tables to read.
+    /// `has_rows` selects the data tables to read, and `rows` their rows by key.
     fn read(
         contents: &Contents,
         image: &Image<&[u8]>,
         at_ms: i64,
         has_rows: &dyn Fn(&str) -> bool,
+        rows: Option<&BTreeSet<&str>>,
     ) -> Settings {
         let mut all = Settings::default();
         all.add_params(contents, image, at_ms);
@@ -166,14 +178,14 @@ impl Settings {
             all.add("file", file.path, "", one("content", Digest::of(file.bytes).short()));
         }
         for table in image.content().tables().filter(|table| has_rows(&table.def().name)) {
+            let name = &table.def().name;
             for row in table.rows() {
-                let cells: Vec<String> = row.cells().map(|(_, cell)| cell.to_string()).collect();
-                all.add(
-                    "table",
-                    &table.def().name,
-                    &row.key().to_string(),
-                    one("cells", cells.join(", ")),
-                );
+                let key = row.key().to_string();
+                if rows.is_none_or(|rows| rows.contains(&*key)) {
+                    let cells =
+                        row.cells().map(|(column, cell)| (column.name.clone(), cell.to_string()));
+                    all.add("table", name, &key, of_row(cells.collect()));
+                }
             }
         }
         all
@@ -356,6 +368,14 @@ fn of_timer(timer: &TimerDef) -> Setting {
         .and("missed", (timer.missed == Missed::Fire).then_some("fire"))
         .and("except", days.reduce(|all, days| format!("{all}\n{days}")))
         .and("until", timer.except.until_ms.map(short_instant))
+}
+
+/// A row has its text, and then the name and the value of each cell.
+pub(super) fn of_row(cells: Vec<(String, String)>) -> Setting {
+    let values: Vec<&str> = cells.iter().map(|(_, value)| &**value).collect();
+    let mut row = one("cells", values.join(", "));
+    row.0.extend(cells.into_iter().flat_map(|(name, value)| [("column", name), ("cell", value)]));
+    row
 }
 
 pub(super) fn one(name: &'static str, value: impl ToString) -> Setting {

@@ -1,18 +1,22 @@
 //! Finds the changes of a plan that undo a recent release, or that bring back a rolled-back value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
-use cairn_client::{Client, compare};
+use cairn_cli::output;
+use cairn_client::compare::Downloads;
 use cairn_gossip::BundleRef;
-use cairn_ruleset::contents::Contents;
-use cairn_ruleset::plan::reverts::{self, Undoes};
-use cairn_ruleset::plan::settings::{Difference, Settings, differences};
+use cairn_ruleset::plan::reverts::{self, Undoes, Undone};
+use cairn_ruleset::plan::settings::{Settings, differences};
 use cairn_types::channels::{Channel, History, Quarantined};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::text::{plural, sanitize};
 use serde::Serialize;
 
+use super::checkout::Checkout;
+use super::served;
 use crate::version::Version;
 
 /// Maximum number of rolled-back versions to compare with.
@@ -27,6 +31,9 @@ pub struct Revert {
     pub name: String,
     /// An entry's name, a row's key or an override's conditions.
     pub part: String,
+    /// The column or attribute, if the rest of the setting undoes nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    field: Option<String>,
     /// The live value and the planned one; `None` if absent.
     old: Option<String>,
     new: Option<String>,
@@ -44,6 +51,7 @@ pub struct Revert {
 impl fmt::Display for Revert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind, format!("{} {}", self.name, self.part).trim_end())?;
+        self.field.iter().try_for_each(|field| write!(f, " {field}"))?;
         match (&self.old, &self.new) {
             // Their values are digests.
             (Some(_), Some(_)) if ["rules", "file"].contains(&self.kind) => {
@@ -72,45 +80,120 @@ pub fn lines(all: &[Revert]) -> Vec<String> {
     all.iter().take(SHOWN_MAX).map(ToString::to_string).chain(more).collect()
 }
 
-/// Compares the changes from `live` to `new` with the versions of the channel that the agent retains. With
-/// `rules_only`, both lack their content. A version that the channel has had is chosen on purpose, and has none.
-///
-/// # Errors
-/// Exit code 6 if the agent is unreachable, or the agent's error, also for a version that it must retain and
-/// lacks.
+/// What is known about the work that a version undoes.
+#[derive(Default)]
+pub struct Found {
+    pub reverts: Vec<Revert>,
+    /// A warning for each live version whose commit the sources lack.
+    pub missing_commits: Vec<String>,
+    /// Says how far back the search went, unless a commit is missing.
+    pub reach: Option<String>,
+    /// The reason why `reverts` is unknown.
+    pub unchecked: Option<String>,
+}
+
+impl Found {
+    /// Returns the warnings other than `reverts`.
+    pub fn doubts(&self) -> Vec<String> {
+        let unchecked = self.unchecked.iter().map(|why| format!("cannot check for reverts: {why}"));
+        self.missing_commits.iter().cloned().chain(unchecked).collect()
+    }
+
+    pub fn print(&self) {
+        self.doubts()
+            .iter()
+            .chain(&lines(&self.reverts))
+            .for_each(|line| output::note(&format!("warning: {}", sanitize(line))));
+        self.reach.iter().for_each(|line| output::note(&sanitize(line)));
+    }
+}
+
+/// The version to check.
+#[derive(Clone, Copy)]
+pub enum New<'a> {
+    Local(&'a Version),
+    Published(&'a BundleRef),
+}
+
+/// Compares the changes from each served version to `new` with the versions of the channel that the agent
+/// retains. A version that the channel has had is chosen on purpose, so a rollback causes no request.
 pub async fn find(
-    client: &Client,
+    downloads: &Downloads<'_>,
     current: &Channel,
-    [live, new]: [&Version; 2],
-    rules_only: bool,
-) -> Result<Vec<Revert>, Failure> {
-    let mut earlier = current.line();
-    let is_known = earlier.iter().any(|one| one.digest == new.digest)
-        || current.quarantined.iter().any(|one| one.digest == new.digest);
-    if let Some(at) = earlier.iter().position(|one| one.digest == live.digest) {
-        earlier.drain(..=at);
+    (new, checkout): (New<'_>, Option<Checkout<'_>>),
+    timeout: Duration,
+) -> Found {
+    let (New::Local(Version { digest, .. }) | New::Published(BundleRef { digest, .. })) = new;
+    let (mut found, served) = (Found::default(), served::versions(current));
+    if served.first().is_none_or(|baseline| baseline.version.digest == *digest)
+        || current.line().iter().any(|one| one.digest == *digest)
+        || current.quarantined.iter().any(|one| one.digest == *digest)
+    {
+        return found;
     }
-    if is_known || earlier.is_empty() && current.quarantined.is_empty() {
-        return Ok(Vec::new());
+    let check = async {
+        let path = format!("/v1/channels/{}/history", current.channel);
+        let history: History = downloads.client.read(&path).await?;
+        for live in &served {
+            let step = history.generations.iter().find(|step| step.digest == live.version.digest);
+            if let Some(revision) = step.and_then(|step| step.authorship.revision.as_ref())
+                && checkout.is_some_and(|checkout| checkout.lacks(revision))
+            {
+                found.missing_commits.push(format!(
+                    "these rules lack commit {revision}, from which {} was built; merge it first",
+                    live.version.version
+                ));
+            }
+        }
+        search(downloads, current, &history, new).await
+    };
+    match tokio::time::timeout(timeout, Box::pin(check)).await {
+        Ok(Ok((reverts, reach))) => {
+            found.reverts = reverts;
+            found.reach = reach.filter(|_| found.missing_commits.is_empty());
+        }
+        Ok(Err(failure)) => found.unchecked = Some(failure.message),
+        Err(_) => found.unchecked = Some("it takes too long".to_owned()),
     }
-    let at_ms = super::instant(None)?;
-    let changes = differences(&live.contents, &new.contents, at_ms);
-    if changes.is_empty() {
-        return Ok(Vec::new());
+    found
+}
+
+/// Returns the reverts and the reach of the search. Fails if the agent lacks a version that it must retain.
+async fn search(
+    downloads: &Downloads<'_>,
+    current: &Channel,
+    history: &History,
+    new: New<'_>,
+) -> Result<(Vec<Revert>, Option<String>), Failure> {
+    let served: Vec<_> = served::versions(current).iter().rev().map(|one| one.version).collect();
+    let mut versions = served.clone();
+    versions.extend(current.line().into_iter().filter(|one| !served.contains(one)));
+    if versions.len() == 1 && current.quarantined.is_empty() {
+        return Ok((Vec::new(), None));
     }
-    let history: History =
-        client.read(&format!("/v1/channels/{}/history", current.channel)).await?;
+    let new = match new {
+        New::Local(version) => &version.contents,
+        New::Published(version) => &downloads.get(version).await?,
+    };
+    let (at_ms, mut changes) = (super::instant(None)?, Vec::new());
+    for live in served {
+        changes.push(differences(&downloads.get(live).await?, new, at_ms));
+    }
+    let wanted = changes.concat();
+    if wanted.is_empty() {
+        return Ok((Vec::new(), None));
+    }
     // The oldest step that names a version has released it.
     let release = |digest| history.generations.iter().rposition(|step| step.digest == digest);
-    let select = |contents: &Contents| Settings::of(contents, at_ms, &changes);
-    let mut cache = BTreeMap::from([(live.digest, select(&live.contents))]);
+    let mut cache = BTreeMap::<_, Settings>::new();
     let mut read = async |version: &BundleRef| {
         if let Some(settings) = cache.get(&version.digest) {
             return Ok(Some(settings.clone()));
         }
-        match compare::download(client, version, rules_only).await {
+        match downloads.get(version).await {
             Ok(contents) => {
-                Ok(Some(cache.entry(version.digest).or_insert(select(&contents)).clone()))
+                let settings = Settings::of(&contents, at_ms, &wanted);
+                Ok(Some(cache.entry(version.digest).or_insert(settings).clone()))
             }
             // Retention may have deleted any other version.
             Err(failure) if failure.exit == Exit::Usage && !current.versions.contains(version) => {
@@ -119,8 +202,8 @@ pub async fn find(
             Err(failure) => Err(failure),
         }
     };
-    let (mut releases, mut line) = (vec![(live.digest, &live.contents.version)], Vec::new());
-    for version in earlier {
+    let (mut releases, mut line) = (Vec::new(), Vec::new());
+    for version in versions {
         if let Some(settings) = read(version).await? {
             releases.push((version.digest, &version.version));
             line.push(settings);
@@ -142,9 +225,9 @@ pub async fn find(
         quarantined.push(entry);
         rolled_back.push((settings, replaced));
     }
-    let revert = |(change, undoes): (&Difference, Undoes)| {
+    let revert = |live: usize, Undone { change, field, undoes }| {
         let ((digest, version), rollback) = match undoes {
-            Undoes::Release(at) => (releases[at], None),
+            Undoes::Release(at) => (releases[live + at], None),
             Undoes::Rollback(at) => {
                 let Quarantined { digest, version, reason, .. } = quarantined[at];
                 ((*digest, version), Some(reason))
@@ -159,6 +242,7 @@ pub async fn find(
             kind: change.key.kind,
             name: change.key.name.clone(),
             part: change.key.part.clone(),
+            field,
             old,
             new,
             version: version.clone(),
@@ -168,5 +252,18 @@ pub async fn find(
             reason: rollback.or(step.map(|step| &step.reason)).cloned(),
         }
     };
-    Ok(reverts::find(&changes, &line, &rolled_back).into_iter().map(revert).collect())
+    let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
+    for (live, changes) in changes.iter().enumerate() {
+        let mut undone =
+            reverts::find(changes, line.get(live + 1..).unwrap_or_default(), &rolled_back);
+        undone.retain(|one| seen.insert((one.change.key.clone(), one.field.clone())));
+        all.extend(undone.into_iter().map(|one| revert(live, one)));
+    }
+    let reach = releases.last().map(|(_, oldest)| {
+        format!(
+            "checked for undone work in {}, back to {oldest}",
+            plural(releases.len(), "release")
+        )
+    });
+    Ok((all, reach))
 }

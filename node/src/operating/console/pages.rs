@@ -10,9 +10,11 @@ use axum::http::header::{COOKIE, LOCATION, SET_COOKIE};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
-use cairn_authoring::plan::{self, reverts};
+use cairn_authoring::plan::checkout::Checkout;
+use cairn_authoring::plan::reverts::{self, Found, New};
+use cairn_authoring::plan::{self, served};
 use cairn_authoring::version::Version;
-use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
+use cairn_client::compare::{self, Downloads, SMALL_ENVELOPE_BYTES};
 use cairn_client::{Client, channel, escape};
 use cairn_console::actions::Action;
 use cairn_console::arguments::{Fields, form_args};
@@ -22,7 +24,6 @@ use cairn_console::poller::{CachedView, ChannelQuery, Poller};
 use cairn_console::site::{self, Site, error_page, security_headers};
 use cairn_console::view::View;
 use cairn_control::command::guard::Snapshot;
-use cairn_gossip::BundleRef;
 use cairn_types::channels::{Channel, History};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
@@ -223,14 +224,12 @@ impl Console {
             }
             _ => {
                 let live = current.version.as_ref().zip(target).filter(|(live, new)| live != new);
-                let changes =
-                    live.map(|(live, new)| self.render_changes(&view.channel, live, new, PREVIEW));
+                let changes = target.map(|new| self.render_served(&current, new));
                 let released = live.filter(|_| action == Action::Release);
                 let preview = released.map(|(_, new)| self.render_preview(&current, new));
-                let warnings = target
-                    .filter(|_| action == Action::Release)
-                    .map(|new| self.warnings(&current, new));
-                let reverts = released.map(|(_, new)| self.reverts(&current, new));
+                let release = target.filter(|_| action == Action::Release);
+                let warnings = release.map(|new| self.warnings(&current, new));
+                let reverts = release.map(|new| self.reverts(&current, new));
                 let authorship = target.map(|version| self.authorship(view, action, version));
                 let (authorship, changes, preview, warnings, reverts) = tokio::join!(
                     OptionFuture::from(authorship),
@@ -245,10 +244,14 @@ impl Console {
                         .with_kills(&kill::read(&self.client, Some(&current.channel)).await?);
                 }
                 let entry = current.quarantined.iter().find(|entry| Some(&entry.version) == target);
-                let mut warnings = warnings.unwrap_or_default();
-                let reverts = reverts.transpose().unwrap_or_else(|failure| {
-                    warnings.push(format!("cannot check for reverts: {}", failure.message));
-                    None
+                let found = reverts.unwrap_or_default();
+                let rollout = release.and_then(|_| served::rollout_notice(&current));
+                let warnings =
+                    [Vec::from_iter(rollout), warnings.unwrap_or_default(), found.doubts()]
+                        .concat();
+                let changes = changes.flatten().map(|changes| html! {
+                    (changes)
+                    @if let Some(reach) = &found.reach { p class="soft" { (cairn_console::parts::sentence(reach)) } }
                 });
                 let form = Form {
                     action,
@@ -256,7 +259,7 @@ impl Console {
                     current: &current,
                     snapshot: &snapshot,
                     warnings,
-                    reverts: reverts.unwrap_or_default(),
+                    reverts: reverts::lines(&found.reverts),
                     fields: &fields,
                     token: self.session.issue(action, &view.channel, snapshot.clone()),
                     quarantined: entry,
@@ -296,20 +299,34 @@ impl Console {
     }
 
     /// Describes the changes in `target` that undo earlier work on the channel.
-    async fn reverts(&self, current: &Channel, target: &str) -> Result<Vec<String>, Failure> {
-        let Some(live) = current.versions.first() else { return Ok(Vec::new()) };
-        let search = async {
-            let new = channel::find_version(&self.client, current, target).await?;
-            let rules_only = live.envelope_bytes.max(new.envelope_bytes) > SMALL_ENVELOPE_BYTES;
-            let download = async |version: &BundleRef| {
-                let contents = compare::download(&self.client, version, rules_only).await?;
-                Ok::<_, Failure>(Version { label: String::new(), digest: version.digest, contents })
-            };
-            let (live, new) = tokio::try_join!(download(live), download(&new))?;
-            reverts::find(&self.client, current, [&live, &new], rules_only).await
+    async fn reverts(&self, current: &Channel, target: &str) -> Found {
+        let client = self.client.with_timeout(REVERTS_TIMEOUT);
+        let (new, published) = match channel::find_described(&client, &current.channel, target)
+            .await
+        {
+            Ok(found) => found,
+            Err(failure) => return Found { unchecked: Some(failure.message), ..Found::default() },
         };
-        let found = tokio::time::timeout(REVERTS_TIMEOUT, search).await;
-        Ok(reverts::lines(&found.map_err(|_| Failure::new(Exit::Timeout, "it takes too long"))??))
+        let served = served::versions(current);
+        let downloads = Downloads::new(&client, served.iter().map(|one| one.version).chain([&new]));
+        let checkout = published.authorship.revision.as_deref().map(Checkout::Revision);
+        reverts::find(&downloads, current, (New::Published(&new), checkout), REVERTS_TIMEOUT).await
+    }
+
+    /// Renders the changes for each group of hosts that does not have `new`, if there is one.
+    async fn render_served(&self, current: &Channel, new: &str) -> Option<Markup> {
+        let mut all = served::versions(current);
+        all.retain(|one| one.version.version != new);
+        let changes: Vec<_> = all
+            .iter()
+            .map(|one| self.render_changes(&current.channel, &one.version.version, new, PREVIEW))
+            .collect();
+        let changes = futures::future::join_all(changes).await;
+        let markup = html! { @for (one, changes) in all.iter().zip(changes) {
+            @if let Some(heading) = &one.heading { h3 { (heading) } }
+            (changes)
+        } };
+        (!all.is_empty()).then_some(markup)
     }
 
     /// Renders a version's decisions on recent game inputs, or the error.

@@ -89,6 +89,7 @@ fn plan_and_rollout_name_reverted_releases_and_rolled_back_values() {
     let stale = ["chest", "chest", "spawns", "spawns", "night"]
         .map(|name| json!([name, "1.0.1", "alice", false]));
     assert_eq!(reverts(&cli, "bob"), stale);
+    cli.run("plan bob").prints(&["in 2 releases, back to 1.0.0"]);
     contains(
         &release(&cli, "bob", "1.0.2"),
         &["warning: param spawns: 6 → 3 reverts 1.0.1 by alice: “tuning”"],
@@ -104,6 +105,42 @@ fn plan_and_rollout_name_reverted_releases_and_rolled_back_values() {
     cli.run("plan alice")
         .prints(&["6 → 60 brings back 1.0.3 by alice, which was rolled back: “crashes”"]);
     assert!(!cli.run("rollout 1.0.0 --reason deliberate").exits(0).text().contains("revert"));
+    check_reviews_during_a_rollout(home, &cli);
+}
+
+/// The only host becomes a canary of Alice's commit, so nothing changes for it.
+fn check_reviews_during_a_rollout(home: &Path, cli: &Cli) {
+    let git = cli.program("git").env("GIT_CONFIG_GLOBAL", "/dev/null");
+    git.ok("init");
+    git.ok("add alice");
+    for _ in 0..2 {
+        git.ok("-c user.name=a -c user.email=a@example.com commit --allow-empty -m x");
+    }
+    let commit = git.ok("rev-parse HEAD");
+    cli.ok(&format!("publish alice --version 1.1.0 --revision {}", commit.trim()));
+    cli.ok("rollout 1.1.0 --steps 50%,100% --manual --reason canary");
+    let shown =
+        ["the rollout of 1.1.0", "hosts, which have 1.0.0", "spawns", "canaries, which have 1.1.0"];
+    let plan = cli.run("plan alice").exits(0).text();
+    contains(&plan, &shown);
+    assert!(!plan.contains("lack commit"), "{plan}");
+    let plan = cli.exits(3, "plan alice --max-odds-change 1.1x -o json");
+    let plan: Value = serde_json::from_str(&plan).unwrap();
+    assert_eq!(plan["changed"], 0);
+    assert_eq!(plan["rollout"][0]["odds_over_limit"][0]["item"], "coin");
+
+    git.ok("update-ref HEAD HEAD~");
+    cli.run("plan alice").prints(&["lack commit"]);
+    assert!(!cli.run("plan bob").text().contains("lack commit"), "Git does not track it");
+    let commit = git.ok("rev-parse HEAD");
+    cli.ok(&format!("publish alice --version 1.1.1 --revision {}", commit.trim()));
+    let console = cli.spawn("console --port 0 --rules alice");
+    let browser = Browser::open(&console);
+    for page in ["/edit/plan?channel=hunt/prod", "/do/release?channel=hunt/prod&version=1.1.1"] {
+        contains(&browser.get(page), &[&shown[..], &["lack commit"]].concat());
+    }
+    let said = cli.run("rollout 1.1.1 --reason all").exits(0).text();
+    contains(said.split_once("this ends the staged rollout").unwrap().0, &["lack commit"]);
 }
 
 #[test]

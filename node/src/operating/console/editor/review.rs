@@ -4,10 +4,13 @@ use axum::extract::Form as Sent;
 use axum::http::{StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Response};
 use cairn_authoring::draft::Draft;
-use cairn_authoring::plan::reverts::{self, Revert};
+use cairn_authoring::plan::checkout::Checkout;
+use cairn_authoring::plan::reverts::{self, Found, New, Revert};
+use cairn_authoring::plan::served;
 use cairn_authoring::version::Version;
 use cairn_authoring::{build, compile, local, plan};
-use cairn_client::{directive, escape, keys};
+use cairn_client::compare::Downloads;
+use cairn_client::{channel, directive, escape, keys};
 use cairn_console::arguments::Fields;
 use cairn_console::editor::pages;
 use cairn_ruleset::lang::Options;
@@ -56,12 +59,13 @@ pub(super) async fn submit(
 struct Baseline {
     /// The rule set's channels, the selected one first.
     channels: Vec<String>,
-    version: Option<Version>,
+    /// Each has a heading during a rollout.
+    versions: Vec<(Option<String>, Version)>,
+    /// Names the running rollout.
+    rollout: Option<String>,
     published: Vec<String>,
     /// The changes that undo earlier work on the selected channel.
-    reverts: Vec<Revert>,
-    /// The reason why they are unknown.
-    unchecked: Option<String>,
+    found: Found,
 }
 
 impl Editor {
@@ -70,7 +74,8 @@ impl Editor {
     }
 
     /// The token that confirms exactly these reverts, or that they are unknown. `None` if there are none.
-    fn confirmation(&self, Baseline { reverts, unchecked, .. }: &Baseline) -> Option<String> {
+    fn confirmation(&self, baseline: &Baseline) -> Option<String> {
+        let Found { reverts, unchecked, .. } = &baseline.found;
         let all: Vec<String> = reverts.iter().map(ToString::to_string).collect();
         (!all.is_empty() || unchecked.is_some())
             .then(|| self.session.derive_token(&["confirm", &all.join("\n")]))
@@ -96,26 +101,25 @@ impl Editor {
                 .clone()
                 .map(|sources| compile::check_at(rules, sources, Options::default()));
             let version = compiled.and_then(|compiled| Version::compiled(rules, compiled).ok());
-            return Ok(Baseline { version, ..Baseline::default() });
+            let versions = version.into_iter().map(|version| (None, version)).collect();
+            return Ok(Baseline { versions, ..Baseline::default() });
         }
         let channels = self.channels(&new.contents.ruleset, query).await?;
         let Some(name) = channels.first() else { return Ok(Baseline::default()) };
-        let (mut reverts, mut unchecked, live) = (Vec::new(), None, self.live(name).await?);
-        if let Some((current, live)) = &live {
-            let search = reverts::find(&self.client, current, [live, new], false);
-            match tokio::time::timeout(REVERTS_TIMEOUT, search).await {
-                Ok(Ok(found)) => reverts = found,
-                Ok(Err(failure)) => unchecked = Some(failure.message),
-                Err(_) => unchecked = Some("it takes too long".to_owned()),
-            }
+        let current = channel::read(&self.client, name).await?;
+        let (downloads, mut versions) = (Downloads::new(&self.client, []), Vec::new());
+        for one in served::versions(&current) {
+            versions.push((one.heading.clone(), one.download(&downloads).await?));
         }
+        let sources = (New::Local(new), Some(Checkout::Path(&self.workspace.rules)));
+        let found = reverts::find(&downloads, &current, sources, REVERTS_TIMEOUT).await;
         let known: Versions =
             self.client.read(&format!("/v1/versions?channel={}", escape(name))).await?;
         Ok(Baseline {
             channels,
-            version: live.map(|(_, version)| version),
-            reverts,
-            unchecked,
+            versions,
+            rollout: served::rollout_notice(&current),
+            found,
             published: known.versions.into_iter().map(|one| one.version).collect(),
         })
     }
@@ -126,33 +130,39 @@ impl Editor {
             (self.publish_token(&draft), draft.warnings(), draft.compiled.cases.len());
         let new = Version::compiled(&self.workspace.rules, draft.compiled)?;
         let baseline = Handle::current().block_on(self.baseline(&new, query));
-        let old = baseline.as_ref().ok().and_then(|baseline| baseline.version.as_ref());
-        let changes = old.map(|old| plan::markup(old, &new)).transpose()?;
+        let olds = baseline.as_ref().map_or(&[][..], |baseline| &baseline.versions);
+        let changes = html! { @for (heading, old) in olds {
+            @if let Some(heading) = heading { h3 { (heading) } }
+            (plan::markup(old, &new)?)
+        } };
         let body = html! {
             @if let Some(error) = error { (pages::alert("Publishing failed:", error)) }
             @else if query.contains_key("saved") { (self.saved) }
+            @if let Ok(Baseline { rollout: Some(notice), .. }) = &baseline { p id="rollout" class="notice look" { "Warning: " (notice) } }
             p { "The rules have no errors" @if cases > 0 { ", and pass " (plural(cases, "test case")) "." } @else { ". They have no tests." } }
             @if !warnings.is_empty() { details class="notice look" open { summary { "Warnings" } pre { (warnings) } } }
             @match &baseline {
                 Err(failure) => { (pages::alert("Cannot compare with the live version:", failure)) }
                 Ok(_) if self.workspace.is_watched => {
-                    @if let Some(changes) = &changes { section id="changes" { h2 { "Changes of the last save" } (changes) } }
+                    @if !olds.is_empty() { section id="changes" { h2 { "Changes of the last save" } (changes) } }
                     p { code { "cairn dev" } " publishes and rolls out every saved change. " a href="/" { "Show the fleet" } }
                 }
                 Ok(baseline) => {
-                    @let Baseline { channels, published, reverts, unchecked, .. } = baseline;
+                    @let Baseline { channels, published, found: Found { reverts, missing_commits, reach, unchecked }, .. } = baseline;
+                    @for warning in missing_commits { p class="notice act" { "Warning: " (warning) } }
                     @if let Some(reason) = unchecked { p class="notice look" { "This may undo earlier changes. The check failed: " (reason) } }
                     @if !reverts.is_empty() { (reverts_notice(reverts)) }
                     section id="changes" {
                         h2 { "Changes" }
                         p class="soft" {
-                            @if let Some((old, name)) = old.zip(channels.first()) { "Compared with " (old.label) ", which is live on " (name) ". Times that end in Z are in UTC." }
+                            @if let Some(((_, old), name)) = olds.first().zip(channels.first()) { "Compared with " (old.label) ", which is live on " (name) ". Times that end in Z are in UTC." }
                             @else { "There is no live version to compare with." }
                             @for name in channels.iter().skip(1) {
                                 " " a href=(format!("/edit/plan?channel={}", escape(name))) { "Switch to " (name) }
                             }
                         }
-                        @if let Some(changes) = &changes { (changes) }
+                        (changes)
+                        @if let Some(reach) = reach { p class="soft" { (cairn_console::parts::sentence(reach)) } }
                     }
                     @let version = sent.get("version").cloned().unwrap_or_else(|| next_version(published));
                     (pages::publish_form(&token, &version, field(sent, "revision"), self.confirmation(baseline).as_deref()))
