@@ -2,6 +2,7 @@
 
 pub mod checkout;
 pub mod odds;
+pub mod remarks;
 pub mod reverts;
 pub mod served;
 mod text;
@@ -26,6 +27,7 @@ use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
 
 use self::checkout::Checkout;
+use self::remarks::Fleet;
 use self::reverts::{Found, New, Revert};
 use super::version::Version;
 use crate::diagnostics;
@@ -75,6 +77,8 @@ struct Report<'a> {
     /// Only in a comparison with the live version.
     #[serde(skip_serializing_if = "<[Revert]>::is_empty")]
     reverts: &'a [Revert],
+    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    remarks: &'a [String],
     /// Only with `--max-odds-change`.
     #[serde(flatten)]
     odds: Option<&'a odds::Check>,
@@ -107,6 +111,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
     };
     let (mut found, mut groups) = (Found::default(), Vec::new());
+    let mut fleet = Fleet::default();
     if args.second.is_none() {
         let client = args.node.client()?;
         let downloads = Downloads::new(&client, []);
@@ -116,6 +121,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         };
         match current.await {
             Ok(current) => {
+                fleet = remarks::fleet(&client, &current.channel).await;
                 groups =
                     rollout_groups(&downloads, &current, args.max_odds_change.is_some()).await?;
                 let new = (
@@ -128,7 +134,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
     }
     let options = (args.full, args.max_odds_change, &found.reverts[..]);
-    let exit = print((&old, &groups), &new, at_ms, options, format)?;
+    let exit = print((&old, &groups), &new, &fleet, at_ms, options, format)?;
     found.print();
     Ok(exit)
 }
@@ -172,7 +178,7 @@ pub fn between(
     full: bool,
     format: Format,
 ) -> Result<Exit, Failure> {
-    print((old, &[]), new, at_ms, (full, None, &[]), format)
+    print((old, &[]), new, &Fleet::default(), at_ms, (full, None, &[]), format)
 }
 
 /// The plan for the hosts that have `old`.
@@ -187,6 +193,7 @@ struct Part<'a> {
 fn print(
     (old, groups): (&Version, &[(String, Version)]),
     new: &Version,
+    fleet: &Fleet,
     at_ms: i64,
     (full, odds_max, reverts): (bool, Option<Factor>, &[Revert]),
     format: Format,
@@ -202,6 +209,7 @@ fn print(
         let check = odds_max.map(|max| odds::Check::new([old, new], &comparison, at_ms, max));
         parts.push(Part { heading, old, comparison, check });
     }
+    let remarks = remarks::remarks(&parts[0].old.contents, &new.contents, fleet, at_ms);
     let extent = if full { Extent::Full } else { Extent::Brief };
     if format == Format::Json {
         let report = |at: usize| {
@@ -218,12 +226,13 @@ fn print(
                 changes: Changes(comparison, extent),
                 summary: comparison.summary(),
                 reverts: &[],
+                remarks: &[],
                 odds: check.as_ref(),
                 rollout: Vec::new(),
             }
         };
         let rollout = (0..groups.len()).map(report).collect();
-        let report = Report { old: &old.label, reverts, rollout, ..report(own) };
+        let report = Report { old: &old.label, reverts, remarks: &remarks, rollout, ..report(own) };
         let mut out = output::Stream::default();
         let written = serde_json::to_writer(&mut out, &report).map_err(io::Error::from);
         let written = written.and_then(|()| writeln!(out));
@@ -244,6 +253,7 @@ fn print(
         }
         check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&sanitize(&line)));
     }
+    remarks.iter().for_each(|remark| output::note(&format!("remark: {}", sanitize(remark))));
     let passed = match odds_max {
         Some(_) => {
             parts.iter().flat_map(|one| &one.check).all(|one| one.odds_over_limit.is_empty())

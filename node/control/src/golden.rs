@@ -306,6 +306,13 @@ fn report_with_games_that_lack_something() {
 }
 
 #[test]
+fn report_with_zones_of_games() {
+    let report = Report { level: 7, game_zones: vec!["eu".into()], ..Report::default() };
+    let bytes = golden("report-zones.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
 fn report_with_disagreements() {
     use crate::report::settings::{Fingerprints, Setting, Subject};
     let (webhook, gate) = (Setting::Webhook("ops".into()), Setting::Gate("errors".into()));

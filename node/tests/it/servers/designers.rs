@@ -5,6 +5,7 @@ use std::path::Path;
 
 use cairn_harness::blocking::Cli;
 use cairn_harness::files::{copy, folder};
+use cairn_harness::http::Request;
 use cairn_harness::slot;
 use serde_json::{Value, json};
 
@@ -266,4 +267,28 @@ fn tests_of_the_starter_and_the_example_accept_any_default() {
             cli.ok(&["test", name]);
         }
     }
+}
+
+#[test]
+fn plan_and_review_remark_on_what_cannot_take_effect() {
+    let _slot = slot::take();
+    let home = folder(&[("bob/a.rules.hcl", RULES)]);
+    let server = Server::agent(home.path(), &solo(home.path(), "hunt/prod"));
+    let cli = server.cli.dir(home.path());
+    release(&cli, "bob", "1.0.0");
+    assert!(!cli.run("plan bob").exits(0).text().contains("remark"));
+    cli.ok("kill --param spawns --reason crashes");
+    cli.run("plan bob").exits(0).prints(&["remark: a kill switch"]);
+
+    edit(
+        home.path(),
+        "bob",
+        &[("during = night", "during = night\nzone = \"eu\""), ("coin", "cion")],
+    );
+    let remarks = ["unkill --param spawns", "the zone `eu`", "did you mean `coin`"];
+    contains(&cli.exits(3, "plan bob -o json"), &remarks);
+    let console = cli.spawn("console --port 0 --rules bob");
+    contains(&Browser::open(&console).get("/edit/plan?channel=hunt/prod"), &remarks);
+    Request::new(&server.api, "GET /v1/params?zone=eu").returns(200);
+    assert!(!cli.exits(3, "plan bob -o json").contains("the zone `eu`"), "a game has it");
 }

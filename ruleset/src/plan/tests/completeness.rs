@@ -23,8 +23,8 @@ timer "night" {
   <|jitter = "3h">
   <|except = ["2026-12-02"]|until = "2026-12-03 00:00">
 }
-param "gold" {;type = int;default = <120|900>;override {;WHEN;value = <1|2>;};override {;zone = "us";value = <3|4>;};}
-param "rate" {;type = decimal;default = <1.0|1.000001>;override {;WHEN;value = <2.0|3.0>;};}
+param "gold" {;type = int;range = [0, 999];default = <120|900>;override {;WHEN;value = <1|2>;};override {;zone = "us";value = <3|4>;};}
+param "rate" {;type = decimal;range = [0.0, 9.0];default = <1.0|1.000001>;override {;WHEN;value = <2.0|3.0>;};}
 param "level" {;type = mode;default = "<easy|hard>";override {;WHEN;value = "<easy|hard>";};}
 param "motd" {;type = text;default = "<Hi|Hi |hi>";override {;WHEN;value = "<a|b>";};}
 param "<gifts|prizes>" {;type = list(int);default = [<1, 2|2, 1|>];override {;WHEN;value = [<3|3, 3>];};}
@@ -80,7 +80,9 @@ fn reads(folder: &Folder) -> BTreeMap<String, Vec<String>> {
             }
         }
     }
-    times().for_each(|now_ms| read("night", image.timer_active(0, now_ms).to_string()));
+    let night = image.timers().next().unwrap();
+    times()
+        .for_each(|now| read("night", crate::schedule::active_at("shop", &night, now).to_string()));
     for row in image.content().table("weapons").unwrap().rows() {
         let key = row.get("id").unwrap().text().unwrap();
         for (column, cell) in row.cells() {

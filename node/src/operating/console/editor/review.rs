@@ -5,6 +5,7 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Response};
 use cairn_authoring::draft::Draft;
 use cairn_authoring::plan::checkout::Checkout;
+use cairn_authoring::plan::remarks::{self, Fleet};
 use cairn_authoring::plan::reverts::{self, Found, New, Revert};
 use cairn_authoring::plan::served;
 use cairn_authoring::version::Version;
@@ -66,6 +67,7 @@ struct Baseline {
     published: Vec<String>,
     /// The changes that undo earlier work on the selected channel.
     found: Found,
+    fleet: Fleet,
 }
 
 impl Editor {
@@ -116,6 +118,7 @@ impl Editor {
         let known: Versions =
             self.client.read(&format!("/v1/versions?channel={}", escape(name))).await?;
         Ok(Baseline {
+            fleet: remarks::fleet(&self.client, name).await,
             channels,
             versions,
             rollout: served::rollout_notice(&current),
@@ -141,6 +144,11 @@ impl Editor {
             @if let Ok(Baseline { rollout: Some(notice), .. }) = &baseline { p id="rollout" class="notice look" { "Warning: " (notice) } }
             p { "The rules have no errors" @if cases > 0 { ", and pass " (plural(cases, "test case")) "." } @else { ". They have no tests." } }
             @if !warnings.is_empty() { details class="notice look" open { summary { "Warnings" } pre { (warnings) } } }
+            @if let (Ok(Baseline { fleet, .. }), [(_, old), ..]) = (&baseline, olds) {
+                @for remark in remarks::remarks(&old.contents, &new.contents, fleet, plan::instant(None)?) {
+                    p class="notice" { "Remark: " (remark) }
+                }
+            }
             @match &baseline {
                 Err(failure) => { (pages::alert("Cannot compare with the live version:", failure)) }
                 Ok(_) if self.workspace.is_watched => {
