@@ -91,7 +91,7 @@ fn every_page_stays_on_the_channel_of_its_tab() {
             queue.extend(check(&browser.get(&url), "tiny/staging"));
         }
     }
-    let pages = ["/changes", "/pending", "/do/rollback", "/edit/calendar", "override=new"];
+    let pages = ["/changes", "/pending", "/do/back", "/edit/calendar", "override=new"];
     contains(&format!("{seen:?}"), &pages);
     assert!(!browser.get(form).contains("Live in"));
     contains(&browser.get("/edit/param/coins?channel=tiny/prod"), &["Live in 1.0.0: 3."]);
