@@ -5,7 +5,6 @@ use std::time::Duration;
 use cairn_authoring::version::Version;
 use cairn_authoring::{compile, plan};
 use cairn_client::channel;
-use cairn_console::arguments::Fields;
 use cairn_console::editor::Context;
 use cairn_ruleset::calendar::TimeZone;
 use cairn_ruleset::contents::Contents;
@@ -44,17 +43,13 @@ impl Editor {
     }
 
     /// Returns the rule set's channels, the selected one first.
-    pub(super) async fn channels(
-        &self,
-        ruleset: &str,
-        query: &Fields,
-    ) -> Result<Vec<String>, Failure> {
+    pub(super) async fn channels(&self, ruleset: &str) -> Result<Vec<String>, Failure> {
         let status = channel::loaded_status(&self.client).await?;
         let mut names = status.fleet_channels();
         names.extend(self.channel.as_deref());
         names.retain(|name| name.split('/').next() == Some(ruleset));
         let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
-        names.sort_by_key(|name| Some(name) != query.get("channel").or(self.channel.as_ref()));
+        names.sort_by_key(|name| Some(name) != self.channel.as_ref());
         Ok(names)
     }
 
@@ -67,13 +62,9 @@ impl Editor {
     }
 
     /// Like [`Editor::live`], for the selected channel of a rule set.
-    pub(super) fn selected(
-        &self,
-        ruleset: &str,
-        query: &Fields,
-    ) -> Result<Option<(Channel, Version)>, Failure> {
+    pub(super) fn selected(&self, ruleset: &str) -> Result<Option<(Channel, Version)>, Failure> {
         let read = async {
-            match self.channels(ruleset, query).await?.first() {
+            match self.channels(ruleset).await?.first() {
                 Some(name) => self.live(name).await,
                 None => Ok(None),
             }
@@ -97,7 +88,7 @@ impl Editor {
                 timer.and_then(|name| occurrences(&saved, name, now_ms)).unwrap_or_default();
             // `cairn dev` makes every saved change live.
             if !self.workspace.is_watched
-                && let Some((_, live)) = self.selected(&saved.ruleset, &Fields::new())?
+                && let Some((_, live)) = self.selected(&saved.ruleset)?
             {
                 context.differences = differences(&live.contents, &saved, now_ms);
                 context.live = live.label;

@@ -48,8 +48,8 @@ pub(super) async fn submit(
                 .hint("nothing was published; review the new plan"));
         }
         editor
-            .check_confirmed(&query, &sent)
-            .and_then(|()| editor.publish(draft, &query, &sent))
+            .check_confirmed(&sent)
+            .and_then(|()| editor.publish(draft, &sent))
             .or_else(|failure| editor.review(&query, &sent, Some(&failure)))
     })
     .await
@@ -84,9 +84,9 @@ impl Editor {
     }
 
     /// Rejects reverts that were not confirmed. A colleague may have released since the plan was shown.
-    fn check_confirmed(&self, query: &Fields, sent: &Fields) -> Result<(), Failure> {
+    fn check_confirmed(&self, sent: &Fields) -> Result<(), Failure> {
         let new = self.compile(&self.read()?)?;
-        let baseline = Handle::current().block_on(self.baseline(&new, query))?;
+        let baseline = Handle::current().block_on(self.baseline(&new))?;
         if self.confirmation(&baseline).is_some_and(|token| token != field(sent, "confirm")) {
             return Err(Failure::new(Exit::Conflict, "these rules may undo earlier changes").hint(
                 "nothing was published; take over the live values, or confirm the list below",
@@ -95,7 +95,7 @@ impl Editor {
         Ok(())
     }
 
-    async fn baseline(&self, new: &Version, query: &Fields) -> Result<Baseline, Failure> {
+    async fn baseline(&self, new: &Version) -> Result<Baseline, Failure> {
         if self.workspace.is_watched {
             let rules = &self.workspace.rules;
             let compiled = self
@@ -106,7 +106,7 @@ impl Editor {
             let versions = version.into_iter().map(|version| (None, version)).collect();
             return Ok(Baseline { versions, ..Baseline::default() });
         }
-        let channels = self.channels(&new.contents.ruleset, query).await?;
+        let channels = self.channels(&new.contents.ruleset).await?;
         let Some(name) = channels.first() else { return Ok(Baseline::default()) };
         let current = channel::read(&self.client, name).await?;
         let (downloads, mut versions) = (Downloads::new(&self.client, []), Vec::new());
@@ -132,7 +132,7 @@ impl Editor {
         let (token, warnings, cases) =
             (self.publish_token(&draft), draft.warnings(), draft.compiled.cases.len());
         let new = Version::compiled(&self.workspace.rules, draft.compiled)?;
-        let baseline = Handle::current().block_on(self.baseline(&new, query));
+        let baseline = Handle::current().block_on(self.baseline(&new));
         let olds = baseline.as_ref().map_or(&[][..], |baseline| &baseline.versions);
         let changes = html! { @for (heading, old) in olds {
             @if let Some(heading) = heading { h3 { (heading) } }
@@ -181,7 +181,7 @@ impl Editor {
         Ok((error.map_or(StatusCode::OK, status), Html(pages::page(title, &body))).into_response())
     }
 
-    fn publish(&self, draft: Draft, query: &Fields, sent: &Fields) -> Page {
+    fn publish(&self, draft: Draft, sent: &Fields) -> Page {
         let version = field(sent, "version");
         build::check_version(version)?;
         let key = keys::signing_key(
@@ -195,7 +195,7 @@ impl Editor {
         let stored =
             runtime.block_on(publish::upload(&self.client, &built.manifest, built.blobs, &key))?;
         let warning = runtime.block_on(publish::concerning(&self.client, &stored.ruleset, warning));
-        let channels = runtime.block_on(self.channels(&stored.ruleset, query)).unwrap_or_default();
+        let channels = runtime.block_on(self.channels(&stored.ruleset)).unwrap_or_default();
         let body = html! {
             p class="notice well" role="status" {
                 "✓ Signed with your key, digest " code { (stored.digest.short()) }

@@ -34,9 +34,7 @@ impl Editor {
         let sources = self.read()?;
         let mut blocks = sources.iter().flat_map(|file| scan_blocks(&file.text));
         let live = match blocks.find(|block| block.kind == "ruleset") {
-            Some(block) if field(query, "rules") != "saved" => {
-                self.selected(&block.label, query)?
-            }
+            Some(block) if field(query, "rules") != "saved" => self.selected(&block.label)?,
             _ => None,
         };
         let Some((current, version)) = live else {
