@@ -106,11 +106,11 @@ fn plan_and_rollout_name_reverted_releases_and_rolled_back_values() {
     cli.run("plan alice")
         .prints(&["6 → 60 brings back 1.0.3 by alice, which was rolled back: “crashes”"]);
     assert!(!cli.run("rollout 1.0.0 --reason deliberate").exits(0).text().contains("revert"));
-    check_reviews_during_a_rollout(home, &cli);
+    check_reviews_during_a_rollout(&cli);
 }
 
 /// The only host becomes a canary of Alice's commit, so nothing changes for it.
-fn check_reviews_during_a_rollout(home: &Path, cli: &Cli) {
+fn check_reviews_during_a_rollout(cli: &Cli) {
     let git = cli.program("git").env("GIT_CONFIG_GLOBAL", "/dev/null");
     git.ok("init");
     git.ok("add alice");
