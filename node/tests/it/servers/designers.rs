@@ -180,6 +180,23 @@ fn console_requires_confirmation_and_adopts_every_live_value() {
     contains(&browser.get(player), &["<strong>6</strong>", "a kill switch disables it"]);
     contains(&browser.get("/edit/calendar"), &["param.spawns = 4 during night", "<svg"]);
     contains(&browser.get("/edit/odds.csv?table=chest"), &["hunt,1.0.1,chest,gem,0.125,"]);
+
+    // Restoring a release's values keeps the later changes.
+    browser.fill("/edit/timer/night", "zone=Asia/Tokyo").returns(303);
+    contains(&browser.get("/edit/history"), &["weight 5", "weight 7", "Open chest to remove it"]);
+    for _ in ["weight", "default", "cron"] {
+        let page = browser.get("/edit/history");
+        let link = page.split_once("\">Restore ").unwrap().0.rsplit('"').next().unwrap();
+        let url = link.replace("&amp;", "&");
+        browser.fill(&url, url.split_once('?').unwrap().1).returns(303);
+    }
+    assert!(!browser.get("/edit/history").contains("\">Restore "));
+    let text = fs::read_to_string(home.path().join("bob/a.rules.hcl")).unwrap();
+    contains(&text, &["weight = 5", "= 3", "0 20", "Asia/Tokyo", "Welcome", "gem"]);
+
+    edit(home.path(), "bob", &[("= 9", "= 8")]);
+    contains(&cli.exits(3, "plan bob"), &["first at Wed 2999-01-09 20:00 +09:00 (Asia/Tokyo)"]);
+    contains(&cli.exits(3, "plan bob -o json"), &["first at 2999-01-09T11:00:00Z"]);
 }
 
 #[test]
