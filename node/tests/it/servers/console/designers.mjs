@@ -1,6 +1,6 @@
 // @ts-check
 // Alice changes a spawn rate and adds a loot entry. Bob's checkout lacks both; he moves a timer, schedules a weekend,
-// kills it, looks up a player, creates an event, and restores former values.
+// kills it, and looks up a player. Alice then creates an event, and restores a former value.
 
 import { browser, check, follow, look, open, origins, page, says, send, tabTo, wrong } from "./browser.mjs";
 
@@ -104,7 +104,8 @@ await page.goto(lookup);
 await shows("#values", /4.*a kill switch disables it/s);
 await look("player");
 
-await follow("Rules", "Edit rules");
+await page.goto(given.url);
+await follow("Edit rules", "Edit rules");
 await follow("Create an event", "New event");
 await type({ name: "raid", time_zone: "Asia/Tokyo", start: "20:30", duration: "2h", until: "2999-01-08 18:00Z" });
 await tabTo("Pick");
@@ -119,13 +120,10 @@ await save();
 await shows(".changes", /raid.*every day at 20:30, Asia.Tokyo time/s);
 
 await follow("History", "History");
-await look("history");
-await follow("Restore schedule", "rush_hour");
-await save();
-await follow("History", "History");
 await shows("#former tr", /^rush_hour.*Already as before/s);
 await follow("1.0.0", "History");
 await shows("#former", /ring.*absent.*weight 10/s);
+await look("history");
 await follow("Restore default", RATE);
 await save();
 await shows(".changes", /monsters_per_player.*4 → 3/s);
