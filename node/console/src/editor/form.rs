@@ -336,7 +336,12 @@ fn timer_inputs(timer: Block<'_>) -> Vec<Input<'_>> {
     let present = schedule.into_iter().filter(|input| input.source().is_some());
     let duration = input("duration", "Duration", "How long it stays active, such as 2h.");
     let until = input("until", "Until", UNTIL_HELP);
-    present.map(|input| Input { optional: false, ..input }).chain([duration, until]).collect()
+    // A period that loses its end must also lose its zone.
+    let is_optional = |name| name == "zone" && timer.get("every").is_some();
+    present
+        .map(|input| Input { optional: is_optional(input.attribute), ..input })
+        .chain([duration, until])
+        .collect()
 }
 
 fn new_timer_inputs() -> Vec<Input<'static>> {
