@@ -104,3 +104,14 @@ fn self_overlapping_and_always_active_timer_is_reported() {
     assert_eq!(json["always"], serde_json::json!(["snow"]));
     assert_eq!(json["overlaps"][0]["timers"], serde_json::json!(["snow", "snow"]));
 }
+
+#[test]
+fn the_page_draws_an_override_during_a_frequent_timer_as_a_band() {
+    let rules = "ruleset \"a\" {\n dialect = 1\n context = \"a@1\"\n}\n\
+        timer \"often\" {\n every = \"5m\"\n duration = \"1m\"\n}\n\
+        param \"lit\" {\n type = bool\n default = false\n override {\n during = often\n value = true\n }\n}\n";
+    let dir = cairn_harness::files::folder(&[("a.rules.hcl", rules)]);
+    cairn().dir(dir.path()).ok("calendar . --from 2026-12-01 --to 2026-12-28 --page a.html");
+    let page = std::fs::read_to_string(dir.path().join("a.html")).unwrap();
+    assert_eq!(page.matches("repeatedly through Mon 2026-12-28 23:56").count(), 2, "{page}");
+}

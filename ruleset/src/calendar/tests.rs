@@ -195,18 +195,16 @@ fn a_frequent_timer_is_a_band_that_only_long_pauses_interrupt() {
         + &cron("saturdays", "* * * * SAT", "UTC", "1m")
         + &cron("daily", "0 21 * * *", "UTC", "30m")
         + &cron("weekly", "0 20 * * FRI", "UTC", "2h")
-        + "timer \"tick\" { every = \"1s\" }\nparam \"lit\" {\n type = bool\n default = false\n \
-           override {\n during = often\n value = true\n }\n}\n";
+        + "timer \"tick\" { every = \"1s\" }\n";
     let (from, day) = (crate::value::parse_instant("2026-12-01T00:00:00Z").unwrap(), 86_400_000);
     let Overview { calendar, bands } =
-        Overview::with_overrides(&rules(&text), from, from + 14 * day).unwrap();
+        Overview::of_timers(&rules(&text), from, from + 14 * day).unwrap();
     let days = |name: &str| -> Vec<_> {
         let own = calendar.windows.iter().filter(|window| window.timer == name);
         own.map(|window| ((window.start_ms - from) / day, (window.end_ms - from) / day)).collect()
     };
-    let lit = "param.lit = true during often";
-    assert_eq!(Vec::from_iter(bands), ["often", lit, "saturdays", "tick"]);
-    for name in ["often", lit, "tick"] {
+    assert_eq!(Vec::from_iter(bands), ["often", "saturdays", "tick"]);
+    for name in ["often", "tick"] {
         assert_eq!(days(name), [(0, 14)], "{name}");
     }
     assert_eq!(days("saturdays"), [(4, 5), (11, 12)]);
