@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_authoring::plan::served;
 use cairn_authoring::version::Version;
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
@@ -155,7 +156,8 @@ pub(super) async fn check(
         contents,
     };
     let (old, new) = (version(old, &baseline), version(new, target));
-    let summary = Some(Summary { old, new, rules_only, format });
+    let canaries = download_canaries(downloads, current, target).await;
+    let summary = Some(Summary { old, canaries, new, rules_only, format });
     if let Some(reason) = breaking::refusal(current, target, &breaks, status).filter(|_| is_guarded)
     {
         summary::print(summary, timeout).await;
@@ -169,6 +171,21 @@ pub(super) async fn check(
         output::note(&format!("warning: {more} more breaking changes, which {history} lists"));
     }
     Ok(summary)
+}
+
+/// Returns the canaries' version and its heading, if `target` replaces it. A failure is only a warning.
+async fn download_canaries(
+    downloads: &Downloads<'_>,
+    current: &Channel,
+    target: &BundleRef,
+) -> Option<(String, Version)> {
+    let served = served::versions(current);
+    let canaries = served.get(1).filter(|one| one.version.digest != target.digest)?;
+    let version = canaries.download(downloads).await.inspect_err(|failure| {
+        let reason = sanitize(&failure.message);
+        output::note(&format!("warning: cannot compare with the canaries' version: {reason}"));
+    });
+    canaries.heading.clone().zip(version.ok())
 }
 
 /// Downloads a version, which the agent may still be fetching.

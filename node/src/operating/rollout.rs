@@ -230,6 +230,9 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     // The comparison delays the release only if it can refuse it.
     let summary = if is_guarded { check().await? } else { None };
     if breaking::baseline(&checked, &target, strategy.is_some()).is_some() {
+        if let Some(notice) = served::rollout_notice(&checked) {
+            output::note(&format!("warning: {}", sanitize(&notice)));
+        }
         let new = (New::Published(&target), revision.as_deref().map(Checkout::Revision));
         let timeout = args.node.timeout.min(REVERTS_TIMEOUT);
         reverts::find(&downloads, &checked, new, timeout).await.print();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_authoring::plan;
 use cairn_authoring::version::Version;
 use cairn_cli::output::{self, Format};
+use cairn_types::failure::Failure;
 use cairn_types::text::sanitize;
 use tokio::sync::oneshot;
 
@@ -17,6 +18,8 @@ const SHOWN_MAX: usize = 5;
 
 pub(super) struct Summary {
     pub(super) old: Version,
+    /// The canaries' version and its heading, if the release replaces a rollout.
+    pub(super) canaries: Option<(String, Version)>,
     pub(super) new: Version,
     /// Whether the versions were downloaded without their files and data tables.
     pub(super) rules_only: bool,
@@ -25,10 +28,17 @@ pub(super) struct Summary {
 
 /// Prints the summary, if there is one and it is ready within [`TIMEOUT`] and `timeout`.
 pub(super) async fn print(summary: Option<Summary>, timeout: Duration) {
-    let Some(Summary { old, new, rules_only, format: Format::Table }) = summary else { return };
+    let Some(Summary { old, canaries, new, rules_only, format: Format::Table }) = summary else {
+        return;
+    };
     let history = format!("`cairn history {} {}`", old.label, new.label);
     let computed = run_detached(timeout.min(TIMEOUT), move || {
-        plan::summary(&old, &new, SHOWN_MAX, rules_only)
+        let mut lines = plan::summary(&old, &new, SHOWN_MAX, rules_only)?;
+        if let Some((heading, old)) = canaries {
+            lines.push(format!("{heading}:"));
+            lines.extend(plan::summary(&old, &new, SHOWN_MAX, rules_only)?);
+        }
+        Ok::<_, Failure>(lines)
     });
     let lines = match computed.await {
         Some(Ok(mut lines)) => {

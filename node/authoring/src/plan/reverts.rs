@@ -19,6 +19,9 @@ use super::checkout::Checkout;
 use super::served;
 use crate::version::Version;
 
+/// Qualifies the reach of a search that has read no content.
+const RULES_ONLY: &str =
+    "; the versions are large, so only rules were checked, and `cairn plan` checks the rest";
 /// Maximum number of rolled-back versions to compare with.
 const ROLLED_BACK_MAX: usize = 4;
 /// Maximum number of warnings, and of characters in a value.
@@ -259,9 +262,10 @@ async fn search(
         undone.retain(|one| seen.insert((one.change.key.clone(), one.field.clone())));
         all.extend(undone.into_iter().map(|one| revert(live, one)));
     }
+    let scope = if downloads.rules_only { RULES_ONLY } else { "" };
     let reach = releases.last().map(|(_, oldest)| {
         format!(
-            "checked for undone work in {}, back to {oldest}",
+            "checked for undone work in {}, back to {oldest}{scope}",
             plural(releases.len(), "release")
         )
     });

@@ -140,8 +140,16 @@ fn check_reviews_during_a_rollout(cli: &Cli) {
     for page in ["/edit/plan?channel=hunt/prod", "/do/release?channel=hunt/prod&version=1.1.1"] {
         contains(&browser.get(page), &[&shown[..], &["lack commit"]].concat());
     }
+    contains(&browser.get("/edit/odds.csv?table=chest"), &["hunt,1.0.0,chest"]);
+    contains(&browser.get("/edit/calendar"), &["Version 1.0.0", "canaries have 1.1.0"]);
+    browser.fill("/edit/param/spawns", "default=7").returns(303);
+    contains(&browser.get("/edit/param/spawns"), &["1.1.0 (canaries only)"]);
     let said = cli.run("rollout 1.1.1 --reason all").exits(0).text();
-    contains(said.split_once("this ends the staged rollout").unwrap().0, &["lack commit"]);
+    contains(
+        said.split_once("this ends the staged rollout").unwrap().0,
+        &[shown[0], "lack commit"],
+    );
+    assert!(said.contains("1.1.0 → 1.1.1") || said.contains("summary takes too long"), "{said}");
 }
 
 #[test]
@@ -305,7 +313,8 @@ fn plan_and_review_remark_on_what_cannot_take_effect() {
     let remarks = ["unkill --param spawns", "the zone `eu`", "did you mean `coin`"];
     contains(&cli.exits(3, "plan bob -o json"), &remarks);
     let console = cli.spawn("console --port 0 --rules bob");
-    contains(&Browser::open(&console).get("/edit/plan?channel=hunt/prod"), &remarks);
+    let page = Browser::open(&console).get("/edit/plan?channel=hunt/prod");
+    contains(&page.replace("<code>", "`").replace("</code>", "`"), &remarks);
     Request::new(&server.api, "GET /v1/params?zone=eu").returns(200);
     assert!(!cli.exits(3, "plan bob -o json").contains("the zone `eu`"), "a game has it");
 }

@@ -39,5 +39,12 @@ fn directory_is_compared_with_the_live_version() {
     assert!(
         dev.request("GET /v1/bundle").header("if-none-match", tag).returns(304).body.is_empty()
     );
+    // A client that has every fragment gets only the signed manifest.
+    let without = format!("GET /v1/bundle?without={}", tag.trim_matches('"'));
+    let head = dev.request(&without).returns(200).body;
+    let whole = cairn_ruleset::upload::Upload::decode(&bundle.body).unwrap();
+    let saved: usize = whole.blobs.values().map(Vec::len).sum();
+    assert!(saved > 0);
+    assert_eq!(head[..], bundle.body[..bundle.body.len() - saved]);
     dev.request("GET /v1/bundle?channel=hunt/other").returns(404);
 }

@@ -24,6 +24,15 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of occurrences that a timer's form lists.
 const NEXT_COUNT: usize = 5;
 
+/// Whose version counts as live during a rollout.
+#[derive(Clone, Copy)]
+pub(super) enum Hosts {
+    /// For pages that describe what players get.
+    Baseline,
+    /// For forms, which offer to adopt the latest work.
+    Canaries,
+}
+
 impl Editor {
     /// Returns the channel of a request. Only a channel of another rule set is replaced, so that an outage or
     /// a typo never moves an edit to another channel.
@@ -53,21 +62,24 @@ impl Editor {
         Ok(names)
     }
 
-    /// Returns a channel, and its live version if it has one.
-    pub(super) async fn live(&self, name: &str) -> Result<Option<(Channel, Version)>, Failure> {
-        let current = channel::read(&self.client, name).await?;
-        let Some(live) = current.versions.first() else { return Ok(None) };
-        let version = Version::download(&self.client, live).await?;
-        Ok(Some((current, version)))
-    }
-
-    /// Like [`Editor::live`], for the selected channel of a rule set.
-    pub(super) fn selected(&self, ruleset: &str) -> Result<Option<(Channel, Version)>, Failure> {
+    /// Returns the selected channel of a rule set, and its live version if it has one.
+    pub(super) fn selected(
+        &self,
+        ruleset: &str,
+        hosts: Hosts,
+    ) -> Result<Option<(Channel, Version)>, Failure> {
         let read = async {
-            match self.channels(ruleset).await?.first() {
-                Some(name) => self.live(name).await,
-                None => Ok(None),
-            }
+            let names = self.channels(ruleset).await?;
+            let Some(name) = names.first() else { return Ok(None) };
+            let current = channel::read(&self.client, name).await?;
+            let served = plan::served::versions(&current);
+            let live = match hosts {
+                Hosts::Baseline => served.first(),
+                Hosts::Canaries => served.last(),
+            };
+            let Some(live) = live else { return Ok(None) };
+            let version = Version::download(&self.client, live.version).await?;
+            Ok::<_, Failure>(Some((current, version)))
         };
         let read = Handle::current().block_on(async { tokio::time::timeout(TIMEOUT, read).await });
         read.map_err(|_| Failure::new(Exit::Timeout, "the agent does not answer"))?
@@ -88,10 +100,11 @@ impl Editor {
                 timer.and_then(|name| occurrences(&saved, name, now_ms)).unwrap_or_default();
             // `cairn dev` makes every saved change live.
             if !self.workspace.is_watched
-                && let Some((_, live)) = self.selected(&saved.ruleset)?
+                && let Some((current, live)) = self.selected(&saved.ruleset, Hosts::Canaries)?
             {
                 context.differences = differences(&live.contents, &saved, now_ms);
-                context.live = live.label;
+                let hosts = if current.rollout.is_some() { " (canaries only)" } else { "" };
+                context.live = format!("{}{hosts}", live.label);
             }
             Ok(())
         };

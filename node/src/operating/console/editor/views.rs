@@ -17,6 +17,7 @@ use cairn_types::query::Query;
 use maud::{Markup, html};
 use tokio::runtime::Handle;
 
+use super::live::Hosts;
 use super::{Editor, Shared, field, handle, status};
 use crate::operating::kill;
 
@@ -34,7 +35,9 @@ impl Editor {
         let sources = self.read()?;
         let mut blocks = sources.iter().flat_map(|file| scan_blocks(&file.text));
         let live = match blocks.find(|block| block.kind == "ruleset") {
-            Some(block) if field(query, "rules") != "saved" => self.selected(&block.label)?,
+            Some(block) if field(query, "rules") != "saved" => {
+                self.selected(&block.label, Hosts::Baseline)?
+            }
             _ => None,
         };
         let Some((current, version)) = live else {
@@ -48,8 +51,11 @@ impl Editor {
         let known = Handle::current().block_on(kill::read(&self.client, Some(&current.channel)))?;
         let kills =
             Kills::new(known.kills.into_iter().filter(|kill| kill.off).map(|kill| kill.rule));
+        let canary = current.rollout.as_ref().and(current.version.as_ref());
+        let except =
+            canary.map(|name| format!(", except that canaries have {name}")).unwrap_or_default();
         let description =
-            format!("Version {}, which is live on {}.", version.label, current.channel);
+            format!("Version {}, which is live on {}{except}.", version.label, current.channel);
         Ok(Subject { version, description, kills })
     }
 
