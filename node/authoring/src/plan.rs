@@ -130,6 +130,13 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 );
                 found = reverts::find(&downloads, &current, new, Duration::MAX).await;
             }
+            // A limit must not pass while a rollout may be running.
+            Err(failure)
+                if args.max_odds_change.is_some()
+                    && matches!(failure.exit, Exit::Unreachable | Exit::Timeout) =>
+            {
+                return Err(failure);
+            }
             Err(failure) => found.unchecked = Some(failure.message),
         }
     }
