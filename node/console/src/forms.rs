@@ -88,7 +88,10 @@ impl Form<'_> {
             ),
             Action::Release => (
                 format!("Roll out {}", self.field("version")),
-                format!("{nodes} nodes serve this channel; {live} is live."),
+                format!(
+                    "{nodes} nodes serve this channel; {live} is {}.",
+                    if rollout.is_some() { "being rolled out" } else { "live" }
+                ),
             ),
             Action::Promote => (
                 "Promote".to_owned(),

@@ -33,13 +33,13 @@ pub fn page(
                 @if elsewhere.is_empty() { p class="soft" { "No recent release on another channel." } }
                 @for record in elsewhere { p class=[record.reason.as_ref().map(|_| "refused")] { (record.line()) } }
                 @if let Some((changes, preview)) = reviews.get(index) {
-                    h3 { "Changes from " (live) } (changes)
+                    h3 { "Changes" @if current.rollout.is_none() { " from " (live) } } (changes)
                     h3 { "Preview on recent inputs" } (preview)
                 } @else if !live.is_empty() {
                     p class="soft" { "The rollout form shows the changes and the preview." }
                 }
                 a class="button" href=(format!("/do/release?channel={channel}&version={}", escape(&version.version))) {
-                    "Roll out " (version.version) "…"
+                    "Roll out " (version.version) " on " (current.channel) "…"
                 }
             }
         }

@@ -323,7 +323,7 @@ impl Console {
             .collect();
         let changes = futures::future::join_all(changes).await;
         let markup = html! { @for (one, changes) in all.iter().zip(changes) {
-            @if let Some(heading) = &one.heading { h3 { (heading) } }
+            @if let Some(heading) = &one.heading { h3 class="hosts" { (heading) } }
             (changes)
         } };
         (!all.is_empty()).then_some(markup)
@@ -423,10 +423,18 @@ async fn unreleased(
         Err(failure) => return error_page(&failure, ""),
     };
     let mut reviews = Vec::new();
-    for one in versions.iter().take(REVIEWS_MAX) {
-        let (Some(live), new) = (&current.version, &one.version.version) else { break };
-        let changes = console.render_changes(&current.channel, live, new, PREVIEW);
-        reviews.push(tokio::join!(changes, console.render_preview(&current, new)));
+    let rollout = served::rollout_notice(&current);
+    for one in versions.iter().take(REVIEWS_MAX).filter(|_| current.version.is_some()) {
+        let new = &one.version.version;
+        let (changes, preview) = tokio::join!(
+            console.render_served(&current, new),
+            console.render_preview(&current, new)
+        );
+        let changes = html! {
+            @if let Some(notice) = &rollout { p class="notice look" { "Warning: " (notice) } }
+            (changes.unwrap_or_default())
+        };
+        reviews.push((changes, preview));
     }
     let body = cairn_console::pending::page(&current, &versions, &reviews, wall_ms());
     Html(subpage("Unreleased versions – Cairn", "", false, &body)).into_response()

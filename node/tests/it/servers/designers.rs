@@ -142,6 +142,7 @@ fn check_reviews_during_a_rollout(cli: &Cli) {
     }
     contains(&browser.get("/edit/odds.csv?table=chest"), &["hunt,1.0.0,chest"]);
     contains(&browser.get("/edit/calendar"), &["Version 1.0.0", "canaries have 1.1.0"]);
+    contains(&browser.get("/pending?channel=hunt/prod"), &shown);
     browser.fill("/edit/param/spawns", "default=7").returns(303);
     contains(&browser.get("/edit/param/spawns"), &["1.1.0 (canaries only)"]);
     let said = cli.run("rollout 1.1.1 --reason all").exits(0).text();

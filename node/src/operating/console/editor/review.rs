@@ -135,7 +135,7 @@ impl Editor {
         let baseline = Handle::current().block_on(self.baseline(&new));
         let olds = baseline.as_ref().map_or(&[][..], |baseline| &baseline.versions);
         let changes = html! { @for (heading, old) in olds {
-            @if let Some(heading) = heading { h3 { (heading) } }
+            @if let Some(heading) = heading { h3 class="hosts" { (heading) } }
             (plan::markup(old, &new)?)
         } };
         let body = html! {
@@ -146,7 +146,7 @@ impl Editor {
             @if !warnings.is_empty() { details class="notice look" open { summary { "Warnings" } pre { (warnings) } } }
             @if let (Ok(Baseline { fleet, .. }), [(_, old), ..]) = (&baseline, olds) {
                 @for remark in remarks::remarks(&old.contents, &new.contents, fleet, plan::instant(None)?) {
-                    p class="notice" { "Remark: " (remark) }
+                    p class="notice look" { "Remark: " (cairn_console::parts::sentence(&remark)) }
                 }
             }
             @match &baseline {
@@ -219,7 +219,7 @@ fn reverts_notice(reverts: &[Revert]) -> Markup {
     let has_form = |one: &&Revert| ["param", "loot_table", "timer", "audience"].contains(&one.kind);
     html! { section id="reverts" {
         h2 { "This undoes earlier changes" }
-        p { "The checkout may be out of date. Update it, or take over each live value in its form." }
+        p { "Unless you meant to restore these values, the checkout may be out of date. Update it, or take over each live value in its form." }
         ul class="notice act" { @for (index, line) in reverts::lines(reverts).iter().enumerate() { li {
             (line)
             @if let Some(Revert { kind, name, .. }) = reverts.get(index).filter(has_form).filter(|one| one.to_string() == *line) {

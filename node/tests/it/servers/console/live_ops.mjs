@@ -29,7 +29,7 @@ for (const [field, text] of Object.entries({ value: "2", new_audience: "early", 
   await page.keyboard.type(text);
 }
 await look("override");
-if (given.screenshot) await screenshot(given.screenshot, 735);
+if (given.screenshot) await screenshot(given.screenshot, 785);
 // A decimal comma is refused, and the other fields keep their input.
 await tabTo("new_share");
 await page.keyboard.type("0,5");
