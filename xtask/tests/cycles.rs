@@ -30,8 +30,11 @@ fn top_level_modules_have_no_cycles() {
 fn agent_components_have_no_import_cycle() {
     let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/agent/src/agent");
     let graph = module_graph(&agent);
-    assert!(graph.len() > 10, "{graph:?}");
+    assert!(graph["event_loop"].contains_key("control"), "{graph:?}");
     assert_eq!(cycles(&graph).collect::<Vec<_>>(), [""; 0]);
+    for plane in ["interface", "state", "distribution", "events", "read", "control"] {
+        assert_eq!(cycles(&module_graph(&agent.join(plane))).collect::<Vec<_>>(), [""; 0]);
+    }
 }
 
 #[test]
@@ -100,7 +103,8 @@ fn module_graph(source: &Path) -> Graph {
     let root = ["lib.rs", "main.rs", "mod.rs"].map(|name| source.join(name));
     let root = root.iter().find(|path| path.exists()).expect("a crate root");
     let tokens = without_tests(read(root));
-    let mut scanner = Scanner { names: root_exports(&tokens), graph: Graph::new() };
+    let own = source.file_name().expect("a folder").to_string_lossy().into_owned();
+    let mut scanner = Scanner { own, names: root_exports(&tokens), graph: Graph::new() };
     for (at, pair) in tokens.windows(2).enumerate() {
         if let Some(module) = ident(&pair[1]).filter(|_| is_ident(&pair[0], "mod")) {
             scanner.module(&module, source, &module, &tokens[..at], 1);
@@ -202,6 +206,8 @@ fn is_punct(token: &TokenTree, expected: char) -> bool {
 }
 
 struct Scanner {
+    /// The name of the scanned folder, with which paths from the crate root start if it is a module.
+    own: String,
     /// The module that defines each name at the crate root.
     names: BTreeMap<String, String>,
     graph: Graph,
@@ -250,6 +256,10 @@ impl Scanner {
                     self.tokens(top, path, folder, &inner, depth);
                 }
             } else if let Some(rest) = from_root(token, rest, depth) {
+                let rest = match rest {
+                    [first, _, _, rest @ ..] if is_ident(first, &self.own) => rest,
+                    _ => rest,
+                };
                 for name in first_names(rest) {
                     if let Some(module) = self.names.get(&name) {
                         let imports = self.graph.entry(top.to_owned()).or_default();

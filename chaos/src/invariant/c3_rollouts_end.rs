@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use cairn_control::disk::Pace;
+use cairn_control::host::disk::Pace;
 use cairn_control::rollout::PROGRESS_DEADLINE;
 use cairn_gossip::{Directive, Rollout, Step, Time};
 use cairn_types::blocker::BlockerKind;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cairn_control::disk::Pace;
+use cairn_control::host::disk::Pace;
 use cairn_gossip::{Directive, FleetId, NodeId, Rollout, Selector, Time};
 use cairn_merkle::Digest;
 

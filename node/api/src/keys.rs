@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::RenewKeysError;
 use cairn_bundle::trust::{KEY_LIST_BYTES_MAX, Keyring, SignedKeyList, Succession, succession};
-use cairn_control::key_list::{self, Loss};
+use cairn_control::records::key_list::{self, Loss};
 use cairn_merkle::Digest;
 use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::problem::Problem;

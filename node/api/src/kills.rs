@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::KillError;
-use cairn_control::kill::KILL_BYTES_MAX;
+use cairn_control::records::kill::KILL_BYTES_MAX;
 use cairn_gossip::{Fault, Notice};
 use cairn_types::kills::{KillResponse, Kills};
 use cairn_types::problem::Problem;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use cairn_control::receipt::BYTES_MAX;
+use cairn_control::records::receipt::BYTES_MAX;
 use cairn_gossip::{Fault, Notice, Verify as _};
 use cairn_types::problem::Problem;
 

@@ -15,7 +15,7 @@ use cairn_control::command::Change;
 /// Returns the report for a change that the agent did not accept. If it lacks approval, the report
 /// gives the whole command, so that the approval keeps the chart's steps and gates.
 pub fn refusal(failure: Failure, current: &Channel, change: &Change, may_break: bool) -> Report {
-    if !failure.message.contains(cairn_control::approval::REQUIRED) {
+    if !failure.message.contains(cairn_control::admission::approval::REQUIRED) {
         return failure.into();
     }
     let mut args = vec![

@@ -15,7 +15,7 @@ use cairn_types::status::Rejection;
 use cairn_types::traffic::{Games, Usage};
 
 use crate::archive::digests::{StateDigests, combine};
-use crate::kill::{Kill, Record, Register};
+use crate::records::kill::{Kill, Record, Register};
 use crate::report::{
     ChannelReport, Floor, Participation, Reachability, RelayedFailure, Report, StorageReport,
 };
@@ -205,7 +205,7 @@ fn status_report_with_game_health() {
         Report { gate_holds: vec![("hunt/beta".into(), 7, "no data".into())], ..report.clone() };
     let bytes = golden("report-gate-holds.bin", &held.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(held));
-    report.deviations = vec![crate::deviation::tests::deviation("hunt/prod")];
+    report.deviations = vec![crate::host::deviation::tests::deviation("hunt/prod")];
     let bytes = golden("report-deviations.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     (report.deviations, report.secrets) = (Vec::new(), vec!["7c1e09b2f4a8".into()]);
@@ -337,7 +337,7 @@ fn report_with_disagreements() {
 
 #[test]
 fn outbox_of_a_missing_webhook() {
-    use crate::notify::Outbox;
+    use crate::health::notify::Outbox;
     let outbox = Outbox::default().marked_missing(604).unwrap();
     let bytes = golden("outbox-1-missing.bin", &outbox.encode());
     assert_eq!(Outbox::decode(&bytes).unwrap(), outbox);

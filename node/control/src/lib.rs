@@ -1,17 +1,21 @@
 //! The control plane's decisions, without I/O: authorization, admission of changes, rollout progress, kill
 //! switches, leader election, and when a command has succeeded.
 //!
-//! | side | entry point | caller |
-//! |---|---|---|
-//! | node | [`Control`] | the agent's event loop |
-//! | node | [`authority`], [`admission`], [`approval`], [`key_list`], [`receipt`] | the agent's verifier and API |
-//! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
-//! | node | [`startup`], [`recovery`] | the agent's start-up |
-//! | node | [`notify`] | the controller's webhooks |
-//! | node | [`disagreement`] | the controller's comparison of settings |
-//! | node | [`probe`] | the agent's health probes |
-//! | node | [`survey`] | the agent's queries to other nodes about their games |
-//! | client | [`command`] | the command line and `cairn-bridge` |
+//! Each folder imports only those above it:
+//!
+//! | folder | decides |
+//! |---|---|
+//! | [`host`] | the state of this node's channels, servers and disk |
+//! | [`archive`] | what controllers store in etcd, and restore from it |
+//! | `report` | what each node gossips about itself |
+//! | [`fleet`] | who the other nodes are, who leads, and whom to ask for content or games' data |
+//! | [`startup`] | how long a new node waits, and its generations after a restore |
+//! | [`records`] | kill switches, key lists, receipts and epochs, and who may sign them |
+//! | [`rollout`] | whether a step passes, holds or fails |
+//! | [`command`] | for the command line and the bridge: which change to write, and when it has succeeded |
+//! | [`admission`] | whether a directive is accepted, and approved |
+//! | [`health`] | findings, blockers, durability and notifications |
+//! | `node` | [`Control`], which the agent's event loop drives |
 //!
 //! Time and randomness are arguments, and effects are returned as data. The simulation in `cairn-chaos`
 //! runs both sides unchanged and checks the invariants C1 to C10 of `ARCHITECTURE.md`.
@@ -19,42 +23,34 @@
 //! This crate is internal to Cairn: its API can change in any release.
 
 pub mod admission;
-pub mod approval;
 pub mod archive;
-pub mod authority;
-mod blockers;
-mod channel;
 pub mod command;
 mod defects;
-mod deviation;
-pub mod disagreement;
-pub mod disk;
-pub mod durability;
-pub mod election;
-mod epoch;
-mod findings;
-mod fleet;
+pub mod fleet;
 #[cfg(test)]
 mod golden;
-mod host;
-pub mod key_list;
-pub mod kill;
+pub mod health;
+pub mod host;
 mod node;
-pub mod notify;
-pub mod receipt;
-pub mod recovery;
+pub mod records;
 mod report;
 pub mod rollout;
 pub mod startup;
-mod supply;
-pub mod survey;
 
-pub use blockers::blocks_version;
 pub use cairn_games::{LOAD_WAIT, probe};
 pub use cairn_types::text::name_list;
 #[doc(hidden)]
 pub use defects::Defects;
-pub use epoch::{EPOCHS_KEPT, epoch_max};
 pub use fleet::{PortCheck, PortState};
+pub use health::blockers::blocks_version;
 pub use host::{Certificate, Facts, Host};
 pub use node::{Control, Effect, NodeRole, Profile, Snapshot};
+pub use records::epoch::{EPOCHS_KEPT, epoch_max};
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    admission::approval, fleet::election, fleet::survey, health::disagreement, health::durability,
+    health::notify, host::disk, records::authority, records::key_list, records::kill,
+    records::receipt, startup::recovery,
+};

@@ -4,7 +4,7 @@ mod format;
 
 use std::time::{Duration, SystemTime};
 
-use cairn_control::notify::{Message, Response};
+use cairn_control::health::notify::{Message, Response};
 use cairn_types::failure::Failure;
 use cairn_types::health::Severity;
 use reqwest::Url;

@@ -8,7 +8,7 @@ use cairn_cli::output::{self, Format};
 use cairn_client::{ApiResponse, Client, channel, directive, escape, keys};
 use cairn_control::command::guard::Snapshot;
 use cairn_control::command::kill as command;
-use cairn_control::kill::Kill;
+use cairn_control::records::kill::Kill;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
 use cairn_types::durability::StateKind;

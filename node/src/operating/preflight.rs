@@ -7,7 +7,7 @@ use cairn_authoring::version::Version;
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_client::compare::{self, Downloads};
-use cairn_control::approval::enforcement;
+use cairn_control::admission::approval::enforcement;
 use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::{line, lockout};
 use cairn_gossip::BundleRef;

@@ -1,7 +1,7 @@
 //! Signing a kill or an unkill.
 
 use cairn_bundle::key::SecretKey;
-use cairn_control::kill::{Kill, Record};
+use cairn_control::records::kill::{Kill, Record};
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{Fault, Notice, Signature};
 

@@ -1,7 +1,7 @@
 //! Signs a webhook's outbox, so that neither a game host nor etcd can add a message to it or remove one.
 
 use cairn_bundle::key::SecretKey;
-use cairn_control::notify::Outbox;
+use cairn_control::health::notify::Outbox;
 use cairn_gossip::{Fault, Notice};
 
 use crate::controller_record::Kind;

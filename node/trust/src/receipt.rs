@@ -1,7 +1,7 @@
 //! Signing the receipt of a rollback.
 
 use cairn_bundle::key::SecretKey;
-use cairn_control::receipt::Receipt;
+use cairn_control::records::receipt::Receipt;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{Notice, Signature};
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_control::key_list::{LostRevocations, losses};
+use cairn_control::records::key_list::{LostRevocations, losses};
 use cairn_types::health::Code;
 
 use super::keys::{Holder, KeyList};

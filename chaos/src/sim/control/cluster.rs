@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::sim::config::Faults;
 use cairn_control::PortCheck;
-use cairn_control::disk::Pace;
+use cairn_control::host::disk::Pace;
 use cairn_control::rollout::Query;
 use cairn_gossip::Time;
 use cairn_merkle::Digest;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use cairn_control::recovery::Start;
+use cairn_control::startup::recovery::Start;
 use cairn_gossip::FleetId;
 
 use super::cluster::{Cluster, Event};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::disk::{HUNG_AFTER, Pace};
+use cairn_control::host::disk::{HUNG_AFTER, Pace};
 use cairn_merkle::Digest;
 
 use super::CHANNELS;

@@ -6,7 +6,7 @@
 
 use cairn_control::admission::ChannelView;
 use cairn_control::command::{self, Author, kill};
-use cairn_control::kill::Record;
+use cairn_control::records::kill::Record;
 use cairn_gossip::{ChannelRecord, FleetId, Notice, Write};
 use cairn_merkle::Digest;
 use cairn_types::kills::Kills;

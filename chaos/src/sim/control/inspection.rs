@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_control::kill::Register;
+use cairn_control::records::kill::Register;
 use cairn_gossip::{BundleRef, Directive, FleetId, Notice};
 use cairn_merkle::Digest;
 use cairn_types::durability::Storage;

@@ -5,9 +5,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
 use cairn_bundle::trust::Role;
-use cairn_control::authority::{self, Document, Keys};
-use cairn_control::key_list::Grants;
-use cairn_control::kill::Register;
+use cairn_control::records::authority::{self, Document, Keys};
+use cairn_control::records::key_list::Grants;
+use cairn_control::records::kill::Register;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::policy::covers;
 use cairn_gossip::{

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::kill::Barrier;
-use cairn_control::recovery::Start;
-use cairn_control::{Control, NodeRole, Profile, authority, election};
+use cairn_control::fleet::election;
+use cairn_control::records::authority;
+use cairn_control::records::kill::Barrier;
+use cairn_control::startup::recovery::Start;
+use cairn_control::{Control, NodeRole, Profile};
 use cairn_core::Agent;
 use cairn_gossip::{Input, NodeId, Peer};
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::kill::{Record, Register};
+use cairn_control::records::kill::{Record, Register};
 use cairn_gossip::{Notice, Time};
 use cairn_merkle::Digest;
 use cairn_types::blocker::BlockerKind;

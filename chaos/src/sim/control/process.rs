@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_control::admission::ChannelView;
-use cairn_control::key_list::LostRevocations;
-use cairn_control::kill::Barrier;
 use cairn_control::probe::Probe;
+use cairn_control::records::key_list::LostRevocations;
+use cairn_control::records::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
 use cairn_core::files::{Reloader, Reloaders};
 use cairn_core::{ActivationRecord, Agent, StageFault};

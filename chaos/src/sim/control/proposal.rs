@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use cairn_control::admission::{ChannelView, Proposal, Refusal};
-use cairn_control::authority;
+use cairn_control::records::authority;
 use cairn_control::rollout::Action;
 use cairn_gossip::{ChannelRecord, Directive, Input, SignedDirective, Time};
 use cairn_merkle::Digest;

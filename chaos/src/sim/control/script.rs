@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use cairn_control::command::plan;
-use cairn_control::disk::Pace;
+use cairn_control::host::disk::Pace;
 use cairn_gossip::{BundleRef, Step};
 use cairn_types::exit::Exit;
 

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::disk::Pace;
-use cairn_control::election::Candidacy;
-use cairn_control::kill::{Kill, Record, Register};
+use cairn_control::fleet::election::Candidacy;
+use cairn_control::host::disk::Pace;
+use cairn_control::records::authority;
+use cairn_control::records::kill::{Kill, Record, Register};
 use cairn_control::rollout::{Action, Agenda};
-use cairn_control::{Effect, PortCheck, PortState, authority};
+use cairn_control::{Effect, PortCheck, PortState};
 use cairn_core::Output;
 use cairn_gossip::{ChannelRecord, Input, Notice};
 use cairn_merkle::Digest;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_control::admission::{Order, order, verified_order};
-use cairn_control::durability;
-use cairn_control::election::Event;
+use cairn_control::fleet::election::Event;
+use cairn_control::health::durability;
 use cairn_gossip::{Input, NodeId, Time};
 
 use super::archive::Pass;

@@ -4,110 +4,61 @@
 //! feeds the two pure cores, `cairn_core::Agent` and `cairn_control::Control`, and routes their outputs to
 //! components. Each component owns its state, and none imports the loop. Callers hold an [`AgentHandle`].
 //!
-//! | module | owns |
+//! Each folder imports only those above it:
+//!
+//! | folder | owns |
 //! |---|---|
-//! | `event_loop`, `deadlines`, `sleeper` | the two cores, the timers, and the routing |
-//! | `effects`, `event`, `completion` | messages from components, callers and tasks to the loop |
-//! | `disk` | writes in flight, and a full disk |
-//! | `peers`, `clock_skew`, `fleet_file` | links, credentials, peers' clocks, and the fleet's id |
-//! | `consumers`, `publishers`, `retention` | sessions, waiting publishes, and the event log's health |
-//! | `uploads`, `proposals` | pending bundle uploads and directives |
-//! | `activation`, `prestaging`, `retry` | staged versions, and retries after local faults |
-//! | `files`, `probes` | the files, reloads and health probes of servers without an SDK |
-//! | `kill_switch` | the kill switches that local games read |
-//! | `reports`, `surveys`, `survey_requests` | local games' reports, and cross-node queries about them |
-//! | `keys` | the key list and `controller.key` |
-//! | `coordination`, `watcher`, `last_peers` | the coordinator watch, write-backs, and peer discovery |
-//! | `archive` | the passes that reconcile etcd with this node |
-//! | `webhooks` | the notifications in flight |
-//! | `drain` | a graceful shutdown |
-//! | `bundle_intake`, `directive_intake`, `versions`, `dead_letter`, `election` | the handle's work outside the loop |
-//! | `recovery`, `advertised`, `host_address`, `games`, `compare` | the state directory, the gossip address, and the files for games |
+//! | `interface` | the messages to and from the loop |
+//! | `state` | the state directory |
+//! | `distribution` | links to peers, and uploaded bundles |
+//! | `events` | publishers, consumers and the event log |
+//! | `read` | activation, kill switches and files for local games; their reports and probes |
+//! | `control` | the coordinator and its archive, keys, directives, surveys and webhooks |
+//! | `handle` | the callers' work outside the loop, such as publishing a bundle or proposing a directive |
+//! | `event_loop` | the two cores, and the routing |
 
-mod activation;
-mod advertised;
-mod archive;
-mod bundle_intake;
-mod cache;
-mod census_file;
-mod clock_skew;
-mod compare;
-mod completion;
 mod config;
-mod consumers;
-mod coordination;
-mod dead_letter;
-mod deadlines;
-mod directive_intake;
-mod disk;
-mod drain;
-mod effects;
-mod election;
-mod error;
-mod event;
+mod control;
+mod distribution;
 mod event_loop;
-mod files;
-mod fleet_file;
-mod floor_file;
-mod games;
+mod events;
 mod handle;
-mod host_address;
-mod intake;
-mod keys;
-mod kill_switch;
-mod last_peers;
-mod peers;
-mod prestaging;
-mod probes;
-mod proposals;
-mod publishers;
-mod recovery;
-mod reports;
-mod request;
-mod restore;
-mod retention;
-mod retry;
-mod runs_file;
+mod interface;
+mod read;
 mod sleeper;
-mod survey_requests;
-mod surveys;
+mod state;
 #[cfg(test)]
 mod tests;
-mod timer_channels;
-mod uploads;
-mod versions;
-mod watcher;
-mod webhooks;
 
 use std::fs::File;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-pub use cairn_control::election::WATCHERS;
+pub use cairn_control::fleet::election::WATCHERS;
 use cairn_gossip::Address;
 use cairn_trust::tls::Credentials;
 use tokio::net::TcpListener;
 
-use advertised::advertised;
 #[doc(hidden)]
 pub use config::Defects;
 pub use config::{AgentConfig, Limits};
-pub use dead_letter::DeadLetterError;
-pub use error::{
+use distribution::advertised::advertised;
+pub use distribution::host_address::host_address;
+pub use distribution::incoming_bundle::Intake;
+pub use handle::AgentHandle;
+pub use handle::dead_letters::DeadLetterError;
+pub use handle::survey::SurveyError;
+pub use interface::error::{
     AddBundleError, ConsumeError, Ended, KillError, NoCoordinator, ProposeError, PublishError,
     RenewKeysError, StartError, Stopped,
 };
-pub use fleet_file::{FLEET_FILE, NEW_FLEET_FILE};
-pub use games::Listener;
-pub use handle::AgentHandle;
-pub use host_address::host_address;
-pub use intake::Intake;
-pub use last_peers::PEERS_FILE;
-pub use request::{
+pub use interface::request::{
     Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };
-pub use survey_requests::SurveyError;
-pub(crate) use timer_channels::{TimerChannel, TimerChannels};
+pub(crate) use interface::timer_channels::{TimerChannel, TimerChannels};
+pub use read::games::Listener;
+pub use state::fleet_file::{FLEET_FILE, NEW_FLEET_FILE};
+pub use state::last_peers::PEERS_FILE;
 
 const CHANNELS_MAX: usize = 64;
 
@@ -132,8 +83,8 @@ pub async fn dry_run(
     check(config)?;
     own_address(config, config.gossip_listen).await?;
     cairn_store::dry_run(&config.state_dir)?;
-    config.games.iter().try_for_each(|games| games::dry_run(games, &config.state_dir))?;
-    config.fleet.check(fleet_file::read(&config.state_dir)).map_err(StartError::Fleet)?;
+    config.games.iter().try_for_each(|games| read::games::dry_run(games, &config.state_dir))?;
+    config.fleet.check(state::fleet_file::read(&config.state_dir)).map_err(StartError::Fleet)?;
     let mut servers = config.servers.iter();
     servers.try_for_each(|one| cairn_servers::dry_run(one, &is_own)).map_err(StartError::Files)
 }

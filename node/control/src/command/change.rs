@@ -11,7 +11,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::line;
-use crate::receipt;
+use crate::records::receipt;
 
 /// The writer of `cairn rollback`. The version that it replaces is quarantined.
 pub use cairn_gossip::directive::ROLLBACK;

@@ -9,7 +9,7 @@ use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 
 use super::{Author, Caller, Change, ROLLOUT};
-use crate::receipt::{self, Receipt};
+use crate::records::receipt::{self, Receipt};
 
 /// The author of every change.
 pub const CALLER: Caller<'static> = Caller { key: [1; 32], actor: "ci", reason: "job 41" };

@@ -7,7 +7,7 @@ use cairn_types::suggest;
 use cairn_types::text::sanitize;
 
 use super::change::Author;
-use crate::kill::Kill;
+use crate::records::kill::Kill;
 
 /// Returns the record that disables a rule, a fragment or a parameter's overrides. `known` are the channel's kill switches.
 ///

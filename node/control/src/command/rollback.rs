@@ -12,7 +12,7 @@ use cairn_types::text::sanitize;
 
 use super::line;
 use super::release::{is_rolling_back, live_version, running_rollout, started_by};
-use crate::receipt::Receipt;
+use crate::records::receipt::Receipt;
 
 /// The time in which two operators' rollbacks probably answer the same incident.
 const RECENT_MS: u64 = 15 * 60_000;
@@ -90,7 +90,7 @@ fn is_releasing(current: &Channel) -> bool {
     current.rollout.is_some() && !is_rolling_back(current)
 }
 
-/// Returns the baseline of a rollout that the [two-person rule](crate::approval) treats as a release. A plain
+/// Returns the baseline of a rollout that the [two-person rule](crate::admission::approval) treats as a release. A plain
 /// rollback must not try to complete it, even if `rollback --to` started it.
 fn baseline_under_approval(current: &Channel) -> Option<&BundleRef> {
     let baseline = &current.rollout.as_ref()?.from;

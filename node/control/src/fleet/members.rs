@@ -8,7 +8,7 @@ use cairn_types::duration::show;
 use cairn_types::status::{Download, MemberChannel, MemberState, MemberStatus, is_transient};
 
 use super::{Fleet, Lag, Member};
-use crate::channel::{directive, version_name};
+use crate::host::channel::{directive, version_name};
 use crate::report::{ChannelReport, Report};
 
 /// The status detail of a node with a full disk.

@@ -1,9 +1,12 @@
 //! The other nodes and their decoded reports.
 
+pub mod election;
 mod lag;
 pub(crate) mod members;
 mod ports;
 mod queries;
+pub(crate) mod supply;
+pub mod survey;
 mod vanished;
 
 use std::collections::{BTreeMap, BTreeSet};

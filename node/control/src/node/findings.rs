@@ -8,12 +8,12 @@ use cairn_types::health::{Finding, Refusal};
 use cairn_types::status::Status;
 
 use super::{Control, NodeRole};
-use crate::deviation::Deviation;
-use crate::disagreement::{Fingerprints, View};
-use crate::findings::{self, Inputs};
 use crate::fleet::Member;
+use crate::health::disagreement::{Fingerprints, View};
+use crate::health::findings::{self, Inputs};
+use crate::health::notify::Outbox;
 use crate::host::Host;
-use crate::notify::Outbox;
+use crate::host::deviation::Deviation;
 use crate::report::{ChannelReport, LEVEL_TARGETING, Report};
 
 /// The period at which a controller computes the findings, for their start times and for webhooks.

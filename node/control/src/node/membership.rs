@@ -9,12 +9,12 @@ use cairn_types::status::LockedOut;
 
 use super::{Control, Effect, NodeRole};
 use crate::archive::census::Census;
-use crate::blockers;
 use crate::command::lockout;
+use crate::health::blockers;
 use crate::host::Host;
-use crate::recovery::Start;
 use crate::report::{Report, report_interval};
 use crate::startup::Contact;
+use crate::startup::recovery::Start;
 
 /// Maximum interval between census updates in a large fleet.
 const CENSUS_INTERVAL_MAX: Duration = Duration::from_secs(5);
@@ -158,8 +158,9 @@ impl Control {
             let is_served = self.reports().any(|one| !one.no_games && one.may_serve(channel));
             (!is_served).then(|| blockers::locked_out(channel, &hosts))
         };
-        let live =
-            replica.channels().filter(|name| crate::channel::directive(replica, name).is_some());
+        let live = replica
+            .channels()
+            .filter(|name| crate::host::channel::directive(replica, name).is_some());
         live.filter_map(blocker).collect()
     }
 

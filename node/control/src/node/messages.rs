@@ -3,7 +3,7 @@
 use cairn_gossip::Replica;
 
 use super::Control;
-use crate::notify::Message;
+use crate::health::notify::Message;
 
 impl Control {
     /// Returns the messages of all current channel records and kill switches.

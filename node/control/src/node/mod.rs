@@ -23,20 +23,21 @@ use cairn_types::health::{Finding, Refusal};
 use self::membership::CachedCensus;
 pub use self::storage::Snapshot;
 use crate::defects::Defects;
-use crate::disagreement::{self, Fingerprints};
-use crate::election::{self, Candidacy, Election};
-use crate::findings::{Leaders, Onsets};
+use crate::fleet::election::{self, Candidacy, Election};
+use crate::fleet::supply::Supply;
+use crate::fleet::survey::{Respondents, SurveyRequest, Topic};
 use crate::fleet::{Fleet, Lag, PortCheck, PortState, Ports, Queries};
+use crate::health::disagreement::{self, Fingerprints};
+use crate::health::durability;
+use crate::health::findings::{Leaders, Onsets};
 use crate::host::Host;
-use crate::kill::{Kill, Kills, Register};
-use crate::recovery::Start;
+use crate::records::epoch;
+use crate::records::kill::{Kill, Kills, Register};
 use crate::report::Report;
 use crate::report::details::Record;
 use crate::rollout::{Gatekeeper, Leader, MetricGate, Rollouts};
 use crate::startup::Startup;
-use crate::supply::Supply;
-use crate::survey::{Respondents, SurveyRequest, Topic};
-use crate::{durability, epoch};
+use crate::startup::recovery::Start;
 
 /// The period of [`Control::poll`] outside rollouts. A node at [`Rest`] polls only at the replica's ticks.
 const IDLE_PERIOD: Duration = Duration::from_secs(1);
@@ -93,7 +94,7 @@ pub enum Effect {
     SignKill(Kill),
     /// This revoked kill no longer disables its rule: apply the channel's kill switches again.
     KillLapsed(Kill),
-    /// Pass this revoked record through [`crate::authority::countersign`], and propose the result to the core.
+    /// Pass this revoked record through [`crate::records::authority::countersign`], and propose the result to the core.
     Countersign(ChannelRecord),
     /// Read this version from the archive, if it is there.
     Restore(Digest),

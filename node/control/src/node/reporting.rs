@@ -13,9 +13,9 @@ use cairn_types::traffic::Usage;
 use super::{
     CONFIRMING_PERIOD, Control, Effect, JOINING_PERIOD, NodeRole, ROLLOUT_PERIOD, findings,
 };
-use crate::channel;
-use crate::deviation::Deviation;
 use crate::host::Host;
+use crate::host::channel;
+use crate::host::deviation::Deviation;
 use crate::report::{ChannelReport, LEVEL, Report, report_interval};
 
 /// Maximum length of a node's name in its report.

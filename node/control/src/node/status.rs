@@ -17,11 +17,13 @@ use cairn_types::traffic::Usage;
 
 use super::{Control, NodeRole};
 use crate::admission::ChannelView;
+use crate::fleet::supply;
 use crate::fleet::{Member, members};
+use crate::health::blockers;
 use crate::host::Host;
-use crate::recovery::Start;
+use crate::host::channel;
 use crate::report::{LEVEL_RUNS, LEVEL_SERVERS, Report};
-use crate::{blockers, channel, supply};
+use crate::startup::recovery::Start;
 
 /// Time that a node may be ahead of a record before that is reported. A report can overtake its directive.
 const AHEAD_GRACE: Duration = Duration::from_secs(10);
@@ -274,7 +276,7 @@ impl Control {
                 foreign: foreign.map(|head| head.bundle.digest).collect(),
                 publishers: publishers.collect(),
                 metric_gates: self.profile.metric_gates.keys().cloned().collect(),
-                rollbacks: crate::receipt::rollbacks(replica, channel),
+                rollbacks: crate::records::receipt::rollbacks(replica, channel),
             }
         };
         channels.into_iter().map(view).collect()

@@ -12,12 +12,12 @@ use cairn_types::status::is_transient;
 use super::{Control, Effect, NodeRole};
 use crate::admission::order;
 use crate::archive::content::{self, Retained};
-use crate::durability::{self, Context};
 use crate::fleet::members;
+use crate::fleet::supply::Step;
+use crate::health::durability::{self, Context};
 use crate::host::{Facts, Host};
-use crate::recovery::Records;
 use crate::report::LEVEL_ARCHIVE;
-use crate::supply::Step;
+use crate::startup::recovery::Records;
 
 /// Time that an upgraded embedded controller waits for a peer that has the fleet's id already.
 const FLEET_ID_DELAY: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ pub struct Snapshot {
     pub retained: Vec<Retained>,
     /// Whether `retained` has every version that the coordinator's records name. If not, nothing may be evicted.
     pub may_evict: bool,
-    /// See [`crate::election::Election::is_archiver`].
+    /// See [`crate::fleet::election::Election::is_archiver`].
     pub is_archiver: bool,
     /// The value for [`crate::archive::census::KEY`], if this node is to write it.
     pub census: Option<Bytes>,
@@ -101,7 +101,7 @@ impl Control {
         if names.len() > 1 || is_only {
             return Ok(names);
         }
-        let targets = controllers().take(crate::election::WATCHERS);
+        let targets = controllers().take(crate::fleet::election::WATCHERS);
         Err(targets.filter_map(|member| member.locate(*digest)).map(Effect::Gossip).collect())
     }
 
@@ -174,7 +174,7 @@ impl Control {
                 }
             });
         let is_stuck = |channel: &&String| {
-            crate::channel::directive(replica, channel)
+            crate::host::channel::directive(replica, channel)
                 .is_some_and(|directive| self.needs_fallback(core, directive))
                 && host.serving(channel).is_none()
         };

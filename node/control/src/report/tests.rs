@@ -44,7 +44,9 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
         knows_members: true,
         misses_members: true,
         secrets: vec!["7c1e09b2f4a8".to_owned()],
-        deviations: vec![crate::deviation::tests::deviation(&rollouts[channels_count - 1].channel)],
+        deviations: vec![crate::host::deviation::tests::deviation(
+            &rollouts[channels_count - 1].channel,
+        )],
         usage: vec![Usage {
             channel: "h/p".to_owned(),
             games: Vec::new(),

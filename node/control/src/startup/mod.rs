@@ -3,11 +3,12 @@
 //! | wait | for | at its end |
 //! |---|---|---|
 //! | [`PEER_WAIT`] | a first peer, with its kill switches | the election and staged versions go ahead |
-//! | [`FLEET_WAIT`] | the coordinator's records and fleet id, the hosts in the census, a survivor's [floor](crate::recovery) | absent hosts are reported as down, a restore is presumed, and an inbound peer's fleet id is accepted |
+//! | [`FLEET_WAIT`] | the coordinator's records and fleet id, the hosts in the census, a survivor's [floor](self::recovery) | absent hosts are reported as down, a restore is presumed, and an inbound peer's fleet id is accepted |
 //!
 //! The end of a wait lets the node work, but is no answer: only contact with the fleet completes the start-up.
 
 mod discovery;
+pub mod recovery;
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ use cairn_gossip::Time;
 use cairn_types::startup::Phase;
 
 pub(crate) use self::discovery::Discovery;
+use self::recovery::{Records, Recovery, Start};
 use crate::archive::census::Census;
-use crate::recovery::{Records, Recovery, Start};
 use crate::report::Report;
 
 /// Time for a reachable seed to answer.

@@ -1,7 +1,7 @@
 //! The bodies of notifications. In a chat, a user's text never becomes a mention or markup.
 
 use cairn_bundle::value::instant_text;
-use cairn_control::notify::{Event, Message};
+use cairn_control::health::notify::{Event, Message};
 use cairn_types::health::Severity;
 use cairn_types::text::sanitize;
 use serde_json::{Value, json};
@@ -116,7 +116,7 @@ fn summary(message: &Message, signer: Option<&str>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cairn_control::notify::Id;
+    use cairn_control::health::notify::Id;
 
     use super::*;
 

@@ -8,7 +8,7 @@ use cairn_cli::flags::NodeArgs;
 use cairn_cli::output;
 use cairn_client::Client;
 use cairn_client::keys::to_failure;
-use cairn_control::key_list::{Grants, Loss, losses};
+use cairn_control::records::key_list::{Grants, Loss, losses};
 use cairn_ruleset::trust::{Keyring, SignedKeyList, Succession, succession};
 use cairn_trust::directory::Change;
 use cairn_types::status::Status;

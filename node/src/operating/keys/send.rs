@@ -10,7 +10,7 @@ use cairn_cli::flags::NodeArgs;
 use cairn_cli::output;
 use cairn_client::Client;
 use cairn_client::keys::to_failure;
-use cairn_control::approval::enforcement;
+use cairn_control::admission::approval::enforcement;
 use cairn_trust::directory;
 use cairn_types::channels::{Channel, Channels};
 use cairn_types::durability::StateKind;

@@ -11,8 +11,8 @@ use cairn_bundle::manifest::Manifest;
 use cairn_bundle::trust::{
     Keyring, Refusal, Role, SignedKeyList, Succession, TrustError, place, succession,
 };
-use cairn_control::authority::{self, Document, Keys};
-use cairn_control::kill::Register;
+use cairn_control::records::authority::{self, Document, Keys};
+use cairn_control::records::kill::Register;
 use cairn_gossip::{
     Batch, BundleHead, Directive, Epoch, Fault, NodeId, Notice, NoticeInfo, Signature, SignedBatch,
     SignedDirective, Verify, notice,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_control::archive::Write;
 use cairn_control::archive::content::{self, Eviction, Inventory, Plan, Retained};
-use cairn_control::durability::Event;
+use cairn_control::health::durability::Event;
 use cairn_gossip::{BlobRef, Input, Time};
 use cairn_merkle::Digest;
 

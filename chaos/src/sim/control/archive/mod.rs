@@ -10,9 +10,11 @@ mod records;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_control::Snapshot;
 use cairn_control::archive::census;
 use cairn_control::archive::identity::{self, Claim, FleetMismatch};
-use cairn_control::{Snapshot, durability, election};
+use cairn_control::fleet::election;
+use cairn_control::health::durability;
 use cairn_gossip::{FleetId, Time};
 use cairn_merkle::Digest;
 use cairn_types::durability::SkippedRecord;

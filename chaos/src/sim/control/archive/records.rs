@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_control::Snapshot;
 use cairn_control::archive::{Entry, Verifiers, census, history, notices};
-use cairn_control::durability::{Event, StateDigests};
+use cairn_control::health::durability::{Event, StateDigests};
 use cairn_gossip::{Input, SignedDirective};
 
 use super::EtcdError;

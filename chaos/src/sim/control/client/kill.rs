@@ -1,8 +1,8 @@
 //! `cairn kill` and `cairn unkill`.
 
-use cairn_control::authority;
 use cairn_control::command::{Author, kill};
-use cairn_control::kill::{Kill, Record};
+use cairn_control::records::authority;
+use cairn_control::records::kill::{Kill, Record};
 use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;

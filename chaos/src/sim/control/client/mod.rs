@@ -11,7 +11,7 @@ mod wait;
 use std::time::Duration;
 
 use cairn_control::command::{Author, Goal};
-use cairn_control::kill::Record;
+use cairn_control::records::kill::Record;
 use cairn_gossip::Time;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;

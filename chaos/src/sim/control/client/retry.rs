@@ -1,7 +1,7 @@
 //! Interrupted and retried rollbacks, and the receipts that distinguish a retry from a second rollback.
 
-use cairn_control::authority;
 use cairn_control::command::{self, Author, Caller};
+use cairn_control::records::authority;
 use cairn_gossip::Input;
 use cairn_types::exit::Exit;
 

@@ -1,8 +1,8 @@
-//! Supplies a controller's periodic [comparison of settings](cairn_control::disagreement).
+//! Supplies a controller's periodic [comparison of settings](cairn_control::health::disagreement).
 
 use std::time::Duration;
 
-use cairn_control::disagreement::{Fingerprints, Setting};
+use cairn_control::health::disagreement::{Fingerprints, Setting};
 use cairn_gossip::{Input, Time};
 use cairn_types::clock::wall_ms;
 use futures::FutureExt as _;

@@ -15,21 +15,21 @@ use cairn_types::reader::ReaderState;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
-use crate::agent::activation::Activator;
-use crate::agent::consumers::Consumers;
-use crate::agent::coordination::Coordination;
-use crate::agent::deadlines::Clock;
-use crate::agent::disk::Disk;
-use crate::agent::keys::Keys;
-use crate::agent::kill_switch::KillSwitches;
-use crate::agent::peers::Peers;
-use crate::agent::probes::Probes;
-use crate::agent::proposals::Proposals;
-use crate::agent::publishers::Publishers;
-use crate::agent::retention::Retention;
-use crate::agent::surveys::Surveys;
-use crate::agent::uploads::Uploads;
-use crate::agent::webhooks::Webhooks;
+use crate::agent::control::coordination::Coordination;
+use crate::agent::control::keys::Keys;
+use crate::agent::control::proposals::Proposals;
+use crate::agent::control::surveys::Surveys;
+use crate::agent::control::webhooks::Webhooks;
+use crate::agent::distribution::peers::Peers;
+use crate::agent::distribution::pending_bundles::Uploads;
+use crate::agent::events::consumers::Consumers;
+use crate::agent::events::publishers::Publishers;
+use crate::agent::events::retention::Retention;
+use crate::agent::interface::deadlines::Clock;
+use crate::agent::read::activation::Activator;
+use crate::agent::read::kill_switch::KillSwitches;
+use crate::agent::read::probes::Probes;
+use crate::agent::state::disk::Disk;
 
 /// The I/O components of an agent, which together implement the control plane's [`Host`].
 pub(super) struct Components {

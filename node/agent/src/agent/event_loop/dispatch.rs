@@ -1,17 +1,17 @@
 //! Routes requests, coordinator events and completions to the components.
 
-use cairn_control::election;
+use cairn_control::fleet::election;
 use cairn_coordinator::{Leadership, WatchEvent};
 use cairn_gossip::{BundleHead, Input, Notice};
 use cairn_trust::timer_checkpoint::TimerCheckpoint;
 use cairn_types::events::Consumers;
 
 use super::EventLoop;
-use crate::agent::archive::Archiver;
-use crate::agent::completion::Completion;
-use crate::agent::drain::Drain;
-use crate::agent::event::{Event, Request};
-use crate::agent::timer_channels::{TimerChannels, handled_ms};
+use crate::agent::control::archive::Archiver;
+use crate::agent::events::drain::Drain;
+use crate::agent::interface::completion::Completion;
+use crate::agent::interface::event::{Event, Request};
+use crate::agent::interface::timer_channels::{TimerChannels, handled_ms};
 
 impl EventLoop {
     pub(super) fn dispatch(&mut self, event: Event) {

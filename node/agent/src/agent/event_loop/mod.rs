@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::Control;
-use cairn_control::election::Candidacy;
-use cairn_control::kill::Barrier;
-use cairn_control::survey::{Reply, SurveyRequest};
+use cairn_control::fleet::election::Candidacy;
+use cairn_control::fleet::survey::{Reply, SurveyRequest};
+use cairn_control::records::kill::Barrier;
 use cairn_core::{Agent, Input, Output};
 use cairn_gossip::{Body, Frame, Notice, Peer, Time};
 use cairn_store::TicketId;
@@ -21,13 +21,13 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use self::components::Components;
 pub(super) use self::setup::launch;
-use super::completion::{Completion, Requester};
-use super::deadlines::{Due, Timers};
-use super::drain::Drain;
-use super::effects::Effects;
-use super::error::Ended;
-use super::event::Event;
+use super::events::drain::Drain;
 use super::handle::Shared;
+use super::interface::completion::{Completion, Requester};
+use super::interface::deadlines::{Due, Timers};
+use super::interface::effects::Effects;
+use super::interface::error::Ended;
+use super::interface::event::Event;
 use super::sleeper::Sleeper;
 use crate::link::{Inbox, LinkEvent};
 

@@ -12,10 +12,10 @@ use cairn_types::clock::wall_ms;
 use cairn_types::keys::{KeyListOutcome, KeysResponse};
 
 use super::EventLoop;
-use crate::agent::archive::Archiver;
-use crate::agent::completion::Completion;
-use crate::agent::error::{AddBundleError, Ended, RenewKeysError};
-use crate::agent::{census_file, floor_file, runs_file};
+use crate::agent::control::archive::Archiver;
+use crate::agent::interface::completion::Completion;
+use crate::agent::interface::error::{AddBundleError, Ended, RenewKeysError};
+use crate::agent::state::{census_file, floor_file, runs_file};
 use crate::telemetry::release_context;
 
 /// Maximum number of records that the span of a repair names.

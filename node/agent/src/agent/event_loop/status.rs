@@ -23,7 +23,7 @@ impl EventLoop {
     pub(super) fn status(&mut self) -> Status {
         let (replica, now) = (self.core.replica(), self.fx.now());
         let (stats, log) = (replica.stats(), self.io.retention.status(&self.core, now));
-        let events = crate::agent::retention::findings(&self.core, &log, now).into_iter();
+        let events = crate::agent::events::retention::findings(&self.core, &log, now).into_iter();
         let webhooks = self.io.webhooks.findings(replica, self.io.keys.controller().is_some());
         let base = Status {
             findings: events.map(|one| one.on_node(&self.shared.name)).chain(webhooks).collect(),

@@ -11,7 +11,7 @@ use cairn_trust::identity::{Verifier, sign_epoch};
 
 use super::fleet::{Fleet, TIMEOUT, config, consumer, event, next};
 use crate::agent::AgentHandle;
-use crate::agent::event::Request;
+use crate::agent::interface::event::Request;
 
 /// Restores notices to an agent as the archiver does, and returns the agent's resulting epoch notice.
 async fn restore_notices(agent: &AgentHandle, notices: Vec<Notice>) -> Option<Notice> {

@@ -16,7 +16,7 @@ use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::{ChannelRecord, Level};
 use cairn_runtime::live::{EvalRequest, InputValue, RollRequest};
 
-use super::event::Request;
+use super::interface::event::Request;
 use super::{AddBundleError, AgentHandle, ProposeError, StartError};
 use fleet::{Bundle, CHANNEL, Fleet, await_active, config, consumer, event, next};
 

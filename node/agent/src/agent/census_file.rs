@@ -1,9 +1,0 @@
-//! `STATE/census`: a controller's copy of the [census](cairn_control::archive::census) of the fleet's hosts.
-
-use cairn_store::Store;
-
-pub(super) const FILE: &str = "census";
-
-pub(super) fn read(store: &Store) -> Option<Vec<u8>> {
-    std::fs::read(store.dir().path(FILE)).ok()
-}

@@ -1,0 +1,79 @@
+//! Clock skew between this host and its peers, for status reports and to detect a wrong clock.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::{NodeId, Replica, Time};
+use cairn_types::clock::wall_ms;
+
+/// Interval at which the time is resent to peers, since clocks can be adjusted or drift.
+const SEND_INTERVAL: Duration = Duration::from_secs(600);
+
+/// A larger difference indicates a wrong clock rather than latency or drift.
+const SKEW_MS_MAX: u64 = 3_600_000;
+
+/// The latest clock readings from peers.
+#[derive(Debug, Default)]
+pub(crate) struct Clocks {
+    sent_at: Time,
+    /// This agent's start time by each peer's clock. Unlike offsets, these reveal a local clock change at
+    /// once.
+    started_ms: BTreeMap<NodeId, i64>,
+}
+
+/// Returns this agent's start time by a clock that currently reads `time_ms`.
+fn started_ms(time_ms: u64, now: Time) -> i64 {
+    time_ms.cast_signed().saturating_sub(now.as_millis().cast_signed())
+}
+
+impl Clocks {
+    /// Returns how far a peer's clock is ahead of the local one, ignoring network latency.
+    pub(crate) fn ahead_ms(&self, node: &NodeId, now: Time) -> Option<i64> {
+        Some(self.started_ms.get(node)?.saturating_sub(started_ms(wall_ms(), now)))
+    }
+
+    /// Returns the local wall-clock time, unless most peers disagree with it.
+    pub(crate) fn trusted_ms(&self, now: Time) -> Option<u64> {
+        let now_ms = wall_ms();
+        self.agree_on(started_ms(now_ms, now)).then_some(now_ms)
+    }
+
+    /// Returns whether at least half of the peers agree with `own_ms`.
+    fn agree_on(&self, own_ms: i64) -> bool {
+        let others = self.started_ms.values();
+        let differ = others.filter(|other| other.abs_diff(own_ms) > SKEW_MS_MAX).count();
+        differ * 2 <= self.started_ms.len()
+    }
+
+    pub(crate) fn record_peer_time(&mut self, node: NodeId, time_ms: u64, now: Time) {
+        self.started_ms.insert(node, started_ms(time_ms, now));
+    }
+
+    /// Returns whether the time should be resent to peers. If so, also drops the readings of former members.
+    pub(crate) fn is_due(&mut self, replica: &Replica, now: Time) -> bool {
+        if now.since(self.sent_at) < SEND_INTERVAL {
+            return false;
+        }
+        self.sent_at = now;
+        self.started_ms.retain(|node, _| replica.member(node).is_some());
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clock_is_untrusted_when_most_peers_disagree() {
+        let hour = SKEW_MS_MAX.cast_signed();
+        let agree_on = |own_ms, peers: &[i64]| {
+            let peers = peers.iter().zip(0..).map(|(ms, n)| (NodeId([n; 16]), *ms));
+            Clocks { sent_at: Time::ZERO, started_ms: peers.collect() }.agree_on(own_ms)
+        };
+        assert!(agree_on(0, &[]) && agree_on(hour, &[0, 0]));
+        assert!(!agree_on(hour + 1, &[0]) && !agree_on(0, &[hour + 1, 0, 2 * hour]));
+        assert!(agree_on(0, &[0, 2 * hour]), "a tie favors the local clock");
+        assert_eq!(started_ms(5_000, Time::from_millis(2_000)), 3_000);
+    }
+}

@@ -1,0 +1,81 @@
+//! The caller's side of a survey (scatter-gather query): merges the replies outside the event loop.
+
+use std::time::Duration;
+
+use cairn_control::fleet::survey::{Reply, SurveyRequest, Topic};
+use cairn_merkle::Digest;
+use cairn_types::preview::Preview;
+use cairn_types::traffic::{Coverage, Traffic};
+
+use super::AgentHandle;
+use crate::agent::control::surveys::TIMEOUT_MAX;
+use crate::agent::interface::error::Stopped;
+use crate::agent::interface::event::{OpenSurvey, Request};
+
+/// Timeout for traffic reports. The console polls every few seconds and must not stall.
+const TRAFFIC_TIMEOUT: Duration = Duration::from_millis(700);
+
+#[derive(Debug, thiserror::Error)]
+pub enum SurveyError {
+    #[error("too many previews and traffic queries are running on this agent")]
+    Busy,
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+impl AgentHandle {
+    /// Returns the traffic of a channel's games in the current generation, by version. Nodes that do not
+    /// respond are listed in the result.
+    pub async fn traffic(&self, channel: &str) -> Result<Traffic, SurveyError> {
+        let mut traffic = Traffic { channel: channel.to_owned(), ..Traffic::default() };
+        let add = |reply| {
+            if let Reply::Traffic(node) = reply {
+                traffic.merge(*node);
+            }
+        };
+        let coverage = self.survey(channel, Topic::Traffic, TRAFFIC_TIMEOUT, add).await?;
+        traffic.versions.sort_by(|a, b| a.version.cmp(&b.version));
+        Ok(Traffic { coverage, ..traffic })
+    }
+
+    /// Evaluates a published version against the recent inputs of a channel's games.
+    pub async fn preview(
+        &self,
+        channel: &str,
+        candidate: Digest,
+        timeout: Duration,
+    ) -> Result<Preview, SurveyError> {
+        let mut preview = Preview { channel: channel.to_owned(), ..Preview::default() };
+        let add = |reply| {
+            if let Reply::Preview(node) = reply {
+                preview.totals.merge(node);
+            }
+        };
+        let coverage = self.survey(channel, Topic::Preview(candidate), timeout, add).await?;
+        Ok(Preview { coverage, ..preview })
+    }
+
+    async fn survey(
+        &self,
+        channel: &str,
+        topic: Topic,
+        timeout: Duration,
+        mut add: impl FnMut(Reply),
+    ) -> Result<Coverage, SurveyError> {
+        let timeout = timeout.min(TIMEOUT_MAX);
+        let deadline = tokio::time::Instant::now() + timeout;
+        let query = SurveyRequest {
+            channel: channel.to_owned(),
+            timeout_ms: timeout.as_millis() as u32,
+            topic,
+        };
+        let opened = self.request(|reply| Request::Survey { query, reply }).await?;
+        let OpenSurvey { mut respondents, mut replies } = opened.ok_or(SurveyError::Busy)?;
+        while !respondents.waiting.is_empty() {
+            let Ok(next) = tokio::time::timeout_at(deadline, replies.recv()).await else { break };
+            let (node, reply) = next.ok_or_else(|| self.stopped_error())?;
+            respondents.record_reply(&node, reply).into_iter().for_each(&mut add);
+        }
+        Ok(respondents.finish())
+    }
+}

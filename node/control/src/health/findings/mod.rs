@@ -1,0 +1,148 @@
+//! The fleet's findings. [`compute`] is the only definition of health: every view renders its result.
+
+mod approval;
+mod bridges;
+mod divergence;
+mod games;
+mod members;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::{Directive, NodeId, Time};
+use cairn_types::health::{Code, Finding};
+use cairn_types::kills::KillStatus;
+use cairn_types::status::Status;
+use cairn_types::text::name_list;
+
+use crate::command::breaking::AWAITS_MEMBERS;
+use crate::report::Report;
+
+/// A change of leader briefly leaves none, or shows two until the former one is declared down.
+const ELECTION_GRACE: Duration = Duration::from_secs(25);
+
+/// Everything from which the findings follow.
+pub(crate) struct Inputs<'a> {
+    /// This node's status, with the findings about its own components.
+    pub(crate) status: &'a Status,
+    /// The reports of the live nodes, this node's first.
+    pub(crate) reports: Vec<(NodeId, &'a Report)>,
+    /// See [`Leaders::settled`].
+    pub(crate) leaders: Option<&'a [String]>,
+    /// The names of long-lived members before 0.6 that are down or stopped.
+    pub(crate) stopped_before_0_6: Vec<String>,
+    /// The directives of each channel's record, newest first.
+    pub(crate) records: BTreeMap<&'a str, Vec<Directive>>,
+    /// The generation that the nodes of each channel must serve by now.
+    pub(crate) due: BTreeMap<&'a str, u64>,
+    /// This node is a replaced controller that no host has found.
+    pub(crate) awaits_hosts: bool,
+    pub(crate) time_ms: u64,
+}
+
+/// Returns the findings, most severe first.
+pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
+    let mut all = control_plane(inputs);
+    all.extend(members::findings(inputs));
+    all.extend(inputs.status.findings.iter().cloned());
+    all.extend(games::findings(inputs));
+    all.extend(divergence::findings(&inputs.reports));
+    all.extend(super::disagreement::findings(&inputs.reports));
+    all.extend(bridges::findings(&inputs.reports));
+    all.extend(approval::findings(inputs));
+    all.extend(inputs.status.kills.iter().filter_map(ignored_kill));
+    all.sort_by_key(|finding| finding.severity);
+    all
+}
+
+fn control_plane(Inputs { status, leaders, awaits_hosts, .. }: &Inputs<'_>) -> Vec<Finding> {
+    let blockers = status.blockers.iter().filter_map(|one| {
+        let finding = Finding::with_fix(one.kind.code()?, &one.cause, &one.fix);
+        Some(Finding { channel: one.channel.clone(), ..finding })
+    });
+    let mut all: Vec<Finding> = blockers.collect();
+    let is_leaderless = leaders.is_some_and(<[String]>::is_empty);
+    all.extend((is_leaderless && all.is_empty()).then(|| {
+        Finding::new(
+            Code::NoLeader,
+            "no controller is the leader, so staged rollouts neither advance nor roll back",
+            "read the controllers' logs, and check that etcd accepts writes and grants leases",
+        )
+    }));
+    all.extend(leaders.filter(|names| names.len() > 1).map(|leaders| {
+        Finding::new(
+            Code::TwoCoordinators,
+            format!(
+                "{} each lead with a coordinator of their own, so one change can overwrite another",
+                name_list(leaders)
+            ),
+            "give all controllers the same etcd and prefix, or keep only one embedded controller",
+        )
+    }));
+    all.extend(awaits_hosts.then(|| {
+        Finding::with_fix(
+            Code::NoHosts,
+            "no host has found this controller since it was replaced",
+            "if its address is new, run `cairn join` with its join string on each host; if the \
+             fleet has no other hosts, start it with --allow-no-hosts",
+        )
+    }));
+    all.extend(status.awaits_members.then(|| {
+        Finding::new(Code::AwaitsMembers, AWAITS_MEMBERS, "wait; this ends within a minute")
+    }));
+    all
+}
+
+fn ignored_kill(kill: &KillStatus) -> Option<Finding> {
+    let (param, channel) = (kill.param()?, &kill.channel);
+    let message = format!(
+        "the kill of the overrides of {param} on {channel} is ignored by {}",
+        kill.shortfall()?
+    );
+    let fix = format!(
+        "upgrade them, or release a version without the overrides and run `cairn unkill --param {param}`"
+    );
+    Some(Finding::new(Code::MemberTooOld, message, fix).on_channel(channel))
+}
+
+/// The start times of the current findings.
+#[derive(Debug, Default)]
+pub(crate) struct Onsets(BTreeMap<Subject, u64>);
+
+/// A code, a node and a channel.
+type Subject = (String, Option<String>, Option<String>);
+
+impl Onsets {
+    /// Sets each finding's start time, unless it has one.
+    pub(crate) fn apply(&mut self, all: &mut [Finding], time_ms: u64) {
+        let earlier = std::mem::take(&mut self.0);
+        for one in all.iter_mut().filter(|one| one.since_ms == 0) {
+            let subject = (one.code.clone(), one.node.clone(), one.channel.clone());
+            one.since_ms = earlier.get(&subject).copied().unwrap_or(time_ms);
+            self.0.insert(subject, one.since_ms);
+        }
+    }
+}
+
+/// The nodes that claim the leadership, and the time since which there have been none, one or several.
+#[derive(Debug, Default)]
+pub(crate) struct Leaders(Option<(Vec<String>, Time)>);
+
+impl Leaders {
+    /// `names` is `None` while the coordinator is unusable.
+    pub(crate) fn observe(&mut self, names: Option<Vec<String>>, now: Time) {
+        let known = self.0.take().map(|(names, since)| (names.len().min(2), since));
+        self.0 = names.map(|names| {
+            let since = known.filter(|(count, _)| *count == names.len().min(2));
+            (names, since.map_or(now, |(_, since)| since))
+        });
+    }
+
+    /// Returns the names, once no election explains their number.
+    pub(crate) fn settled(&self, now: Time) -> Option<&[String]> {
+        let (names, since) = self.0.as_ref()?;
+        (now.since(*since) >= ELECTION_GRACE).then_some(names)
+    }
+}

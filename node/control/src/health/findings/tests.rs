@@ -1,0 +1,184 @@
+use cairn_games::GameHealth;
+use cairn_types::status::{MemberState, MemberStatus, RELOAD_PENDING_CODE, Rejection};
+
+use super::*;
+use crate::report::{ChannelReport, LEVEL, Reachability};
+
+/// A healthy fleet of a controller, `n0`, and three agents.
+struct Fleet {
+    status: Status,
+    reports: Vec<Report>,
+    records: BTreeMap<&'static str, Vec<Directive>>,
+    leaders: Option<Vec<String>>,
+}
+
+impl Fleet {
+    fn new() -> Fleet {
+        let report = |index| Report {
+            name: format!("n{index}"),
+            level: LEVEL,
+            reachability: (index == 0).then(Reachability::default),
+            channels: vec![ChannelReport::idle("h/p")],
+            ..Report::default()
+        };
+        let reports = (0..4).map(report).collect();
+        Fleet { status: Status::default(), reports, records: BTreeMap::new(), leaders: None }
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        compute(&Inputs {
+            status: &self.status,
+            reports: (0..).map(id).zip(&self.reports).collect(),
+            leaders: self.leaders.as_deref(),
+            stopped_before_0_6: Vec::new(),
+            records: self.records.clone(),
+            due: BTreeMap::new(),
+            awaits_hosts: false,
+            time_ms: 9_000,
+        })
+    }
+
+    /// Returns each finding as `code: message`.
+    fn lines(&self) -> Vec<String> {
+        self.findings().iter().map(|one| format!("{}: {}", one.code, one.message)).collect()
+    }
+}
+
+fn id(index: u8) -> NodeId {
+    NodeId([index; 16])
+}
+
+#[test]
+fn the_most_severe_finding_is_first() {
+    let mut fleet = Fleet::new();
+    assert_eq!(fleet.findings(), []);
+    let busy = Rejection { code: RELOAD_PENDING_CODE.into(), reason: "busy".into() };
+    fleet.reports[1].channels[0].rejected = Some(busy);
+    fleet.reports[1].games = vec![GameHealth {
+        channel: "h/p".into(),
+        problem: Some("the health probe fails: refused".into()),
+        warning: Some("a game has ended and is not back: lobby".into()),
+        ..GameHealth::default()
+    }];
+    fleet.reports[2].deviations = vec![crate::host::deviation::tests::deviation("h/p")];
+    fleet.reports[3].is_overloaded = true;
+    assert_eq!(
+        fleet.lines(),
+        [
+            "probe_failing: n1 on h/p: the health probe fails: refused",
+            "drift: n2 has DRIFT on h/p: server.cfg is modified",
+            "game_gone: n1 on h/p: a game has ended and is not back: lobby",
+            "reload_pending: n1 is pending on h/p: busy",
+            "overloaded: n3 is overloaded",
+            "games_pinned: n2 on h/p: games are pinned to 1.0.0",
+        ]
+    );
+}
+
+#[test]
+fn a_loop_of_pods_is_one_finding_however_many_controllers_report_it() {
+    let mut fleet = Fleet::new();
+    for report in &mut fleet.reports[..2] {
+        report.pod_loops = vec![("h/p".into(), "world of n7".into())];
+    }
+    let expected =
+        "crash_loop: pods on h/p are in a crash loop; the last to end early was world of n7";
+    assert_eq!(fleet.lines(), [expected]);
+}
+
+#[test]
+fn members_with_one_name_differ_by_address_and_are_down_since_they_went_down() {
+    let mut fleet = Fleet::new();
+    let member = |addr: &str, state| MemberStatus {
+        name: Some("vm".into()),
+        addr: addr.into(),
+        state,
+        detail: Some("for 5 s".into()),
+        down_ms: Some(5_000),
+        ..MemberStatus::default()
+    };
+    fleet.status.members =
+        vec![member("vm:1", MemberState::Stopped), member("vm:2", MemberState::Down)];
+    assert_eq!(fleet.lines(), ["member_down: vm (vm:2) DOWN for 5 s"]);
+    assert_eq!(fleet.findings()[0].since_ms, 4_000);
+}
+
+#[test]
+fn an_older_member_is_a_problem_only_on_a_channel_that_it_cannot_read() {
+    let mut fleet = Fleet::new();
+    let limits = cairn_gossip::Limits { rolls_back_on_stall: true, ..Default::default() };
+    let directive = crate::admission::tests::staged(limits);
+    fleet.reports[1].level = crate::report::LEVEL_TARGETING;
+    fleet.records.insert("h/other", vec![directive.clone()]);
+    assert_eq!(fleet.findings(), []);
+    fleet.records.insert("h/p", vec![directive.clone()]);
+    assert_eq!(fleet.findings()[0].next_step, "upgrade the agent to 0.7 or later");
+
+    let problem = Some("a game is in a crash loop".into());
+    fleet.reports[2].games =
+        vec![GameHealth { channel: "h/p".into(), problem, ..Default::default() }];
+    let change = format!("to {}, by {}", directive.target.version, directive.actor);
+    assert!(fleet.findings()[1].next_step.ends_with(&change));
+}
+
+#[test]
+fn the_node_that_stands_out_has_diverged() {
+    let mut fleet = Fleet::new();
+    let kill = || vec!["kill switch a".to_owned()];
+    fleet.reports[0].diverged = vec![(id(2), Vec::new()), (id(9), Vec::new())];
+    fleet.reports[2].diverged = vec![(id(0), kill())];
+    assert_eq!(fleet.lines(), ["diverged: n0 has DIVERGED from n2 in kill switch a"]);
+    fleet.reports[3].diverged = vec![(id(2), vec!["channel h/p".into()])];
+    assert_eq!(
+        fleet.lines(),
+        ["diverged: n2 has DIVERGED from n0, n3 in channel h/p, kill switch a"]
+    );
+}
+
+#[test]
+fn none_or_two_leaders_must_outlast_a_failover() {
+    let (mut fleet, mut leaders, mut onsets) =
+        (Fleet::new(), Leaders::default(), Onsets::default());
+    let mut starts = |count: usize, ms| {
+        let now = Time::from_millis(ms);
+        leaders.observe(Some(vec!["n0".to_owned(); count]), now);
+        fleet.leaders = leaders.settled(now).map(<[String]>::to_vec);
+        let mut all = fleet.findings();
+        onsets.apply(&mut all, ms);
+        all.iter().map(|one| format!("{} {}", one.code, one.since_ms)).collect::<String>()
+    };
+    for (count, ms) in [(2, 1_000), (2, 25_000), (1, 26_000), (1, 60_000), (0, 61_000), (2, 62_000)]
+    {
+        assert_eq!(starts(count, ms), "");
+    }
+    assert_eq!([starts(2, 87_000), starts(3, 99_000)], ["two_coordinators 87000"; 2]);
+    assert_eq!([starts(0, 100_000), starts(0, 125_000)], ["", "no_leader 125000"]);
+}
+
+#[test]
+fn bridges_report_warnings_about_themselves_and_their_objects() {
+    use cairn_types::health::{Refusal, Severity};
+
+    let object = |name: &str, reason: &str| Refusal {
+        channel: "h/p".into(),
+        object: format!("games/{name}"),
+        reason: Some(reason.into()),
+    };
+    let mut fleet = Fleet::new();
+    fleet.reports[0].refusals =
+        vec![object("a", "Frozen: x"), object("b", "NothingToUndo: y"), object("c", "Restored: z")];
+    fleet.reports[1].refusals =
+        vec![Refusal::of_bridge("games", Some("403; grant it".into())), object("a", "Frozen: x")];
+    assert_eq!(
+        fleet.lines(),
+        [
+            "bridge_broken: the bridge of namespace games on n1 is broken: 403; grant it",
+            "object_refused: the RulesetRelease games/a is refused: Frozen: x",
+            "helm_rollback: a Helm rollback of the RulesetRelease games/b moved nothing: y",
+            "helm_rollback: a Helm rollback of the RulesetRelease games/c undoes an earlier rollback: z",
+        ]
+    );
+    let all = fleet.findings();
+    assert!(all.iter().all(|one| one.severity == Severity::Warning));
+    assert_eq!((&all[0].channel, &*all[0].next_step), (&None, "grant it"));
+}

@@ -1,0 +1,131 @@
+//! The control plane's read-only interface to its host.
+
+pub(crate) mod channel;
+pub(crate) mod deviation;
+pub mod disk;
+
+use std::time::Duration;
+
+use cairn_core::files::Reloaders;
+use cairn_core::{ActivationRecord, StageFault};
+use cairn_gossip::{Notice, Rollout};
+use cairn_types::error_rate::ErrorCounts;
+use cairn_types::liveness::Liveness;
+use cairn_types::overrides::RunningOverride;
+use cairn_types::reader::ReaderState;
+use cairn_types::status::{LockedOut, Rejection};
+use cairn_types::traffic::Usage;
+
+/// The shell's state. All calls are cheap reads from memory.
+pub trait Host {
+    /// Returns the version that serves reads on a channel.
+    fn serving(&self, channel: &str) -> Option<ActivationRecord>;
+
+    /// Returns the transient local fault that keeps a generation from being served, if there is one.
+    fn fault(&self, channel: &str, generation: u64) -> Option<StageFault>;
+
+    /// Returns the progress of a channel's plain files, if this node writes them to a directory.
+    fn files(&self, _channel: &str) -> Option<Reloaders<'_>> {
+        None
+    }
+
+    /// Describes the managed files of a channel that differ from what this node installed, if any do.
+    fn drift(&self, _channel: &str) -> Option<String> {
+        None
+    }
+
+    /// Returns the first gate that the version being served on a channel fails.
+    fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection>;
+
+    /// Returns the successful evaluations since the version that is being served on a channel went live.
+    fn evaluations(&self, channel: &str) -> u64;
+
+    /// Returns the games of a channel, if it has any.
+    fn usage(&self, _channel: &str) -> Option<Usage> {
+        None
+    }
+
+    /// Returns what a channel's in-process games have loaded.
+    fn readers(&self, _channel: &str) -> Vec<ReaderState> {
+        Vec::new()
+    }
+
+    /// Returns the zones that games have named, sorted.
+    fn game_zones(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the scheduled overrides that are in effect on a channel.
+    fn overrides(&self, _channel: &str) -> Vec<RunningOverride> {
+        Vec::new()
+    }
+
+    /// Returns the progress and the exits of a channel's games.
+    fn liveness(&self, _channel: &str) -> Liveness {
+        Liveness::default()
+    }
+
+    /// Returns the error rates behind [`Host::failed_gate`].
+    fn error_rates(&self, _channel: &str) -> ErrorCounts {
+        ErrorCounts::default()
+    }
+
+    /// Returns the nodes of other fleets that were refused in the last seconds.
+    fn locked_out(&self) -> Vec<LockedOut> {
+        Vec::new()
+    }
+
+    /// Returns the names of the cluster secrets in effect, the presented one first.
+    fn secrets(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the key list in effect.
+    fn key_list(&self) -> Notice;
+
+    fn facts(&self) -> Facts;
+}
+
+/// The state of a node as a whole.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// The id of the trusted root key.
+    pub root: String,
+    /// Whether the node has a `controller.key` that the current key list authorizes.
+    pub has_controller_key: bool,
+    /// See [`crate::records::key_list::LostRevocations::reinstated`].
+    pub reinstated_keys: Vec<String>,
+    /// Whether free disk space is low, so that events and versions are rejected.
+    pub disk_low: bool,
+    /// Whether the disk is [hung](self::disk::Pace::Hung).
+    pub disk_hung: bool,
+    /// Whether a directive or a kill switch is in effect that the disk does not have.
+    pub records_unwritten: bool,
+    /// Whether the node is shutting down.
+    pub leaving: bool,
+    /// Whether a kill switch could not be written to the files that games read.
+    pub kills_unwritten: bool,
+    /// The TLS certificate for gossip, if it can expire.
+    pub certificate: Option<Certificate>,
+    /// The wall clock in milliseconds since the Unix epoch.
+    pub time_ms: u64,
+    /// The age of the current epoch by the wall clock, if peers agree with that clock.
+    pub epoch_age: Option<Duration>,
+    /// The serial of the key list, if a `controller.key` was revoked after the current epoch was signed.
+    pub epoch_revoked_by: Option<u64>,
+    pub has_fleet_id: bool,
+}
+
+impl Facts {
+    /// Returns whether the node refuses events and versions because of its disk.
+    pub(crate) fn cannot_store(&self) -> bool {
+        self.disk_low || self.disk_hung
+    }
+}
+
+/// The validity of a TLS certificate, in seconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Certificate {
+    pub not_before: u64,
+    pub not_after: u64,
+}

@@ -1,0 +1,7 @@
+//! Signed records other than directives, and who may sign what.
+
+pub mod authority;
+pub(crate) mod epoch;
+pub mod key_list;
+pub mod kill;
+pub mod receipt;
