@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use cairn::agent::{self, AgentConfig, AgentHandle, PublishEvent};
-use cairn::coordinator::embedded::Embedded;
-use cairn::trust;
+use cairn_agent::agent::{self, AgentConfig, AgentHandle, PublishEvent};
+use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::Level;
 use cairn_ruleset::trust::Keyring;
 use cairn_tests::fleet::CHANNEL;
+use cairn_trust::directory;
 use futures::{StreamExt, TryStreamExt, stream};
 
 const AGENTS: usize = 4;
@@ -35,7 +35,7 @@ async fn main() -> Result<()> {
         "{AGENTS} agents with {EVENTS} events of {PAYLOAD_BYTES} bytes, state in {}",
         parent.display()
     );
-    let trust = trust::create(&directory.path().join("keys"))?;
+    let trust = directory::create(&directory.path().join("keys"))?;
     let mut agents = Vec::new();
     for _ in 0..AGENTS {
         agents.push(start(directory.path(), &trust, &agents).await?);

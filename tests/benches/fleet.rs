@@ -12,9 +12,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use cairn::agent::{self, AgentConfig, AgentHandle, Compile};
-use cairn::coordinator::embedded::Embedded;
-use cairn::{identity, trust};
+use cairn_agent::agent::{self, AgentConfig, AgentHandle};
+use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::directive::DIRECTIVE_FORMAT;
 use cairn_gossip::{BundleRef, Directive};
 use cairn_merkle::Digest;
@@ -24,7 +23,9 @@ use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::lang::{self, Source};
 use cairn_ruleset::manifest::{FragmentKind, Provenance};
 use cairn_ruleset::trust::Role;
+use cairn_runtime::stage::Compile;
 use cairn_tests::fleet::example;
+use cairn_trust::{directory, identity};
 use tempfile::TempDir;
 
 const CHANNEL: &str = "treasure_hunt/bench";
@@ -33,7 +34,7 @@ const ROUNDS: usize = 15;
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn main() -> Result<()> {
-    let mut sources = cairn::sources::read(&example())?;
+    let mut sources = cairn_sources::read(&example())?;
     // This benchmark covers rules only; `large.rs` measures content.
     sources.retain(|source| source.name != "content.rules.hcl");
     bench_sizes(&sources)?;
@@ -102,7 +103,7 @@ async fn start(count: usize) -> Result<Agents> {
     let directory = tempfile::Builder::new().prefix("cairn-bench").tempdir_in(&parent)?;
     println!("\n{count} agents, state in {}", parent.display());
     let keys = directory.path().join("keys");
-    let trust = trust::create(&keys)?;
+    let trust = directory::create(&keys)?;
     let mut handles: Vec<AgentHandle> = Vec::new();
     for index in 0..count {
         let coordinator = Embedded::in_memory();
@@ -115,8 +116,8 @@ async fn start(count: usize) -> Result<Agents> {
         config.compile = Compile::InProcess;
         handles.push(agent::start(config).await?);
     }
-    let publisher = trust::secret(&keys, Role::Publisher)?;
-    let operator = trust::secret(&keys, Role::Operator)?;
+    let publisher = directory::secret(&keys, Role::Publisher)?;
+    let operator = directory::secret(&keys, Role::Operator)?;
     Ok(Agents { handles, publisher, operator, _directory: directory })
 }
 

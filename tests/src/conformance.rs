@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn::coordinator::{
+use cairn_coordinator::{
     Coordinator, CoordinatorError, Leadership, NodeRecord, RECORD_BYTES_MAX, Registered, Revision,
     VersionRecord, WatchEvent,
 };

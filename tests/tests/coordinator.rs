@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use cairn::coordinator::embedded::Embedded;
-use cairn::coordinator::{Coordinator, CoordinatorError, Leadership, Registered};
+use cairn_coordinator::embedded::Embedded;
+use cairn_coordinator::{Coordinator, CoordinatorError, Leadership, Registered};
 use cairn_tests::conformance::{record, suite, until, version};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -50,7 +50,7 @@ pub use records::epoch::{EPOCHS_KEPT, epoch_max};
 // Former names.
 #[doc(hidden)]
 pub use self::{
-    admission::approval, fleet::election, fleet::survey, health::disagreement, health::durability,
-    health::notify, host::disk, records::authority, records::key_list, records::kill,
-    records::receipt, startup::recovery,
+    admission::approval, fleet::election, fleet::survey, health::durability, health::notify,
+    host::disk, records::authority, records::key_list, records::kill, records::receipt,
+    startup::recovery,
 };

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use cairn::live::{EvalRequest, Live, Location};
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::Type;
 use cairn_ruleset::lang::Source;
 use cairn_ruleset::schedule::active_at;
 use cairn_ruleset::{context, image};
+use cairn_runtime::live::{EvalRequest, Live, Location};
 use cairn_sdk::{Context, Evaluator, Kills, On, Outcome, Scope, Version};
 use proptest::prelude::*;
 
@@ -71,9 +71,9 @@ struct Interfaces {
 impl Interfaces {
     fn open() -> Interfaces {
         let source = Source { name: "doors.rules.hcl".to_owned(), text: RULES.to_owned() };
-        let compiled = cairn::compile::check_sources(vec![source]);
+        let compiled = cairn_authoring::compile::check_sources(vec![source]);
         let program = compiled.program.unwrap_or_else(|| panic!("{:?}", compiled.diagnostics));
-        let built = cairn::compile::bundle(&program, "1.0.0", "test").unwrap();
+        let built = cairn_authoring::compile::bundle(&program, "1.0.0", "test").unwrap();
         let live = Live::local(&built.manifest, &built.blobs, Digest::of(b"doors"), true).unwrap();
         let image = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
         let version = Arc::new(Version::open(1, image.unwrap()).unwrap());
@@ -82,7 +82,7 @@ impl Interfaces {
     }
 
     fn by_api(&self, input: &Input) -> Evaluation {
-        let level = cairn::live::InputValue::Number(input.level.to_string());
+        let level = cairn_runtime::live::InputValue::Number(input.level.to_string());
         let request = EvalRequest {
             trigger: Some("kill".to_owned()),
             context: [("level".to_owned(), level)].into(),

@@ -49,7 +49,7 @@ fn build_script_digest(rules: &Path) -> Option<String> {
     use cairn_merkle::Digest;
     use cairn_ruleset::envelope::MANIFEST_DOMAIN;
     let program = cairn_build::program(rules).ok()?;
-    let built = cairn::compile::bundle(&program, "1.0.0", "").unwrap();
+    let built = cairn_authoring::compile::bundle(&program, "1.0.0", "").unwrap();
     Some(Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]).to_string())
 }
 

@@ -4,7 +4,7 @@
 
 use std::process::ExitCode;
 
-use cairn::agent::Defects;
+use cairn_agent::agent::Defects;
 
 fn main() -> ExitCode {
     let mut defects = Defects::default();

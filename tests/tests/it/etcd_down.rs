@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn::agent::WATCHERS;
-use cairn::coordinator::etcd::{Etcd, EtcdConfig};
-use cairn::coordinator::{Coordinator, WatchEvent};
+use cairn_agent::agent::WATCHERS;
+use cairn_coordinator::etcd::{Etcd, EtcdConfig};
+use cairn_coordinator::{Coordinator, WatchEvent};
 use cairn_gossip::Directive;
 use cairn_harness::{exit, http, slot};
 use cairn_tests::conformance::until;

@@ -1,14 +1,14 @@
 //! Five controllers watch etcd, and a release reaches every node even when they fail.
 
 use anyhow::{Context, Result, ensure};
-use cairn::agent::WATCHERS;
-use cairn::coordinator::Coordinator;
-use cairn::coordinator::etcd::{Etcd, EtcdConfig};
-use cairn::{identity, trust};
+use cairn_agent::agent::WATCHERS;
+use cairn_coordinator::Coordinator;
+use cairn_coordinator::etcd::{Etcd, EtcdConfig};
 use cairn_gossip::{ChannelRecord, Directive};
 use cairn_harness::{http, slot};
 use cairn_ruleset::trust::Role;
 use cairn_tests::fleet::{CHANNEL, Fleet, small_rules};
+use cairn_trust::{directory, identity};
 use serde_json::Value;
 
 use crate::BINARY;
@@ -83,7 +83,7 @@ fn rollback_record(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelReco
         target: target.clone(),
         ..before
     };
-    let operator = trust::secret(&fleet.path("keys"), Role::Operator)?;
+    let operator = directory::secret(&fleet.path("keys"), Role::Operator)?;
     let signed = identity::sign_directive(&directive, &operator)?;
     Ok((ChannelRecord::following(Some(record), signed), target.version))
 }

@@ -12,6 +12,7 @@ mod metrics;
 mod process;
 mod settings;
 mod state;
+mod targets;
 mod tls;
 mod trace;
 
@@ -88,39 +89,8 @@ pub fn exports_spans() -> bool {
 pub fn filter(text: &str) -> Result<EnvFilter, TelemetryError> {
     EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
-        .parse(with_current_targets(text))
+        .parse(targets::with_current_targets(text))
         .map_err(|error| TelemetryError::Filter { reason: error.to_string() })
-}
-
-/// Log targets of 0.1.0, which was one crate, and the targets that replaced them.
-const MOVED_TARGETS: [(&str, &str); 16] = [
-    ("cairn::agent", "cairn_agent::agent"),
-    ("cairn::api", "cairn_api"),
-    ("cairn::cli::agent", "cairn::serving::agent"),
-    ("cairn::cli::bridge", "cairn_kubernetes::bridge"),
-    ("cairn::console", "cairn_console"),
-    ("cairn::controller", "cairn_agent::controller"),
-    ("cairn::coordinator", "cairn_coordinator"),
-    ("cairn::identity", "cairn_trust::identity"),
-    ("cairn::link", "cairn_agent::link"),
-    ("cairn::live", "cairn_runtime::live"),
-    ("cairn::secure", "cairn_trust::tls"),
-    ("cairn::service", "cairn::serving::service"),
-    ("cairn::stage", "cairn_runtime::stage"),
-    ("cairn::store", "cairn_store"),
-    ("cairn::telemetry", "cairn_agent::telemetry"),
-    ("cairn::trust", "cairn_trust::directory"),
-];
-
-/// Rewrites the directives of a filter that name a moved target, so that existing settings keep working.
-fn with_current_targets(filter: &str) -> String {
-    let current = |directive: &str| {
-        let mut moved = MOVED_TARGETS.iter();
-        let moved =
-            moved.find_map(|(old, new)| Some(format!("{new}{}", directive.strip_prefix(old)?)));
-        moved.unwrap_or_else(|| directive.to_owned())
-    };
-    filter.split(',').map(current).collect::<Vec<_>>().join(",")
 }
 
 /// Replaces the log filter, unless `text` is invalid. Has no effect before [`init`].

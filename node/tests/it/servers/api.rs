@@ -2,15 +2,17 @@
 
 use std::path::Path;
 
-use cairn::agent::{AgentConfig, Compile, MemberState, Status};
-use cairn::api::ApiConfig;
-use cairn::coordinator::embedded::Embedded;
-use cairn::node::Node;
-use cairn::secure::{CredentialFiles, Credentials, HttpsServer};
-use cairn::trust;
+use cairn::serving::node::Node;
+use cairn_agent::agent::AgentConfig;
+use cairn_api::ApiConfig;
+use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::Address;
 use cairn_harness::http::Request;
 use cairn_harness::{TIMEOUT, slot};
+use cairn_runtime::stage::Compile;
+use cairn_trust::directory;
+use cairn_trust::tls::{CredentialFiles, Credentials, HttpsServer};
+use cairn_types::status::{MemberState, Status};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpStream, UnixStream};
 
@@ -20,13 +22,13 @@ use crate::cairn;
 fn config(home: &Path, name: &str, seeds: Vec<Address>) -> AgentConfig {
     let keys = home.join("keys");
     if !keys.exists() {
-        trust::create(&keys).unwrap();
+        directory::create(&keys).unwrap();
     }
-    let trusted = trust::open_with(&keys, None).unwrap();
+    let trusted = directory::open_with(&keys, None).unwrap();
     let (state, channels) = (home.join(name.len().to_string()), vec!["hunt/prod".to_owned()]);
     AgentConfig {
         seeds,
-        controller: trust::secret(&keys, cairn_ruleset::trust::Role::Controller)
+        controller: directory::secret(&keys, cairn_ruleset::trust::Role::Controller)
             .ok()
             .map(std::sync::Arc::new),
         compile: Compile::InProcess,

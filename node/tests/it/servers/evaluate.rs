@@ -273,7 +273,7 @@ fn http_and_cli_match_the_interpreter_on_many_contexts() {
 /// Evaluates random contexts in batches, and the first few also with one `cairn eval` process each.
 fn check_interfaces(contexts_count: usize, processes_count: usize) {
     let _slot = slot::take();
-    let compiled = cairn::compile::check(Path::new(EXAMPLE)).unwrap();
+    let compiled = cairn_authoring::compile::check(Path::new(EXAMPLE)).unwrap();
     let program = compiled.program.expect("the example compiles");
     let metas: Vec<_> =
         program.fragments.iter().map(|def| FragmentMeta::of(&program, def)).collect();

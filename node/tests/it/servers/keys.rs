@@ -4,11 +4,11 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use cairn::trust;
 use cairn_harness::blocking::{Cli, until};
 use cairn_harness::signal::Signal;
 use cairn_harness::{Args, slot};
 use cairn_ruleset::trust::{Keyring, Role, SignedKeyList, digest_of};
+use cairn_trust::directory;
 use serde_json::Value;
 
 use super::launch::Server;
@@ -59,7 +59,7 @@ impl Keys {
     }
 
     pub(super) fn keyring(&self) -> Keyring {
-        trust::open_with(&self.path("keys"), None).unwrap()
+        directory::open_with(&self.path("keys"), None).unwrap()
     }
 }
 
@@ -103,7 +103,7 @@ fn user_key_is_added_by_public_key_and_revoked_permanently() {
     let add = ["add", "keys", "alice", "--role", "publisher", "--public", "alice/publisher.pub"];
     assert!(keys.ok(&add).contains("next: cairn keys send keys"));
     keys.fails(7, &add, &["alice has a key already"]);
-    let alice = trust::secret(&keys.path("alice"), Role::Publisher).unwrap().public();
+    let alice = directory::secret(&keys.path("alice"), Role::Publisher).unwrap().public();
     let entry = keys.keyring().list().entries.last().cloned().unwrap();
     assert_eq!((entry.key, entry.roles), (alice, vec![Role::Publisher]));
 
@@ -160,7 +160,7 @@ fn legacy_key_directory_can_be_shown_and_upgraded() {
     let keys = Keys::new();
     let dir = keys.path("keys");
     // Recreate the layout of the initial 0.1.0 build: a format 1 key list, no next root, no cluster secret.
-    let (root, old) = (trust::read_key(&dir.join("root.key")).unwrap(), keys.keyring());
+    let (root, old) = (directory::read_key(&dir.join("root.key")).unwrap(), keys.keyring());
     let list = SignedKeyList::sign(&root, old.list()).unwrap();
     fs::write(dir.join("keys.list"), list.encode()).unwrap();
     for file in ["root-2.key", "cluster.key"] {

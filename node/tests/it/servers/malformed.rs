@@ -4,16 +4,18 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use cairn::agent::{AgentConfig, Compile};
-use cairn::api::ApiConfig;
-use cairn::coordinator::embedded::Embedded;
-use cairn::identity::{Offer, Package, blobs_of, seal_head};
-use cairn::node::Node;
-use cairn::{compile, trust};
+use cairn::serving::node::Node;
+use cairn_agent::agent::AgentConfig;
+use cairn_api::ApiConfig;
+use cairn_authoring::compile;
+use cairn_coordinator::embedded::Embedded;
 use cairn_harness::slot;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
+use cairn_runtime::stage::Compile;
+use cairn_trust::directory;
+use cairn_trust::identity::{Offer, Package, blobs_of, seal_head};
 use cairn_types::deflate;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -43,8 +45,8 @@ async fn truncated_or_corrupted_bundle_is_rejected() {
     let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let keys = home.path().join("keys");
-    let trusted = trust::create(&keys).unwrap();
-    let publisher = trust::secret(&keys, Role::Publisher).unwrap();
+    let trusted = directory::create(&keys).unwrap();
+    let publisher = directory::secret(&keys, Role::Publisher).unwrap();
     let program = compile::check(Path::new(HUNT)).unwrap().program().unwrap();
     let built = compile::bundle(&program, "1.0.0", "").unwrap();
     let envelope = Envelope::seal(&built.manifest, &[&publisher]).unwrap();

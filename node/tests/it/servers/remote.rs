@@ -7,16 +7,17 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use cairn::agent::{AgentConfig, Compile};
-use cairn::api::ApiConfig;
-use cairn::coordinator::embedded::Embedded;
-use cairn::node::Node;
-use cairn::secure::{CredentialFiles, Credentials, HttpsClient, HttpsServer};
-use cairn::token::{self, TokenRole};
-use cairn::trust;
+use cairn::serving::node::Node;
+use cairn_agent::agent::AgentConfig;
+use cairn_api::ApiConfig;
+use cairn_coordinator::embedded::Embedded;
 use cairn_harness::http::Request;
 use cairn_harness::slot;
 use cairn_ruleset::trust::Role;
+use cairn_runtime::stage::Compile;
+use cairn_trust::directory;
+use cairn_trust::tls::{CredentialFiles, Credentials, HttpsClient, HttpsServer};
+use cairn_trust::token::{self, TokenRole};
 use tokio::net::TcpStream;
 
 use super::host::{command, with_few_descriptors};
@@ -32,21 +33,21 @@ fn write(path: &Path, text: &str) {
 
 /// Creates the keys of a new cluster with the given secret.
 fn keys(dir: &Path, secret: &str) {
-    trust::create(dir).unwrap();
+    directory::create(dir).unwrap();
     let text = format!("cairn cluster secret v1\n{}\n", secret.repeat(32));
     write(&dir.join("cluster.key"), &text);
 }
 
 fn token(dir: &Path, role: TokenRole, issued: SystemTime) -> String {
-    let cluster = trust::open_with(dir, None).unwrap().cluster();
-    token::issue(&trust::secret(dir, Role::Operator).unwrap(), &cluster, role, HOUR, issued)
+    let cluster = directory::open_with(dir, None).unwrap().cluster();
+    token::issue(&directory::secret(dir, Role::Operator).unwrap(), &cluster, role, HOUR, issued)
 }
 
 /// Starts an agent with TLS, a Unix socket and a metrics address, and with its keys in `home/keys`.
 async fn start(home: &Path, channel: &str) -> (Node, HttpsClient) {
     let dir = home.join("keys");
     keys(&dir, "1f");
-    let trusted = trust::open_with(&dir, None).unwrap();
+    let trusted = directory::open_with(&dir, None).unwrap();
     let secret = dir.join("cluster.key");
     let files = CredentialFiles { secret, pki: None, cluster: trusted.cluster() };
     let credentials = Credentials::open(files).unwrap();

@@ -1,13 +1,13 @@
 //! A fleet with two games.
 
 use anyhow::{Context as _, Result, ensure};
-use cairn::coordinator::Coordinator as _;
-use cairn::coordinator::etcd::{Etcd, EtcdConfig};
-use cairn::{identity, trust};
+use cairn_coordinator::Coordinator as _;
+use cairn_coordinator::etcd::{Etcd, EtcdConfig};
 use cairn_gossip::{BundleRef, ChannelRecord, Directive};
 use cairn_harness::http::Request;
 use cairn_harness::slot;
 use cairn_ruleset::trust::Role;
+use cairn_trust::{directory, identity};
 
 use super::fixture::{Cluster, PROD, eventually};
 
@@ -65,7 +65,7 @@ async fn no_node_serves_the_version_of_another_rule_set() -> Result<()> {
     };
     let signed = identity::sign_directive(
         &directive,
-        &trust::secret(&cluster.path("keys"), Role::Operator)?,
+        &directory::secret(&cluster.path("keys"), Role::Operator)?,
     )?;
     let request =
         Request::new(&format!("http://{}", cluster.api(0)?), &format!("POST /v1/channels/{PROD}"));

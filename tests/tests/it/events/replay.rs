@@ -4,12 +4,12 @@ use std::fs;
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result, ensure};
-use cairn::api::cursor;
-use cairn::identity::Verifier;
+use cairn_api::cursor;
 use cairn_gossip::Dot;
 use cairn_harness::{http, slot};
 use cairn_tests::check::until;
 use cairn_tests::subscriber::Subscriber;
+use cairn_trust::identity::Verifier;
 use serde_json::json;
 
 use super::timers::instant_ms;
@@ -31,7 +31,7 @@ fn last_instant_ms(consumer: &Subscriber) -> Option<u64> {
 async fn completed_ms(cluster: &Cluster) -> Result<Option<u64>> {
     let mut records = cluster.etcd_entries(&format!("/cairn/v2/timers/{PROD}")).await?;
     let Some((_, record)) = records.pop_first() else { return Ok(None) };
-    let verifier = Verifier::new(cairn::trust::open_with(&cluster.path("keys"), None)?);
+    let verifier = Verifier::new(cairn_trust::directory::open_with(&cluster.path("keys"), None)?);
     let progress = verifier.timer_progress(PROD, record.into())?;
     Ok(progress.last.map(|last| last.instant_ms.cast_unsigned()))
 }
