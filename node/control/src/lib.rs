@@ -5,6 +5,7 @@
 //!
 //! | folder | decides |
 //! |---|---|
+//! | `timing` | every period, grace period and timeout of the protocol |
 //! | [`host`] | the state of this node's channels, servers and disk |
 //! | [`archive`] | what controllers store in etcd, and restore from it |
 //! | `report` | what each node gossips about itself |
@@ -36,6 +37,7 @@ pub mod records;
 mod report;
 pub mod rollout;
 pub mod startup;
+mod timing;
 
 pub use cairn_games::{LOAD_WAIT, probe};
 pub use cairn_types::text::name_list;

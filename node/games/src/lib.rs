@@ -2,6 +2,7 @@
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
+mod inference;
 mod loading;
 pub mod probe;
 mod runs;
@@ -15,18 +16,17 @@ use cairn_types::error_rate::ErrorSample;
 use cairn_types::liveness::{Lag, Liveness, Server};
 use serde::{Deserialize, Serialize};
 
-pub use self::loading::{LOAD_WAIT, Loading};
+pub use self::inference::lengths::Lengths;
+pub use self::inference::monitor::{CanaryStep, Monitor, Observation};
+pub use self::inference::pods::{LastRun, Pods};
+pub use self::inference::tally::Tally;
+pub use self::loading::Loading;
 pub use self::runs::counter::{Counter, Snapshot};
 pub use self::runs::ledger::{Ledger, Membership};
 pub use self::runs::watch::{Subject, Verdict, Watch};
 pub use self::runs::{Counts, Record, Runs};
-pub use self::timing::lengths::Lengths;
-pub use self::timing::monitor::{CanaryStep, Monitor, Observation};
-pub use self::timing::pods::{LastRun, Pods};
-pub use self::timing::tally::Tally;
+pub use self::timing::{LOAD_WAIT, SHORT_MAX};
 
-/// A run is short below this length, whatever the bake time.
-pub const SHORT_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of versions in a [`History`]: the live version, a baseline and a superseded canary.
 const VERSIONS_MAX: usize = 3;
 

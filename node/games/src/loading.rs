@@ -1,14 +1,12 @@
 //! Whether a node's games have loaded what their agent serves.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use cairn_types::reader::ReaderState;
 use cairn_types::text::name_list;
 use serde::{Deserialize, Serialize};
 
-/// Time that a game gets to confirm a change. One that stays silent, such as a frozen one, then holds nothing.
-pub const LOAD_WAIT: Duration = Duration::from_secs(2);
+use crate::timing::LOAD_WAIT;
 
 /// The shortfalls of one channel's games on a node. Part of the status report, so its fields are a wire format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +60,8 @@ fn describe(
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

@@ -14,11 +14,7 @@
 use cairn_gossip::{Dot, Replication};
 use serde::{Deserialize, Serialize};
 
-/// Time that a claim covers beyond its instant, and minimum interval between completions. Limits a frequent
-/// timer to two writes per window.
-const WINDOW_MS: i64 = 5_000;
-/// The record is rewritten this often, in case etcd was emptied.
-const REFRESH_MS: i64 = 600_000;
+use crate::timing::{REFRESH_MS, SKEW_MAX_MS, WINDOW_MS};
 
 /// Returns the key of a channel's record in the archive.
 pub fn key(channel: &str) -> String {
@@ -63,7 +59,7 @@ impl Ledger {
         let mut progress =
             record.unwrap_or(Progress { claimed_ms: Some(now_ms), ..Progress::default() });
         // Drop completions from a fast clock, which would hide all later ones. Its claims remain valid.
-        let limit_ms = now_ms.saturating_add(super::SKEW_MAX_MS);
+        let limit_ms = now_ms.saturating_add(SKEW_MAX_MS);
         progress.completed_ms.take_if(|at_ms| *at_ms > limit_ms);
         progress.last.take_if(|last| last.instant_ms > limit_ms);
         Ledger { inherited: progress, progress, newest: progress.last, pending: None, stored: None }

@@ -26,6 +26,7 @@
 
 pub mod events;
 pub mod ledger;
+mod timing;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -34,14 +35,13 @@ use cairn_bundle::ir::{Missed, TimerDef};
 use cairn_bundle::schedule::{Clockwork, ScheduleError};
 use cairn_merkle::Digest;
 
+use self::timing::SKEW_MAX_MS;
+
 /// Maximum number of versions tracked per channel. A late instant uses the version that was live at the time.
 pub const VERSIONS_MAX: usize = 4;
 
 /// Maximum number of skipped instants that are counted exactly; beyond it, the count is a lower bound.
 pub const SKIPS_COUNTED_MAX: usize = 1_000;
-
-/// Maximum clock skew: a timestamp in a directive or a checkpoint that is further ahead is not trusted.
-const SKEW_MAX_MS: i64 = 60_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {

@@ -1,13 +1,10 @@
 //! The generation that each channel's nodes should have reached by now.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_gossip::Time;
 
-/// Time for a node to serve a new generation before it counts as lagging. A release to distant hosts, with a
-/// download, takes a few seconds.
-const LAG_GRACE: Duration = Duration::from_secs(10);
+use crate::timing::LAG_GRACE;
 
 /// The newest generation of every channel, and the time of its arrival.
 #[derive(Debug, Default)]
@@ -46,6 +43,8 @@ impl Lag {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn at(seconds: u64) -> Time {

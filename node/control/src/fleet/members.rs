@@ -10,6 +10,7 @@ use cairn_types::status::{Download, MemberChannel, MemberState, MemberStatus, is
 use super::{Fleet, Lag, Member};
 use crate::host::channel::{directive, version_name};
 use crate::report::{ChannelReport, Report};
+use crate::timing::OVERLAP_MAX;
 
 /// The status detail of a node with a full disk.
 const DISK_FULL: &str = "it rejects events and versions until disk space is freed";
@@ -111,9 +112,6 @@ fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
 pub(crate) fn disk_detail(is_hung: bool) -> &'static str {
     if is_hung { DISK_HUNG } else { DISK_FULL }
 }
-
-/// The longest time for which a lost node still counts as live beside its successor.
-const OVERLAP_MAX: Duration = Duration::from_secs(30);
 
 /// The names and addresses of the live nodes.
 #[derive(Debug, Default)]

@@ -4,17 +4,12 @@
 //! has accepted one before: a firewall may refuse them all, and a private address may be another machine's here.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_gossip::{Address, NodeId, Peer, Time};
 
 use super::Fleet;
+use crate::timing::{NEWS_DELAY, PORT_CHECK_INTERVAL};
 
-/// Interval between the checks of a silent canary.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// After a timeout, refusals count only once they have lasted this long. The agent may have stopped gracefully
-/// during a partition, and that news needs time.
-const NEWS_DELAY: Duration = Duration::from_secs(20);
 /// Maximum number of new members that one poll checks. The rest wait for the next.
 const ROUND_MAX: usize = 64;
 
@@ -76,7 +71,7 @@ impl Ports {
             let is_due = |port: &&mut Port| {
                 port.has_accepted
                     && !port.is_checking
-                    && now.since(port.checked_at) >= CHECK_INTERVAL
+                    && now.since(port.checked_at) >= PORT_CHECK_INTERVAL
             };
             if let Some(port) = self.ports.get_mut(&node).filter(is_due) {
                 (port.checked_at, port.is_checking) = (now, true);
@@ -126,6 +121,8 @@ impl Ports {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::PortState::{Open, Refused, Unknown};
     use super::*;
 

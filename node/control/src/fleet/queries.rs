@@ -4,18 +4,15 @@
 //! requests, a command would name all the nodes behind that host as lagging.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_gossip::{NodeId, Time};
 
-/// Time that a report gets to arrive by gossip, plus [`GRACE_PER_NODE`] for each member.
-const GRACE: Duration = Duration::from_millis(400);
-const GRACE_PER_NODE: Duration = Duration::from_millis(4);
-/// Interval between requests to one member.
-const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+use crate::timing::{
+    QUERY_GRACE, QUERY_GRACE_PER_NODE, QUERY_RETRY_INTERVAL, QUERY_ROUND_INTERVAL,
+};
+
 /// Maximum number of requests in a round, because each may need a handshake. The rest wait for their turn.
 const ROUND_MAX: usize = 16;
-const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The requests for one change. A command that waits for another change starts over.
 #[derive(Debug, Default)]
@@ -37,16 +34,17 @@ impl Queries {
         now: Time,
     ) -> Vec<NodeId> {
         if self.change != change && !silent.is_empty() {
-            let grace = GRACE + GRACE_PER_NODE * u32::try_from(others).unwrap_or(u32::MAX);
+            let grace =
+                QUERY_GRACE + QUERY_GRACE_PER_NODE * u32::try_from(others).unwrap_or(u32::MAX);
             *self = Queries { change, next_round: now.plus(grace), sent_at: BTreeMap::new() };
         }
         if now < self.next_round || silent.is_empty() {
             return Vec::new();
         }
-        self.next_round = now.plus(ROUND_INTERVAL);
+        self.next_round = now.plus(QUERY_ROUND_INTERVAL);
         self.sent_at = silent.iter().filter_map(|node| self.sent_at.remove_entry(node)).collect();
         silent.retain(|node| {
-            self.sent_at.get(node).is_none_or(|at| now.since(*at) >= RETRY_INTERVAL)
+            self.sent_at.get(node).is_none_or(|at| now.since(*at) >= QUERY_RETRY_INTERVAL)
         });
         silent.sort_by_key(|node| self.sent_at.get(node).copied());
         silent.truncate(ROUND_MAX);

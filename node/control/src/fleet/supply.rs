@@ -5,26 +5,16 @@
 //! reads it from etcd. Content that is still unavailable after [`MISSING_AFTER`] is reported as missing.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_gossip::{BundleRef, Input, Replica, Time};
 use cairn_merkle::Digest;
 
 use crate::fleet::{Fleet, Member};
 use crate::report::ChannelReport;
-
-/// Time for peers to supply a version before it is read from etcd.
-const RESTORE_AFTER: Duration = Duration::from_secs(1);
-
-/// Time without a supplier after which a version counts as missing.
-const MISSING_AFTER: Duration = Duration::from_secs(5);
+use crate::timing::{MISSING_AFTER, RESTORE_AFTER, SUPPLY_BACKOFF_MAX, SUPPLY_BACKOFF_MIN};
 
 /// Number of members queried per round.
 const FANOUT: usize = 2;
-
-/// Bounds of the backoff between rounds, which is a quarter of the search's age.
-const BACKOFF_MIN: Duration = Duration::from_millis(250);
-const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// The node's next step towards getting a version.
 #[derive(Debug)]
@@ -103,7 +93,8 @@ impl Supply {
                     steps.push(Step::Restore(*digest));
                 }
                 search.rounds += 1;
-                search.next_round = now.plus((age / 4).clamp(BACKOFF_MIN, BACKOFF_MAX));
+                search.next_round =
+                    now.plus((age / 4).clamp(SUPPLY_BACKOFF_MIN, SUPPLY_BACKOFF_MAX));
             }
             search.is_missing |= now.since(search.since.max(self.found_at)) >= MISSING_AFTER;
             self.searches.insert(*digest, search);

@@ -4,7 +4,6 @@
 //! node compares these with the digests of its own state.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_gossip::{Notice, Replica, Time};
 
@@ -16,9 +15,7 @@ pub use crate::archive::digests::StateDigests;
 use crate::archive::digests::combine;
 use crate::fleet::Fleet;
 use crate::report::StorageReport;
-
-/// Time for a change to become durable before it is reported as a problem.
-const GRACE: Duration = Duration::from_secs(5);
+use crate::timing::DURABILITY_GRACE;
 
 /// Maximum number of skipped records in a report, and maximum length of each text in them.
 const SKIPPED_MAX: usize = 3;
@@ -249,7 +246,8 @@ impl Tracker {
 
     /// Returns the findings about the coordinator's copy of the fleet's state.
     pub(crate) fn findings(&self, status: &Durability, now: Time) -> Vec<Finding> {
-        let is_overdue = self.pending_since.is_some_and(|since| now.since(since) >= GRACE);
+        let is_overdue =
+            self.pending_since.is_some_and(|since| now.since(since) >= DURABILITY_GRACE);
         let pending = is_overdue.then(|| {
             let kinds: Vec<&str> = status.pending.iter().map(|kind| kind.name()).collect();
             let fix = match status.pending[..] {

@@ -1,13 +1,9 @@
 //! Decides from completed writes whether a node's disk works.
 
-use std::time::Duration;
-
 use cairn_gossip::Time;
 
-/// Shorter than the time in which peers declare a silent node down.
-const STALLED_AFTER: Duration = Duration::from_secs(5);
-/// The time without a completed write after which a node reports its disk, and stops leading.
-pub const HUNG_AFTER: Duration = Duration::from_secs(20);
+pub use crate::timing::HUNG_AFTER;
+use crate::timing::STALLED_AFTER;
 
 /// The disk's state, by the time since its last completed write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

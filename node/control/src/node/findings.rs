@@ -1,7 +1,6 @@
 //! Gathers the inputs of the fleet's findings, and this node's part in them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use cairn_gossip::{Directive, NodeId, Replica, Time};
 use cairn_types::health::{Finding, Refusal};
@@ -15,17 +14,12 @@ use crate::health::notify::Outbox;
 use crate::host::Host;
 use crate::host::deviation::Deviation;
 use crate::report::{ChannelReport, LEVEL_TARGETING, Report};
+use crate::timing::{FINDINGS_PERIOD, OVERLOAD_GRACE, REFUSAL_TTL};
 
-/// The period at which a controller computes the findings, for their start times and for webhooks.
-const PERIOD: Duration = Duration::from_secs(5);
 /// The overload score at which an overload begins, and that below which it ends.
 const OVERLOAD_SCORES: (u32, u32) = (4, 2);
-/// The score falls below both of them within this time after a single pause.
-const OVERLOAD_GRACE: Duration = Duration::from_secs(30);
 /// Maximum number of peers, and of records for each, in a report of divergence.
 const DIVERGED_MAX: usize = 4;
-/// A bridge repeats a refusal every few seconds, so one that has stopped leaves none behind.
-const REFUSAL_TTL: Duration = Duration::from_secs(30);
 /// Maximum number of refusals, and of characters in each of their texts.
 const REFUSALS_MAX: (usize, usize) = (16, 400);
 
@@ -59,7 +53,7 @@ impl Control {
 
     /// Returns whether the shell should call [`Control::status`], although nobody has asked for it.
     pub fn are_findings_due(&self, now: Time) -> bool {
-        self.profile.role != NodeRole::Agent && now.since(self.findings_at) >= PERIOD
+        self.profile.role != NodeRole::Agent && now.since(self.findings_at) >= FINDINGS_PERIOD
     }
 
     pub fn set_fingerprints(&mut self, fingerprints: Fingerprints) {

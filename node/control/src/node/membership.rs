@@ -1,7 +1,5 @@
 //! A node's handling of absent members: former members, and hosts that are locked out as another fleet.
 
-use std::time::Duration;
-
 use cairn_gossip::{Replica, Time};
 use cairn_types::blocker::Blocker;
 use cairn_types::startup::Phase;
@@ -15,9 +13,7 @@ use crate::host::Host;
 use crate::report::{Report, report_interval};
 use crate::startup::Contact;
 use crate::startup::recovery::Start;
-
-/// Maximum interval between census updates in a large fleet.
-const CENSUS_INTERVAL_MAX: Duration = Duration::from_secs(5);
+use crate::timing::CENSUS_INTERVAL_MAX;
 
 /// A controller's latest census.
 #[derive(Debug)]

@@ -11,7 +11,6 @@ mod status;
 mod storage;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_core::Agent;
@@ -38,15 +37,7 @@ use crate::report::details::Record;
 use crate::rollout::{Gatekeeper, Leader, MetricGate, Rollouts};
 use crate::startup::Startup;
 use crate::startup::recovery::Start;
-
-/// The period of [`Control::poll`] outside rollouts. A node at [`Rest`] polls only at the replica's ticks.
-const IDLE_PERIOD: Duration = Duration::from_secs(1);
-/// The period during a rollout: a bad version must not wait long for its gates.
-const ROLLOUT_PERIOD: Duration = Duration::from_millis(200);
-/// The period while a node waits for its games before it confirms a step or a change.
-const CONFIRMING_PERIOD: Duration = Duration::from_millis(50);
-/// The period while the node joins: reports arrive within milliseconds.
-const JOINING_PERIOD: Duration = Duration::from_millis(50);
+use crate::timing::{CONFIRMING_PERIOD, IDLE_PERIOD, JOINING_PERIOD, ROLLOUT_PERIOD};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRole {

@@ -1,7 +1,6 @@
 //! Builds the report that a node gossips about itself.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_core::Agent;
@@ -17,13 +16,10 @@ use crate::host::Host;
 use crate::host::channel;
 use crate::host::deviation::Deviation;
 use crate::report::{ChannelReport, LEVEL, Report, report_interval};
+use crate::timing::{DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
 
 /// Maximum length of a node's name in its report.
 const NAME_CHARS_MAX: usize = 64;
-/// The length from which a download is reported, and the shortest interval between its updates.
-const DOWNLOAD_INTERVAL: Duration = Duration::from_secs(3);
-/// A download without a chunk for this long is not making progress.
-const DOWNLOAD_STALL: Duration = Duration::from_secs(20);
 
 /// The encodings of this node's report.
 #[derive(Debug)]

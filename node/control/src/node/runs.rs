@@ -11,12 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{Control, Effect, NodeRole};
 use crate::report::{Participation, report_interval};
+use crate::timing::RUNS_SAVE_INTERVAL;
 
 const FORMAT: u8 = 1;
 /// Outside rollouts, counts are reported once in so many reporting intervals.
 const IDLE_INTERVALS: u32 = 10;
-/// An agent that crashes loses the counts of this time.
-const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Each map is by channel.
 #[derive(Debug, Default)]
@@ -78,7 +77,7 @@ impl Control {
         if now < self.runs.save_at && !is_leaving {
             return None;
         }
-        self.runs.save_at = now.plus(SAVE_INTERVAL);
+        self.runs.save_at = now.plus(RUNS_SAVE_INTERVAL);
         let servers = self.monitors.iter().map(|(name, monitor)| (name.clone(), monitor.servers()));
         let watches = self.runs.watches.iter();
         let saved = Saved {

@@ -8,16 +8,15 @@ use std::time::Duration;
 use cairn_gossip::Time;
 
 use super::NodeRole;
+use crate::timing::SCAN_PERIOD_PER_MEMBER;
 
 /// Up to this many members, every poll scans.
 const SMALL_FLEET: usize = 64;
-/// Keeps an agent's cost per second independent of the fleet's size.
-const PERIOD_PER_MEMBER: Duration = Duration::from_millis(20);
 
 /// Returns the time for which a node may skip scans.
 pub(super) fn period(role: NodeRole, members: usize) -> Duration {
     match role {
-        NodeRole::Agent if members > SMALL_FLEET => PERIOD_PER_MEMBER * members as u32,
+        NodeRole::Agent if members > SMALL_FLEET => SCAN_PERIOD_PER_MEMBER * members as u32,
         _ => Duration::ZERO,
     }
 }

@@ -1,7 +1,6 @@
 //! The status that a node's control plane reports to operators.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use cairn_core::Agent;
 use cairn_games::Loading;
@@ -24,9 +23,8 @@ use crate::host::Host;
 use crate::host::channel;
 use crate::report::{LEVEL_RUNS, LEVEL_SERVERS, Report};
 use crate::startup::recovery::Start;
+use crate::timing::AHEAD_GRACE;
 
-/// Time that a node may be ahead of a record before that is reported. A report can overtake its directive.
-const AHEAD_GRACE: Duration = Duration::from_secs(10);
 /// Maximum number of names in a list of the nodes that a kill has not reached.
 const BEHIND_SHOWN_MAX: usize = 16;
 

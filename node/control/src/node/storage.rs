@@ -1,7 +1,5 @@
 //! A node's decisions about where the fleet's state is stored.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use cairn_core::Agent;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Notice, Replica, Time};
@@ -18,9 +16,7 @@ use crate::health::durability::{self, Context};
 use crate::host::{Facts, Host};
 use crate::report::LEVEL_ARCHIVE;
 use crate::startup::recovery::Records;
-
-/// Time that an upgraded embedded controller waits for a peer that has the fleet's id already.
-const FLEET_ID_DELAY: Duration = Duration::from_secs(2);
+use crate::timing::FLEET_ID_DELAY;
 
 /// The node state that a controller needs to reconcile the archive.
 #[derive(Clone, Debug)]

@@ -7,12 +7,10 @@ use std::time::Duration;
 
 use cairn_gossip::Epoch;
 
+use crate::timing::{EPOCH_LENGTH, FIRST_EPOCH_DELAY};
+
 /// Number of past epochs to keep, and so the minimum event retention in days.
 pub const EPOCHS_KEPT: u32 = 4;
-/// Length of an epoch, by the leader's monotonic clock.
-const EPOCH_LENGTH: Duration = Duration::from_secs(24 * 3_600);
-/// Delay before the first epoch. It is short, so that later epochs have a start time to count from.
-const FIRST_DELAY: Duration = Duration::from_secs(600);
 
 const BITS_PER_LIST: u32 = 16;
 
@@ -34,7 +32,7 @@ pub(crate) fn next_if_due(
     age: Duration,
     wall_age: Option<Duration>,
 ) -> Option<Epoch> {
-    let length = if current.number == 0 { FIRST_DELAY } else { EPOCH_LENGTH };
+    let length = if current.number == 0 { FIRST_EPOCH_DELAY } else { EPOCH_LENGTH };
     let is_due = age >= length || wall_age.is_some_and(|age| age >= 2 * EPOCH_LENGTH);
     // After a key revocation skips epoch numbers, all earlier epochs expire when the newest would have.
     let since_jump = current.number % (1 << BITS_PER_LIST);
@@ -64,7 +62,7 @@ mod tests {
         assert_eq!(next_if_due(current, EPOCH_LENGTH, None), Some(next));
         assert_eq!(next_if_due(current, Duration::ZERO, Some(2 * EPOCH_LENGTH)), Some(next));
         assert_eq!(
-            next_if_due(Epoch::default(), FIRST_DELAY, None),
+            next_if_due(Epoch::default(), FIRST_EPOCH_DELAY, None),
             Some(Epoch { number: 1, horizon: 0 })
         );
     }

@@ -11,10 +11,10 @@ use cairn_games::{Measurements, Tally};
 use cairn_gossip::Time;
 
 use super::{Participation, Report};
+use crate::timing::CONFIRMATION_DELAY_MIN;
 
 /// Number of reporting intervals for which the record's counters may be outdated.
 const COUNTER_INTERVALS: u32 = 10;
-const CONFIRMATION_DELAY_MIN: Duration = Duration::from_secs(2);
 
 /// Returns the time after which a confirmation that the leader still asks for is gossiped.
 pub(crate) fn confirmation_delay(report_interval: Duration) -> Duration {

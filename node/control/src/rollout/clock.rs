@@ -5,11 +5,8 @@ use std::time::Duration;
 use cairn_gossip::{Rollout, Time};
 
 use super::assessment::{Health, Participant, canaries_count, is_mostly_deferred, is_served};
-
-/// Default time that a step may spend not baking before it is stalled, as for Kubernetes Deployments.
-pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
-/// Maximum time that one observation adds. A suspended node has no data for the gap.
-const OBSERVATION_MAX: Duration = Duration::from_secs(2);
+use crate::timing::OBSERVATION_MAX;
+pub use crate::timing::PROGRESS_DEADLINE;
 
 /// The cause of a restart of the bake time, with the name of the node.
 #[derive(Debug)]

@@ -11,9 +11,7 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 
 use super::assessment::{Participant, Stage, at_stage};
-
-/// Shorter waits for confirmation are normal, and are not reported.
-const OVERDUE_AFTER: Duration = Duration::from_secs(5);
+use crate::timing::OVERDUE_AFTER;
 
 /// A request for confirmation.
 #[derive(Debug)]

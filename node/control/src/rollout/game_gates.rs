@@ -13,13 +13,10 @@ use cairn_gossip::{NodeId, Time};
 
 use super::evidence::BootId;
 use super::full_match::FullMatch;
+use crate::timing::{CONCURRENT_MS_MIN, REPORT_SKEW};
 
 /// The baseline's record during a rollout replaces its history once that predicts so many endings.
 const PREDICTED_MIN: f64 = 4.0;
-/// A shorter record counts as this long, so that one ending just before activation shows no high rate.
-const CONCURRENT_MS_MIN: u64 = 30_000;
-/// The time by which reports may overtake each other.
-const REPORT_SKEW: Duration = Duration::from_secs(1);
 /// Maximum number of departed nodes that one step remembers.
 const DEPARTED_MAX: usize = 1_024;
 

@@ -8,11 +8,7 @@ use cairn_gossip::{Directive, Replica, Time};
 use super::evidence::Evidence;
 use super::metric_gates::Query;
 use super::tracker::Rollouts;
-
-/// Delay before a follower reapplies a superseded break-glass rollback that the leader may have missed.
-const FOLLOWER_DELAY_MIN: Duration = Duration::from_secs(2);
-/// Jitter range of that delay. All followers would write the same directive, so one write is enough.
-const FOLLOWER_DELAY_SPREAD: Duration = Duration::from_secs(8);
+use crate::timing::{FOLLOWER_DELAY_MIN, FOLLOWER_DELAY_SPREAD};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {

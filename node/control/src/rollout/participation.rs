@@ -4,7 +4,6 @@
 //! reports its participation before it activates, so it counts even if the new version crashes it at once.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_core::{Agent, StageFault};
 use cairn_games::{Lengths, Measurements, Observation, Servers, Tally};
@@ -15,12 +14,11 @@ use super::{Identity, identity};
 use crate::fleet::Fleet;
 use crate::host::Host;
 use crate::report::{LEVEL_GAMES, Participation, report_interval};
+use crate::timing::PROGRESS_EXPECTED;
 
 pub(super) const ERROR_GATE: &str = "gate.refused";
 /// A canary with fewer evaluations on the baseline is compared with the other nodes instead.
 const OWN_BASELINE_MIN: u64 = 1_000;
-/// The time within which a healthy game reports progress.
-const PROGRESS_EXPECTED: Duration = Duration::from_secs(2);
 
 pub(crate) struct GateContext<'a> {
     pub(crate) core: &'a Agent,

@@ -23,9 +23,7 @@ use super::silence::{self, Silence};
 use crate::defects::Defects;
 use crate::fleet::{Fleet, Member, Ports};
 use crate::report::{LEVEL_GAMES, LEVEL_SERVERS, Participation, Report};
-
-/// The longest wait for other nodes' error rates before a canary is compared without them.
-const BASELINE_WAIT: Duration = Duration::from_secs(5);
+use crate::timing::{BASELINE_WAIT, DETECTION_TIME};
 
 /// The inputs of one observation.
 pub(crate) struct View<'a> {
@@ -414,7 +412,7 @@ impl Roster {
         };
         let outcome = self.silence.observe(down.into_iter(), state, view);
         if outcome.has_new_silence {
-            step.take_back(silence::DETECTION_TIME);
+            step.take_back(DETECTION_TIME);
         }
         let mut failures = outcome.failures;
         for member in fleet.all().filter(|member| member.report.is_some()) {

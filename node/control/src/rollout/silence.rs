@@ -19,20 +19,10 @@ use serde::{Deserialize, Serialize};
 use super::roster::View;
 use crate::fleet::Member;
 use crate::report::Participation;
+use crate::timing::{
+    DETECTION_MAX, DETECTION_TIME, JOIN_TIME, REJOIN_MAX, REPORT_MAX, SILENCE_MAX, SUSPENSION_MIN,
+};
 
-const SILENCE_MAX: Duration = Duration::from_secs(120);
-/// The time from a loss until the member is declared down.
-pub(super) const DETECTION_TIME: Duration = Duration::from_secs(10);
-/// The gap between observations after which peers may have given up on this node.
-const SUSPENSION_MIN: Duration = Duration::from_secs(5);
-/// The time within which all losses of one suspension are detected.
-const DETECTION_MAX: Duration = Duration::from_secs(60);
-/// The time after a return within which a canary's report of a freeze arrives.
-const REPORT_MAX: Duration = Duration::from_secs(30);
-/// The time from a member's arrival until its first report is observed.
-const JOIN_TIME: Duration = Duration::from_secs(3);
-/// The time within which the sidecars of one partition join after it has ended.
-const REJOIN_MAX: Duration = Duration::from_secs(20);
 /// Maximum number of lost canaries that are remembered. Those hold or fail the step, so further ones are ignored.
 const LOST_MAX: usize = 4_096;
 

@@ -23,17 +23,13 @@ use super::identity;
 use super::metric_gates::{GateState, MetricGate, Query, Reading};
 use super::roster::{Roster, View};
 use crate::report::RelayedFailure;
+use crate::timing::{
+    CHECK_INTERVAL_MIN, CHECK_INTERVAL_PER_MEMBER, ROLLBACK_MARGIN, SILENCE_MARGIN,
+};
 
 /// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and
 /// the coordinator.
 const RELAYED_MAX: usize = 64;
-/// Time that a leader has to roll back a stalled step, before the stall is reported.
-const ROLLBACK_MARGIN: Duration = Duration::from_secs(30);
-/// Time for which a watcher waits beyond a deadline that can fail the step, because canaries are silent.
-const SILENCE_MARGIN: Duration = Duration::from_secs(5);
-/// Interval at which the leader checks confirmations. A check costs O(members), so it grows with the fleet.
-const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(20);
-const CHECK_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
 
 /// The running rollouts of all channels, served here or not.
 #[derive(Debug, Default)]

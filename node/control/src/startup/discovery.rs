@@ -18,9 +18,8 @@ use crate::archive::census::{Census, CensusEntry};
 use crate::fleet::members::{LiveNodes, unnamed};
 use crate::fleet::{Fleet, Member};
 use crate::report::Report;
+use crate::timing::REPORTS_GRACE;
 
-/// Grace period after a peer's own report for the reports of its members.
-const REPORTS_GRACE: Duration = Duration::from_millis(500);
 /// An unnamed member of the census that any host replaces. No channel has this name.
 const ANY_HOST: &str = "*";
 

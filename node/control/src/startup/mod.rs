@@ -19,12 +19,7 @@ pub(crate) use self::discovery::Discovery;
 use self::recovery::{Records, Recovery, Start};
 use crate::archive::census::Census;
 use crate::report::Report;
-
-/// Time for a reachable seed to answer.
-pub const PEER_WAIT: Duration = Duration::from_secs(2);
-/// Time for running agents to find a new controller: about 12 s to declare its predecessor down, and 6 s
-/// until they dial their seeds again. It is below the default timeout of commands.
-pub const FLEET_WAIT: Duration = Duration::from_secs(20);
+pub use crate::timing::{FLEET_WAIT, PEER_WAIT};
 
 /// The facts that decide the phase once a node has joined.
 #[derive(Clone, Copy, Debug, Default)]

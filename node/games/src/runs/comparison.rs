@@ -16,6 +16,7 @@ use std::time::Duration;
 use cairn_gossip::Time;
 
 use super::Counts;
+use crate::timing::{HARM_TTL, OUTAGE_REPORT_SKEW};
 
 /// A smaller baseline says too little.
 const BASELINE_MIN: u64 = 10;
@@ -30,10 +31,6 @@ const OUTAGE_ODDS: f64 = 100.0;
 const DEADLINE_RUNS: u64 = 3;
 /// The first sample begins again at this size, so that a long, healthy past hides no new harm.
 const FIRST_SAMPLE_MAX: u64 = 200;
-/// The time in which the baseline's hosts report an outage.
-const REPORT_SKEW: Duration = Duration::from_secs(5);
-/// A confirmed harm is over after this time without a crash, even if too few runs end to show it.
-const HARM_TTL: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
@@ -126,7 +123,7 @@ impl Comparison {
         } else if evidence(suspicion.unexcused(servers), baseline)
             >= required(HARM_ODDS, self.tests_count)
             && suspicion.second.share() > 2.0 * concurrent.share()
-            && now.since(suspicion.since) >= REPORT_SKEW
+            && now.since(suspicion.since) >= OUTAGE_REPORT_SKEW
         {
             suspicion.harm = Some(HARM_ODDS.ln());
         }

@@ -7,12 +7,11 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
-use super::{Counts, PLAYED_MS_MIN, Record, Runs};
+use super::{Counts, Record, Runs};
+use crate::timing::{PLAYED_MS_MIN, SNAPSHOT_DELAY};
 
 /// The length of a run that goes on is rounded down to such a part of the bake time, so that it causes few reports.
 const LENGTH_PARTS: u64 = 8;
-/// A pod's game may report before the agent's first snapshot on its version.
-const SNAPSHOT_DELAY: Duration = Duration::from_secs(1);
 
 /// The processes of a node, and what it serves.
 pub struct Snapshot<'a> {

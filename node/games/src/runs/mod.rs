@@ -18,10 +18,8 @@ use std::ops::Add;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-/// A shorter run says nothing about the length of matches.
-const PLAYED_MS_MIN: u64 = 2_000;
-/// A program whose runs last longer on average is a long-lived server, which is restarted now and then.
-const PLAYED_MS_MAX: u64 = 2 * 3_600_000;
+use crate::timing::MATCH_MS_MAX;
+
 /// Further programs of one version are counted together, because games are not trusted.
 const PROGRAMS_MAX: usize = 16;
 const OTHER_PROGRAMS: &str = "other programs";
@@ -83,7 +81,7 @@ impl Counts {
     }
 
     fn is_long_lived(self) -> bool {
-        self.mean_ms().is_some_and(|ms| ms >= PLAYED_MS_MAX)
+        self.mean_ms().is_some_and(|ms| ms >= MATCH_MS_MAX)
     }
 
     fn without(self, earlier: Counts) -> Counts {

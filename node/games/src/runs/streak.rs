@@ -1,19 +1,13 @@
 //! A program's crashes on all nodes, without a clean ending between them. They count where the baseline is too
 //! small for a [comparison](super::comparison), as when most servers idle until they are allocated.
 
-use std::time::Duration;
-
 use cairn_gossip::Time;
 
 use super::{Counts, Kind};
+use crate::timing::{BURST, QUIET_MAX, QUIET_MIN};
 
 /// So many crashes in a row are a finding.
 const CRASHES_MIN: u64 = 5;
-/// Crashes within this time have one cause, as in a deploy.
-const BURST: Duration = Duration::from_secs(2);
-/// The finding ends after three times the usual interval without a crash, within these bounds.
-const QUIET_MIN: Duration = Duration::from_secs(60);
-pub(super) const QUIET_MAX: Duration = Duration::from_secs(600);
 /// So many clean endings show that a program plays matches.
 const MATCHES_MIN: u64 = 3;
 /// A streak that is likelier than this on the baseline is no finding.

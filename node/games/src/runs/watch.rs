@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::comparison::{self, Comparison};
 use super::ledger::Ledger;
-use super::streak::{QUIET_MAX, Streak};
-use super::{Counts, Kind, PLAYED_MS_MIN, Record, Runs};
+use super::streak::Streak;
+use super::{Counts, Kind, Record, Runs};
+use crate::timing::{PLAYED_MS_MIN, QUIET_MAX};
 
 /// The programs in a summary. Those with the most crashes come first.
 const SHOWN_MAX: usize = 3;

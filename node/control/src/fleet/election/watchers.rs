@@ -6,21 +6,15 @@
 //! coordinator for a while yields to the next members in turn, so even a long outage costs the coordinator
 //! only a few connections.
 
-use std::time::Duration;
-
 use cairn_gossip::{NodeId, Time};
 use cairn_merkle::Digest;
 
 use crate::report::Reachability;
+use crate::timing::{WATCH_BACKOFF, WATCH_TIMEOUT};
 
 /// Number of members that watch the coordinator. It need not be odd, because etcd runs the election. Five
 /// tolerate two undetected failures, and load etcd like a small fleet.
 pub const WATCHERS: usize = 5;
-/// Time without a response from the coordinator before the next member tries. Longer than a normal etcd
-/// election (1 to 2 s).
-const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for which a failed watcher yields to others, while one of them reaches the coordinator.
-const BACKOFF: Duration = Duration::from_secs(60);
 
 /// This node's state in the selection of watchers.
 #[derive(Debug)]
@@ -78,7 +72,9 @@ impl Watchers {
     ) -> bool {
         if self.watches {
             self.record_result(is_synced, others.len(), now);
-        } else if now.since(self.failed_at) >= BACKOFF && others.iter().any(|(_, at)| at.reaches) {
+        } else if now.since(self.failed_at) >= WATCH_BACKOFF
+            && others.iter().any(|(_, at)| at.reaches)
+        {
             self.failures = 0;
         }
         self.watches = self.is_top_ranked(others) || self.is_needed_to_lead(others);
@@ -134,6 +130,8 @@ fn rank(node: &NodeId) -> Digest {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     /// A simulated fleet with instant gossip and discrete time.

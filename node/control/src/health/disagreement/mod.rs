@@ -7,7 +7,6 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use cairn_gossip::{NodeId, Time};
 use cairn_types::health::{Code, Finding};
@@ -17,11 +16,8 @@ use super::notify::Outbox;
 use crate::report::Report;
 use crate::report::settings::{Disagreements, Subject};
 pub use crate::report::settings::{Fingerprints, Setting};
+use crate::timing::{DISAGREEMENT_GRACE, MISSING_WARNING_MS};
 
-/// Outlasts a restart, and the lease on which a crashed controller stays registered.
-const GRACE: Duration = Duration::from_secs(30);
-/// A webhook that has been missing for this long counts as removed on purpose.
-const MISSING_WARNING_MS: u64 = 24 * 3_600_000;
 /// Maximum number of reported disagreements. Later subjects appear when earlier ones are resolved.
 const REPORTED_MAX: usize = 16;
 /// Maximum length of a cause. A longer one is cut.
@@ -59,7 +55,9 @@ impl Tracker {
         all.extend(locked_out(view));
         all.extend(missing_webhooks(view));
         self.since.retain(|subject, _| all.contains_key(subject));
-        all.retain(|one, _| now.since(*self.since.entry(one.clone()).or_insert(now)) >= GRACE);
+        all.retain(|one, _| {
+            now.since(*self.since.entry(one.clone()).or_insert(now)) >= DISAGREEMENT_GRACE
+        });
         let missing = (view.orphans.iter())
             .filter(|one| all.contains_key(&Subject::MissingWebhook(one.webhook.clone())));
         let writes = missing.filter_map(|one| one.marked_missing(view.time_ms)).collect();

@@ -9,7 +9,6 @@ mod members;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_gossip::{Directive, NodeId, Time};
 use cairn_types::health::{Code, Finding};
@@ -19,9 +18,7 @@ use cairn_types::text::name_list;
 
 use crate::command::breaking::AWAITS_MEMBERS;
 use crate::report::Report;
-
-/// A change of leader briefly leaves none, or shows two until the former one is declared down.
-const ELECTION_GRACE: Duration = Duration::from_secs(25);
+use crate::timing::ELECTION_GRACE;
 
 /// Everything from which the findings follow.
 pub(crate) struct Inputs<'a> {

@@ -9,17 +9,8 @@ use super::message::{Event, Id, Message, truncate};
 use super::outbox::Outbox;
 use super::retry::{Outcome, Response, Retry};
 use super::watch::Watch;
+use crate::timing::{CATCH_UP_MS, CLAIM_DELAY, SENDER_TIMEOUT, STARTUP_TIMEOUT, WRITE_DELAY};
 
-/// Time that a new sender waits for competing claims, and that the others wait for it to appear as a member.
-const CLAIM_DELAY: Duration = Duration::from_secs(1);
-/// Time that the sender has to record a change, before another controller does.
-const WRITE_DELAY: Duration = Duration::from_secs(3);
-/// Time without a delivery after which another controller tries, which may have a better route or URL.
-const SENDER_TIMEOUT: Duration = Duration::from_secs(300);
-/// Time after which a starting controller acts although it could not synchronize.
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(15);
-/// Records that precede a controller's start by more are history, also for a webhook that is configured again.
-const CATCH_UP_MS: u64 = 24 * 3_600_000;
 const CAUSE_BYTES_MAX: usize = 256;
 
 /// A controller's current knowledge of its fleet.

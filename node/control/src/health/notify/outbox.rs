@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::message::{Id, Message};
 use super::watch::Cause;
+use crate::timing::DROP_WARNING_MS;
 
 const FORMAT: u8 = 1;
 const DOCUMENT: &str = "outbox";
@@ -17,8 +18,6 @@ const DOCUMENT: &str = "outbox";
 const KNOWN_MAX: usize = 512;
 /// Size of the encoded queue and announced causes, so that an outbox fits a notice. The oldest messages are dropped, findings first.
 const QUEUE_BYTES_MAX: usize = 20 << 10;
-/// Time for which a dropped message is a warning.
-const DROP_WARNING_MS: u64 = 3_600_000;
 
 /// The part of an outbox that release 0.6 skips: the messages about findings with their places in the queue, and
 /// [`Outbox::announced`].

@@ -6,11 +6,8 @@ use std::time::Duration;
 use cairn_gossip::Time;
 
 use super::message::{Id, Message};
+use crate::timing::{RETRY_AFTER_MAX, WEBHOOK_BACKOFF_MAX, WEBHOOK_BACKOFF_MIN};
 
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
-/// A longer `Retry-After` is shortened.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 /// Consecutive failures after which later messages may overtake a refused one.
 const PATIENCE: u32 = 4;
 /// Refusals of an overtaken message after which it is dropped.
@@ -93,12 +90,13 @@ impl Retry {
                 None => self.back_off(now),
             },
         }
-        self.at = self.at.max(now.plus(BACKOFF_MIN));
+        self.at = self.at.max(now.plus(WEBHOOK_BACKOFF_MIN));
         Outcome::Failed
     }
 
     fn back_off(&mut self, now: Time) {
-        let backoff = (BACKOFF_MIN * 2_u32.saturating_pow(self.failures)).min(BACKOFF_MAX);
+        let backoff =
+            (WEBHOOK_BACKOFF_MIN * 2_u32.saturating_pow(self.failures)).min(WEBHOOK_BACKOFF_MAX);
         self.at = self.at.max(now.plus(backoff));
         self.failures = self.failures.saturating_add(1);
         self.skipped.clear();

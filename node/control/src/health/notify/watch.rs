@@ -1,7 +1,6 @@
 //! Turns the fleet's findings into one message when a cause begins, and one when it ends.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_gossip::Time;
 use cairn_types::health::{Code, Finding, Severity, by_cause};
@@ -9,10 +8,8 @@ use cairn_types::text::plural;
 
 use super::message::{Event, Message};
 use super::outbox::Outbox;
+use crate::timing::{BEGIN_DELAY, END_DELAY};
 
-/// Time for which a cause must have begun or ended. It gathers the affected nodes, and damps flapping.
-const BEGIN_DELAY: Duration = Duration::from_secs(15);
-const END_DELAY: Duration = Duration::from_secs(30);
 /// Maximum number of announced causes, so that an outbox fits a notice. Others wait until one ends.
 const ANNOUNCED_MAX: usize = 64;
 

@@ -9,10 +9,7 @@ use cairn_types::kills::KillStatus;
 
 use super::record::{Kill, Record};
 use super::register::Register;
-
-/// Time that a rule stays disabled after its kill switch was revoked. A replacement signed with a new key
-/// cannot be verified before the key list that revokes the old one, so it takes effect a moment later.
-const REVOCATION_GRACE: Duration = Duration::from_secs(1);
+use crate::timing::REVOCATION_GRACE;
 
 /// Every register by its name: at most [`cairn_gossip::notice::NOTICES_MAX`], like the replica.
 #[derive(Debug, Default)]

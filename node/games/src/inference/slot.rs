@@ -1,32 +1,21 @@
 //! A slot: one server of this node, and the successive runs that replace it.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use cairn_gossip::Time;
 use cairn_types::liveness::{Server, ServerState};
 
-use super::tally::START_MS;
+use crate::timing::{
+    PROMPT_MAX, REPORTED_VACANCY, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN, VACANCY_MAX,
+};
 use crate::{Hold, Tally, early_limit};
 
-/// A server without progress for this long is hung.
-pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A process of this age can be a server.
-pub(crate) const STEADY_MIN: Duration = Duration::from_secs(2);
-/// The time within which a server restarts.
-pub(crate) const RESTART_MAX: Duration = Duration::from_secs(30);
-/// The vacancy that is a finding: longer than a restart, and recent enough to be news.
-const REPORTED_VACANCY: Range<Duration> = RESTART_MAX..Duration::from_secs(24 * 3_600);
 /// The lone failed probes that a streak ignores. More of them are restarts between two probes.
 const BLIPS_MAX: u64 = 2;
 /// So many replacements that fail to start are a crash loop, however short the usual runs are.
 const FAILED_STARTS_MAX: u64 = 6;
-/// A supervisor replaces a process within this time.
-const PROMPT_MAX: Duration = Duration::from_secs(5);
 /// The replacements after which an opposite habit has taken over.
 const PROMPTNESS_MAX: i8 = 8;
-/// A vacant slot is not waiting for a restart after this time: twice the longest backoff of Kubernetes.
-const VACANCY_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Status {

@@ -8,17 +8,11 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-use super::tally::START_MS;
+use crate::timing::{POD_GAP_MAX, POD_QUIET_MIN, POD_REPORT_SKEW, START_MS};
 use crate::{SHORT_MAX, Tally};
 
 /// The successive generations of pods that make a loop. One deploy or scale-in ends only one.
 const GENERATIONS_MIN: u32 = 3;
-/// A pod that ends later than this after the last early ending begins another streak.
-const GAP_MAX: Duration = Duration::from_secs(120);
-/// The time by which reports may overtake each other.
-const REPORT_SKEW: Duration = Duration::from_secs(1);
-/// A loop is over once three of its periods have passed without an ending, but not before this time.
-const QUIET_MIN: Duration = Duration::from_secs(20);
 
 /// The servers of one channel in a pod that is stopping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +52,7 @@ impl Pods {
     /// Records a pod that has just stopped.
     pub fn record(&mut self, pod: &str, last: &LastRun, now: Time) {
         let length = Duration::from_millis(last.run_ms);
-        let started_after = |at: Time| now.since(at) > length.saturating_add(REPORT_SKEW);
+        let started_after = |at: Time| now.since(at) > length.saturating_add(POD_REPORT_SKEW);
         let run =
             Tally { game_ms: last.run_ms, exits: last.ended.is_some().into(), ..Tally::default() };
         if length >= Duration::from_millis(self.record.early_ms(1)).min(SHORT_MAX) {
@@ -92,7 +86,7 @@ impl Pods {
         self.streak.take_if(|streak| {
             let older =
                 streak.older.get_or_insert_with(|| live.by_ref().map(|(node, _)| node).collect());
-            now.since(streak.last_at) > GAP_MAX
+            now.since(streak.last_at) > POD_GAP_MAX
                 || live.any(|(node, played)| played >= SHORT_MAX && !older.contains(&node))
         });
     }
@@ -101,7 +95,7 @@ impl Pods {
     pub fn crash_loop(&self, now: Time) -> Option<&str> {
         let streak = self.streak.as_ref().filter(|one| one.generations >= GENERATIONS_MIN)?;
         let is_current =
-            now.since(streak.last_at) < (streak.period * 3).clamp(QUIET_MIN, SHORT_MAX);
+            now.since(streak.last_at) < (streak.period * 3).clamp(POD_QUIET_MIN, SHORT_MAX);
         let fails_to_start = streak.runs.game_ms / streak.runs.exits < START_MS;
         let is_abnormal = fails_to_start || self.record.shows_loop(1, streak.runs, streak.runs, 1);
         (is_current && is_abnormal).then_some(&streak.server)

@@ -8,8 +8,8 @@ use cairn_merkle::Digest;
 use cairn_types::liveness::Server;
 use serde::{Deserialize, Serialize};
 
-use super::slot::{RESTART_MAX, STEADY_MIN, Slot};
-use super::tally::{MATCH_MS_MAX, START_MS};
+use super::slot::Slot;
+use crate::timing::{MATCH_MS_MAX, RESTART_MAX, START_MS, STEADY_MIN};
 
 /// The number of a program's last matches that show its usual length.
 const RECENT_MAX: usize = 9;

@@ -5,10 +5,8 @@ use std::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
-/// A server that ends sooner has not got past its start.
-pub(crate) const START_MS: u64 = 10_000;
-/// Servers that live longer on average are not matches.
-pub(crate) const MATCH_MS_MAX: u64 = 2 * 3_600_000;
+use crate::timing::{MATCH_MS_MAX, START_MS};
+
 /// Up to this multiple of the baseline's figure is normal: hosts differ.
 const RATIO_NORMAL: f64 = 2.0;
 /// Bounds the probability that chance explains a crash loop, over all canaries.

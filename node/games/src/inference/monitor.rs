@@ -9,16 +9,14 @@ use cairn_types::liveness::{Liveness, Server, ServerState};
 use cairn_types::text::name_list;
 
 use super::lengths::{Lengths, Recorder};
-use super::slot::{RESTART_MAX, SILENCE_TIMEOUT, STEADY_MIN, Slot, Status};
-use super::tally::START_MS;
+use super::slot::{Slot, Status};
+use crate::timing::{
+    JOBS_TTL, OBSERVATION_MAX_MS, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN,
+};
 use crate::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
 
-/// Time for which the jobs of a program are remembered.
-const JOBS_TTL: Duration = Duration::from_secs(3_600);
 /// Bounds the slots and the programs with jobs, because games are not trusted.
 const ENTRIES_MAX: usize = 1_024;
-/// Maximum time that one observation adds. A suspended agent has no data for the gap.
-const OBSERVATION_MAX_MS: u64 = 2_000;
 
 /// The step in which this node serves a rollout's version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,167 @@
+//! The control plane's time constants, and the relations between them.
+
+use std::time::Duration;
+
+// Polls and reports.
+
+/// The period of [`crate::Control::poll`] outside rollouts. A node at rest polls only at the replica's ticks.
+pub(crate) const IDLE_PERIOD: Duration = Duration::from_secs(1);
+/// The period during a rollout: a bad version must not wait long for its gates.
+pub(crate) const ROLLOUT_PERIOD: Duration = Duration::from_millis(200);
+/// The period while a node waits for its games before it confirms a step or a change.
+pub(crate) const CONFIRMING_PERIOD: Duration = Duration::from_millis(50);
+/// The period while the node joins: reports arrive within milliseconds.
+pub(crate) const JOINING_PERIOD: Duration = Duration::from_millis(50);
+/// Keeps an agent's cost per second independent of the fleet's size.
+pub(crate) const SCAN_PERIOD_PER_MEMBER: Duration = Duration::from_millis(20);
+/// Maximum interval between census updates in a large fleet.
+pub(crate) const CENSUS_INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// An agent that crashes loses the counts of this time.
+pub(crate) const RUNS_SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// The length from which a download is reported, and the shortest interval between its updates.
+pub(crate) const DOWNLOAD_INTERVAL: Duration = Duration::from_secs(3);
+/// A download without a chunk for this long is not making progress.
+pub(crate) const DOWNLOAD_STALL: Duration = Duration::from_secs(20);
+pub(crate) const CONFIRMATION_DELAY_MIN: Duration = Duration::from_secs(2);
+/// Time that a report gets to arrive by gossip, plus [`QUERY_GRACE_PER_NODE`] for each member.
+pub(crate) const QUERY_GRACE: Duration = Duration::from_millis(400);
+pub(crate) const QUERY_GRACE_PER_NODE: Duration = Duration::from_millis(4);
+/// Interval between requests to one member.
+pub(crate) const QUERY_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const QUERY_ROUND_INTERVAL: Duration = Duration::from_millis(200);
+
+// Start-up.
+
+/// Time for a reachable seed to answer.
+pub const PEER_WAIT: Duration = Duration::from_secs(2);
+/// Time for running agents to find a new controller: about 12 s to declare its predecessor down, and 6 s
+/// until they dial their seeds again. It is below the default timeout of commands.
+pub const FLEET_WAIT: Duration = Duration::from_secs(20);
+/// Grace period after a peer's own report for the reports of its members.
+pub(crate) const REPORTS_GRACE: Duration = Duration::from_millis(500);
+/// Time that an upgraded embedded controller waits for a peer that has the fleet's id already.
+pub(crate) const FLEET_ID_DELAY: Duration = Duration::from_secs(2);
+
+// Leadership and records.
+
+/// Time without a response from the coordinator before the next member tries. Longer than a normal etcd
+/// election (1 to 2 s).
+pub(crate) const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for which a failed watcher yields to others, while one of them reaches the coordinator.
+pub(crate) const WATCH_BACKOFF: Duration = Duration::from_secs(60);
+/// Shorter than the time in which peers declare a silent node down.
+pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);
+/// The time without a completed write after which a node reports its disk, and stops leading.
+pub const HUNG_AFTER: Duration = Duration::from_secs(20);
+/// Time that a rule stays disabled after its kill switch was revoked. A replacement signed with a new key
+/// cannot be verified before the key list that revokes the old one, so it takes effect a moment later.
+pub(crate) const REVOCATION_GRACE: Duration = Duration::from_secs(1);
+/// Length of an epoch, by the leader's monotonic clock.
+pub(crate) const EPOCH_LENGTH: Duration = Duration::from_secs(24 * 3_600);
+/// Delay before the first epoch. It is short, so that later epochs have a start time to count from.
+pub(crate) const FIRST_EPOCH_DELAY: Duration = Duration::from_secs(600);
+
+// Missing versions.
+
+/// Time for peers to supply a version before it is read from etcd.
+pub(crate) const RESTORE_AFTER: Duration = Duration::from_secs(1);
+/// Time without a supplier after which a version counts as missing.
+pub(crate) const MISSING_AFTER: Duration = Duration::from_secs(5);
+/// Bounds of the backoff between rounds, which is a quarter of the search's age.
+pub(crate) const SUPPLY_BACKOFF_MIN: Duration = Duration::from_millis(250);
+pub(crate) const SUPPLY_BACKOFF_MAX: Duration = Duration::from_secs(10);
+
+// Rollouts.
+
+/// Default time that a step may spend not baking before it is stalled, as for Kubernetes Deployments.
+pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
+/// Maximum time that one observation adds. A suspended node has no data for the gap.
+pub(crate) const OBSERVATION_MAX: Duration = Duration::from_secs(2);
+/// Time that a leader has to roll back a stalled step, before the stall is reported.
+pub(crate) const ROLLBACK_MARGIN: Duration = Duration::from_secs(30);
+/// Time for which a watcher waits beyond a deadline that can fail the step, because canaries are silent.
+pub(crate) const SILENCE_MARGIN: Duration = Duration::from_secs(5);
+/// Interval at which the leader checks confirmations. A check costs O(members), so it grows with the fleet.
+pub(crate) const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(20);
+pub(crate) const CHECK_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
+/// Shorter waits for confirmation are normal, and are not reported.
+pub(crate) const OVERDUE_AFTER: Duration = Duration::from_secs(5);
+/// The time within which a healthy game reports progress.
+pub(crate) const PROGRESS_EXPECTED: Duration = Duration::from_secs(2);
+/// The longest wait for other nodes' error rates before a canary is compared without them.
+pub(crate) const BASELINE_WAIT: Duration = Duration::from_secs(5);
+/// A shorter record counts as this long, so that one ending just before activation shows no high rate.
+pub(crate) const CONCURRENT_MS_MIN: u64 = 30_000;
+/// The time by which reports may overtake each other.
+pub(crate) const REPORT_SKEW: Duration = Duration::from_secs(1);
+/// Delay before a follower reapplies a superseded break-glass rollback that the leader may have missed.
+pub(crate) const FOLLOWER_DELAY_MIN: Duration = Duration::from_secs(2);
+/// Jitter range of that delay. All followers would write the same directive, so one write is enough.
+pub(crate) const FOLLOWER_DELAY_SPREAD: Duration = Duration::from_secs(8);
+
+// Silent members.
+
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(120);
+/// The time from a loss until the member is declared down.
+pub(crate) const DETECTION_TIME: Duration = Duration::from_secs(10);
+/// The gap between observations after which peers may have given up on this node.
+pub(crate) const SUSPENSION_MIN: Duration = Duration::from_secs(5);
+/// The time within which all losses of one suspension are detected.
+pub(crate) const DETECTION_MAX: Duration = Duration::from_secs(60);
+/// The time after a return within which a canary's report of a freeze arrives.
+pub(crate) const REPORT_MAX: Duration = Duration::from_secs(30);
+/// The time from a member's arrival until its first report is observed.
+pub(crate) const JOIN_TIME: Duration = Duration::from_secs(3);
+/// The time within which the sidecars of one partition join after it has ended.
+pub(crate) const REJOIN_MAX: Duration = Duration::from_secs(20);
+/// Interval between the checks of a silent canary.
+pub(crate) const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// After a timeout, refusals count only once they have lasted this long. The agent may have stopped gracefully
+/// during a partition, and that news needs time.
+pub(crate) const NEWS_DELAY: Duration = Duration::from_secs(20);
+/// The longest time for which a lost node still counts as live beside its successor.
+pub(crate) const OVERLAP_MAX: Duration = Duration::from_secs(30);
+
+// Findings.
+
+/// The period at which a controller computes the findings, for their start times and for webhooks.
+pub(crate) const FINDINGS_PERIOD: Duration = Duration::from_secs(5);
+/// The overload score falls below both of its thresholds within this time after a single pause.
+pub(crate) const OVERLOAD_GRACE: Duration = Duration::from_secs(30);
+/// A bridge repeats a refusal every few seconds, so one that has stopped leaves none behind.
+pub(crate) const REFUSAL_TTL: Duration = Duration::from_secs(30);
+/// Time that a node may be ahead of a record before that is reported. A report can overtake its directive.
+pub(crate) const AHEAD_GRACE: Duration = Duration::from_secs(10);
+/// Time for a node to serve a new generation before it counts as lagging. A release to distant hosts, with a
+/// download, takes a few seconds.
+pub(crate) const LAG_GRACE: Duration = Duration::from_secs(10);
+/// A change of leader briefly leaves none, or shows two until the former one is declared down.
+pub(crate) const ELECTION_GRACE: Duration = Duration::from_secs(25);
+/// Time for a change to become durable before it is reported as a problem.
+pub(crate) const DURABILITY_GRACE: Duration = Duration::from_secs(5);
+/// Outlasts a restart, and the lease on which a crashed controller stays registered.
+pub(crate) const DISAGREEMENT_GRACE: Duration = Duration::from_secs(30);
+/// A webhook that has been missing for this long counts as removed on purpose.
+pub(crate) const MISSING_WARNING_MS: u64 = 24 * 3_600_000;
+
+// Notifications.
+
+/// Time for which a cause must have begun or ended. It gathers the affected nodes, and damps flapping.
+pub(crate) const BEGIN_DELAY: Duration = Duration::from_secs(15);
+pub(crate) const END_DELAY: Duration = Duration::from_secs(30);
+/// Time that a new sender waits for competing claims, and that the others wait for it to appear as a member.
+pub(crate) const CLAIM_DELAY: Duration = Duration::from_secs(1);
+/// Time that the sender has to record a change, before another controller does.
+pub(crate) const WRITE_DELAY: Duration = Duration::from_secs(3);
+/// Time without a delivery after which another controller tries, which may have a better route or URL.
+pub(crate) const SENDER_TIMEOUT: Duration = Duration::from_secs(300);
+/// Time after which a starting controller acts although it could not synchronize.
+pub(crate) const STARTUP_TIMEOUT: Duration = Duration::from_secs(15);
+/// Records that precede a controller's start by more are history, also for a webhook that is configured again.
+pub(crate) const CATCH_UP_MS: u64 = 24 * 3_600_000;
+pub(crate) const WEBHOOK_BACKOFF_MIN: Duration = Duration::from_secs(1);
+pub(crate) const WEBHOOK_BACKOFF_MAX: Duration = Duration::from_secs(60);
+/// A longer `Retry-After` is shortened.
+pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
+/// Time for which a dropped message is a warning.
+pub(crate) const DROP_WARNING_MS: u64 = 3_600_000;

@@ -1,0 +1,56 @@
+//! The time constants by which games are judged, and the relations between them.
+
+use std::ops::Range;
+use std::time::Duration;
+
+// Servers and jobs.
+
+/// A run is short below this length, whatever the bake time.
+pub const SHORT_MAX: Duration = Duration::from_secs(60);
+/// Time that a game gets to confirm a change. One that stays silent, such as a frozen one, then holds nothing.
+pub const LOAD_WAIT: Duration = Duration::from_secs(2);
+/// A server that ends sooner has not got past its start.
+pub(crate) const START_MS: u64 = 10_000;
+/// A program whose runs last longer on average is a long-lived server, which is restarted now and then.
+pub(crate) const MATCH_MS_MAX: u64 = 2 * 3_600_000;
+/// A server without progress for this long is hung.
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A process of this age can be a server.
+pub(crate) const STEADY_MIN: Duration = Duration::from_secs(2);
+/// The time within which a server restarts.
+pub(crate) const RESTART_MAX: Duration = Duration::from_secs(30);
+/// The vacancy that is a finding: longer than a restart, and recent enough to be news.
+pub(crate) const REPORTED_VACANCY: Range<Duration> = RESTART_MAX..Duration::from_secs(24 * 3_600);
+/// A supervisor replaces a process within this time.
+pub(crate) const PROMPT_MAX: Duration = Duration::from_secs(5);
+/// A vacant slot is not waiting for a restart after this time: twice the longest backoff of Kubernetes.
+pub(crate) const VACANCY_MAX: Duration = Duration::from_secs(600);
+/// Time for which the jobs of a program are remembered.
+pub(crate) const JOBS_TTL: Duration = Duration::from_secs(3_600);
+/// Maximum time that one observation adds. A suspended agent has no data for the gap.
+pub(crate) const OBSERVATION_MAX_MS: u64 = 2_000;
+
+// Crash loops across pods.
+
+/// A pod that ends later than this after the last early ending begins another streak.
+pub(crate) const POD_GAP_MAX: Duration = Duration::from_secs(120);
+/// The time by which reports may overtake each other.
+pub(crate) const POD_REPORT_SKEW: Duration = Duration::from_secs(1);
+/// A loop is over once three of its periods have passed without an ending, but not before this time.
+pub(crate) const POD_QUIET_MIN: Duration = Duration::from_secs(20);
+
+// Counted runs.
+
+/// A shorter run says nothing about the length of matches.
+pub(crate) const PLAYED_MS_MIN: u64 = 2_000;
+/// A pod's game may report before the agent's first snapshot on its version.
+pub(crate) const SNAPSHOT_DELAY: Duration = Duration::from_secs(1);
+/// The time in which the baseline's hosts report an outage.
+pub(crate) const OUTAGE_REPORT_SKEW: Duration = Duration::from_secs(5);
+/// A confirmed harm is over after this time without a crash, even if too few runs end to show it.
+pub(crate) const HARM_TTL: Duration = Duration::from_secs(3_600);
+/// Crashes within this time have one cause, as in a deploy.
+pub(crate) const BURST: Duration = Duration::from_secs(2);
+/// The finding ends after three times the usual interval without a crash, within these bounds.
+pub(crate) const QUIET_MIN: Duration = Duration::from_secs(60);
+pub(crate) const QUIET_MAX: Duration = Duration::from_secs(600);
