@@ -15,7 +15,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use self::extension::{Extensions, Fields};
-pub use self::kind::{BRIDGE, Kind, ROLLBACK, Target, WITHDRAWN};
+pub use self::kind::{BRIDGE, Intent, Kind, ROLLBACK, Target, WITHDRAWN};
 pub use self::lineage::{LINE_MAX, Lineage, Unreported};
 use self::policy::{DelegationProof, POLICY_FORMAT};
 use self::rollout::{Limits, Rollout};

@@ -21,7 +21,7 @@ use cairn_types::status::Status;
 
 use cairn_control::blocks_version;
 use cairn_control::command::plan::NO_CONTROLLER_KEY;
-use cairn_control::command::{Change, Goal, Planner, State, breaking, line, lockout};
+use cairn_control::command::{Change, Goal, Planner, State, breaking, lockout};
 use cairn_control::name_list;
 
 pub use self::approval::refusal;
@@ -203,8 +203,9 @@ impl Request {
             return Err(report);
         }
         let is_signed_again = current.digest == Some(target.digest) && current.rollout.is_none();
-        let is_rollback = rolls_back(current, &target, policy.is_some());
         let immediate = Change::to(target, WRITER);
+        let is_rollback = immediate.kind(current).is_rollback()
+            && all_agents_accept(current, &immediate.target, policy.is_some());
         if is_rollback || is_signed_again {
             // Setting `freeze` explicitly allows the change on a frozen channel.
             return Ok(Some(Change { freeze: Some(current.frozen), ..immediate }));
@@ -295,12 +296,11 @@ impl Request {
     }
 }
 
-/// Returns whether a change to `target` is a rollback that every agent accepts from a bridge. Agents before
+/// Returns whether every agent accepts an immediate rollback to `target` from a bridge. Agents before
 /// 0.6 let only a recently live version skip a freeze or the steps of a policy.
-fn rolls_back(current: &Channel, target: &BundleRef, has_steps: bool) -> bool {
+fn all_agents_accept(current: &Channel, target: &BundleRef, has_steps: bool) -> bool {
     let must_be_recent = current.has_old_agents && (has_steps || current.frozen);
-    line::is_earlier(current, &target.digest)
-        && (!must_be_recent || current.stable_versions().contains(target))
+    !must_be_recent || current.stable_versions().contains(target)
 }
 
 fn is_automated(writer: &str) -> bool {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use cairn_gossip::directive::Kind;
+use cairn_gossip::directive::{Kind, Target};
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -138,6 +138,20 @@ impl Channel {
     /// Returns the directive that set the current version, while the chain has it.
     pub fn latest_change(&self) -> Option<&Step> {
         self.chain.iter().find(|step| step.kind != Some(Kind::Continuation))
+    }
+
+    /// Returns the directive that set the current version, if it is a [`Kind::AutomaticRollback`] and the chain
+    /// still has the rollout that it ended.
+    pub fn automatic_rollback(&self) -> Option<&Step> {
+        let ended = self.chain.iter().position(|step| step.step.is_some())?;
+        let change = self.chain[..ended].last()?;
+        // The entry of an ended rollout names its baseline.
+        if self.chain[..=ended].iter().any(|step| step.digest != change.digest) {
+            return None;
+        }
+        // Agents before 0.7 report no kinds.
+        let decode = || Kind::decide(Target::Earlier, &change.writer, &change.reason);
+        (change.kind.unwrap_or_else(decode) == Kind::AutomaticRollback).then_some(change)
     }
 
     /// Returns the default rollback target: the latest earlier version that is not quarantined.

@@ -36,18 +36,54 @@ pub enum Target {
     Other,
 }
 
+/// What the writer of a change means by it. Together with the [`Target`], it determines the [`Kind`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Intent {
+    /// Releases the target, even if it is an earlier version.
+    Release,
+    /// Returns to the target if it is an earlier version, and otherwise releases it.
+    Return,
+    /// A bridge ends a rollout that nothing requests any more.
+    Withdraw,
+    /// The leader executes a plan, which lets it change the version only to the baseline.
+    ExecutePlan,
+}
+
+impl Intent {
+    /// Returns the intent of a change that `writer` makes on request.
+    pub fn of(writer: &str) -> Intent {
+        match writer {
+            CONTROLLER => Intent::ExecutePlan,
+            ROLLBACK | BRIDGE => Intent::Return,
+            _ => Intent::Release,
+        }
+    }
+
+    /// Decodes the intent of a recorded change. Every format marks a withdrawal only by [`WITHDRAWN`] in the
+    /// reason, which nothing else may parse.
+    pub fn decode(writer: &str, reason: &str) -> Intent {
+        let is_marked = reason.split_once(' ').is_some_and(|(_, rest)| rest.starts_with(WITHDRAWN));
+        if writer == BRIDGE && is_marked { Intent::Withdraw } else { Intent::of(writer) }
+    }
+}
+
 impl Kind {
     /// Decides the kind of a change, whether it is recorded or only proposed.
-    pub fn decide(target: Target, writer: &str, reason: &str) -> Kind {
-        let is_withdrawal =
-            reason.split_once(' ').is_some_and(|(_, rest)| rest.starts_with(WITHDRAWN));
-        match (target, writer) {
+    pub fn new(target: Target, intent: Intent) -> Kind {
+        match (target, intent) {
             (Target::Current, _) => Kind::Continuation,
-            (_, CONTROLLER) => Kind::AutomaticRollback,
-            (Target::Earlier, BRIDGE) if is_withdrawal => Kind::AutomaticRollback,
-            (Target::Earlier, ROLLBACK | BRIDGE) => Kind::Rollback,
-            _ => Kind::Release,
+            (_, Intent::ExecutePlan) | (Target::Earlier, Intent::Withdraw) => {
+                Kind::AutomaticRollback
+            }
+            (Target::Earlier, Intent::Return) => Kind::Rollback,
+            (Target::Other, _) | (_, Intent::Release) => Kind::Release,
         }
+    }
+
+    /// Decides the kind of a change from its recorded writer and reason.
+    pub fn decide(target: Target, writer: &str, reason: &str) -> Kind {
+        Kind::new(target, Intent::decode(writer, reason))
     }
 
     /// Returns the kind of a recorded directive, unless that depends on a predecessor that is not known.

@@ -7,7 +7,7 @@ pub mod approval;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::directive::{EXTENDED_FORMAT, Kind, Lineage, ROLLBACK};
+use cairn_gossip::directive::{EXTENDED_FORMAT, Intent, Kind, Lineage, ROLLBACK, Target};
 use cairn_gossip::rollout::PLAN_SPAN;
 use cairn_gossip::{ChannelRecord, Directive, SignedDirective, Verify};
 use cairn_merkle::Digest;
@@ -236,10 +236,10 @@ impl ChannelView {
         Ok(record)
     }
 
-    /// Returns whether a directive targets an earlier version in the line of `base`.
-    fn is_rollback(&self, directive: &Directive, base: Option<&ChannelRecord>) -> bool {
+    /// Returns the place of a directive's target in the line of `base`.
+    fn place(&self, directive: &Directive, base: Option<&ChannelRecord>) -> Target {
         Channel::of(&self.channel, base)
-            .is_ok_and(|state| line::is_earlier(&state, &directive.target.digest))
+            .map_or(Target::Other, |state| line::place(&state, &directive.target.digest))
     }
 
     /// Rejects a roll-forward on a frozen channel, and a rollback that older nodes would reject. Clients and
@@ -257,7 +257,7 @@ impl ChannelView {
         };
         let is_restricted = directive.delegation.is_some()
             || [ROLLBACK, BRIDGE].contains(&directive.writer.as_str());
-        if current.freeze && is_restricted && !self.is_rollback(directive, base) {
+        if current.freeze && is_restricted && self.place(directive, base) != Target::Earlier {
             return Err(Refusal::Invalid(format!(
                 "the channel is frozen, and {} is not an earlier version of its line",
                 directive.target.version
@@ -330,14 +330,10 @@ impl ChannelView {
         base: Option<&ChannelRecord>,
         needs: Needs,
     ) -> Result<(), Refusal> {
-        let versions = base.map(ChannelRecord::versions).unwrap_or_default();
-        let is_release = match versions.iter().position(|one| one.digest == directive.target.digest)
-        {
-            _ if directive.plan.is_some() || directive.writer == ROLLBACK => false,
-            Some(0) => false,
-            // A bridge rolls back by naming an earlier version.
-            _ => directive.writer != BRIDGE || !self.is_rollback(directive, base),
-        };
+        let kind = Kind::new(self.place(directive, base), Intent::of(&directive.writer));
+        // `cairn rollback` may also name a version that has left the line.
+        let is_release =
+            kind == Kind::Release && directive.plan.is_none() && directive.writer != ROLLBACK;
         let (feature, release, nodes) = match needs {
             Needs::Content(feature) => (feature, "0.5", &self.without_content_support),
             Needs::ScopedPublisher => (SCOPED_PUBLISHER, "0.6", &self.before_0_6),

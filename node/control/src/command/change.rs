@@ -1,7 +1,7 @@
 //! The next directive of a channel, built from what an agent reports about the current one.
 
 use cairn_gossip::directive::{
-    EXTENDED_FORMAT, Kind, Lineage, PRIOR_MAX, prior_versions, unquarantine,
+    EXTENDED_FORMAT, Intent, Kind, Lineage, PRIOR_MAX, prior_versions, unquarantine,
 };
 use cairn_gossip::policy::{BRIDGED_MAX, Policy};
 use cairn_gossip::rollout::PLAN_SPAN;
@@ -65,7 +65,7 @@ impl Change {
 
     /// Returns the kind that the change has on `current`.
     pub fn kind(&self, current: &Channel) -> Kind {
-        Kind::decide(line::place(current, &self.target.digest), self.writer, "")
+        Kind::new(line::place(current, &self.target.digest), Intent::of(self.writer))
     }
 
     /// Builds the channel's next directive, in the lowest format that can express it. A bridge passes its

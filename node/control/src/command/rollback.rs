@@ -1,8 +1,7 @@
 //! Chooses the target of a rollback, so that a retried command does not roll back further.
 
 use cairn_gossip::BundleRef;
-use cairn_gossip::directive::{Kind, Target};
-use cairn_gossip::rollout::CONTROLLER;
+use cairn_gossip::directive::Kind;
 use cairn_types::channels::{Channel, Rollback, Step};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -70,20 +69,12 @@ pub fn reverted_without_quarantine(current: &Channel, from: &str) -> Option<Bund
         .then(|| version.clone())
 }
 
-/// Returns the directive with which the leader or a bridge has just returned a rollout to its baseline.
-fn automatic_rollback(current: &Channel) -> Option<&Step> {
-    // Agents before 0.7 report no kinds.
-    let is_withdrawal = |step: &&Step| {
-        Kind::decide(Target::Earlier, &step.writer, &step.reason) == Kind::AutomaticRollback
-    };
-    if current.withdrawn.is_some() {
-        return current.chain.iter().take_while(|step| step.step.is_none()).find(is_withdrawal);
-    }
-    // In the chain, the entry of an ended rollout names its baseline.
-    let [newest, ended, ..] = &current.chain[..] else { return None };
-    let is_rollback =
-        current.rollout.is_none() && ended.step.is_some() && ended.digest == newest.digest;
-    (is_rollback && newest.writer == CONTROLLER && !current.frozen).then_some(newest)
+/// Returns an automatic rollback that the caller may have missed: nothing has followed it, or its version is not
+/// quarantined yet.
+fn unacknowledged_rollback(current: &Channel) -> Option<&Step> {
+    let rollback = current.automatic_rollback()?;
+    let is_newest = current.chain.first() == Some(rollback) && !current.frozen;
+    (is_newest || current.withdrawn.is_some()).then_some(rollback)
 }
 
 fn is_releasing(current: &Channel) -> bool {
@@ -196,7 +187,7 @@ pub fn previous(current: &Channel) -> Result<BundleRef, Failure> {
             "`cairn rollout promote --all` completes it; specify any other version with --to",
         ));
     }
-    if let Some(newest) = automatic_rollback(current) {
+    if let Some(newest) = unacknowledged_rollback(current) {
         let further =
             current.previous().map(|older| format!("; --to {} rolls back further", older.version));
         let message = format!(

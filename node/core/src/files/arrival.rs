@@ -41,10 +41,16 @@ impl Arrival {
 /// to the baseline because another rollout has replaced its own.
 #[must_use]
 pub fn is_rollback(live: Digest, digest: Digest, record: Option<&ChannelRecord>) -> bool {
-    let newest = record.and_then(|record| Directive::decode(&record.newest()?.body).ok());
-    let leaves_canary = newest.is_some_and(|newest| {
+    record.is_some_and(|record| {
+        record.kind_of(digest).is_rollback() || leaves_canary(live, digest, record)
+    })
+}
+
+/// Returns whether `digest` is the running rollout's baseline, and `live` is outside the channel's line.
+fn leaves_canary(live: Digest, digest: Digest, record: &ChannelRecord) -> bool {
+    let newest = record.newest().and_then(|newest| Directive::decode(&newest.body).ok());
+    newest.is_some_and(|newest| {
         newest.rollout.as_ref().is_some_and(|rollout| rollout.baseline.digest == digest)
             && newest.line().iter().all(|earlier| earlier.digest != live)
-    });
-    leaves_canary || record.is_some_and(|record| record.kind_of(digest).is_rollback())
+    })
 }

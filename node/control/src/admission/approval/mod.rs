@@ -96,8 +96,8 @@ fn is_release(directive: &Directive, base: Option<&ChannelRecord>) -> Result<boo
     }
     let target = &directive.target;
     let current = directives(base).next().filter(|_| state.digest == Some(target.digest));
-    let continues_rollback = current.as_ref().is_some_and(is_staged_rollback);
-    if is_staged_rollback(directive) && !is_earlier(target) && !continues_rollback {
+    let continues_rollback = current.as_ref().is_some_and(drops_baseline);
+    if drops_baseline(directive) && !is_earlier(target) && !continues_rollback {
         return Err(format!(
             "the change is a staged rollback, but {} is not an earlier version",
             target.version
@@ -116,8 +116,9 @@ fn is_release(directive: &Directive, base: Option<&ChannelRecord>) -> Result<boo
     Ok(![Some(running), Some(paused)].contains(&directive.rollout))
 }
 
-/// Only a rollback drops its baseline from the line. Every later step keeps the line, however long the rollout is.
-fn is_staged_rollback(directive: &Directive) -> bool {
+/// Returns whether a rollout's baseline has left the line. That is the effect of a staged rollback, whatever kind
+/// its writer claims. Every later step keeps the line, however long the rollout is.
+fn drops_baseline(directive: &Directive) -> bool {
     let Some(rollout) = &directive.rollout else { return false };
     directive.line().iter().all(|one| one.digest != rollout.baseline.digest)
 }
@@ -133,7 +134,7 @@ fn rollback_targets(state: &Channel, base: Option<&ChannelRecord>) -> Vec<Bundle
     let is_in_line = |digest| state.digest == Some(digest) || line::is_earlier(state, &digest);
     let mut seen = BTreeSet::from_iter(state.digest);
     let latest = directives(base).filter(|one| seen.insert(one.target.digest));
-    for one in latest.filter(|one| is_staged_rollback(one) && !state.frozen) {
+    for one in latest.filter(|one| drops_baseline(one) && !state.frozen) {
         if one.rollout.is_some_and(|rollout| is_in_line(rollout.baseline.digest)) {
             targets.push(one.target);
         }
