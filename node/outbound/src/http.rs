@@ -1,16 +1,15 @@
-//! One bounded HTTP or HTTPS request. No error contains any part of a URL, because some services put their
-//! secret even in the host name.
+//! One bounded request of a webhook or a gate. No error contains any part of a URL, because some services put
+//! their secret even in the host name.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_types::duration;
 use cairn_types::failure::Failure;
-use reqwest::redirect::Policy;
-use reqwest::{Client, Proxy, RequestBuilder, Response, Url};
+use reqwest::{Proxy, RequestBuilder, Response, Url};
 use rustls::CertificateError;
 
+use crate::client::{self, RequestError};
 use crate::settings::Table;
 use crate::tls;
 
@@ -20,7 +19,7 @@ pub(crate) const KEYS: [&str; 5] = ["url", "url_file", "ca_file", "proxy", "prox
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The server of a table. Each request reads the table's files again, so secrets can be rotated without a
-/// restart. Redirects are not followed, and the environment's proxy variables are ignored.
+/// restart.
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint(Arc<Table>);
 
@@ -58,9 +57,9 @@ fn request(table: &Table, adjust: fn(&mut Url)) -> Result<RequestBuilder, Failur
         (read_url(table, "url")?.ok_or_else(missing)?, read_url(table, "proxy")?);
     adjust(&mut url);
     let needs_tls = proxy.iter().chain([&url]).any(|one| one.scheme() == "https");
-    let tls = tls::config(needs_tls, table.text("ca_file")?).map_err(|text| table.error(text))?;
-    let builder = Client::builder().use_preconfigured_tls(tls).redirect(Policy::none()).no_proxy();
-    let builder = builder.user_agent(concat!("cairn/", env!("CARGO_PKG_VERSION")));
+    let ca_file = table.text("ca_file")?;
+    let tls = needs_tls.then(|| tls::config(ca_file)).transpose();
+    let builder = client::builder(tls.map_err(|text| table.error(text))?);
     let client = match proxy {
         Some(proxy) => Proxy::all(proxy).and_then(|proxy| builder.proxy(proxy).build()),
         None => builder.build(),
@@ -97,15 +96,8 @@ fn parse(text: &str) -> Result<Url, &'static str> {
 }
 
 /// Reads a response's body.
-pub(crate) async fn body(mut response: Response) -> Result<Vec<u8>, String> {
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(describe)? {
-        body.extend(chunk);
-        if body.len() > RESPONSE_BYTES_MAX {
-            return Err(format!("the response is over {RESPONSE_BYTES_MAX} bytes"));
-        }
-    }
-    Ok(body)
+pub(crate) async fn body(response: Response) -> Result<Vec<u8>, String> {
+    client::body(response, RESPONSE_BYTES_MAX).await.map_err(describe)
 }
 
 pub(crate) async fn within<T>(
@@ -117,15 +109,13 @@ pub(crate) async fn within<T>(
         .unwrap_or_else(|_| Err(format!("no response within {}", duration::format_exact(timeout))))
 }
 
-/// Describes an error by its root cause.
-fn describe(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let causes = std::iter::successors(Some(&error as &dyn Error), |one| {
-        // An I/O error skips the error that it wraps.
-        let wrapped = one.downcast_ref().and_then(std::io::Error::get_ref);
-        wrapped.map(|inner| inner as &dyn Error).or((*one).source())
-    });
-    let cause = causes.last().unwrap_or(&error);
+/// Describes an error by its stage and its root cause.
+fn describe(error: impl Into<RequestError>) -> String {
+    let error = match error.into() {
+        RequestError::Failed(error) => error,
+        error @ RequestError::TooLarge { .. } => return error.to_string(),
+    };
+    let cause = client::root_cause(&error);
     match cause.downcast_ref() {
         // Its text would name the host.
         Some(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext {

@@ -12,16 +12,14 @@ use rustls::{
     SignatureScheme,
 };
 
-/// Returns a configuration that trusts `ca_file`, or else the system's certificate authorities. Without
-/// `is_needed` it trusts nobody, and reads nothing.
-pub(crate) fn config(is_needed: bool, ca_file: Option<&str>) -> Result<ClientConfig, String> {
+/// Returns a configuration that trusts `ca_file`, or else the system's certificate authorities.
+pub(crate) fn config(ca_file: Option<&str>) -> Result<ClientConfig, String> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider.clone());
     let builder =
         builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
     let mut roots = RootCertStore::empty();
     let trusted = match ca_file {
-        _ if !is_needed => return Ok(builder.with_root_certificates(roots).with_no_client_auth()),
         Some(path) => CertificateDer::pem_file_iter(path)
             .and_then(|certificates| certificates.collect::<Result<Vec<_>, _>>())
             .map_err(|error| format!("{path} cannot be read: {error}"))?,

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cairn_client::Client;
 use cairn_types::health::Refusal;
-use hyper::Method;
+use reqwest::Method;
 use tokio::time::sleep;
 
 use super::server::Server;

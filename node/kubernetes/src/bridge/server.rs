@@ -9,16 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_bridge::Site;
 use cairn_merkle::Digest;
+use cairn_outbound::client::{self, RequestError};
 use cairn_trust::tls::HttpsClient;
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Incoming;
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper::{Method, Request, StatusCode, header};
-use hyper_util::rt::TokioIo;
+use reqwest::header::{self, HeaderValue};
+use reqwest::{Client, Method, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::health::{Fault, Health, Write, pruned_field};
@@ -192,17 +188,17 @@ impl Server {
         path: &str,
         body: Bytes,
     ) -> Result<T, ServerError> {
-        let body = self.send(method, path, body).await?;
-        Ok(serde_json::from_slice(&self.collect(body).await?)?)
+        let response = self.send(method, path, body).await?;
+        Ok(serde_json::from_slice(&self.collect(response).await?)?)
     }
 
-    /// Sends a request on a new connection, which closes when the returned body is dropped.
+    /// Sends a request on a new connection, which closes when the response is dropped.
     pub(super) async fn send(
         &self,
         method: Method,
         path: &str,
         body: Bytes,
-    ) -> Result<Incoming, ServerError> {
+    ) -> Result<Response, ServerError> {
         while let Some(deadline) = self.throttled_until() {
             sleep_until(deadline).await;
         }
@@ -211,35 +207,35 @@ impl Server {
         let tls = HttpsClient::of_authority(ca).map_err(|error| unusable(error.to_string()))?;
         let token = fs::read_to_string(token)
             .map_err(|error| unusable(format!("{}: {error}", token.display())))?;
-        let mut request = Request::builder()
-            .method(&method)
-            .uri(format!(
-                "/apis/cairn.rules/v1/namespaces/{}/rulesetreleases{path}",
-                self.namespace
-            ))
+        let bearer = HeaderValue::try_from(format!("Bearer {}", token.trim()))
+            .map_err(|error| unusable(error.to_string()))?;
+        let url = format!(
+            "https://{}/apis/cairn.rules/v1/namespaces/{}/rulesetreleases{path}",
+            self.host, self.namespace
+        );
+        let mut request = new_client(&tls)
+            .map_err(|error| unusable(error.to_string()))?
+            .request(method.clone(), url)
             .header(header::HOST, &self.host)
-            .header(header::USER_AGENT, USER_AGENT)
             .header(header::ACCEPT, "application/json")
-            .header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
+            .header(header::AUTHORIZATION, bearer);
         if method == Method::PATCH {
             request = request.header(header::CONTENT_TYPE, "application/merge-patch+json");
         }
-        let request = request.body(Full::new(body)).map_err(|error| unusable(error.to_string()))?;
 
-        let mut sender = self.with_timeout(CONNECT_TIMEOUT, self.connect(&tls)).await?;
-        let response = self.with_timeout(RESPONSE_TIMEOUT, sender.send_request(request)).await?;
-        let (head, body) = response.into_parts();
-        if head.status.is_success() {
-            return Ok(body);
+        let response = self.with_timeout(RESPONSE_TIMEOUT, request.body(body).send()).await?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
         }
-        let retry_after = head.headers.get(header::RETRY_AFTER);
+        let retry_after = response.headers().get(header::RETRY_AFTER);
         self.retry_after(retry_after.and_then(|value| value.to_str().ok()?.trim().parse().ok()));
-        let body = self.collect(body).await?;
+        let body = self.collect(response).await?;
         // A proxy's error page is not JSON.
         let text = || Value::from(String::from_utf8_lossy(&body[..body.len().min(200)]).trim());
         let failure =
             serde_json::from_slice(&body).unwrap_or_else(|_| json!({ "message": text() }));
-        Err(self.status_error(head.status, &failure))
+        Err(self.status_error(status, &failure))
     }
 
     /// Converts a Kubernetes `Status` object into an error, and honors its retry delay.
@@ -260,38 +256,38 @@ impl Server {
         (not_before > Instant::now()).then_some(not_before)
     }
 
-    async fn connect(
-        &self,
-        tls: &HttpsClient,
-    ) -> Result<SendRequest<Full<Bytes>>, Box<dyn std::error::Error + Send + Sync>> {
-        let stream = TcpStream::connect(&self.host).await?;
-        stream.set_nodelay(true)?;
-        let probes =
-            TcpKeepalive::new().with_time(KEEPALIVE_PERIOD).with_interval(KEEPALIVE_PERIOD);
-        SockRef::from(&stream).set_tcp_keepalive(&probes)?;
-        let name = self.host.rsplit_once(':').map_or(&*self.host, |(name, _)| name);
-        let stream = tls.connect(name.trim_matches(['[', ']']), stream).await?;
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        // The response or its body reports the connection's errors.
-        tokio::spawn(connection);
-        Ok(sender)
+    async fn collect(&self, response: Response) -> Result<Vec<u8>, ServerError> {
+        self.with_timeout(RESPONSE_TIMEOUT, client::body(response, RESPONSE_BYTES_MAX)).await
     }
 
-    async fn collect(&self, body: Incoming) -> Result<Bytes, ServerError> {
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect();
-        Ok(self.with_timeout(RESPONSE_TIMEOUT, body).await?.to_bytes())
-    }
-
-    pub(super) async fn with_timeout<T, E: std::fmt::Display>(
+    pub(super) async fn with_timeout<T, E: Into<RequestError>>(
         &self,
         limit: Duration,
         operation: impl Future<Output = Result<T, E>>,
     ) -> Result<T, ServerError> {
         let reason = match timeout(limit, operation).await {
             Ok(Ok(value)) => return Ok(value),
-            Ok(Err(error)) => error.to_string(),
+            Ok(Err(error)) => match error.into() {
+                RequestError::Failed(error) if error.is_connect() && error.is_timeout() => {
+                    format!("timed out after {CONNECT_TIMEOUT:?}")
+                }
+                error => error.to_string(),
+            },
             Err(_) => format!("timed out after {limit:?}"),
         };
         Err(ServerError::Unreachable { host: self.host.clone(), reason })
     }
+}
+
+fn new_client(tls: &HttpsClient) -> Result<Client, RequestError> {
+    // The system's limits decide when a silent connection is lost. reqwest's are shorter.
+    let builder = client::builder(Some(tls.config())).tcp_keepalive_retries(None);
+    #[cfg(target_os = "linux")]
+    let builder = builder.tcp_user_timeout(None);
+    Ok(builder
+        .user_agent(USER_AGENT)
+        .connect_timeout(CONNECT_TIMEOUT)
+        .tcp_keepalive(KEEPALIVE_PERIOD)
+        .tcp_keepalive_interval(KEEPALIVE_PERIOD)
+        .build()?)
 }

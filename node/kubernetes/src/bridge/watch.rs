@@ -4,8 +4,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use http_body_util::BodyExt as _;
-use hyper::{Method, StatusCode};
+use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -111,7 +110,7 @@ impl<F: FnMut(Event)> Watch<'_, F> {
         let query = format!(
             "?watch=1&allowWatchBookmarks=true&timeoutSeconds={seconds}&resourceVersion={version}"
         );
-        let mut body = self.server.send(Method::GET, &query, Bytes::new()).await?;
+        let mut response = self.server.send(Method::GET, &query, Bytes::new()).await?;
         let end = *opened.insert(Instant::now()) + Duration::from_secs(seconds);
         self.server.health().on_watch_opened(end);
         let deadline = end + WATCH_MARGIN;
@@ -121,10 +120,9 @@ impl<F: FnMut(Event)> Watch<'_, F> {
         let mut buffer = BytesMut::new();
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let frame =
-                self.server.with_timeout(left, async { body.frame().await.transpose() }).await?;
-            let Some(frame) = frame else { return Ok(()) };
-            buffer.extend_from_slice(&frame.into_data().unwrap_or_default());
+            let chunk = self.server.with_timeout(left, response.chunk()).await?;
+            let Some(chunk) = chunk else { return Ok(()) };
+            buffer.extend_from_slice(&chunk);
             while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
                 self.receive(serde_json::from_slice(&buffer.split_to(end + 1))?)?;
             }

@@ -3,11 +3,11 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use cairn_outbound::client::{self, RequestError};
 use cairn_types::duration;
+use hyper::Uri;
 use hyper::header::{CONNECTION, HOST, USER_AGENT};
-use hyper::{Request, Uri};
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 
 /// `http://HOST[:PORT][/PATH]` or `tcp://HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,18 +51,19 @@ impl ProbeUrl {
 
     /// Like a kubelet, accepts the statuses 200 to 399. It reads no body and follows no redirect.
     async fn request(&self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-        let stream = TcpStream::connect(self.address.as_str()).await?;
-        let Some(path) = &self.path else { return Ok(()) };
-        let request = Request::get(path.as_str())
-            .header(HOST, self.address.as_str())
+        let Some(path) = &self.path else {
+            TcpStream::connect(&self.address).await?;
+            return Ok(());
+        };
+        // The URL has a placeholder for the host, because it cannot hold an IPv6 address with a zone.
+        let addresses: Vec<_> = lookup_host(&self.address).await?.collect();
+        let client = client::builder(None).resolve_to_addrs("probe.invalid", &addresses).build()?;
+        let request = client
+            .get(format!("http://probe.invalid{path}"))
+            .header(HOST, &self.address)
             .header(USER_AGENT, "cairn-probe")
-            .header(CONNECTION, "close")
-            .body(String::new())?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        // The task ends when the sender is dropped, and its errors reach the sender.
-        tokio::spawn(connection);
-        match sender.send_request(request).await?.status() {
+            .header(CONNECTION, "close");
+        match request.send().await.map_err(RequestError::from)?.status() {
             status if status.is_success() || status.is_redirection() => Ok(()),
             status => Err(format!("status {status}").into()),
         }
@@ -88,7 +89,11 @@ mod tests {
         let serve = async {
             let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
             assert_eq!(lines.next_line().await.unwrap().unwrap(), "GET /health?full=1 HTTP/1.1");
-            while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+            let mut headers = Vec::new();
+            while !headers.last().is_some_and(String::is_empty) {
+                headers.push(lines.next_line().await.unwrap().unwrap());
+            }
+            assert!(headers.contains(&format!("host: {}", url.address)), "{headers:?}");
             lines.get_mut().write_all(response.as_bytes()).await.unwrap();
         };
         tokio::join!(url.probe(TIMEOUT), serve).0
@@ -100,7 +105,9 @@ mod tests {
         assert_eq!(probe("HTTP/1.1 302 Found\r\nlocation: /login\r\n\r\n").await, Ok(()));
         let error = probe("HTTP/1.1 503 Busy\r\n\r\n").await.unwrap_err();
         assert_eq!(error, "failed: status 503 Service Unavailable");
-        assert!(probe("").await.is_err() && probe("not HTTP\r\n").await.is_err());
+        let error = probe("").await.unwrap_err();
+        assert_eq!(error, "failed: connection closed before message completed");
+        assert!(probe("not HTTP\r\n").await.is_err());
     }
 
     #[tokio::test]

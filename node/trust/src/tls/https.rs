@@ -182,6 +182,11 @@ impl HttpsClient {
         HttpsClient(TlsConnector::from(Arc::new(config)))
     }
 
+    /// Returns the configuration, for an HTTP client that opens its own connections.
+    pub fn config(&self) -> ClientConfig {
+        ClientConfig::clone(self.0.config())
+    }
+
     /// Performs the TLS handshake with `host`, a DNS name or IP address without a port.
     pub async fn connect(
         &self,
