@@ -17,7 +17,8 @@ use cairn_types::traffic::{Games, Usage};
 use crate::archive::digests::{StateDigests, combine};
 use crate::records::kill::{Kill, Record, Register};
 use crate::report::{
-    ChannelReport, Floor, Participation, Reachability, RelayedFailure, Report, StorageReport,
+    Challenge, ChannelReport, ControllerReport, Divergence, Floor, GateHold, Participation,
+    PodLoop, Reachability, RelayedFailure, Report, StepTraffic, StorageReport,
 };
 
 /// Reads a golden file, which must equal `encoded`.
@@ -53,14 +54,6 @@ fn report(flags: u16) -> Report {
     let flag = |bit: u8| flags & (1 << bit) != 0;
     let rejection = |code: &str| Some(Rejection { code: code.into(), reason: "too slow".into() });
     Report {
-        freezes_count: 0,
-        downloads: Vec::new(),
-        game_zones: Vec::new(),
-        loading: Default::default(),
-        fingerprints: None,
-        disagreements: Default::default(),
-        runs: Default::default(),
-        verdicts: Default::default(),
         name: "game-1".into(),
         channels: vec![ChannelReport {
             channel: "hunt/prod".into(),
@@ -87,25 +80,6 @@ fn report(flags: u16) -> Report {
             servers: Servers::default(),
             lengths: Lengths::default(),
         }],
-        games: Vec::new(),
-        challenges: Vec::new(),
-        floor: Floor::Unknown,
-        knows_members: false,
-        misses_members: false,
-        disk_hung: false,
-        is_overloaded: false,
-        diverged: Vec::new(),
-        refusals: Vec::new(),
-        reinstated_keys: Vec::new(),
-        overrides: Vec::new(),
-        traffic: Vec::new(),
-        needs_whole_reports: false,
-        is_embedded: false,
-        last_runs: Vec::new(),
-        pod_loops: Vec::new(),
-        deviations: Vec::new(),
-        secrets: Vec::new(),
-        gate_holds: Vec::new(),
         kills: 305,
         addr: "game-1:7601".into(),
         root: "root-id".into(),
@@ -118,7 +92,6 @@ fn report(flags: u16) -> Report {
         truncated: flag(7),
         no_games: flag(8),
         labels: Some(vec!["canary".into()]),
-        read_only: Some("no space".into()),
         relayed: vec![RelayedFailure {
             channel: "hunt/beta".into(),
             generation: 306,
@@ -127,23 +100,6 @@ fn report(flags: u16) -> Report {
             name: "game-2".into(),
             reason: "crashed".into(),
         }],
-        api: Some("https://game-1:7600".into()),
-        stored: Some(StorageReport {
-            digests: StateDigests {
-                channels: combine([Digest([3; 32])].into_iter()),
-                kills: 308,
-                keys: 309,
-            },
-            content: Some(ContentUsage {
-                bytes: 310,
-                budget_bytes: 311,
-                versions: 312,
-                over_budget: 313,
-                desired_unstored: 314,
-            }),
-            skipped: vec![SkippedRecord { key: "v2/other".into(), reason: "empty value".into() }],
-            error: Some("timeout".into()),
-        }),
         usage: vec![Usage {
             channel: "hunt/prod".into(),
             games: vec![Games {
@@ -154,6 +110,31 @@ fn report(flags: u16) -> Report {
             }],
             triggers: vec!["boss_kill".into()],
         }],
+        controller: ControllerReport {
+            api: Some("https://game-1:7600".into()),
+            read_only: Some("no space".into()),
+            stored: Some(StorageReport {
+                digests: StateDigests {
+                    channels: combine([Digest([3; 32])].into_iter()),
+                    kills: 308,
+                    keys: 309,
+                },
+                content: Some(ContentUsage {
+                    bytes: 310,
+                    budget_bytes: 311,
+                    versions: 312,
+                    over_budget: 313,
+                    desired_unstored: 314,
+                }),
+                skipped: vec![SkippedRecord {
+                    key: "v2/other".into(),
+                    reason: "empty value".into(),
+                }],
+                error: Some("timeout".into()),
+            }),
+            ..ControllerReport::default()
+        },
+        ..Report::default()
     }
 }
 
@@ -176,7 +157,8 @@ fn status_report_with_game_health() {
     use GameState::{Absent, Missing, Running, Silent, Starting};
 
     let tally = |game_ms| Tally { game_ms, silent_ms: 402, exits: 403, stalls: 404 };
-    let mut report = Report { level: 4, challenges: vec![("hunt/beta".into(), 405)], ..report(0) };
+    let mut report = Report { level: 4, ..report(0) };
+    report.leader.challenges = vec![Challenge { channel: "hunt/beta".into(), nonce: 405 }];
     report.floor = Floor::Settled(300);
     report.knows_members = true;
     report.games = vec![GameHealth {
@@ -201,8 +183,9 @@ fn status_report_with_game_health() {
     report.rollouts = [Absent, Starting, Running, Silent, Missing].map(part).into();
     let bytes = golden("report-0.6.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-    let held =
-        Report { gate_holds: vec![("hunt/beta".into(), 7, "no data".into())], ..report.clone() };
+    let mut held = report.clone();
+    held.leader.gate_holds =
+        vec![GateHold { channel: "hunt/beta".into(), generation: 7, reason: "no data".into() }];
     let bytes = golden("report-gate-holds.bin", &held.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(held));
     report.deviations = vec![crate::host::deviation::tests::deviation("hunt/prod")];
@@ -211,10 +194,10 @@ fn status_report_with_game_health() {
     (report.deviations, report.secrets) = (Vec::new(), vec!["7c1e09b2f4a8".into()]);
     let bytes = golden("report-secrets.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-    report.misses_members = true;
+    report.controller.misses_members = true;
     let bytes = golden("report-misses-members.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-    (report.misses_members, report.disk_hung) = (false, true);
+    (report.controller.misses_members, report.disk_hung) = (false, true);
     let bytes = golden("report-disk-hung.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     let holds =
@@ -230,7 +213,8 @@ fn status_report_with_game_health() {
     let bytes = golden("report-servers.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     report.is_overloaded = true;
-    report.diverged = vec![(NodeId([7; 16]), vec!["channel hunt/prod".into()])];
+    report.diverged =
+        vec![Divergence { peer: NodeId([7; 16]), records: vec!["channel hunt/prod".into()] }];
     let bytes = golden("report-findings.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     let (channel, object) = ("hunt/prod".into(), "cairn/rules".into());
@@ -252,13 +236,16 @@ fn status_report_with_game_health() {
     }];
     let bytes = golden("report-overrides.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-    (report.traffic, report.needs_whole_reports) = (vec![("hunt/prod".into(), 7, 414)], true);
+    report.leader.traffic =
+        vec![StepTraffic { channel: "hunt/prod".into(), generation: 7, evaluations: 414 }];
+    report.controller.needs_whole_reports = true;
     let bytes = golden("report-traffic.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-    report.is_embedded = true;
-    report.last_runs =
+    report.controller.is_embedded = true;
+    report.sidecar.last_runs =
         vec![LastRun { channel: "hunt/prod".into(), run_ms: 415, ended: Some("world".into()) }];
-    report.pod_loops = vec![("hunt/beta".into(), "lobby".into())];
+    report.controller.pod_loops =
+        vec![PodLoop { channel: "hunt/beta".into(), server: "lobby".into() }];
     let bytes = golden("report-pods.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     report.rollouts[1].lengths = Lengths { usual_ms: 416, usual_count: 9, longest_ms: 417 };
@@ -276,7 +263,7 @@ fn status_report_with_game_health() {
         failures: Default::default(),
     };
     report.runs = [("hunt/prod".into(), runs())].into();
-    report.verdicts = [("hunt/beta".into(), verdict)].into();
+    report.controller.verdicts = [("hunt/beta".into(), verdict)].into();
     let bytes = golden("report-runs.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
@@ -324,11 +311,14 @@ fn report_with_disagreements() {
     ];
     let report = Report {
         level: 7,
-        fingerprints: Some(Fingerprints::new(
-            Some(b"key"),
-            [(webhook, "a".into()), (gate, "b".into())],
-        )),
-        disagreements: subjects.map(|one| (one, "cause".into())).into(),
+        controller: ControllerReport {
+            fingerprints: Some(Fingerprints::new(
+                Some(b"key"),
+                [(webhook, "a".into()), (gate, "b".into())],
+            )),
+            disagreements: subjects.map(|one| (one, "cause".into())).into(),
+            ..Default::default()
+        },
         ..Report::default()
     };
     let bytes = golden("report-disagreements.bin", &report.clone().encode(false));

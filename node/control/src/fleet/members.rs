@@ -96,7 +96,7 @@ fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
         labels: report.labels.clone(),
         has_games: !report.no_games,
         controller: member.is_controller(),
-        api: report.api.clone(),
+        api: report.controller.api.clone(),
         secrets: report.secrets.clone(),
         addr: report.addr.clone(),
         channels: report.channels.iter().map(channel).collect(),
@@ -125,7 +125,8 @@ pub(crate) struct LiveNodes {
 impl LiveNodes {
     pub(crate) fn of(fleet: &Fleet, own: &Report) -> LiveNodes {
         let mut others = fleet.priority_reports();
-        let has_embedded = own.is_embedded || others.any(|(_, report)| report.is_embedded);
+        let has_embedded =
+            own.controller.is_embedded || others.any(|(_, report)| report.controller.is_embedded);
         let mut live_nodes = LiveNodes { has_embedded, ..LiveNodes::default() };
         live_nodes.add(&own.name, own.addr.clone(), fleet.clock.unwrap_or_default().0);
         for member in fleet.active() {
@@ -162,7 +163,7 @@ impl LiveNodes {
             .is_some_and(|since| down_at.since(since) <= OVERLAP_MAX)
             || match gone.is_leaving {
                 true => self.names.contains(&gone.name),
-                false => gone.is_embedded && self.has_embedded,
+                false => gone.controller.is_embedded && self.has_embedded,
             }
     }
 }
@@ -233,6 +234,7 @@ mod tests {
     use cairn_types::status::{FETCH_CODE, RELOAD_PENDING_CODE, Rejection};
 
     use super::*;
+    use crate::report::ControllerReport;
 
     fn report_of(name: &str, addr: &str) -> Report {
         Report { name: name.to_owned(), addr: addr.to_owned(), ..Report::default() }
@@ -265,7 +267,10 @@ mod tests {
 
     #[test]
     fn lost_embedded_controller_is_replaced_by_one_at_any_address() {
-        let embedded = |addr| Report { is_embedded: true, ..report_of("ctl", addr) };
+        let embedded = |addr| Report {
+            controller: ControllerReport { is_embedded: true, ..Default::default() },
+            ..report_of("ctl", addr)
+        };
         let is_replaced = |gone: &Report, own: &Report| {
             LiveNodes::of(&Fleet::default(), own).has_successor(gone, Time::ZERO)
         };

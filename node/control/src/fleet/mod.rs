@@ -262,8 +262,8 @@ impl Fleet {
             (None, Some(known)) => (known.details, known.report),
             (None, None) => (0, status.and_then(|status| decode(&status.bytes))),
         };
-        if let Some(Report { name, last_runs, .. }) = report.as_deref().filter(|_| !was_leaving) {
-            self.last_runs.extend(last_runs.iter().map(|run| (name.clone(), run.clone())));
+        if let Some(Report { name, sidecar, .. }) = report.as_deref().filter(|_| !was_leaving) {
+            self.last_runs.extend(sidecar.last_runs.iter().map(|run| (name.clone(), run.clone())));
         }
         let is_ephemeral = status.is_some_and(|status| status.is_ephemeral);
         if let (Some(runs), Some(report)) = (&mut self.runs, &report)
@@ -327,8 +327,8 @@ impl Fleet {
 
     /// Returns the leader's challenge to the canaries of a channel. During a failover there may be several.
     pub(crate) fn challenges(&self, channel: &str) -> impl Iterator<Item = u64> {
-        let all = self.priority_reports().flat_map(|(_, report)| &report.challenges);
-        all.filter(move |(of, _)| of == channel).map(|(_, nonce)| *nonce)
+        let all = self.priority_reports().flat_map(|(_, report)| &report.leader.challenges);
+        all.filter(move |challenge| challenge.channel == channel).map(|challenge| challenge.nonce)
     }
 
     fn remove(&mut self, node: &NodeId) -> Option<Member> {

@@ -208,7 +208,8 @@ impl Tracker {
     }
 
     fn reports<'a>(&'a self, fleet: &'a Fleet) -> impl Iterator<Item = &'a StorageReport> {
-        let others = fleet.priority_reports().filter_map(|(_, report)| report.stored.as_ref());
+        let others =
+            fleet.priority_reports().filter_map(|(_, report)| report.controller.stored.as_ref());
         self.own_report.iter().chain(others)
     }
 

@@ -13,7 +13,7 @@ use crate::health::findings::{self, Inputs};
 use crate::health::notify::Outbox;
 use crate::host::Host;
 use crate::host::deviation::Deviation;
-use crate::report::{ChannelReport, LEVEL_TARGETING, Report};
+use crate::report::{ChannelReport, Divergence, LEVEL_TARGETING, PodLoop, Report};
 use crate::timing::{FINDINGS_PERIOD, OVERLOAD_GRACE, REFUSAL_TTL};
 
 /// The overload score at which an overload begins, and that below which it ends.
@@ -172,10 +172,12 @@ impl Control {
         }
     }
 
-    pub(super) fn pod_loops(&self, now: Time) -> Vec<(String, String)> {
+    pub(super) fn pod_loops(&self, now: Time) -> Vec<PodLoop> {
         let all = self.pods.iter();
-        all.filter_map(|(name, pods)| Some((name.clone(), pods.crash_loop(now)?.to_owned())))
-            .collect()
+        all.filter_map(|(name, pods)| {
+            Some(PodLoop { channel: name.clone(), server: pods.crash_loop(now)?.to_owned() })
+        })
+        .collect()
     }
 
     /// Counts the leaders. Every node does, because a second one is a finding only once it has lasted.
@@ -201,10 +203,10 @@ impl Control {
 }
 
 /// Returns the peers from which this node has diverged, with the differing records that it has.
-pub(super) fn diverged(replica: &Replica) -> Vec<(NodeId, Vec<String>)> {
+pub(super) fn diverged(replica: &Replica) -> Vec<Divergence> {
     let all = replica.diverged().take(DIVERGED_MAX).map(|(peer, keys)| {
         let names = keys.iter().filter_map(|key| replica.record_name(key));
-        (peer.node, names.take(DIVERGED_MAX).collect())
+        Divergence { peer: peer.node, records: names.take(DIVERGED_MAX).collect() }
     });
     all.collect()
 }

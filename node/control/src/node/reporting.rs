@@ -15,7 +15,10 @@ use super::{
 use crate::host::Host;
 use crate::host::channel;
 use crate::host::deviation::Deviation;
-use crate::report::{ChannelReport, LEVEL, Report, report_interval};
+use crate::report::{
+    Challenge, ChannelReport, ControllerReport, LEVEL, LeaderReport, Report, SidecarReport,
+    report_interval,
+};
 use crate::timing::{DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
 
 /// Maximum length of a node's name in its report.
@@ -64,12 +67,12 @@ impl Control {
         };
         let traffic = match now >= self.games_due {
             true => self.rollouts.traffic(),
-            false => self.own.traffic.clone(),
+            false => self.own.leader.traffic.clone(),
         };
         let verdicts = if now >= self.games_due || was_activated {
             self.reported_verdicts()
         } else {
-            self.own.verdicts.clone()
+            self.own.controller.verdicts.clone()
         };
         let runs = self.reported_runs(&rollouts, was_activated || facts.leaving, replica, now);
         let downloads = self.downloads(replica, &channels, now);
@@ -83,22 +86,13 @@ impl Control {
         let stopped =
             self.monitors.iter().filter(|_| facts.leaving && replica.config().is_ephemeral);
         let report = Report {
-            last_runs: stopped.filter_map(|(name, one)| one.last_run(name)).collect(),
-            pod_loops: self.pod_loops(now),
-            is_embedded: self.profile.role == NodeRole::Embedded,
             deviations: deviations.collect(),
             secrets: host.secrets(),
-            fingerprints: self.fingerprints.clone(),
-            disagreements: self.disagreements.lasting.clone(),
-            gate_holds: self.rollouts.gate_holds(),
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
             channels: channels.into_iter().map(ChannelReport::from).collect(),
             reachability: self.election.reachability(),
-            api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
-            stored: self.durability.report(),
             usage,
             games: self.monitors.iter().filter_map(|(name, one)| one.report(name)).collect(),
-            challenges: self.rollouts.challenges().map(|(of, one)| (of.clone(), one)).collect(),
             // Only gates read it. Otherwise a pause of the whole fleet would change every report.
             freezes_count: if rollouts.iter().any(|part| part.included) {
                 replica.freezes_count()
@@ -108,13 +102,10 @@ impl Control {
             rollouts,
             kills,
             overrides,
-            traffic,
             runs,
-            verdicts,
             downloads,
             loading: self.loading(host),
             game_zones: host.game_zones(),
-            needs_whole_reports: self.needs_whole_reports(),
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
             keyless: !facts.has_controller_key,
@@ -129,16 +120,39 @@ impl Control {
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
             knows_members: self.supplies_members(now),
-            misses_members: self.startup.discovery.misses_members(self.startup.waited(now)),
             floor: self.startup.recovery.report(),
             truncated: false,
             no_games: !selector.has_games,
             labels: Some(selector.labels.to_vec()),
-            read_only: self.election.own_read_only().cloned(),
             relayed: match self.profile.defects.forget_failures.is_on() {
                 false => self.rollouts.failures_to_relay(self.election.watches()),
                 true => Vec::new(),
             },
+            controller: ControllerReport {
+                api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
+                read_only: self.election.own_read_only().cloned(),
+                stored: self.durability.report(),
+                is_embedded: self.profile.role == NodeRole::Embedded,
+                misses_members: self.startup.discovery.misses_members(self.startup.waited(now)),
+                needs_whole_reports: self.needs_whole_reports(),
+                pod_loops: self.pod_loops(now),
+                verdicts,
+                fingerprints: self.fingerprints.clone(),
+                disagreements: self.disagreements.lasting.clone(),
+            },
+            leader: LeaderReport {
+                challenges: self
+                    .rollouts
+                    .challenges()
+                    .map(|(channel, nonce)| Challenge { channel: channel.clone(), nonce })
+                    .collect(),
+                gate_holds: self.rollouts.gate_holds(),
+                traffic,
+            },
+            sidecar: SidecarReport {
+                last_runs: stopped.filter_map(|(name, one)| one.last_run(name)).collect(),
+            },
+            unreadable: Vec::new(),
         };
         let becomes_canary = report.rollouts.iter().filter(|part| part.included).any(|part| {
             let known = self.own.rollout(&part.channel).map(|known| known.generation);
@@ -242,9 +256,12 @@ impl Control {
         let recipients = self.details_recipients(replica);
         let is_whole = recipients.is_empty()
             || is_legacy
-            || self.own.needs_whole_reports
+            || self.own.controller.needs_whole_reports
             || self.fleet.before_0_7().next().is_some()
-            || self.fleet.priority_reports().any(|(_, report)| report.needs_whole_reports);
+            || self
+                .fleet
+                .priority_reports()
+                .any(|(_, report)| report.controller.needs_whole_reports);
         let interval = (!is_whole).then(|| report_interval(replica));
         let is_record_new = self.record.update(&self.own, interval, now);
         let encode = |report: &Report| {
@@ -274,7 +291,9 @@ impl Control {
 /// Returns whether `new` reports an activation, the answer of its games, or that a kill switch is in effect or
 /// durable.
 fn confirms_change(old: &Report, new: &Report) -> bool {
-    let kills = |one: &Report| (one.kills, one.stored.as_ref().map(|stored| stored.digests.kills));
+    let kills = |one: &Report| {
+        (one.kills, one.controller.stored.as_ref().map(|stored| stored.digests.kills))
+    };
     let mut channels = old.channels.iter().zip(&new.channels);
     kills(old) != kills(new)
         || old.awaited_channels().count() > new.awaited_channels().count()

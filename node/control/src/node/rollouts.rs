@@ -107,7 +107,7 @@ impl Control {
 
     /// Returns whether the leader has a challenge that its report lacks, so that [`Control::report`] is due.
     pub fn has_new_challenge(&self) -> bool {
-        let is_reported = |nonce| self.own.challenges.iter().any(|one| one.1 == nonce);
+        let is_reported = |nonce| self.own.leader.challenges.iter().any(|sent| sent.nonce == nonce);
         self.rollouts.challenges().any(|(_, nonce)| !is_reported(nonce))
     }
 

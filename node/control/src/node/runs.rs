@@ -135,7 +135,8 @@ impl Control {
         if self.profile.role == NodeRole::Agent {
             let mut reports = self.fleet.priority_reports().map(|(_, report)| report);
             let leader = reports.find(|report| report.reachability.is_some_and(|it| it.is_leader));
-            self.runs.verdicts = leader.map(|report| report.verdicts.clone()).unwrap_or_default();
+            self.runs.verdicts =
+                leader.map(|report| report.controller.verdicts.clone()).unwrap_or_default();
             return;
         }
         let generations =

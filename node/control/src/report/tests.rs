@@ -1,3 +1,7 @@
+use cairn_gossip::status::LEGACY_STATUS_BYTES_MAX;
+use cairn_types::status::{CHECK_CODE, NO_CHANNEL};
+
+use super::codec::FORMAT;
 use super::*;
 
 /// Builds a report in which every channel is in a rollout, and the last one fails.
@@ -26,23 +30,8 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
     rollouts[channels_count - 1].failed =
         Some(Rejection { code: "gate.slow".to_owned(), reason: "slow".to_owned() });
     Report {
-        fingerprints: None,
-        disagreements: Default::default(),
-        runs: Default::default(),
-        verdicts: Default::default(),
-        freezes_count: 0,
-        downloads: Vec::new(),
-        game_zones: Vec::new(),
-        loading: Default::default(),
         name: "game-1".to_owned(),
-        api: None,
-        stored: None,
-        games: Vec::new(),
-        challenges: Vec::new(),
-        gate_holds: Vec::new(),
-        floor: Floor::Unknown,
         knows_members: true,
-        misses_members: true,
         secrets: vec!["7c1e09b2f4a8".to_owned()],
         deviations: vec![crate::host::deviation::tests::deviation(
             &rollouts[channels_count - 1].channel,
@@ -69,21 +58,10 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
         disk_full: true,
         disk_hung: true,
         is_overloaded: true,
-        diverged: Vec::new(),
-        refusals: Vec::new(),
-        reinstated_keys: Vec::new(),
-        overrides: Vec::new(),
-        traffic: Vec::new(),
-        needs_whole_reports: false,
-        is_embedded: false,
-        last_runs: Vec::new(),
-        pod_loops: Vec::new(),
         zone: "eu-west".to_owned(),
         level: LEVEL,
-        truncated: false,
         no_games: true,
         labels: Some(vec!["canary".to_owned()]),
-        read_only: Some("no space".to_owned()),
         relayed: vec![RelayedFailure {
             channel: "h/p".to_owned(),
             generation: 7,
@@ -92,7 +70,52 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
             name: "game-2".to_owned(),
             reason: "slow".to_owned(),
         }],
+        controller: ControllerReport {
+            read_only: Some("no space".to_owned()),
+            misses_members: true,
+            ..ControllerReport::default()
+        },
+        ..Report::default()
     }
+}
+
+/// Decodes the positional fields of `report`, followed by `entries`.
+fn with_entries(report: &Report, entries: &[u8]) -> Report {
+    let fields = positional::write(&mut report.clone(), true);
+    Report::decode(&[&[FORMAT], &fields[..], entries].concat()).unwrap()
+}
+
+#[test]
+fn unknown_and_malformed_entries_affect_no_other_field() {
+    let mut expected = Report { game_zones: vec!["eu".into()], ..report(2, 8) };
+    let zones = &b"\x03\x04\x01\x02eu"[..];
+    for (entries, unreadable) in [
+        ([b"\x7f\x01\xff", zones], None),
+        ([b"\x01\x01\xff", zones], Some("entry 1")),
+        ([zones, b"\x7f\x09cut"], Some("the last entry")),
+    ] {
+        expected.unreadable = unreadable.into_iter().map(String::from).collect();
+        assert_eq!(with_entries(&expected, &entries.concat()), expected);
+    }
+}
+
+#[test]
+fn a_malformed_positional_field_is_named_and_earlier_failures_are_kept() {
+    let mut bytes = report(2, 8).encode(false);
+    let secret = bytes.windows(4).position(|window| window == b"7c1e").unwrap();
+    bytes[secret] = 0xff;
+    let decoded = Report::decode(&bytes).unwrap();
+    assert_eq!(decoded.unreadable, ["`secrets` and all later fields"]);
+    assert_eq!(decoded.rollouts, report(2, 8).rollouts);
+}
+
+#[test]
+fn older_readers_find_empty_fields_in_front_of_the_entries() {
+    let plain = Report { level: LEVEL, ..Report::default() };
+    let zoned = Report { game_zones: vec!["eu".into()], ..plain.clone() };
+    let optional_fields = [0; 22];
+    let expected = [&plain.encode(false)[..], &optional_fields, b"\x03\x04\x01\x02eu"].concat();
+    assert_eq!(zoned.encode(false), expected);
 }
 
 #[test]
@@ -100,7 +123,7 @@ fn reports_of_earlier_and_later_releases_decode() {
     let report = report(2, 8);
     let bytes = report.clone().encode(true);
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-    assert_eq!(Report::decode(&[&bytes[..], b"later"].concat()).as_ref(), Some(&report));
+    assert_eq!(with_entries(&report, b"\x7f\x05later"), report);
     let Report { name, channels, .. } = report;
     let first = postcard::to_extend(&(&name, &channels), vec![FORMAT]).unwrap();
     assert_eq!(Report::decode(&first), Some(Report { name, channels, ..Report::default() }));

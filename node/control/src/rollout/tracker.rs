@@ -22,7 +22,7 @@ use super::game_gates::is_few;
 use super::identity;
 use super::metric_gates::{GateState, MetricGate, Query, Reading};
 use super::roster::{Roster, View};
-use crate::report::RelayedFailure;
+use crate::report::{GateHold, RelayedFailure, StepTraffic};
 use crate::timing::{
     CHECK_INTERVAL_MIN, CHECK_INTERVAL_PER_MEMBER, ROLLBACK_MARGIN, SILENCE_MARGIN,
 };
@@ -165,20 +165,28 @@ impl Rollouts {
     }
 
     /// Returns the holds for the leader's report, from which other nodes explain a step.
-    pub(crate) fn gate_holds(&self) -> Vec<(String, u64, String)> {
+    pub(crate) fn gate_holds(&self) -> Vec<GateHold> {
         let led = self.running.iter().filter(|_| self.is_leader);
         let all = led.flat_map(|(channel, tracked)| {
             let generation = tracked.roster.evidence.generation;
-            tracked.gate_holds.iter().map(move |hold| (channel.clone(), generation, hold.clone()))
+            tracked.gate_holds.iter().map(move |hold| GateHold {
+                channel: channel.clone(),
+                generation,
+                reason: hold.clone(),
+            })
         });
         all.collect()
     }
 
     /// Returns the evaluation counts for the leader's report. Only controllers get those of the canaries in time.
-    pub(crate) fn traffic(&self) -> Vec<(String, u64, u64)> {
+    pub(crate) fn traffic(&self) -> Vec<StepTraffic> {
         let led = self.running.iter().filter(|_| self.is_leader);
         let all = led.filter_map(|(channel, tracked)| {
-            Some((channel.clone(), tracked.roster.evidence.generation, tracked.evaluations?))
+            Some(StepTraffic {
+                channel: channel.clone(),
+                generation: tracked.roster.evidence.generation,
+                evaluations: tracked.evaluations?,
+            })
         });
         all.collect()
     }
@@ -439,10 +447,12 @@ impl RolloutState {
             };
             names.iter().filter_map(hold).collect()
         } else {
-            let all = view.fleet.priority_reports().flat_map(|(_, report)| &report.gate_holds);
-            let current =
-                all.filter(|one| one.0 == directive.channel && one.1 == directive.generation);
-            current.map(|one| one.2.clone()).take(names.len()).collect()
+            let all =
+                view.fleet.priority_reports().flat_map(|(_, report)| &report.leader.gate_holds);
+            let current = all.filter(|step| {
+                step.channel == directive.channel && step.generation == directive.generation
+            });
+            current.map(|hold| hold.reason.clone()).take(names.len()).collect()
         };
         if !self.gate_holds.is_empty() {
             self.detail += &format!("; {}", self.gate_holds.join("; "));
@@ -470,11 +480,13 @@ impl RolloutState {
 
     /// Compares the canaries' evaluations with the plan's minimum. Bake time runs meanwhile.
     fn count_traffic(&mut self, directive: &Directive, rollout: &Rollout, view: &View<'_>) {
-        let counts = view.fleet.priority_reports().flat_map(|(_, report)| &report.traffic);
+        let counts = view.fleet.priority_reports().flat_map(|(_, report)| &report.leader.traffic);
         let leader = counts
-            .filter(|one| one.0 == directive.channel && one.1 == directive.generation)
+            .filter(|step| {
+                step.channel == directive.channel && step.generation == directive.generation
+            })
             .filter(|_| !view.is_leader)
-            .map(|one| one.2);
+            .map(|step| step.evaluations);
         let seen = leader.fold(self.roster.evidence.evaluations(rollout.step), u64::max);
         self.evaluations = rollout.limits.evaluations_min.map(|min| seen.min(min.into()));
         let unmet = rollout.limits.evaluations_min.filter(|min| seen < u64::from(*min));

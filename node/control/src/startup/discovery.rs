@@ -130,7 +130,8 @@ impl Discovery {
             absent.unnamed.extend((awaits_any && self.expects_hosts).then(|| ANY_HOST.to_owned()));
         }
         // Another controller may have read the census before etcd lost it.
-        self.may_be_lost |= fleet.live().flat_map(|one| &one.report).any(|one| one.misses_members);
+        self.may_be_lost |=
+            fleet.live().flat_map(|one| &one.report).any(|one| one.controller.misses_members);
         let has_source = fleet.live().any(Member::knows_members);
         self.supplied_after = has_source.then(|| self.supplied_after.unwrap_or(waited).min(waited));
         let is_supplied = self.supplied_after.is_some_and(|after| waited >= after + REPORTS_GRACE);
@@ -245,7 +246,7 @@ fn remove_present(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{ChannelReport, Reachability};
+    use crate::report::{ChannelReport, ControllerReport, Reachability};
 
     const OWN: NodeId = NodeId([0; 16]);
 
@@ -309,7 +310,10 @@ mod tests {
     #[test]
     fn an_empty_census_proves_nothing_while_a_peer_misses_members() {
         let misses_members = successor(&[agent(1)]).misses_members(at(0));
-        let peers = [Report { misses_members, ..controller(2) }];
+        let peers = [Report {
+            controller: ControllerReport { misses_members, ..Default::default() },
+            ..controller(2)
+        }];
         let mut new = successor(&[]);
         assert!(waits(&mut new, &peers, 1) && !new.knows_members() && !new.misses_members(at(1)));
         assert!(!waits(&mut new, &peers, 20));

@@ -140,7 +140,7 @@ impl Election {
         self.others_reach = others.iter().any(|(_, reach)| reach.reaches);
         self.others_fail = !self.others_reach && others.iter().any(|(_, reach)| reach.failures > 0);
         let active = || reports().map(|(_, report)| report);
-        self.others_read_only = active().find_map(|report| report.read_only.clone());
+        self.others_read_only = active().find_map(|report| report.controller.read_only.clone());
         // Keep the previous value until every member has reported.
         let may_have_key = self.has_key && !all_reported;
         self.has_key = has_key || may_have_key || active().any(|report| !report.keyless);

@@ -82,8 +82,10 @@ fn secrets(reports: &[&Report]) -> Option<String> {
 }
 
 fn settings(reports: &[&Report]) -> Disagreements {
-    let known: Vec<_> =
-        reports.iter().filter_map(|one| Some((*one, one.fingerprints.as_ref()?))).collect();
+    let known: Vec<_> = reports
+        .iter()
+        .filter_map(|one| Some((*one, one.controller.fingerprints.as_ref()?)))
+        .collect();
     let all: BTreeSet<_> = known.iter().flat_map(|(_, one)| one.settings.keys()).collect();
     let compare = |setting: &Setting| {
         let (mut with, mut without) = (Vec::new(), Vec::new());
@@ -129,7 +131,7 @@ fn missing_webhooks(view: &View<'_>) -> Disagreements {
         let setting = Setting::Webhook(outbox.webhook.clone());
         let lacks = |one: &Fingerprints| !one.settings.contains_key(&setting);
         view.absent.is_empty()
-            && controllers.iter().all(|one| one.fingerprints.as_ref().is_some_and(lacks))
+            && controllers.iter().all(|one| one.controller.fingerprints.as_ref().is_some_and(lacks))
             && outbox.missing_ms.is_none_or(|at| at.abs_diff(view.time_ms) < MISSING_WARNING_MS)
     };
     let all = view.orphans.iter().filter(is_missing).map(|Outbox { webhook, .. }| {
@@ -151,7 +153,7 @@ fn names(reports: &[&Report]) -> String {
 /// Returns one finding for each subject that some controller reports.
 pub(crate) fn findings(reports: &[(NodeId, &Report)]) -> Vec<Finding> {
     let all: BTreeMap<_, _> =
-        reports.iter().rev().flat_map(|(_, one)| &one.disagreements).collect();
+        reports.iter().rev().flat_map(|(_, one)| &one.controller.disagreements).collect();
     let finding = |(subject, cause): (&Subject, &String)| match subject {
         Subject::Secrets => {
             Finding::new(Code::SecretsDiffer, cause, "copy the current cluster.key to every host")

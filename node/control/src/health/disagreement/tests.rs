@@ -2,7 +2,7 @@ use cairn_gossip::Peer;
 
 use super::*;
 use crate::health::notify::{self, Notifier};
-use crate::report::Reachability;
+use crate::report::{ControllerReport, Reachability};
 
 const NONE: [&str; 0] = [];
 
@@ -21,7 +21,10 @@ impl Fleet {
         let report = |index| Report {
             name: format!("n{index}"),
             reachability: (index < 2).then(Reachability::default),
-            fingerprints: (index < 2).then(Fingerprints::default),
+            controller: ControllerReport {
+                fingerprints: (index < 2).then(Fingerprints::default),
+                ..Default::default()
+            },
             ..Report::default()
         };
         Fleet { reports: (0..3).map(report).collect(), ..Fleet::default() }
@@ -41,7 +44,13 @@ impl Fleet {
                 self.orphans = vec![Outbox::decode(&written.encode()).unwrap()];
             }
         }
-        let report = Report { disagreements: self.tracker.lasting.clone(), ..Report::default() };
+        let report = Report {
+            controller: ControllerReport {
+                disagreements: self.tracker.lasting.clone(),
+                ..Default::default()
+            },
+            ..Report::default()
+        };
         let all = findings(&[0, 1].map(|id| (NodeId([id; 16]), &report)));
         all.iter().map(|one| format!("{}: {}", one.code, one.message)).collect()
     }
@@ -72,8 +81,8 @@ fn the_accepted_secrets_are_compared_in_any_order() {
 fn controllers_differ_only_in_what_is_comparable() {
     let check = |other| {
         let mut fleet = Fleet::new();
-        fleet.reports[0].fingerprints = Some(webhook(Some("key"), "a"));
-        fleet.reports[1].fingerprints = other;
+        fleet.reports[0].controller.fingerprints = Some(webhook(Some("key"), "a"));
+        fleet.reports[1].controller.fingerprints = other;
         fleet.after(40)
     };
     assert_eq!(check(None), NONE);
@@ -115,8 +124,8 @@ fn a_controller_is_locked_out_once_no_restart_explains_it() {
 #[test]
 fn a_webhook_is_not_missing_while_a_controller_may_have_it() {
     let changes: [fn(&mut Fleet); 3] = [
-        |fleet| fleet.reports[1].fingerprints = None,
-        |fleet| fleet.reports[1].fingerprints = Some(webhook(None, "a")),
+        |fleet| fleet.reports[1].controller.fingerprints = None,
+        |fleet| fleet.reports[1].controller.fingerprints = Some(webhook(None, "a")),
         |fleet| fleet.absent.push("n3".into()),
     ];
     for change in changes {

@@ -6,7 +6,7 @@ use cairn_gossip::NodeId;
 use cairn_types::health::{Code, Finding};
 use cairn_types::text::name_list;
 
-use crate::report::Report;
+use crate::report::{Divergence, Report};
 
 const NEXT_STEP: &str = "publish missing content again; for other records, compare `cairn keys \
                          show` with another host's, and read the agent's log";
@@ -16,7 +16,9 @@ pub(super) fn findings(reports: &[(NodeId, &Report)]) -> Vec<Finding> {
     let by_id: BTreeMap<NodeId, &Report> = reports.iter().copied().collect();
     let mut peers = BTreeMap::<NodeId, BTreeMap<NodeId, BTreeSet<&str>>>::new();
     for (node, report) in reports {
-        for (peer, records) in report.diverged.iter().filter(|(peer, _)| by_id.contains_key(peer)) {
+        for Divergence { peer, records } in
+            report.diverged.iter().filter(|found| by_id.contains_key(&found.peer))
+        {
             for (one, other) in [(*node, *peer), (*peer, *node)] {
                 let known = peers.entry(one).or_default().entry(other).or_default();
                 known.extend(records.iter().map(String::as_str));
@@ -29,7 +31,7 @@ pub(super) fn findings(reports: &[(NodeId, &Report)]) -> Vec<Finding> {
         // the one that lacks the records. Otherwise a controller is the reference.
         let rank = |node: &&NodeId| {
             let report = by_id[*node];
-            let lacks = report.diverged.iter().all(|(_, records)| records.is_empty());
+            let lacks = report.diverged.iter().all(|found| found.records.is_empty());
             (peers[*node].len(), !report.diverged.is_empty(), lacks, report.reachability.is_none())
         };
         let Some(node) = peers.keys().max_by_key(rank).copied() else { return all };

@@ -31,14 +31,15 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
         all.map(|one| one.on_node(&report.name)).collect::<Vec<_>>()
     };
     // Every controller reports the same loops.
-    let loops = inputs.reports.iter().flat_map(|(_, report)| report.pod_loops.iter().cloned());
+    let loops = inputs.reports.iter().flat_map(|(_, report)| &report.controller.pod_loops);
+    let loops = loops.map(|found| (&found.channel, &found.server));
     let loops = BTreeMap::from_iter(loops).into_iter().map(|(channel, server)| {
         let message =
             format!("pods on {channel} are in a crash loop; the last to end early was {server}");
-        let fix = format!("read that pod's log{}", last_change(&channel));
-        Finding::new(Code::CrashLoop, message, fix).on_channel(&channel)
+        let fix = format!("read that pod's log{}", last_change(channel));
+        Finding::new(Code::CrashLoop, message, fix).on_channel(channel)
     });
-    let verdicts = inputs.reports.iter().flat_map(|(_, report)| &report.verdicts);
+    let verdicts = inputs.reports.iter().flat_map(|(_, report)| &report.controller.verdicts);
     let alarms = verdicts.filter_map(|(channel, verdict)| Some((channel, verdict.alarm.as_ref()?)));
     let alarms = BTreeMap::from_iter(alarms).into_iter().map(|(channel, alarm)| {
         let fix = format!(

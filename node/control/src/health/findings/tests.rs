@@ -2,7 +2,7 @@ use cairn_games::GameHealth;
 use cairn_types::status::{MemberState, MemberStatus, RELOAD_PENDING_CODE, Rejection};
 
 use super::*;
-use crate::report::{ChannelReport, LEVEL, Reachability};
+use crate::report::{ChannelReport, Divergence, LEVEL, PodLoop, Reachability};
 
 /// A healthy fleet of a controller, `n0`, and three agents.
 struct Fleet {
@@ -79,7 +79,8 @@ fn the_most_severe_finding_is_first() {
 fn a_loop_of_pods_is_one_finding_however_many_controllers_report_it() {
     let mut fleet = Fleet::new();
     for report in &mut fleet.reports[..2] {
-        report.pod_loops = vec![("h/p".into(), "world of n7".into())];
+        report.controller.pod_loops =
+            vec![PodLoop { channel: "h/p".into(), server: "world of n7".into() }];
     }
     let expected =
         "crash_loop: pods on h/p are in a crash loop; the last to end early was world of n7";
@@ -125,10 +126,14 @@ fn an_older_member_is_a_problem_only_on_a_channel_that_it_cannot_read() {
 fn the_node_that_stands_out_has_diverged() {
     let mut fleet = Fleet::new();
     let kill = || vec!["kill switch a".to_owned()];
-    fleet.reports[0].diverged = vec![(id(2), Vec::new()), (id(9), Vec::new())];
-    fleet.reports[2].diverged = vec![(id(0), kill())];
+    fleet.reports[0].diverged = vec![
+        Divergence { peer: id(2), records: Vec::new() },
+        Divergence { peer: id(9), records: Vec::new() },
+    ];
+    fleet.reports[2].diverged = vec![Divergence { peer: id(0), records: kill() }];
     assert_eq!(fleet.lines(), ["diverged: n0 has DIVERGED from n2 in kill switch a"]);
-    fleet.reports[3].diverged = vec![(id(2), vec!["channel h/p".into()])];
+    fleet.reports[3].diverged =
+        vec![Divergence { peer: id(2), records: vec!["channel h/p".into()] }];
     assert_eq!(
         fleet.lines(),
         ["diverged: n2 has DIVERGED from n0, n3 in channel h/p, kill switch a"]

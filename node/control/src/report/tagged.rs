@@ -1,0 +1,72 @@
+//! The entries at the end of a report: each is a tag, a length and a value.
+//!
+//! A field with its default value has no entry. Readers skip unknown tags, and a malformed value affects no
+//! other field.
+
+use std::collections::BTreeMap;
+
+use super::Report;
+use super::field::{Field, Visitor, append};
+
+type Tag = u32;
+
+/// Visits every tagged field. A new one takes the next tag, and gets a golden file. A released tag keeps its
+/// type: older readers find even a new variant of an enum malformed.
+fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
+    visitor.field(1, &mut report.controller.fingerprints);
+    visitor.field(2, &mut report.controller.disagreements);
+    visitor.field(3, &mut report.game_zones);
+}
+
+pub(super) fn write(report: &mut Report) -> Vec<u8> {
+    let mut writer = Writer::default();
+    entries(report, &mut writer);
+    writer.bytes
+}
+
+pub(super) fn read(report: &mut Report, mut bytes: &[u8]) {
+    let mut reader = Reader::default();
+    while let Ok(((tag, value), rest)) = postcard::take_from_bytes(bytes) {
+        reader.values.insert(tag, value);
+        bytes = rest;
+    }
+    entries(report, &mut reader);
+    report.unreadable.extend(reader.malformed.iter().map(|tag| format!("entry {tag}")));
+    if !bytes.is_empty() {
+        report.unreadable.push("the last entry".to_owned());
+    }
+}
+
+#[derive(Default)]
+struct Writer {
+    bytes: Vec<u8>,
+    last_tag: Tag,
+}
+
+impl Visitor<Tag> for Writer {
+    fn field<T: Field>(&mut self, tag: Tag, value: &mut T) {
+        debug_assert!(tag > self.last_tag, "tag {tag} is repeated or out of order");
+        self.last_tag = tag;
+        if *value != T::default() {
+            let mut encoded = Vec::new();
+            append(&mut encoded, value);
+            append(&mut self.bytes, &(tag, encoded));
+        }
+    }
+}
+
+#[derive(Default)]
+struct Reader<'a> {
+    values: BTreeMap<Tag, &'a [u8]>,
+    malformed: Vec<Tag>,
+}
+
+impl Visitor<Tag> for Reader<'_> {
+    fn field<T: Field>(&mut self, tag: Tag, value: &mut T) {
+        let Some(encoded) = self.values.get(&tag) else { return };
+        match postcard::from_bytes(encoded) {
+            Ok(decoded) => *value = decoded,
+            Err(_) => self.malformed.push(tag),
+        }
+    }
+}
