@@ -54,3 +54,21 @@ pub(crate) const BURST: Duration = Duration::from_secs(2);
 /// The finding ends after three times the usual interval without a crash, within these bounds.
 pub(crate) const QUIET_MIN: Duration = Duration::from_secs(60);
 pub(crate) const QUIET_MAX: Duration = Duration::from_secs(600);
+
+const _: () = {
+    // As a run ages, it can be a server, is past its start, is no longer short, and is no match.
+    assert!(STEADY_MIN.as_millis() < START_MS as u128);
+    assert!(SHORT_MAX.as_millis() > START_MS as u128);
+    assert!(SHORT_MAX.as_millis() < MATCH_MS_MAX as u128);
+    // As a vacancy ages, it is no prompt replacement, is no restart, is abandoned, and is no news.
+    assert!(PROMPT_MAX.as_millis() < RESTART_MAX.as_millis());
+    assert!(RESTART_MAX.as_millis() < VACANCY_MAX.as_millis());
+    assert!(VACANCY_MAX.as_millis() < REPORTED_VACANCY.end.as_millis());
+    // A frozen game stops holding a change before it counts as hung.
+    assert!(LOAD_WAIT.as_millis() < SILENCE_TIMEOUT.as_millis());
+    // A streak of pods outlasts its finding.
+    assert!(SHORT_MAX.as_millis() <= POD_GAP_MAX.as_millis());
+    // These are the bounds of a `clamp`, which panics if they are reversed.
+    assert!(POD_QUIET_MIN.as_millis() <= SHORT_MAX.as_millis());
+    assert!(QUIET_MIN.as_millis() <= QUIET_MAX.as_millis());
+};

@@ -132,6 +132,22 @@ impl Ledger {
     pub fn mark_stored(&mut self, record: Progress, now_ms: i64) {
         self.stored = Some((record, now_ms));
     }
+
+    /// Panics if the internal state is inconsistent.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self) {
+        let Ledger { inherited, progress, .. } = self;
+        for earlier in self.stored.iter().map(|(stored, _)| stored).chain([inherited]) {
+            assert!(earlier.claimed_ms <= progress.claimed_ms, "a claim was withdrawn");
+            assert!(earlier.completed_ms <= progress.completed_ms, "a completion was withdrawn");
+        }
+        assert!(
+            inherited.last.is_none() || inherited.last == progress.last,
+            "the record omits an event that may be lost"
+        );
+        let instant = |event: Option<FiredEvent>| event.map(|event| event.instant_ms);
+        assert!(instant(progress.last) <= instant(self.newest));
+    }
 }
 
 // Former names.

@@ -35,7 +35,8 @@ use cairn_bundle::ir::{Missed, TimerDef};
 use cairn_bundle::schedule::{Clockwork, ScheduleError};
 use cairn_merkle::Digest;
 
-use self::timing::SKEW_MAX_MS;
+use self::timing::{HOLD_MS_MAX, SKEW_MAX_MS};
+pub use self::timing::{LATE_MS_MAX, PAUSE_MS_MAX};
 
 /// Maximum number of versions tracked per channel. A late instant uses the version that was live at the time.
 pub const VERSIONS_MAX: usize = 4;
@@ -66,9 +67,9 @@ impl Default for Limits {
         Limits {
             late_per_timer_max: 60,
             late_per_channel_max: 240,
-            hold_ms_max: 10_000,
-            late_ms_max: 3 * 24 * 3_600_000,
-            pause_ms_max: 5_000,
+            hold_ms_max: HOLD_MS_MAX,
+            late_ms_max: LATE_MS_MAX,
+            pause_ms_max: PAUSE_MS_MAX,
         }
     }
 }
@@ -319,6 +320,39 @@ impl Timers {
             let least = channel.cursors.values().map(|cursor| cursor.queued).min()?;
             Some((name.as_str(), least))
         })
+    }
+
+    /// Panics if the internal state is inconsistent.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self) {
+        assert!(self.queue.iter().is_sorted_by(|a, b| a < b), "the queue is out of order");
+        for (name, channel) in &self.channels {
+            let queued = || self.queue.iter().filter(|instant| instant.channel == *name);
+            let Channel { versions, cursors, .. } = channel;
+            assert!(queued().count() <= self.limits.late_per_channel_max);
+            assert!(versions.len() <= VERSIONS_MAX);
+            assert!(versions.is_sorted_by(|a, b| a.generation > b.generation));
+            for timer in versions.iter().flat_map(|version| version.timers.iter()) {
+                assert!(cursors.contains_key(&timer.name), "{} has no cursor", timer.name);
+            }
+            for (timer, cursor) in cursors {
+                assert!(versions.iter().any(|version| version.timer(timer).is_some()));
+                assert!(cursor.handled <= cursor.queued, "{timer}: {cursor:?}");
+                let count = queued().filter(|instant| instant.timer == *timer).count();
+                assert!(count <= self.limits.late_per_timer_max);
+            }
+            for Instant { at_ms, timer, digest, .. } in queued() {
+                // An instant can outlive its version, and with it the cursor.
+                if versions.iter().any(|live| live.digest == *digest && live.since_ms <= *at_ms) {
+                    let Cursor { handled, queued } = cursors[timer];
+                    assert!(
+                        handled < *at_ms,
+                        "{timer} at {at_ms} counts as handled before it fired"
+                    );
+                    assert!(*at_ms <= queued, "{timer} at {at_ms} would be queued again");
+                }
+            }
+        }
     }
 }
 

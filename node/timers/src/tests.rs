@@ -62,6 +62,8 @@ impl Leader {
         let mut fired = Vec::new();
         loop {
             self.wake = self.timers.tick(now_ms, &mut self.skipped);
+            #[cfg(debug_assertions)]
+            self.timers.check_invariants();
             if self.timers.next().is_none() {
                 return fired;
             }
@@ -452,4 +454,15 @@ proptest! {
         }
         prop_assert!(skipped.iter().all(|one| one.timer == "skip" && one.reason == SkipReason::Declared));
     }
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "counts as handled before it fired")]
+fn the_self_check_catches_a_cursor_that_passes_a_queued_instant() {
+    let versions = [version(1, START, &[timer("one", 1_000, Missed::Fire)])];
+    let mut timers = Leader::with(view(&versions), START).timers;
+    timers.tick(START + 2_000, &mut Vec::new());
+    timers.mark_handled(CHANNEL, "one", START + 2_000);
+    timers.check_invariants();
 }

@@ -211,7 +211,8 @@ impl Monitor {
     /// Finds the slot of a process that has none, unless it is an extra, short one.
     fn assign(&mut self, server: &Server, is_new_step: bool, now: Time) -> Option<usize> {
         let Server { name, is_probed, .. } = server;
-        if !is_probed && self.expected.remove(name) {
+        let has_room = self.slots.len() < ENTRIES_MAX;
+        if !is_probed && has_room && self.expected.remove(name) {
             let mut slot = Slot::new(false, now);
             slot.mark_as_server();
             self.slots.push(slot);
@@ -250,7 +251,7 @@ impl Monitor {
             })
             .or_else(|| vacancy(Status::Missing, &|_| may_rename));
         found.or_else(|| {
-            (is_server && self.slots.len() < ENTRIES_MAX).then(|| {
+            (is_server && has_room).then(|| {
                 let mut slot = Slot::new(!is_new_step, now);
                 if is_new_step && (server.is_running() || *is_probed || is_steady) {
                     slot.begin_step(None, now);
@@ -409,6 +410,27 @@ impl Monitor {
             problem,
             warning,
         })
+    }
+
+    /// Panics if the internal state is inconsistent.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self) {
+        assert!(self.slots.len() <= ENTRIES_MAX, "{} slots", self.slots.len());
+        assert!(self.jobs.len() <= ENTRIES_MAX);
+        assert!(self.vacated.is_empty(), "an ending was not passed on");
+        let mut runs = BTreeSet::new();
+        for slot in &self.slots {
+            let Server { id, name, is_probed, .. } = &slot.server;
+            assert!(*is_probed || runs.insert(id), "run {id} of {name} has two slots");
+            let alike = self.slots.iter().filter(|other| other.server.name == *name);
+            let total: Tally = alike.map(Slot::finished).sum();
+            assert_eq!(slot.siblings + slot.finished(), total, "the runs of {name} do not add up");
+            slot.check_invariants();
+        }
+        for History(tallies) in [&self.history, &self.reported] {
+            assert!(tallies.len() <= crate::VERSIONS_MAX);
+            assert!(tallies.iter().all(|(_, tally)| tally.silent_ms <= tally.game_ms));
+        }
     }
 }
 

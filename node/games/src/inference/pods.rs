@@ -100,6 +100,14 @@ impl Pods {
         let is_abnormal = fails_to_start || self.record.shows_loop(1, streak.runs, streak.runs, 1);
         (is_current && is_abnormal).then_some(&streak.server)
     }
+
+    /// Panics if the internal state is inconsistent.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self) {
+        let Some(streak) = &self.streak else { return };
+        assert!((1..=streak.runs.exits).contains(&streak.generations.into()), "{streak:?}");
+        assert!([streak.first_at, streak.generation_at, streak.last_at].is_sorted(), "{streak:?}");
+    }
 }
 
 #[cfg(test)]

@@ -367,4 +367,14 @@ impl Slot {
             _ => self.is_baking_again.then_some(Hold::Baking),
         }
     }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self) {
+        assert_eq!(self.status == Status::Missing, self.server.state == ServerState::Ended);
+        assert_eq!(self.outage_exits, 0, "an outage is still part of the history");
+        assert!(!self.is_inherited || self.streak.is_some(), "an inherited loop has no streak");
+        assert!(self.status != Status::Up || self.role != Role::Exempt);
+        assert!(self.longest_run >= self.server.worked_for());
+        assert!(self.promptness.abs() <= PROMPTNESS_MAX);
+    }
 }

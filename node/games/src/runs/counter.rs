@@ -78,9 +78,12 @@ impl Counter {
         for record in self.runs.0.iter_mut().flat_map(|(_, all)| all.values_mut()) {
             record.proven = 0;
         }
+        let mut running = BTreeMap::<&str, u64>::new();
         for (program, new) in programs {
+            let count = running.entry(self.runs.key(version, program)).or_default();
+            *count += new.servers;
             let record = self.runs.entry(version, program);
-            let servers = record.servers.max(new.servers).max(1);
+            let servers = record.servers.max(*count).max(1);
             record.merge(new);
             record.servers = servers;
         }
@@ -94,6 +97,19 @@ impl Counter {
             });
             !programs.is_empty()
         });
+    }
+
+    /// Panics if the internal state is inconsistent.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self) {
+        self.runs.check_invariants();
+        for (program, record) in self.runs.0.iter().flat_map(|(_, programs)| programs) {
+            let Counts { clean, crashed, failed, lost, played, played_ms } = record.counts;
+            assert!(failed <= lost && lost <= crashed, "{program}: {record:?}");
+            assert!(played <= clean && record.early_exits <= clean, "{program}: {record:?}");
+            assert!(played <= played_ms / PLAYED_MS_MIN, "{program}: {record:?}");
+            assert!(record.proven <= record.servers, "{program}: {record:?}");
+        }
     }
 }
 

@@ -124,6 +124,18 @@ impl Ledger {
             .map(move |(id, node)| (*id, &*node.name, counts_in(&node.runs, version, program)));
         all.filter(|(.., counts)| counts.ended() > 0)
     }
+
+    /// Panics if the internal state is inconsistent.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self) {
+        let sequences = BTreeSet::from_iter(self.nodes.values().map(|node| node.sequence));
+        assert_eq!(sequences.len(), self.nodes.len(), "two reports have one sequence number");
+        assert!(sequences.last() <= Some(&self.sequence));
+        self.earlier.check_invariants();
+        for record in self.earlier.0.iter().flat_map(|(_, programs)| programs.values()) {
+            assert_eq!(*record, record.departed(), "a former member still has servers");
+        }
+    }
 }
 
 fn counts_in(runs: &Runs, version: Digest, program: &str) -> Counts {

@@ -154,14 +154,28 @@ impl Runs {
         self.0.iter().filter(move |(digest, _)| *digest == version).flat_map(|(_, all)| all)
     }
 
+    /// Returns the name under which a program is counted.
+    fn key<'a>(&self, version: Digest, program: &'a str) -> &'a str {
+        let is_listed = self.on(version).any(|(name, _)| name == program);
+        if is_listed || self.on(version).count() < PROGRAMS_MAX { program } else { OTHER_PROGRAMS }
+    }
+
     /// Returns a program's record, and makes its version the most recent.
     fn entry(&mut self, version: Digest, program: &str) -> &mut Record {
         let known = self.0.iter().position(|(digest, _)| *digest == version);
         let entry = known.map_or((version, BTreeMap::new()), |index| self.0.remove(index));
         self.0.truncate(VERSIONS_MAX - 1);
         self.0.insert(0, entry);
-        let programs = &mut self.0[0].1;
-        let has_room = programs.len() < PROGRAMS_MAX || programs.contains_key(program);
-        programs.entry(if has_room { program } else { OTHER_PROGRAMS }.to_owned()).or_default()
+        let key = self.key(version, program);
+        self.0[0].1.entry(key.to_owned()).or_default()
+    }
+
+    #[cfg(debug_assertions)]
+    fn check_invariants(&self) {
+        assert!(self.0.len() <= VERSIONS_MAX);
+        for (index, (version, programs)) in self.0.iter().enumerate() {
+            assert!(self.0[..index].iter().all(|(other, _)| other != version));
+            assert!(programs.keys().filter(|name| *name != OTHER_PROGRAMS).count() <= PROGRAMS_MAX);
+        }
     }
 }

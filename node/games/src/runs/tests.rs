@@ -67,6 +67,8 @@ impl Fleet {
             let snapshot =
                 Snapshot { servers: &servers, vacated, version, bake, is_quarantined: &|_| false };
             self.counters[index].observe(&snapshot, now);
+            #[cfg(debug_assertions)]
+            self.counters[index].check_invariants();
             let runs = self.counters[index].runs().clone();
             self.watch.record(NodeId([index as u8; 16]), "host".to_owned(), runs, false);
         }
@@ -286,4 +288,26 @@ fn a_server_that_stays_up_does_not_excuse_others_that_keep_exiting() {
     let mut fleet = Fleet::new("", 1);
     fleet.running[0].age = BAKE;
     assert_eq!(["_e", "ee", "_"].map(|endings| fleet.play(endings)), ["passes", "waits", "passes"]);
+}
+
+#[test]
+fn the_servers_of_programs_beyond_the_limit_add_up() {
+    let server =
+        |id: u64| Server { id, name: id.to_string(), evaluated_for: BAKE, ..Server::default() };
+    let snapshot = Snapshot {
+        servers: &Vec::from_iter((0..PROGRAMS_MAX as u64 + 3).map(server)),
+        vacated: &BTreeSet::new(),
+        version: NEW,
+        bake: Some(BAKE),
+        is_quarantined: &|_| false,
+    };
+    let mut counter = Counter::default();
+    for _ in 0..2 {
+        counter.observe(&snapshot, Time::ZERO);
+        #[cfg(debug_assertions)]
+        counter.check_invariants();
+        for (program, record) in counter.runs().on(NEW) {
+            assert_eq!(record.servers, if program == OTHER_PROGRAMS { 3 } else { 1 });
+        }
+    }
 }

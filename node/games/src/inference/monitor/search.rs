@@ -271,6 +271,10 @@ impl Host {
         let liveness = Liveness { servers, ..Liveness::default() };
         let is_quarantined = |digest| self.quarantined == Some(digest);
         self.monitor.observe(&liveness, Some(version), self.step, is_quarantined, now);
+        #[cfg(debug_assertions)]
+        if self.now.is_multiple_of(SECOND) {
+            self.monitor.check_invariants();
+        }
         self.monitor.report("h/p").and_then(|health| health.problem.or(health.warning))
     }
 

@@ -60,6 +60,8 @@ impl Node {
             let step = (self.version != Some(OLD)).then_some(CanaryStep { index: 0, bake: BAKE });
             let now = Time::from_millis(self.seconds * 1_000);
             self.last = self.monitor.observe(&liveness, self.version, step, |one| one == NEW, now);
+            #[cfg(debug_assertions)]
+            self.monitor.check_invariants();
         }
     }
 
@@ -504,4 +506,27 @@ fn matches_of_varying_length_do_not_turn_into_jobs() {
             liveness.servers.iter().any(|one| one.is_running() && one.age.as_secs() >= 15);
         assert!(seen.servers.is_up || !is_playing, "{now:?}");
     }
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "the runs of arena do not add up")]
+fn the_self_check_catches_an_ending_that_other_slots_do_not_learn() {
+    let mut node = Node::with(&["arena", "arena"]);
+    node.end(0, ServerState::Ended);
+    node.monitor.slots[0].update(&node.servers[0], Duration::ZERO, Time::from_millis(31_000));
+    node.monitor.check_invariants();
+}
+
+#[test]
+fn the_servers_of_an_earlier_agent_count_towards_the_limit_of_slots() {
+    let mut node = Node::default();
+    node.monitor.expect(["lobby".to_owned()].into());
+    for number in 0..ENTRIES_MAX {
+        node.start(&number.to_string());
+    }
+    node.start("lobby");
+    node.servers.iter_mut().for_each(|server| server.age = SHORT_MAX);
+    node.run(1);
+    assert_eq!(node.last.servers.count as usize, ENTRIES_MAX);
 }
