@@ -347,6 +347,29 @@ mod tests {
     }
 
     #[test]
+    fn automatic_rollbacks_are_recognised_whether_or_not_the_agent_reports_kinds() {
+        let marked = format!("3 {WITHDRAWN}");
+        for (writer, reason, is_automatic) in [
+            (BRIDGE, marked.as_str(), true),
+            (BRIDGE, "2 is asked for", false),
+            (ROLLBACK, marked.as_str(), false),
+            (cairn_gossip::rollout::CONTROLLER, "a canary failed", true),
+        ] {
+            let mut history = History::released(2);
+            history.stage(3, BRIDGE);
+            let author = Author { actor: "anna".into(), reason: reason.into(), time_ms: 0 };
+            let change = Change::to(version(2), writer);
+            history.push(&change.directive(&history.current(), &author, None).unwrap());
+            let mut current = history.current();
+            assert_eq!(current.automatic_rollback().is_some(), is_automatic, "{writer}: {reason}");
+            current.chain.iter_mut().for_each(|step| step.kind = None);
+            assert_eq!(current.automatic_rollback().is_some(), is_automatic, "{writer}: {reason}");
+            history.set(4, ROLLOUT);
+            assert_eq!(history.current().automatic_rollback(), None);
+        }
+    }
+
+    #[test]
     fn from_flag_rolls_back_only_named_version() {
         let mut history = History::released(4);
         assert_eq!(

@@ -9,8 +9,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_gossip::{NodeId, Time};
+use cairn_types::text::name_list;
 
 use super::assessment::{Participant, Stage, at_stage};
+use super::verdict::{Verdict, Wait};
 use crate::timing::OVERDUE_AFTER;
 
 /// A request for confirmation.
@@ -40,13 +42,22 @@ impl Challenge {
         self.remaining(nodes).next().is_none()
     }
 
-    /// Records the answers, and returns the canaries that have yet to pass.
-    pub(super) fn update<'a>(&mut self, nodes: &'a [Participant]) -> Vec<&'a Participant> {
+    /// Records the answers, and passes once all canaries have. Answers take `delay` to reach this node.
+    pub(super) fn judge(&mut self, nodes: &[Participant], delay: Duration, now: Time) -> Verdict {
         let passes = |one: &&Participant| {
             one.hold.is_none() && one.confirmed.as_ref().is_none_or(|all| all.contains(&self.nonce))
         };
         self.passed.extend(at_stage(nodes, &Stage::Active).filter(passes).map(|one| one.node));
-        self.remaining(nodes).filter(|one| self.awaits(&one.node)).collect()
+        let pending = || self.remaining(nodes).filter(|canary| self.awaits(&canary.node));
+        if pending().next().is_none() {
+            return Verdict::pass("");
+        }
+        let late: Vec<_> =
+            pending().filter(|canary| canary.hold.is_none()).map(|canary| &canary.name).collect();
+        if late.is_empty() || !self.is_overdue(delay, now) {
+            return Verdict::hold(Wait::Evidence, "");
+        }
+        Verdict::hold(Wait::Evidence, format!("waiting for confirmation from {}", name_list(&late)))
     }
 
     pub(super) fn awaits(&self, node: &NodeId) -> bool {

@@ -50,7 +50,7 @@ pub(super) struct GameGates {
     replacements: BTreeMap<NodeId, (String, Duration)>,
     /// The most servers that have ended together with one sidecar.
     pod_size: u64,
-    /// The last [`Verdict::is_routine`].
+    /// The last [`GameAssessment::is_routine`].
     is_routine: bool,
     /// Whether an earlier step ended on that verdict. It stands, because the baseline stops growing in the last
     /// step, where one more server would otherwise hold the rollout for good.
@@ -73,7 +73,7 @@ struct Boot {
 
 /// The result of the gates.
 #[derive(Debug, Default)]
-pub(super) struct Verdict {
+pub(super) struct GameAssessment {
     /// Name and reason of each canary that fails.
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
     /// A canary that has just left with a server that ended before its bake time was over.
@@ -91,7 +91,7 @@ pub(super) struct Verdict {
     pub(super) matches: BTreeSet<String>,
 }
 
-impl Verdict {
+impl GameAssessment {
     /// Returns the most serious reason for which a canary holds the step, and its description.
     pub(super) fn hold(&self, servers: &Servers) -> Option<(Hold, String)> {
         servers.holds.iter().find_map(|(hold, name)| {
@@ -134,7 +134,7 @@ impl GameGates {
         is_usable: impl Fn(&NodeId) -> bool,
         bake: Duration,
         now: Time,
-    ) -> Verdict {
+    ) -> GameAssessment {
         let departed = self.record(witnesses, bake, now);
         let live = |is_canary| {
             witnesses.iter().filter(move |one| one.is_live && one.is_canary == is_canary)
@@ -200,7 +200,7 @@ impl GameGates {
             let since = self.boots.get(&one.id).and_then(|boot| boot.empty_since);
             since.is_some_and(|since| now.since(since) >= SHORT_MAX)
         };
-        Verdict {
+        GameAssessment {
             drained: live(true).filter(is_drained).map(|one| one.id.0).collect(),
             failures,
             departed,

@@ -36,17 +36,19 @@ pub struct Query {
 pub type Reading = Result<Vec<f64>, String>;
 
 #[derive(Debug, PartialEq)]
-enum Verdict {
+enum Measurement {
     Passed,
     Breached(String),
     Unknown(String),
 }
 
 impl MetricGate {
-    fn judge(&self, reading: Reading) -> Verdict {
+    fn judge(&self, reading: Reading) -> Measurement {
         let values = match reading {
             Ok(values) => values,
-            Err(error) => return Verdict::Unknown(error.chars().take(ERROR_CHARS_MAX).collect()),
+            Err(error) => {
+                return Measurement::Unknown(error.chars().take(ERROR_CHARS_MAX).collect());
+            }
         };
         let breach = values.iter().find_map(|&value| match (self.min, self.max) {
             (Some(min), _) if value < min => Some(format!("{value} is below the minimum of {min}")),
@@ -54,11 +56,11 @@ impl MetricGate {
             _ => None,
         });
         match breach {
-            Some(reason) => Verdict::Breached(reason),
-            None if values.is_empty() => Verdict::Unknown("the result is empty".to_owned()),
+            Some(reason) => Measurement::Breached(reason),
+            None if values.is_empty() => Measurement::Unknown("the result is empty".to_owned()),
             None => match values.iter().find(|value| !value.is_finite()) {
-                Some(value) => Verdict::Unknown(format!("the result is {value}")),
-                None => Verdict::Passed,
+                Some(value) => Measurement::Unknown(format!("the result is {value}")),
+                None => Measurement::Passed,
             },
         }
     }
@@ -107,9 +109,9 @@ impl GateState {
         }
         (self.is_running, self.passed, self.error) = (false, None, None);
         match gate.judge(reading) {
-            Verdict::Passed => self.passed = self.challenge,
-            Verdict::Unknown(error) => self.error = Some(error),
-            Verdict::Breached(reason) => return Some(reason),
+            Measurement::Passed => self.passed = self.challenge,
+            Measurement::Unknown(error) => self.error = Some(error),
+            Measurement::Breached(reason) => return Some(reason),
         }
         None
     }
@@ -131,15 +133,15 @@ mod tests {
     #[test]
     fn every_value_must_be_a_number_within_the_thresholds() {
         let judge = |values: &[f64]| GATE.judge(Ok(values.to_vec()));
-        let breached = |reason: &str| Verdict::Breached(reason.to_owned());
-        assert_eq!(judge(&[1.0, 2.5]), Verdict::Passed);
+        let breached = |reason: &str| Measurement::Breached(reason.to_owned());
+        assert_eq!(judge(&[1.0, 2.5]), Measurement::Passed);
         assert_eq!(judge(&[2.0, 0.5]), breached("0.5 is below the minimum of 1"));
         assert_eq!(judge(&[f64::NAN, f64::INFINITY]), breached("inf is above the maximum of 2.5"));
         let unbounded = MetricGate { max: None, ..GATE }.judge(Ok(vec![f64::INFINITY]));
         for verdict in
             [unbounded, judge(&[]), judge(&[2.0, f64::NAN]), GATE.judge(Err("down".into()))]
         {
-            assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
+            assert!(matches!(verdict, Measurement::Unknown(_)), "{verdict:?}");
         }
     }
 

@@ -3,6 +3,9 @@
 //! A step passes on evidence: its canaries and their games were healthy for the bake time, and confirm that afterwards.
 //! Every node tracks each rollout from the reports, so a new leader continues with the bake time that it has observed.
 //!
+//! `roster` gathers the evidence, each gate in `gates` judges it, `verdict` combines the results, and `tracker`
+//! derives the progress and the leader's action from that one verdict.
+//!
 //! The leader stores failures and totals with the coordinator. Nodes also relay the failures that they
 //! observed, for leaders of release 0.5 and for failures that occur while there is no leader.
 
@@ -12,6 +15,7 @@ mod confirmation;
 mod evidence;
 mod full_match;
 mod game_gates;
+mod gates;
 mod leader;
 mod metric_gates;
 mod participation;
@@ -19,6 +23,7 @@ mod restarts;
 mod roster;
 mod silence;
 mod tracker;
+mod verdict;
 
 use cairn_gossip::Directive;
 use cairn_merkle::Digest;

@@ -15,7 +15,7 @@ use super::Identity;
 use super::assessment::{Participant, Stage};
 use super::clock::{Restart, StepClock};
 use super::evidence::{BREACH, BootId, BootStats, Evidence};
-use super::game_gates::{GameGates, Verdict, Witness};
+use super::game_gates::{GameAssessment, GameGates, Witness};
 use super::metric_gates::MetricGate;
 use super::participation::ERROR_GATE;
 use super::restarts::{Exposure, Restarts};
@@ -119,8 +119,8 @@ impl Roster {
         let unheard = self.record_losses((directive, rollout), step, view);
         let [crashed, troubled] = self.record_boots(directive, view);
         let witnesses = self.witnesses(directive, view);
-        let mut verdict = self.judge(&witnesses, (directive, rollout), view);
-        let mut failures = std::mem::take(&mut verdict.failures);
+        let mut assessment = self.judge(&witnesses, (directive, rollout), view);
+        let mut failures = std::mem::take(&mut assessment.failures);
         // The reports with the baseline's errors may be slower than a canary's. The step waits for them in any case.
         let is_unreported = |one: &Member| {
             one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Unreported)
@@ -141,13 +141,13 @@ impl Roster {
             deferred.for_each(|one| one.stage = Stage::Active);
         }
         if !rollout.limits.ignores_games {
-            self.apply_verdict(&verdict, &witnesses, view.defects);
+            self.apply_assessment(&assessment, &witnesses, view.defects);
         }
         let name = |node: Option<NodeId>| {
             let node = node.filter(|node| !failures.contains_key(node))?;
             Some(self.evidence.boots_of(node).next_back()?.name.clone())
         };
-        let ended = verdict.departed.or(name(troubled)).filter(|_| !verdict.is_normal);
+        let ended = assessment.departed.or(name(troubled)).filter(|_| !assessment.is_normal);
         name(crashed).map(Restart::Agent).or(ended.or(unheard).map(Restart::Server))
     }
 
@@ -207,7 +207,7 @@ impl Roster {
         witnesses: &[Witness<'_>],
         (directive, rollout): (&Directive, &Rollout),
         view: &View<'_>,
-    ) -> Verdict {
+    ) -> GameAssessment {
         let (channel, version) = (&directive.channel, rollout.baseline.digest);
         let healths = || {
             view.reports().filter_map(|((node, _), report)| {
@@ -231,7 +231,7 @@ impl Roster {
             self.evidence.record_baseline(history, errors.sample());
         }
         if rollout.limits.ignores_games {
-            return Verdict { is_normal: true, ..Verdict::default() };
+            return GameAssessment { is_normal: true, ..GameAssessment::default() };
         }
         let total: Tally = self.evidence.passing().map(|(_, stats)| stats.games).sum();
         let is_usable = |node: &NodeId| !is_ignored && !broken.contains(node);
@@ -257,7 +257,12 @@ impl Roster {
         failures.collect()
     }
 
-    fn apply_verdict(&mut self, verdict: &Verdict, witnesses: &[Witness<'_>], defects: Defects) {
+    fn apply_assessment(
+        &mut self,
+        assessment: &GameAssessment,
+        witnesses: &[Witness<'_>],
+        defects: Defects,
+    ) {
         let witnesses: BTreeMap<_, _> = witnesses.iter().map(|one| (one.id.0, one)).collect();
         let is_adopted = self.evidence.is_adopted();
         for one in &mut self.nodes {
@@ -265,7 +270,7 @@ impl Roster {
                 continue;
             };
             let is_lost = self.evidence.has_lost_servers(one.node);
-            let is_paused = measured.canary.game_ms > 0 && !verdict.drained.contains(&one.node);
+            let is_paused = measured.canary.game_ms > 0 && !assessment.drained.contains(&one.node);
             one.has_servers = servers.is_up || servers.count > 0 || is_paused || is_lost;
             // Another instance or match on a deferred canary may have started the version, and hung.
             if one.stage != Stage::Active && one.stage.deferral().is_none() {
@@ -273,13 +278,13 @@ impl Roster {
             }
             let lost = || (Hold::Dead, "no game has reported since the agent restarted".to_owned());
             one.hold =
-                verdict.hold(servers).or(is_lost.then(lost)).filter(|(hold, _)| match hold {
+                assessment.hold(servers).or(is_lost.then(lost)).filter(|(hold, _)| match hold {
                     Hold::Baking => !defects.bake_not_restarted.is_on(),
                     _ => !defects.silence_passes.is_on(),
                 });
             one.lacks_evidence = match measured.adoption {
                 Adoption::Pending if !is_adopted => Some("no game has loaded the version"),
-                _ if servers.is_up || !verdict.is_observed => None,
+                _ if servers.is_up || !assessment.is_observed => None,
                 _ if servers.count > 0 => Some("no server of a canary is up on the version"),
                 _ => Some("no canary has a server"),
             };
