@@ -48,6 +48,7 @@ pub use health::blockers::blocks_version;
 pub use host::{Certificate, Facts, Host};
 pub use node::{Control, Effect, NodeRole, Profile, Snapshot};
 pub use records::epoch::{EPOCHS_KEPT, epoch_max};
+pub use timing::EPOCH_LENGTH;
 
 // Former names.
 #[doc(hidden)]

@@ -57,7 +57,7 @@ pub const HUNG_AFTER: Duration = Duration::from_secs(20);
 /// cannot be verified before the key list that revokes the old one, so it takes effect a moment later.
 pub(crate) const REVOCATION_GRACE: Duration = Duration::from_secs(1);
 /// Length of an epoch, by the leader's monotonic clock.
-pub(crate) const EPOCH_LENGTH: Duration = Duration::from_secs(24 * 3_600);
+pub const EPOCH_LENGTH: Duration = Duration::from_secs(24 * 3_600);
 /// Delay before the first epoch. It is short, so that later epochs have a start time to count from.
 pub(crate) const FIRST_EPOCH_DELAY: Duration = Duration::from_secs(600);
 
@@ -101,6 +101,7 @@ pub(crate) const FOLLOWER_DELAY_SPREAD: Duration = Duration::from_secs(8);
 
 // Silent members.
 
+/// The silence after which a lost canary counts as failed.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(120);
 /// The time from a loss until the member is declared down.
 pub(crate) const DETECTION_TIME: Duration = Duration::from_secs(10);
@@ -165,3 +166,43 @@ pub(crate) const WEBHOOK_BACKOFF_MAX: Duration = Duration::from_secs(60);
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 /// Time for which a dropped message is a warning.
 pub(crate) const DROP_WARNING_MS: u64 = 3_600_000;
+
+const _: () = {
+    // A node that waits for something polls more often.
+    assert!(CONFIRMING_PERIOD.as_millis() <= ROLLOUT_PERIOD.as_millis());
+    assert!(ROLLOUT_PERIOD.as_millis() <= IDLE_PERIOD.as_millis());
+    // A regular poll loses no bake time, and a suspension adds little.
+    assert!(IDLE_PERIOD.as_millis() < OBSERVATION_MAX.as_millis());
+    assert!(OBSERVATION_MAX.as_millis() < SUSPENSION_MIN.as_millis());
+    // A node notices its own suspension or stalled disk before its peers declare it down.
+    assert!(SUSPENSION_MIN.as_millis() < DETECTION_TIME.as_millis());
+    assert!(STALLED_AFTER.as_millis() < DETECTION_TIME.as_millis());
+    assert!(STALLED_AFTER.as_millis() < HUNG_AFTER.as_millis());
+    // These outlast the time for which a lost node counts as live.
+    assert!(DETECTION_TIME.as_millis() + PEER_WAIT.as_millis() < FLEET_WAIT.as_millis());
+    assert!(DETECTION_TIME.as_millis() + WATCH_TIMEOUT.as_millis() < ELECTION_GRACE.as_millis());
+    assert!(DETECTION_TIME.as_millis() < OVERLAP_MAX.as_millis());
+    assert!(DETECTION_TIME.as_millis() < DETECTION_MAX.as_millis());
+    // A silent canary can be excused, or found dead, before it counts as failed and the step stalls.
+    assert!(DETECTION_MAX.as_millis() < SILENCE_MAX.as_millis());
+    assert!(DETECTION_TIME.as_millis() + NEWS_DELAY.as_millis() < SILENCE_MAX.as_millis());
+    assert!(SILENCE_MAX.as_millis() < PROGRESS_DEADLINE.as_millis());
+    // A normal confirmation, a running download and a version in etcd are not reported as problems.
+    assert!(
+        PROGRESS_EXPECTED.as_millis() + CONFIRMATION_DELAY_MIN.as_millis()
+            < OVERDUE_AFTER.as_millis()
+    );
+    assert!(DOWNLOAD_INTERVAL.as_millis() < DOWNLOAD_STALL.as_millis());
+    assert!(RESTORE_AFTER.as_millis() < MISSING_AFTER.as_millis());
+    // A member is asked twice before it counts as lagging.
+    assert!(QUERY_GRACE.as_millis() + QUERY_RETRY_INTERVAL.as_millis() < LAG_GRACE.as_millis());
+    // A notification rests on more than one computation of the findings.
+    assert!(FINDINGS_PERIOD.as_millis() < BEGIN_DELAY.as_millis());
+    assert!(FINDINGS_PERIOD.as_millis() < END_DELAY.as_millis());
+    // A sender gets to write, and to retry, before another controller takes over.
+    assert!(CLAIM_DELAY.as_millis() < WRITE_DELAY.as_millis());
+    assert!(WEBHOOK_BACKOFF_MAX.as_millis() < SENDER_TIMEOUT.as_millis());
+    // Lower and upper bounds.
+    assert!(SUPPLY_BACKOFF_MIN.as_millis() <= SUPPLY_BACKOFF_MAX.as_millis());
+    assert!(WEBHOOK_BACKOFF_MIN.as_millis() <= WEBHOOK_BACKOFF_MAX.as_millis());
+};

@@ -30,6 +30,15 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for claiming an instant in etcd, which bounds the delay before it fires.
 const ETCD_TIMEOUT: Duration = Duration::from_secs(1);
 
+const _: () = {
+    // A slow publish does not count as time without a leader.
+    let blocked_ms = PUBLISH_TIMEOUT.as_millis() + ETCD_TIMEOUT.as_millis();
+    assert!(blocked_ms < cairn_timers::PAUSE_MS_MAX as u128);
+    // The keys of an instant outlast the time in which it may fire late.
+    let retention_ms = cairn_control::EPOCH_LENGTH.as_millis() * cairn_control::EPOCHS_KEPT as u128;
+    assert!(retention_ms > cairn_timers::LATE_MS_MAX as u128);
+};
+
 pub(super) struct AgentHost {
     agent: AgentHandle,
     versions: Versions,

@@ -1,6 +1,8 @@
 //! The other nodes and their decoded reports.
 
 pub mod election;
+#[cfg(debug_assertions)]
+mod invariants;
 mod lag;
 pub(crate) mod members;
 mod ports;

@@ -396,4 +396,20 @@ impl Control {
         self.fleet.refresh(core.replica());
         self.fleet.all().next().is_some() && self.fleet.all().all(|member| member.is_leaving())
     }
+
+    /// Panics if the internal state is inconsistent.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self, core: &Agent) {
+        self.fleet.check_invariants(core.replica());
+        self.kills.check_invariants();
+        self.runs.check_invariants(self.profile.role);
+        self.monitors.values().for_each(Monitor::check_invariants);
+        self.pods.values().for_each(Pods::check_invariants);
+        assert!(!self.fleet.contains(&self.profile.node), "this node counts itself twice");
+        if self.profile.role == NodeRole::Agent {
+            assert!(self.census.is_none(), "an agent keeps a census");
+        } else {
+            assert!(self.rest.is_none(), "a controller skips polls");
+        }
+    }
 }

@@ -230,6 +230,13 @@ impl RunCounts {
             self.counters.iter().map(|(name, counter)| (name.clone(), counter.runs().clone()));
         all.filter(|(_, runs)| !runs.0.is_empty()).collect()
     }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self, role: NodeRole) {
+        self.counters.values().for_each(Counter::check_invariants);
+        self.watches.values().for_each(|watch| watch.ledger.check_invariants());
+        assert!(role != NodeRole::Agent || self.watches.is_empty(), "an agent judges runs");
+    }
 }
 
 #[cfg(test)]

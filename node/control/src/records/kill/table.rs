@@ -162,6 +162,21 @@ impl Kills {
             }
         })
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        for (name, Entry { register, .. }) in &self.entries {
+            assert!(register.records().all(|record| record.kill.register_name() == *name));
+            assert!(
+                register.records().skip(1).all(|record| record.kill.off),
+                "{name} has a concurrent unkill"
+            );
+        }
+        for (name, (register, _)) in &self.revoked {
+            assert!(!self.entries.contains_key(name), "{name} is both valid and revoked");
+            assert!(register.effective().off, "{name} has a grace period, and disables nothing");
+        }
+    }
 }
 
 impl Entry {
