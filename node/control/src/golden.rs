@@ -2,7 +2,7 @@
 
 use cairn_games::{
     Adoption, Counts, GameHealth, GameState, History, Hold, LastRun, Lengths, Measurements, Runs,
-    Servers, Tally, Verdict,
+    Servers, Tally, Trouble, TroubleCodes, Verdict,
 };
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{NodeId, Notice, Signature};
@@ -166,6 +166,7 @@ fn status_report_with_game_health() {
         history: History(vec![(Digest([4; 32]), tally(406))]),
         problem: Some("crash loop".into()),
         warning: Some("hung".into()),
+        codes: TroubleCodes::default(),
     }];
     let part = |state| Participation {
         measured: Measurements {
@@ -297,6 +298,24 @@ fn report_with_zones_of_games() {
     let report = Report { level: 7, game_zones: vec!["eu".into()], ..Report::default() };
     let bytes = golden("report-zones.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_codes_of_troubles() {
+    use Trouble::{CrashLoop, Gone, Hung, ProbeFailing, Signal};
+    let kinds = [[ProbeFailing, Signal], [CrashLoop, Hung], [ProbeFailing, Gone]];
+    let games = kinds.map(|[problem, warning]| GameHealth {
+        problem: Some("a".into()),
+        warning: Some("b".into()),
+        codes: TroubleCodes { problem: Some(problem), warning: Some(warning) },
+        ..GameHealth::default()
+    });
+    let report = Report { level: 7, games: games.into(), ..Report::default() };
+    let decoded =
+        Report::decode(&golden("report-troubles.bin", &report.clone().encode(false))).unwrap();
+    let troubles = decoded.games.iter().flat_map(GameHealth::troubles);
+    assert_eq!(Vec::from_iter(troubles.map(|(kind, _)| kind)), kinds.concat());
+    assert_eq!(decoded, report);
 }
 
 #[test]

@@ -170,26 +170,36 @@ pub struct GameHealth {
     pub problem: Option<String>,
     /// A failure signal, or a game that is hung or gone.
     pub warning: Option<String>,
+    /// Encoded separately, and not reported before 0.8.
+    #[serde(skip)]
+    pub codes: TroubleCodes,
+}
+
+/// The kinds of the problem and the warning in a [`GameHealth`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TroubleCodes {
+    pub problem: Option<Trouble>,
+    pub warning: Option<Trouble>,
 }
 
 impl GameHealth {
     /// Returns the problem and the warning, each with its kind.
     pub fn troubles(&self) -> impl Iterator<Item = (Trouble, &str)> {
         use Trouble::{CrashLoop, Gone, Hung, ProbeFailing, Signal};
-        let problem = (self.problem.as_deref(), &[ProbeFailing][..], CrashLoop);
-        let warning = (self.warning.as_deref(), &[Hung, Gone][..], Signal);
-        [problem, warning].into_iter().filter_map(|(text, kinds, other)| {
-            let text = text?;
-            Some((
-                kinds.iter().copied().find(|kind| text.starts_with(kind.text())).unwrap_or(other),
-                text,
-            ))
-        })
+        let problem = self.problem.as_deref().map(|text| {
+            let of_older = || Trouble::of_older(text, &[ProbeFailing]).unwrap_or(CrashLoop);
+            (self.codes.problem.unwrap_or_else(of_older), text)
+        });
+        let warning = self.warning.as_deref().map(|text| {
+            let of_older = || Trouble::of_older(text, &[Hung, Gone]).unwrap_or(Signal);
+            (self.codes.warning.unwrap_or_else(of_older), text)
+        });
+        problem.into_iter().chain(warning)
     }
 }
 
-/// A fault of a node's games.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A fault of a node's games. A variant's position is its code in reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Trouble {
     ProbeFailing,
     CrashLoop,
@@ -199,7 +209,12 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    /// Returns the start of its text in a report. This is part of the format, and release 0.6 displays it.
+    /// Recognizes one of `kinds` in the text of an agent that sends no codes.
+    fn of_older(text: &str, kinds: &[Trouble]) -> Option<Trouble> {
+        kinds.iter().copied().find(|kind| text.starts_with(kind.text()))
+    }
+
+    /// Returns the start of its text in a report. It cannot change, because release 0.7 takes the kind from it.
     pub fn text(self) -> &'static str {
         match self {
             Trouble::ProbeFailing => "the health probe fails",

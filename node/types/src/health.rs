@@ -96,6 +96,7 @@ codes! {
         ReloadPending = "reload_pending",
         GamesPinned = "games_pinned",
         OverrideMissed = "override_missed",
+        ReportUnreadable = "report_unreadable",
         NeverReleased = "never_released",
         ObjectRefused = "object_refused",
         HelmRollback = "helm_rollback",

@@ -18,6 +18,10 @@ use cairn_types::text::name_list;
 
 use self::approval::Signers;
 use crate::command::{BRIDGE, line};
+use crate::fleet::Member;
+use crate::report::{
+    LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, LEVEL_TARGETING, release_of,
+};
 use crate::rollout::identity;
 
 /// A node's view of a channel, against which proposals are checked.
@@ -36,20 +40,10 @@ pub struct ChannelView {
     pub presumed_floor: u64,
     /// The live nodes that serve the channel or have not reported otherwise.
     pub served_by: Vec<String>,
-    /// The live nodes that run a release before 0.2.
-    pub before_0_2: Vec<String>,
-    /// The live nodes that run a release before 0.5.
-    pub before_0_5: Vec<String>,
-    /// The nodes of `before_0_5` that may serve the channel.
-    pub without_content_support: Vec<String>,
-    /// The live nodes that run a release before 0.6: their report's level is below `LEVEL_GAMES`.
-    pub before_0_6: Vec<String>,
-    /// The live nodes that run a release before 0.7.
-    pub before_0_7: Vec<String>,
+    /// The live nodes that run an earlier release.
+    pub older_nodes: Vec<OlderNode>,
     /// Whether a node that is live or may return runs a release before 0.8.
     pub has_node_before_0_8: bool,
-    /// The live nodes that reject values by time and player, and cannot follow approval rules. Includes `before_0_6`.
-    pub without_targeting: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel and retains.
     pub available: BTreeSet<Digest>,
     /// The versions that this node is fetching, or has only just begun to search for.
@@ -62,6 +56,27 @@ pub struct ChannelView {
     pub publishers: BTreeMap<String, [u8; 32]>,
     /// The metric gates that this node's settings define.
     pub metric_gates: Vec<String>,
+}
+
+/// A node that lacks some features of this release.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OlderNode {
+    name: String,
+    /// Its feature level.
+    level: u8,
+    /// Whether it serves the view's channel, or has not reported otherwise.
+    may_serve: bool,
+}
+
+impl OlderNode {
+    pub(crate) fn of(member: &Member, channel: &str) -> Option<OlderNode> {
+        let report = member.report.as_ref()?;
+        Some(OlderNode {
+            name: member.name(),
+            level: report.level,
+            may_serve: report.may_serve(channel),
+        })
+    }
 }
 
 /// A signed directive, and the generation that its author saw.
@@ -176,9 +191,9 @@ impl ChannelView {
             revoked: self.revoked,
             generation_floor: self.floor,
             restored: self.restored,
-            line: channel.line.filter(|_| self.before_0_2.is_empty()),
+            line: channel.line.filter(|_| self.supports(LEVEL_EXTENDED)),
             rollbacks: self.rollbacks.clone(),
-            has_old_agents: !self.before_0_6.is_empty(),
+            has_old_agents: !self.supports(LEVEL_GAMES),
             ..channel
         })
     }
@@ -214,12 +229,10 @@ impl ChannelView {
         {
             return Err(Refusal::RevokedPublisher { version: directive.target.version, publisher });
         }
-        if !self.before_0_7.is_empty()
+        if !self.supports(LEVEL_SERVERS)
             && directive.delegation.as_ref().is_some_and(|proof| verify.head(&proof.head).is_err())
         {
-            let (feature, nodes) =
-                ("a bridge's rollback to a revoked publisher's version", self.before_0_7.clone());
-            return Err(Refusal::Outdated { feature, release: "0.7", nodes });
+            self.require(LEVEL_SERVERS, "a bridge's rollback to a revoked publisher's version")?;
         }
         self.check_content(&directive, base)?;
         if let Some(needs) = proposal.needs {
@@ -264,15 +277,10 @@ impl ChannelView {
             )));
         }
         let without_line = |one| Directive { lineage: Lineage::default(), plan: None, ..one };
-        if !self.before_0_6.is_empty()
+        if !self.supports(LEVEL_GAMES)
             && without_line(directive.clone()).check_follows(&without_line(current)).is_err()
         {
-            let feature = "a bridge's rollback by more than eight versions";
-            return Err(Refusal::Outdated {
-                feature,
-                release: "0.6",
-                nodes: self.before_0_6.clone(),
-            });
+            self.require(LEVEL_GAMES, "a bridge's rollback by more than eight versions")?;
         }
         Ok(())
     }
@@ -334,16 +342,19 @@ impl ChannelView {
         // `cairn rollback` may also name a version that has left the line.
         let is_release =
             kind == Kind::Release && directive.plan.is_none() && directive.writer != ROLLBACK;
-        let (feature, release, nodes) = match needs {
-            Needs::Content(feature) => (feature, "0.5", &self.without_content_support),
-            Needs::ScopedPublisher => (SCOPED_PUBLISHER, "0.6", &self.before_0_6),
-            Needs::Targeting => (TARGETING, "0.6", &self.without_targeting),
-            Needs::Templates => ("a version with templates", "0.6", &self.before_0_6),
-        };
-        if !is_release || nodes.is_empty() {
+        if !is_release {
             return Ok(());
         }
-        Err(Refusal::Outdated { feature, release, nodes: nodes.clone() })
+        match needs {
+            Needs::Content(feature) => require_of(
+                self.older_nodes.iter().filter(|node| node.may_serve),
+                LEVEL_CONTENT,
+                feature,
+            ),
+            Needs::ScopedPublisher => self.admit_scoped_publisher(),
+            Needs::Targeting => self.require(LEVEL_TARGETING, TARGETING),
+            Needs::Templates => self.require(LEVEL_GAMES, "a version with templates"),
+        }
     }
 
     /// Checks that a new rollout's metric gates can be measured, and that a running rollout keeps its own.
@@ -368,9 +379,8 @@ impl ChannelView {
             };
             return Err(Refusal::Invalid(format!("it would drop the rollout's {reason}")));
         }
-        if !names.is_empty() && !self.before_0_6.is_empty() {
-            let (feature, nodes) = ("a metric gate", self.before_0_6.clone());
-            return Err(Refusal::Outdated { feature, release: "0.6", nodes });
+        if !names.is_empty() {
+            self.require(LEVEL_GAMES, "a metric gate")?;
         }
         let Some(name) = names.iter().find(|name| !self.metric_gates.contains(name)) else {
             return Ok(());
@@ -390,17 +400,14 @@ impl ChannelView {
         // exempt, so that an old node that joins later cannot stall a rollout.
         let planned = directive.rollout.as_ref().filter(|_| directive.plan.is_none());
         let limits = planned.map(|rollout| rollout.limits.clone()).unwrap_or_default();
-        if limits.rolls_back_on_stall && !self.before_0_7.is_empty() {
-            let (feature, nodes) = ("a rollback of a stalled step", self.before_0_7.clone());
-            return Err(Refusal::Outdated { feature, release: "0.7", nodes });
+        if limits.rolls_back_on_stall {
+            self.require(LEVEL_SERVERS, "a rollback of a stalled step")?;
         }
-        if limits.ignores_games && !self.before_0_6.is_empty() {
-            let (feature, nodes) = ("turning the game gates off", self.before_0_6.clone());
-            return Err(Refusal::Outdated { feature, release: "0.6", nodes });
+        if limits.ignores_games {
+            self.require(LEVEL_GAMES, "turning the game gates off")?;
         }
-        if limits.evaluations_min.is_some() && !self.before_0_5.is_empty() {
-            let (feature, nodes) = ("a minimum of evaluations", self.before_0_5.clone());
-            return Err(Refusal::Outdated { feature, release: "0.5", nodes });
+        if limits.evaluations_min.is_some() {
+            self.require(LEVEL_CONTENT, "a minimum of evaluations")?;
         }
         let feature = match &directive.rollout {
             _ if is_scoped => "a scoped key",
@@ -417,30 +424,45 @@ impl ChannelView {
 
     /// Checks that all live nodes accept the versions of a publisher that is limited to some rule sets.
     pub fn admit_scoped_publisher(&self) -> Result<(), Refusal> {
-        Self::require_0_6(SCOPED_PUBLISHER, &self.before_0_6)
+        self.require(LEVEL_GAMES, SCOPED_PUBLISHER)
     }
 
     /// Checks that all live nodes can follow a key list with an approval rule.
     pub fn admit_approval_rule(&self) -> Result<(), Refusal> {
-        Self::require_0_6("an approval rule", &self.without_targeting)
-    }
-
-    fn require_0_6(feature: &'static str, older: &[String]) -> Result<(), Refusal> {
-        match older.is_empty() {
-            true => Ok(()),
-            false => Err(Refusal::Outdated { feature, release: "0.6", nodes: older.to_vec() }),
-        }
+        self.require(LEVEL_TARGETING, "an approval rule")
     }
 
     /// Checks that all live nodes support a feature of release 0.2.
     pub fn require_0_2(&self, feature: &'static str) -> Result<(), Refusal> {
-        match self.before_0_2.is_empty() {
-            true => Ok(()),
-            false => {
-                Err(Refusal::Outdated { feature, release: "0.2", nodes: self.before_0_2.clone() })
-            }
-        }
+        self.require(LEVEL_EXTENDED, feature)
     }
+
+    /// Returns whether all live nodes can read a version, whatever it [`Needs`].
+    pub fn reads_every_version(&self) -> bool {
+        self.supports(LEVEL_TARGETING)
+    }
+
+    fn supports(&self, level: u8) -> bool {
+        self.older_nodes.iter().all(|node| node.level >= level)
+    }
+
+    fn require(&self, level: u8, feature: &'static str) -> Result<(), Refusal> {
+        require_of(self.older_nodes.iter(), level, feature)
+    }
+}
+
+/// Checks that all `nodes` have the level that a feature needs.
+fn require_of<'a>(
+    nodes: impl Iterator<Item = &'a OlderNode>,
+    level: u8,
+    feature: &'static str,
+) -> Result<(), Refusal> {
+    let nodes: Vec<_> =
+        nodes.filter(|node| node.level < level).map(|node| node.name.clone()).collect();
+    if nodes.is_empty() {
+        return Ok(());
+    }
+    Err(Refusal::Outdated { feature, release: release_of(level), nodes })
 }
 
 /// Returns whether a directive releases its version. A rollback may also name one that has left the line.

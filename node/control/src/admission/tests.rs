@@ -38,12 +38,27 @@ pub(crate) fn staged(limits: Limits) -> Directive {
     }
 }
 
+/// Returns a node just below a level, and one that has it.
+fn below(level: u8) -> Vec<OlderNode> {
+    let node = |name: &str, level| OlderNode { name: name.into(), level, may_serve: true };
+    vec![node("old-1", level - 1), node("new-1", level)]
+}
+
+#[test]
+fn an_older_node_on_other_channels_blocks_templates_but_not_content() {
+    let (directive, _) = change(None, 1, ROLLOUT);
+    let mut view = ChannelView { older_nodes: below(LEVEL_CONTENT), ..ChannelView::default() };
+    view.older_nodes.iter_mut().for_each(|node| node.may_serve = false);
+    assert_eq!(view.check_readers(&directive, None, Needs::Content("files")), Ok(()));
+    assert!(view.check_readers(&directive, None, Needs::Templates).is_err());
+}
+
 #[test]
 fn metric_gates_are_checked_at_the_start_and_cannot_be_dropped() {
     let gated =
         |name: &str| staged(Limits { metric_gates: [name.into()].into(), ..Limits::default() });
     let view = ChannelView { metric_gates: vec!["crashes".into()], ..ChannelView::default() };
-    let mixed = ChannelView { before_0_6: vec!["old-1".into()], ..view.clone() };
+    let mixed = ChannelView { older_nodes: below(LEVEL_GAMES), ..view.clone() };
     let refusal = |view: &ChannelView, name| {
         view.check_metric_gates(&gated(name), None).unwrap_err().to_string()
     };
@@ -62,7 +77,7 @@ fn metric_gates_are_checked_at_the_start_and_cannot_be_dropped() {
 fn older_nodes_block_start_of_rollout_without_game_gates() {
     let (_, record) = change(None, 1, ROLLOUT);
     let staged = |ignores_games| staged(Limits { ignores_games, ..Limits::default() });
-    let known = ChannelView { before_0_6: vec!["old-1".to_owned()], ..ChannelView::default() };
+    let known = ChannelView { older_nodes: below(LEVEL_GAMES), ..ChannelView::default() };
     let refusal = known.check_fleet(&staged(true), false).unwrap_err().to_string();
     assert!(refusal.ends_with("0.6 on every agent; not upgraded yet: old-1"), "{refusal}");
     assert_eq!(known.check_fleet(&staged(false), false), Ok(()));
@@ -87,8 +102,7 @@ fn an_older_client_cannot_move_a_frozen_channel_to_an_abandoned_version() {
 fn older_nodes_block_content_release_but_not_rollback() {
     let (_, first) = change(None, 1, ROLLOUT);
     let (_, record) = change(Some(&first), 2, ROLLOUT);
-    let known =
-        ChannelView { without_content_support: vec!["old-1".to_owned()], ..ChannelView::default() };
+    let known = ChannelView { older_nodes: below(LEVEL_CONTENT), ..ChannelView::default() };
     let check = |known: &ChannelView, version, writer| {
         known.check_readers(
             &change(Some(&record), version, writer).0,
@@ -122,7 +136,7 @@ fn only_a_change_to_another_version_without_a_rollback_is_a_release() {
 #[test]
 fn nodes_before_0_6_block_template_release_but_not_rollback() {
     let (_, record) = change(None, 1, ROLLOUT);
-    let known = ChannelView { before_0_6: vec!["old-1".to_owned()], ..ChannelView::default() };
+    let known = ChannelView { older_nodes: below(LEVEL_GAMES), ..ChannelView::default() };
     let check = |writer, needs| {
         known.check_readers(&change(Some(&record), 2, writer).0, Some(&record), needs)
     };
@@ -141,7 +155,7 @@ fn older_agents_block_a_targeted_release_but_not_a_rollback() {
     let check = |view: &ChannelView, writer, needs| {
         view.check_readers(&change(Some(&record), 2, writer).0, Some(&record), needs)
     };
-    let view = ChannelView { without_targeting: vec!["old-1".into()], ..ChannelView::default() };
+    let view = ChannelView { older_nodes: below(LEVEL_TARGETING), ..ChannelView::default() };
     let refusal = check(&view, BRIDGE, Needs::Targeting).unwrap_err();
     assert!(refusal.to_string().ends_with("yet: old-1"));
     assert_eq!(check(&view, ROLLBACK, Needs::Targeting), Ok(()));

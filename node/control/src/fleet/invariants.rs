@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use cairn_gossip::Replica;
 
 use super::{Fleet, Member};
-use crate::report::LEVEL_SERVERS;
 
 impl Fleet {
     pub(crate) fn check_invariants(&self, replica: &Replica) {
@@ -16,15 +15,14 @@ impl Fleet {
     }
 
     fn check_indexes(&self) {
-        let nodes = |is_included: fn(&Member) -> bool| {
-            self.members
-                .values()
-                .filter(move |member| is_included(member))
-                .map(|member| &member.node)
-        };
-        assert!(nodes(Member::is_priority).eq(&self.priority), "the priority members are stale");
-        let older = nodes(|member| member.report.iter().any(|report| report.level < LEVEL_SERVERS));
-        assert!(older.eq(&self.before_0_7), "the older members are stale");
+        let priority = self.members.values().filter(|member| member.is_priority());
+        assert!(
+            priority.map(|member| &member.node).eq(&self.priority),
+            "the priority members are stale"
+        );
+        let older =
+            self.members.values().filter_map(|member| Some((member.older_level()?, member.node)));
+        assert!(self.older == older.collect(), "the older members are stale");
         let mut counts = BTreeMap::<&str, BTreeMap<u64, usize>>::new();
         for (channel, generation) in self.members.values().flat_map(Member::used_generations) {
             *counts.entry(channel).or_default().entry(generation).or_default() += 1;
@@ -77,7 +75,7 @@ mod tests {
             Report { addr: "192.0.2.1:1".into(), channels: vec![channel], ..Report::default() };
         Fleet {
             priority: [NODE].into(),
-            before_0_7: [NODE].into(),
+            older: [(0, NODE)].into(),
             generation_counts: [("h/p".into(), [(7, 1)].into())].into(),
             ..Fleet::of_live([(NODE, report, false)].into_iter())
         }

@@ -24,9 +24,7 @@ pub(crate) use self::ports::Ports;
 pub use self::ports::{PortCheck, PortState};
 pub(crate) use self::queries::Queries;
 use self::vanished::Vanished;
-use crate::report::{
-    LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, LEVEL_TARGETING, Report,
-};
+use crate::report::{LEVEL, LEVEL_CONTENT, LEVEL_EXTENDED, Report};
 
 /// Maximum lead over a valid record at which a member's generation still raises the generation floor. Reports
 /// are not signed, so one member must not be able to use up a channel's generations.
@@ -100,6 +98,11 @@ impl Member {
             })
     }
 
+    /// Returns the member's feature level, if it is below this release's.
+    fn older_level(&self) -> Option<u8> {
+        self.report.as_ref().map(|report| report.level).filter(|level| *level < LEVEL)
+    }
+
     /// Returns the highest generation that the member has used on each of its channels.
     fn used_generations(&self) -> impl Iterator<Item = (&str, u64)> {
         let channels = self.report.iter().flat_map(|report| &report.channels);
@@ -142,7 +145,8 @@ impl ReportedRuns {
 pub(crate) struct Fleet {
     members: BTreeMap<NodeId, Member>,
     priority: BTreeSet<NodeId>,
-    before_0_7: BTreeSet<NodeId>,
+    /// The feature level of each member that has reported one below [`LEVEL`].
+    older: BTreeSet<(u8, NodeId)>,
     /// For each channel, the number of members at each generation.
     generation_counts: BTreeMap<String, BTreeMap<u64, usize>>,
     /// For each channel, the game statistics of earlier boots and departed members. If each match has its own
@@ -279,9 +283,7 @@ impl Fleet {
         self.vanished.update(&member, was_active, down_at, |name| replica.channel(name).is_some());
         self.failure_changes += u64::from(member.has_failure());
         self.priority.extend(member.is_priority().then_some(node));
-        self.before_0_7.extend(
-            member.report.as_ref().filter(|report| report.level < LEVEL_SERVERS).map(|_| node),
-        );
+        self.older.extend(member.older_level().map(|level| (level, node)));
         for (channel, generation) in member.used_generations() {
             *self
                 .generation_counts
@@ -337,7 +339,9 @@ impl Fleet {
         let member = self.members.remove(node)?;
         self.failure_changes += u64::from(member.has_failure());
         self.priority.remove(node);
-        self.before_0_7.remove(node);
+        if let Some(level) = member.older_level() {
+            self.older.remove(&(level, *node));
+        }
         for (channel, generation) in member.used_generations() {
             let Some(counts) = self.generation_counts.get_mut(channel) else { continue };
             counts.entry(generation).and_modify(|count| *count -= 1);
@@ -413,47 +417,22 @@ impl Fleet {
         })
     }
 
-    /// Returns the active members that run a release before 0.2.
-    pub(crate) fn outdated(&self) -> impl Iterator<Item = &Member> {
-        self.priority_reports()
-            .filter(|(_, report)| report.level < LEVEL_EXTENDED)
-            .map(|(member, _)| member)
+    /// Returns the active members below a feature level, in the order of their ids.
+    pub(crate) fn below(&self, level: u8) -> impl Iterator<Item = &Member> {
+        let mut members: Vec<_> = self.oldest_first(level).collect();
+        members.sort_by_key(|member| member.node);
+        members.into_iter()
     }
 
-    /// Returns the active members below a feature level of release 0.7 or earlier.
-    fn below(&self, level: u8) -> impl Iterator<Item = &Member> {
-        let older = self.before_0_7.iter().filter_map(|node| self.members.get(node));
-        older.filter(move |one| {
-            one.live.is_some()
-                && one.report.as_ref().is_some_and(|one| one.level < level && !one.is_leaving)
-        })
+    /// Returns whether no active member has reported a lower feature level.
+    pub(crate) fn supports(&self, level: u8) -> bool {
+        self.oldest_first(level).next().is_none()
     }
 
-    /// Returns the active members that run a release before 0.5.
-    pub(crate) fn before_0_5(&self) -> impl Iterator<Item = &Member> {
-        self.below(LEVEL_CONTENT)
-    }
-
-    /// Returns the active members that run a release before 0.6.
-    pub(crate) fn before_0_6(&self) -> impl Iterator<Item = &Member> {
-        self.below(LEVEL_GAMES)
-    }
-
-    /// Returns the active members that run a release before 0.7.
-    pub(crate) fn before_0_7(&self) -> impl Iterator<Item = &Member> {
-        self.below(LEVEL_SERVERS)
-    }
-
-    /// Returns the active members that reject values by time and player.
-    pub(crate) fn without_targeting(&self) -> impl Iterator<Item = &Member> {
-        self.below(LEVEL_TARGETING)
-    }
-
-    /// Returns the members that may serve a channel and run a release before 0.5.
-    pub(crate) fn without_content_support(&self, channel: &str) -> impl Iterator<Item = &Member> {
-        self.serving(channel).filter(|member| {
-            member.report.as_ref().is_some_and(|report| report.level < LEVEL_CONTENT)
-        })
+    fn oldest_first(&self, below: u8) -> impl Iterator<Item = &Member> {
+        let older = self.older.iter().take_while(move |(level, _)| *level < below);
+        let members = older.filter_map(|(_, node)| self.members.get(node));
+        members.filter(|member| member.live.is_some() && !member.is_leaving())
     }
 
     /// Returns each member with the highest generation of a channel that it has used. `valid` is the

@@ -32,8 +32,8 @@ use crate::health::findings::{Leaders, Onsets};
 use crate::host::Host;
 use crate::records::epoch;
 use crate::records::kill::{Kill, Kills, Register};
-use crate::report::Report;
 use crate::report::details::Record;
+use crate::report::{LEVEL_CONTENT, LEVEL_SERVERS, Report};
 use crate::rollout::{Gatekeeper, Leader, MetricGate, Rollouts};
 use crate::startup::Startup;
 use crate::startup::recovery::Start;
@@ -354,7 +354,8 @@ impl Control {
 
     /// Returns the names of any members too old to support per-channel events, as of the last poll.
     pub fn without_event_channels(&self) -> Option<String> {
-        let older: Vec<String> = self.fleet.before_0_5().map(|member| member.name()).collect();
+        let older: Vec<String> =
+            self.fleet.below(LEVEL_CONTENT).map(|member| member.name()).collect();
         (!older.is_empty()).then(|| cairn_types::text::name_list(&older))
     }
 
@@ -375,7 +376,7 @@ impl Control {
 
     /// Returns whether a live controller runs a release before 0.7, as of the last poll.
     pub fn has_controller_before_0_7(&self) -> bool {
-        self.fleet.before_0_7().any(|member| member.is_controller())
+        self.fleet.below(LEVEL_SERVERS).any(|member| member.is_controller())
     }
 
     /// Returns whether a running rollout includes this node, as of the last report.

@@ -16,8 +16,8 @@ use crate::host::Host;
 use crate::host::channel;
 use crate::host::deviation::Deviation;
 use crate::report::{
-    Challenge, ChannelReport, ControllerReport, LEVEL, LeaderReport, Report, SidecarReport,
-    report_interval,
+    Challenge, ChannelReport, ControllerReport, LEVEL, LEVEL_EXTENDED, LEVEL_SERVERS, LeaderReport,
+    Report, SidecarReport, report_interval,
 };
 use crate::timing::{DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
 
@@ -234,7 +234,7 @@ impl Control {
     fn needs_whole_reports(&self) -> bool {
         self.profile.role != NodeRole::Agent
             && !self.rollouts.is_empty()
-            && (self.rollouts.has_incident() || self.fleet.before_0_7().next().is_some())
+            && (self.rollouts.has_incident() || !self.fleet.supports(LEVEL_SERVERS))
     }
 
     /// Returns the controllers that get the details of reports. Outside rollouts counters change rarely, so there
@@ -251,13 +251,13 @@ impl Control {
 
     /// Replaces this node's report, and returns the inputs that publish it.
     fn set_report(&mut self, report: Report, replica: &Replica, now: Time) -> Vec<Effect> {
-        let is_legacy = self.startup.is_joining() || self.fleet.outdated().next().is_some();
+        let is_legacy = self.startup.is_joining() || !self.fleet.supports(LEVEL_EXTENDED);
         let is_new = std::mem::replace(&mut self.own, report) != self.own;
         let recipients = self.details_recipients(replica);
         let is_whole = recipients.is_empty()
             || is_legacy
             || self.own.controller.needs_whole_reports
-            || self.fleet.before_0_7().next().is_some()
+            || !self.fleet.supports(LEVEL_SERVERS)
             || self
                 .fleet
                 .priority_reports()

@@ -11,7 +11,7 @@ use super::scans::{self, Scan};
 use super::{Control, NodeRole};
 use crate::host::Host;
 use crate::report::details::confirmation_delay;
-use crate::report::{LEVEL_RUNS, Participation, report_interval};
+use crate::report::{LEVEL_EXTENDED, LEVEL_RUNS, Participation, report_interval};
 use crate::rollout::{
     Action, Agenda, Decision, Evidence, GateContext, Leader, Query, Reading, View,
 };
@@ -152,8 +152,8 @@ impl Control {
         let mut decisions = self.leader.reapply(core.replica(), leads, now);
         if leads {
             self.observe(core, now);
-            let may_widen = self.fleet.outdated().next().is_none()
-                && !self.profile.defects.wait_forever.is_on();
+            let may_widen =
+                self.fleet.supports(LEVEL_EXTENDED) && !self.profile.defects.wait_forever.is_on();
             decisions.extend(Leader::lead(
                 core.replica(),
                 &self.rollouts,

@@ -15,13 +15,13 @@ use cairn_types::status::{ChannelStatus, Status};
 use cairn_types::traffic::Usage;
 
 use super::{Control, NodeRole};
-use crate::admission::ChannelView;
+use crate::admission::{ChannelView, OlderNode};
 use crate::fleet::supply;
 use crate::fleet::{Member, members};
 use crate::health::blockers;
 use crate::host::Host;
 use crate::host::channel;
-use crate::report::{LEVEL_RUNS, LEVEL_SERVERS, Report};
+use crate::report::{LEVEL, LEVEL_GAMES, LEVEL_RUNS, LEVEL_SERVERS, Report};
 use crate::startup::recovery::Start;
 use crate::timing::AHEAD_GRACE;
 
@@ -71,7 +71,7 @@ impl Control {
             blockers: self.blockers(core, host, now),
             ..base
         };
-        status.coordinator.checks_games = !self.fleet.before_0_6().any(Member::is_controller);
+        status.coordinator.checks_games = !self.fleet.below(LEVEL_GAMES).any(Member::is_controller);
         status.members.extend(self.startup.discovery.missing_members(waited));
         status.findings.extend(not_durable);
         self.add_findings(&mut status, core.replica(), host, now);
@@ -241,7 +241,7 @@ impl Control {
                 .filter_map(|one| Some((one.version.clone(), replica.head(&one.digest)?.key)));
             // Older members accept only a new chain after such a record.
             let is_revoked = replica.revoked(channel).is_some()
-                || (replica.has_revoked_head(channel) && self.fleet.before_0_7().next().is_some());
+                || (replica.has_revoked_head(channel) && !self.fleet.supports(LEVEL_SERVERS));
             ChannelView {
                 channel: channel.to_owned(),
                 record: replica.channel(channel).cloned(),
@@ -253,22 +253,17 @@ impl Control {
                     .into_iter()
                     .chain(self.fleet.serving(channel).map(Member::name))
                     .collect(),
-                before_0_2: self.fleet.outdated().map(Member::name).collect(),
-                before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
-                before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
-                before_0_7: self.fleet.before_0_7().map(Member::name).collect(),
+                older_nodes: self
+                    .fleet
+                    .below(LEVEL)
+                    .filter_map(|member| OlderNode::of(member, channel))
+                    .collect(),
                 has_node_before_0_8: self
                     .fleet
                     .all()
                     .filter(|member| member.live.is_some() || !member.is_ephemeral)
                     .filter_map(|member| member.report.as_ref())
                     .any(|report| report.level < LEVEL_RUNS),
-                without_targeting: self.fleet.without_targeting().map(Member::name).collect(),
-                without_content_support: self
-                    .fleet
-                    .without_content_support(channel)
-                    .map(Member::name)
-                    .collect(),
                 available: stored.iter().copied().chain(served).collect(),
                 fetching: fetching.clone(),
                 foreign: foreign.map(|head| head.bundle.digest).collect(),

@@ -14,7 +14,7 @@ use crate::fleet::members;
 use crate::fleet::supply::Step;
 use crate::health::durability::{self, Context};
 use crate::host::{Facts, Host};
-use crate::report::LEVEL_ARCHIVE;
+use crate::report::{LEVEL_ARCHIVE, LEVEL_EXTENDED};
 use crate::startup::recovery::Records;
 use crate::timing::FLEET_ID_DELAY;
 
@@ -148,8 +148,8 @@ impl Control {
         let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
         self.startup.observe_floors(reports, Records::Unknown, now);
         self.observe_recovery(replica, now);
-        let is_disabled = self.profile.defects.reuse_generations.is_on()
-            || self.fleet.outdated().next().is_some();
+        let is_disabled =
+            self.profile.defects.reuse_generations.is_on() || !self.fleet.supports(LEVEL_EXTENDED);
         if is_disabled { 0 } else { self.startup.recovery.floor() }
     }
 

@@ -16,3 +16,10 @@ pub(crate) const LEVEL_SERVERS: u8 = 6;
 pub(crate) const LEVEL_RUNS: u8 = 7;
 /// The feature level of this release.
 pub(crate) const LEVEL: u8 = LEVEL_RUNS;
+
+/// Returns the first release that has a level.
+pub(crate) fn release_of(level: u8) -> &'static str {
+    const RELEASES: [&str; LEVEL as usize + 1] =
+        ["0.1", "0.2", "0.3", "0.5", "0.6", "0.6", "0.7", "0.8"];
+    RELEASES[usize::from(level.min(LEVEL))]
+}

@@ -16,6 +16,7 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(1, &mut report.controller.fingerprints);
     visitor.field(2, &mut report.controller.disagreements);
     visitor.field(3, &mut report.game_zones);
+    visitor.sparse_column(4, &mut report.games, |health| &mut health.codes);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

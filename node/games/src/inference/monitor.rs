@@ -13,7 +13,9 @@ use super::slot::{Slot, Status};
 use crate::timing::{
     JOBS_TTL, OBSERVATION_MAX_MS, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN,
 };
-use crate::{Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble};
+use crate::{
+    Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble, TroubleCodes,
+};
 
 /// Bounds the slots and the programs with jobs, because games are not trusted.
 const ENTRIES_MAX: usize = 1_024;
@@ -376,7 +378,8 @@ impl Monitor {
     /// Returns the channel's entry in this node's report, unless there is nothing to report.
     pub fn report(&self, channel: &str) -> Option<GameHealth> {
         let (slots, now) = (|| self.slots.iter(), self.observed_at);
-        let detailed = |trouble: Trouble, detail: &String| format!("{}: {detail}", trouble.text());
+        let detailed =
+            |trouble: Trouble, detail: &String| (trouble, format!("{}: {detail}", trouble.text()));
         let error =
             slots().find_map(|slot| slot.server.error.as_ref()).or(self.busy_error.as_ref());
         let programs = |trouble, is_affected: &dyn Fn(&&Slot) -> bool| {
@@ -403,12 +406,15 @@ impl Monitor {
         let warning = (self.signal.as_ref().map(|reason| detailed(Trouble::Signal, reason)))
             .or_else(|| programs(Trouble::Hung, &is_hung))
             .or_else(|| programs(Trouble::Gone, &is_gone));
+        let (problem_code, problem) = problem.unzip();
+        let (warning_code, warning) = warning.unzip();
         let history = self.reported.clone();
         (problem.is_some() || warning.is_some() || !history.0.is_empty()).then(|| GameHealth {
             channel: channel.to_owned(),
             history,
             problem,
             warning,
+            codes: TroubleCodes { problem: problem_code, warning: warning_code },
         })
     }
 

@@ -58,7 +58,7 @@ impl AgentHandle {
         let mut proposal =
             Proposal { is_scoped, signed, expected, needs: None, signers: None, revoked_publisher };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
-        if !view.without_targeting.is_empty() {
+        if !view.reads_every_version() {
             proposal.needs = self.needs(target.digest).await;
         }
         let keyring = verifier.keyring();

@@ -15,7 +15,7 @@ use cairn_types::text::name_list;
 use super::Inputs;
 use crate::archive::identity;
 use crate::fleet::members::{DISK_HUNG, channel_health, disk_detail};
-use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS};
+use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, release_of};
 
 const COMPARE_KEYS: &str = "compare `cairn keys show` on the trust directories of two hosts";
 
@@ -36,6 +36,12 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     }));
     for (_, report) in &inputs.reports {
         let name = &report.name;
+        if !report.unreadable.is_empty() {
+            let parts = name_list(&report.unreadable);
+            let message = format!("{name} sends a status report with unreadable parts: {parts}");
+            let fix = "run the same release there as on this node; until then its faults may go unnoticed";
+            all.push(Finding::new(Code::ReportUnreadable, message, fix).on_node(name));
+        }
         all.extend(report.is_overloaded.then(|| {
             let fix = "check its CPU limit, the host's load and swapping, and its disk's latency";
             Finding::new(Code::Overloaded, format!("{name} is overloaded"), fix).on_node(name)
@@ -162,16 +168,14 @@ fn of_state(
     Some(Finding { channel: channel.cloned(), ..finding })
 }
 
-/// Returns the feature level and the release that can read a directive.
-fn required_level(directive: &Directive) -> (u8, &'static str) {
+/// Returns the feature level that can read a directive.
+fn required_level(directive: &Directive) -> u8 {
     match directive.rollout.as_ref().map(|rollout| &rollout.limits) {
-        _ if directive.requires_on_stall() => (LEVEL_SERVERS, "0.7"),
-        Some(limits) if limits.ignores_games || !limits.metric_gates.is_empty() => {
-            (LEVEL_GAMES, "0.6")
-        }
-        Some(limits) if limits.evaluations_min.is_some() => (LEVEL_CONTENT, "0.5"),
-        _ if directive.format >= EXTENDED_FORMAT => (LEVEL_EXTENDED, "0.2"),
-        _ => (0, "0.1"),
+        _ if directive.requires_on_stall() => LEVEL_SERVERS,
+        Some(limits) if limits.ignores_games || !limits.metric_gates.is_empty() => LEVEL_GAMES,
+        Some(limits) if limits.evaluations_min.is_some() => LEVEL_CONTENT,
+        _ if directive.format >= EXTENDED_FORMAT => LEVEL_EXTENDED,
+        _ => 0,
     }
 }
 
@@ -179,13 +183,13 @@ fn required_level(directive: &Directive) -> (u8, &'static str) {
 fn too_old(Inputs { reports, records, .. }: &Inputs<'_>) -> Vec<Finding> {
     let mut all = Vec::new();
     for (channel, chain) in records {
-        let (level, release) = chain.iter().map(required_level).max().unwrap_or_default();
+        let level = chain.iter().map(required_level).max().unwrap_or_default();
         let older = reports.iter().filter(|(_, one)| one.level < level && one.may_serve(channel));
         all.extend(older.map(|(_, report)| {
             let name = &report.name;
             let message =
                 format!("{name} is TOO OLD to read {channel}, and follows none of its changes");
-            let fix = format!("upgrade the agent to {release} or later");
+            let fix = format!("upgrade the agent to {} or later", release_of(level));
             Finding::new(Code::MemberTooOld, message, fix).on_node(name).on_channel(channel)
         }));
     }

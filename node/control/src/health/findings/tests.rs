@@ -76,6 +76,14 @@ fn the_most_severe_finding_is_first() {
 }
 
 #[test]
+fn a_partly_unreadable_report_is_a_finding() {
+    let mut fleet = Fleet::new();
+    fleet.reports[1].unreadable = vec!["entry 2".into()];
+    let expected = "report_unreadable: n1 sends a status report with unreadable parts: entry 2";
+    assert_eq!(fleet.lines(), [expected]);
+}
+
+#[test]
 fn a_loop_of_pods_is_one_finding_however_many_controllers_report_it() {
     let mut fleet = Fleet::new();
     for report in &mut fleet.reports[..2] {

@@ -75,7 +75,10 @@ impl Node {
 
     fn troubles(&self) -> Vec<Trouble> {
         let health = self.monitor.report("h/p").unwrap_or_default();
-        health.troubles().map(|(trouble, _)| trouble).collect()
+        let codes: Vec<_> = health.codes.problem.into_iter().chain(health.codes.warning).collect();
+        let older = GameHealth { codes: TroubleCodes::default(), ..health };
+        assert_eq!(Vec::from_iter(older.troubles().map(|(trouble, _)| trouble)), codes);
+        codes
     }
 
     fn has_problem(&self) -> bool {
