@@ -403,6 +403,7 @@ impl Control {
     pub fn check_invariants(&self, core: &Agent) {
         self.fleet.check_invariants(core.replica());
         self.kills.check_invariants();
+        self.rollouts.check_invariants();
         self.runs.check_invariants(self.profile.role);
         self.monitors.values().for_each(Monitor::check_invariants);
         self.pods.values().for_each(Pods::check_invariants);

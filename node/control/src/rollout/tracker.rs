@@ -268,4 +268,18 @@ impl Rollouts {
             format!("the rollout of {version} is stalled at {step}, past its deadline of {deadline}: {}{unmoved}", tracked.verdict.reason)
         })
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        for (channel, RolloutState { roster, step, .. }) in &self.running {
+            let mut nodes = Vec::from_iter(roster.nodes.iter().map(|participant| participant.node));
+            nodes.sort_unstable();
+            assert!(nodes.is_sorted_by(|a, b| a < b), "{channel}: a node takes part twice");
+            assert!(step.canaries_peak >= super::assessment::canaries_count(&roster.nodes));
+            assert!(
+                self.is_leader || !roster.is_restored,
+                "{channel}: a follower may store evidence"
+            );
+        }
+    }
 }
