@@ -20,9 +20,6 @@ impl Fleet {
             priority.map(|member| &member.node).eq(&self.priority),
             "the priority members are stale"
         );
-        let older =
-            self.members.values().filter_map(|member| Some((member.older_level()?, member.node)));
-        assert!(self.older == older.collect(), "the older members are stale");
         let mut counts = BTreeMap::<&str, BTreeMap<u64, usize>>::new();
         for (channel, generation) in self.members.values().flat_map(Member::used_generations) {
             *counts.entry(channel).or_default().entry(generation).or_default() += 1;
@@ -32,6 +29,9 @@ impl Fleet {
                 && counts.values().eq(self.generation_counts.values()),
             "the counts of generations are stale"
         );
+        let older =
+            self.members.values().filter_map(|member| Some((member.older_level()?, member.node)));
+        assert!(self.older == older.collect(), "the older members are stale");
     }
 
     /// Checks that the replica's list of changes has omitted none.
