@@ -4,13 +4,14 @@ use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
 use crate::records::directive::rollout::Selector;
+use crate::timing::{
+    DEFAULT_GAP_WAIT, DEFAULT_HEARTBEAT_PERIOD, DEFAULT_PROBE_PERIOD, DEFAULT_PROBE_RTT,
+    DEFAULT_REDIAL_MAX, DEFAULT_SUSPECT_TIMEOUT, POD_RETENTION,
+};
 use crate::types::address::Address;
 use crate::types::defect::Defect;
 use crate::types::id::NodeId;
 use crate::wire::log_limits::LogLimits;
-
-/// Time for which an ephemeral node remembers members that are down, and other nodes remember an ephemeral one.
-pub(crate) const POD_RETENTION: Duration = Duration::from_secs(120);
 
 /// The configuration of a replica. Start from [`Config::new`].
 #[derive(Clone, Debug)]
@@ -263,9 +264,9 @@ impl Config {
             addr,
             seeds: Vec::new(),
             membership: MembershipConfig {
-                probe_period: Duration::from_secs(2),
-                probe_rtt: Duration::from_millis(800),
-                suspect_timeout: Duration::from_secs(7),
+                probe_period: DEFAULT_PROBE_PERIOD,
+                probe_rtt: DEFAULT_PROBE_RTT,
+                suspect_timeout: DEFAULT_SUSPECT_TIMEOUT,
                 down_retention: Duration::from_secs(3600),
                 swim_gossip_period: Duration::from_secs(4),
                 swim_update_delay: Duration::from_millis(20),
@@ -273,10 +274,10 @@ impl Config {
                 members_max: 16_384,
                 active_view_max: 8,
                 redial_min: Duration::from_millis(30),
-                redial_max: Duration::from_secs(3),
+                redial_max: DEFAULT_REDIAL_MAX,
             },
             anti_entropy: AntiEntropyConfig {
-                heartbeat_period: Duration::from_secs(2),
+                heartbeat_period: DEFAULT_HEARTBEAT_PERIOD,
                 heartbeat_delay: Duration::from_millis(200),
                 heartbeat_fanout: 2,
                 summary_streams_max: 1_024,
@@ -299,7 +300,7 @@ impl Config {
             retention: RetentionConfig {
                 log_age_max: LogLimits::DEFAULT.age,
                 isolation_max: Duration::from_secs(5 * 24 * 3_600),
-                gap_wait: Duration::from_secs(3),
+                gap_wait: DEFAULT_GAP_WAIT,
                 keys_max: 1_000_000,
                 log_events_max: LogLimits::DEFAULT.events,
                 log_bytes_max: LogLimits::DEFAULT.bytes,
@@ -364,10 +365,6 @@ impl Config {
 
 /// Maximum number of seeds learned at run time. A few members suffice to discover the rest.
 pub const LEARNED_SEEDS_MAX: usize = 32;
-
-/// Round-trip time below which a peer counts as being in the same region. It also exceeds a busy machine's
-/// response delay.
-pub(crate) const NEAR_RTT: Duration = Duration::from_millis(20);
 
 /// Maximum size of a membership packet.
 pub const SWIM_PACKET_BYTES_MAX: usize = 60_000;

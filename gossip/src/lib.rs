@@ -33,7 +33,8 @@
 //! [vector](Replica::vector) mean equal state.
 //!
 //! # Layout
-//! Each module depends only on earlier ones. `types`, `causality`, `records` and `wire` define the data, and
+//! Each module depends only on earlier ones. `timing` has the time constants.
+//! `types`, `causality`, `records` and `wire` define the data, and
 //! `interface` the inputs and outputs. `overlay`, `events`, `content` and `statuses` are the subsystems.
 //! `core` dispatches to them, behind [`Replica`].
 //!
@@ -56,6 +57,7 @@ mod overlay;
 mod records;
 pub mod replica;
 mod statuses;
+mod timing;
 mod types;
 mod wire;
 

@@ -418,4 +418,19 @@ impl Replica {
             ..self.stats
         }
     }
+
+    /// Panics if the internal state is inconsistent. Call it between inputs. Its cost is linear in the state,
+    /// except that it reads only the ends of the event log.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self) {
+        let Core { own, events, overlay, records, statuses, .. } = &self.core;
+        let members_max = self.config.membership.members_max;
+        events.log.check_invariants();
+        events.journal.check_invariants(&events.log.vector);
+        events.receiver.check_invariants(&events.journal.staged, &self.config.buffers);
+        overlay.membership.check_invariants(own.node, members_max);
+        statuses.table.check_invariants(members_max);
+        records.bundles.check_invariants();
+        records.transfer.cache.check_invariants();
+    }
 }

@@ -25,8 +25,9 @@ use crate::interface::effects::Effects;
 use crate::interface::output::Class;
 use crate::overlay::trees::Trees;
 use crate::records::status::{
-    DOWN_RETENTION, LEGACY_STATUS_BYTES_MAX, Missing, NodeStatus, STATUS_BYTES_MAX, STATUSES_MAX,
+    LEGACY_STATUS_BYTES_MAX, Missing, NodeStatus, STATUS_BYTES_MAX, STATUSES_MAX,
 };
+use crate::timing::{DOWN_RETENTION, PROPAGATION_TIME, REFUTE_INTERVAL_MIN};
 use crate::types::fault::Fault;
 use crate::types::health::Budget;
 use crate::types::id::{NodeId, Peer};
@@ -35,16 +36,9 @@ use crate::types::time::Time;
 use crate::wire::frame::Body;
 use crate::wire::tree::Kind;
 
-/// Minimum interval between refutations. Two nodes that run on copies of one state directory would otherwise
-/// refute each other in a tight loop.
-const REFUTE_INTERVAL_MIN: Duration = Duration::from_secs(1);
-
 /// The least by which a refutation raises the sequence number. Each boot adds its own offset, so that clones never
 /// give two different records one version, which no comparison would notice.
 const REFUTE_STEP_MIN: u64 = 1 << 16;
-
-/// Typical round-trip time of an update through the aggregator.
-const PROPAGATION_TIME: Duration = Duration::from_millis(500);
 
 /// The statuses of all nodes, including this node once it has set a status.
 pub(crate) struct Statuses {

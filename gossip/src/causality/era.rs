@@ -7,11 +7,6 @@
 //! decide whether it predates the [subscription](crate::causality::cursor::Subscribed). Among nodes that have been in
 //! contact, clocks never affect delivery.
 
-use std::time::Duration;
-
-/// A log of this age without an era belongs to a fleet that was founded before release 0.6.
-pub(crate) const ESTABLISHED_AFTER: Duration = Duration::from_secs(3_600);
-
 /// The low bits of a Lamport time, which count batches. An overflow merely starts another era.
 const COUNTER_BITS: u32 = 24;
 

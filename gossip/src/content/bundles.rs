@@ -582,6 +582,22 @@ impl Bundles {
             lacks_source: bundle.lacks_source,
         })
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        for digest in &self.revoked {
+            assert!(self.heads.contains_key(digest), "{digest} is revoked without a head");
+        }
+        for (digest, bundle) in &self.retained {
+            let is_durable = bundle.envelope_durable && bundle.missing.is_empty();
+            assert!(!bundle.complete || is_durable, "{digest} is complete, but not durable");
+            for blob in bundle.blobs.iter().flatten() {
+                let is_tracked =
+                    self.held.contains_key(&blob.digest) || bundle.missing.contains(blob);
+                assert!(is_tracked, "{blob:?} of {digest} is neither held nor missing");
+            }
+        }
+    }
 }
 
 /// The newest heads of each rule set, for the rule sets that were published to most recently.

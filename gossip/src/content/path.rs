@@ -7,22 +7,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::config::NEAR_RTT;
+use crate::timing::{NEAR_RTT, PATH_IDLE_TIMEOUT, QUEUE_DELAY};
 use crate::types::id::Peer;
 use crate::types::time::Time;
 use crate::wire::frame::CHUNK_BYTES_MAX;
 
 /// The unit of requests. On the slowest useful path, 64 kbit/s, it takes a second.
 pub(super) const UNIT_BYTES: u32 = 8 * 1024;
-/// The time for which content may queue ahead of other frames.
-const QUEUE_DELAY: Duration = Duration::from_millis(250);
 /// Two units, so that one is in transit while the other is requested.
 const WINDOW_BYTES_MIN: u32 = 2 * UNIT_BYTES;
 /// Most versions differ by less, and then take one round trip.
 const WINDOW_BYTES_INITIAL: u32 = 2 * CHUNK_BYTES_MAX;
 const WINDOW_BYTES_MAX: u32 = 16 * CHUNK_BYTES_MAX;
-/// Measurements older than this say nothing about the path.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of successive timeouts that each double the next.
 const BACKOFFS_MAX: u32 = 2;
 
@@ -123,7 +119,7 @@ impl Paths {
 
     pub(super) fn get(&self, peer: &Peer, now: Time) -> Path {
         let path = self.0.get(peer).copied().unwrap_or_default();
-        let is_idle = now.since(path.measured_at) >= IDLE_TIMEOUT;
+        let is_idle = now.since(path.measured_at) >= PATH_IDLE_TIMEOUT;
         if is_idle { Path { rtt: path.rtt, ..Path::default() } } else { path }
     }
 

@@ -161,6 +161,14 @@ impl DeltaCache {
     pub(crate) fn get(&self, digest: &Digest) -> Option<&Bytes> {
         self.contents.get(digest)
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        let bytes: usize = self.contents.values().map(Bytes::len).sum();
+        assert_eq!(self.bytes, bytes, "bytes in the cache");
+        assert_eq!(self.order.len(), self.contents.len(), "entries in the eviction order");
+        assert!(bytes <= BYTES_MAX && self.deltas.len() <= DELTAS_MAX);
+    }
 }
 
 fn parts_bytes(count: usize, patch_bytes: usize) -> usize {

@@ -5,11 +5,11 @@
 //! referral per blob. If that fails, it falls back to a plain request, which is always served.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_merkle::Digest;
 
 use crate::interface::effects::Effects;
+use crate::timing::REFERRAL_IDLE_TIMEOUT;
 use crate::types::id::Peer;
 use crate::types::time::Time;
 
@@ -18,8 +18,6 @@ use crate::types::time::Time;
 const RECIPIENTS_MAX: usize = 3;
 /// Maximum number of tracked blobs, enough for eight of the largest bundles. The map is cleared when full.
 const BLOBS_MAX: usize = 16_384;
-/// Idle time after which the recipients expire, because they may have dropped the content.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The peers to which this node has recently sent each blob.
 #[derive(Debug, Default)]
@@ -36,7 +34,9 @@ impl Recipients {
         blob: Digest,
         fx: &mut Effects<'_>,
     ) -> Option<Peer> {
-        if fx.now.since(self.last_request) > IDLE_TIMEOUT || self.by_blob.len() >= BLOBS_MAX {
+        if fx.now.since(self.last_request) > REFERRAL_IDLE_TIMEOUT
+            || self.by_blob.len() >= BLOBS_MAX
+        {
             self.by_blob.clear();
         }
         self.last_request = fx.now;

@@ -8,18 +8,12 @@ use cairn_merkle::{Difference, Digest};
 use crate::interface::effects::Effects;
 use crate::interface::output::Output;
 use crate::interface::repair::{Repair, RepairOutcome};
+use crate::timing::{AGE_STEP_MAX, COMPARISON_TTL, REPAIR_REPORT_INTERVAL};
 use crate::types::id::Peer;
 use crate::types::time::Time;
 
 /// Maximum number of differing records that are followed per peer.
 pub(crate) const FOLLOWED_MAX: usize = 64;
-/// Minimum time between two reports of repairs. A divergence is always reported.
-const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// A difference is forgotten after this time without a comparison.
-const COMPARISON_TTL: Duration = Duration::from_secs(60);
-/// Maximum time that one comparison adds to the age of a difference. Heartbeats go to random peers, and a peer
-/// that was unreachable in between could not be repaired.
-pub(crate) const AGE_STEP_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 struct Open {
@@ -91,7 +85,7 @@ impl Repairs {
             self.omitted_count += 1;
             return;
         }
-        self.next_report = fx.now.plus(REPORT_INTERVAL);
+        self.next_report = fx.now.plus(REPAIR_REPORT_INTERVAL);
         fx.out.push(Output::Repair(Box::new(Repair {
             peer,
             own_root: open.roots.0,

@@ -29,6 +29,7 @@ use crate::content::upstream;
 use crate::interface::effects::{Done, Due, Effects};
 use crate::interface::output::{Output, Write};
 use crate::records::head::BlobRef;
+use crate::timing::AVOID_PERIOD;
 use crate::types::address::Address;
 use crate::types::fault::Fault;
 use crate::types::id::Peer;
@@ -48,9 +49,6 @@ const UNWRITTEN_BYTES_MAX: usize = 4 << 20;
 const SILENT_TIMEOUTS: u32 = 4;
 const UPSTREAM_TIMEOUTS: u32 = 12;
 const BUSY_TIMEOUTS: u32 = 40;
-
-/// Time for which a peer is deprioritized after failing a large transfer.
-const AVOID_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct Transfer {

@@ -10,7 +10,6 @@
 //! a busy one.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_merkle::Digest;
@@ -27,10 +26,6 @@ use crate::wire::patch;
 const RECENT_MAX: usize = 64;
 /// Maximum size of an encoded, signed directive.
 const SIGNED_BYTES_MAX: usize = DIRECTIVE_BYTES_MAX + 128;
-
-/// Time that a tree gets to deliver a directive which anti-entropy found first; about one cross-region hop.
-/// In every rollout some heartbeat races with the broadcast.
-pub(crate) const TREE_GRACE: Duration = Duration::from_millis(100);
 
 /// The route by which a channel record arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,15 +1,11 @@
 //! Weighs peers' reports of a gap. A node with a small log lacks most history, so its report does not prove that
 //! the fleet has lost the events.
 
-use std::time::Duration;
-
 use super::Core;
 use crate::interface::effects::Effects;
+use crate::timing::GAP_QUERY_INTERVAL;
 use crate::types::id::{Dot, Peer};
 use crate::types::member::Member;
-
-/// Minimum interval between two queries.
-const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The strongest reason to believe that this node cannot or need not get the events of a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +79,7 @@ impl Core {
         if fx.now >= self.retention.gaps.next_query
             && let Some(member) = keepers.members.get(fx.pick(keepers.members.len()))
         {
-            self.retention.gaps.next_query = fx.now.plus(QUERY_INTERVAL);
+            self.retention.gaps.next_query = fx.now.plus(GAP_QUERY_INTERVAL);
             self.query(member, fx);
             self.send_heartbeat(member.peer, fx);
         }

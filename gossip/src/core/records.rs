@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::timing::TREE_GRACE;
 use crate::types::member::Member;
 use cairn_merkle::Digest;
 
 use super::Core;
-use super::broadcast::{Route, TREE_GRACE};
+use super::broadcast::Route;
 use super::state::RecordState;
 use crate::content::bundles::{Priority, Publisher, check_lengths};
 use crate::content::channel::OfferOutcome;

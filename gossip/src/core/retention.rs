@@ -6,23 +6,17 @@ use std::time::Duration;
 use super::Core;
 use super::grounds::Grounds;
 use crate::causality::vector::{DotRange, STREAMS_MAX};
-use crate::events::retention::{Agreement, UNREACHABLE_FACTOR};
+use crate::events::retention::Agreement;
 use crate::interface::effects::{Done, Due, Effects};
 use crate::interface::output::{Class, Output, Write};
 use crate::records::dropped::Dropped;
 use crate::records::evicted::{EvictedPage, FetchedKeys};
+use crate::timing::{CHECKPOINT_INTERVAL, KEEPER_WAIT, RETENTION_MIN, UNREACHABLE_FACTOR};
 use crate::types::fault::Fault;
 use crate::types::id::{Dot, NodeId, Peer, Stream};
 use crate::types::member::Member;
 use crate::wire::frame::{Body, Frame};
 
-/// Interval for persisting ages, which bounds the error that a restart introduces.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
-/// Minimum retention regardless of log size, so that peers can replicate an event and publishers can receive
-/// the acknowledgments.
-pub(super) const RETENTION_MIN: Duration = Duration::from_secs(10);
-/// Time for which a gap waits for a keeper to return. Consumers must get events or a gap within five minutes (I19).
-const KEEPER_WAIT: Duration = Duration::from_secs(240);
 /// Number of age marks per retention period.
 const AGE_MARKS: u32 = 64;
 

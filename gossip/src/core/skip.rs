@@ -1,11 +1,12 @@
 //! Both ends of [skipping history](crate::events::skip).
 
 use super::Core;
-use super::retention::{RETENTION_MIN, after_eviction};
+use super::retention::after_eviction;
 use crate::causality::vector::STREAMS_MAX;
 use crate::events::skip::Skip;
 use crate::interface::effects::Effects;
 use crate::records::dropped::Dropped;
+use crate::timing::RETENTION_MIN;
 use crate::types::id::Peer;
 use crate::wire::log_limits::LogLimits;
 

@@ -33,6 +33,7 @@ use crate::overlay::view::View;
 use crate::records::notice::Epoch;
 use crate::records::verify::{Sign, Verify};
 use crate::statuses::Statuses;
+use crate::timing::ESTABLISHED_AFTER;
 use crate::types::id::{Dot, Incarnation, Peer, Stream};
 use crate::types::member::Member;
 use crate::types::time::Time;
@@ -184,7 +185,7 @@ impl Core {
         log.limit_keys(keys_max);
         let ages = Ages::recover(&recovered.log_ages, log.next_position());
         let is_new_node =
-            era::of(log.lamport) == 0 && ages.oldest_age(0, Time::ZERO) < era::ESTABLISHED_AFTER;
+            era::of(log.lamport) == 0 && ages.oldest_age(0, Time::ZERO) < ESTABLISHED_AFTER;
         let replicated =
             ReplicationWatermark::recover(recovered.replicated_before, log.next_position());
         let unreplicated = replicated.expired_unreplicated(&log, epoch.horizon);

@@ -17,23 +17,16 @@ use self::peer::PeerState;
 use crate::causality::vector::VersionVector;
 use crate::config::Config;
 use crate::events::log::Log;
-use crate::events::retention::UNREACHABLE_FACTOR;
 use crate::events::skip::Skip;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::{Alarm, Class, Output};
 use crate::records::event::BATCH_BYTES_MAX;
+use crate::timing::{HEARTBEAT_INTERVAL_MIN, PEER_IDLE_MAX, REPAIR_LEASE, UNREACHABLE_FACTOR};
 use crate::types::id::{Dot, NodeId, Peer, Stream};
 use crate::types::time::Time;
 use crate::wire::frame::{Body, GAPS_MAX, VectorPage};
 use crate::wire::join_state::JoinState;
 use crate::wire::part::{PARALLEL_LAG_MIN, PARTS_MAX, Part};
-
-/// Duration of a peer's exclusive lease on repairing this node. Concurrent repairs would send duplicates.
-const LEASE: Duration = Duration::from_millis(300);
-/// Idle time after which the state of a peer outside the view is dropped.
-const IDLE_MAX: Duration = Duration::from_secs(60);
-/// Minimum interval between two heartbeats to one peer.
-const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 pub(crate) struct AntiEntropy {
@@ -83,7 +76,7 @@ impl AntiEntropy {
 
     /// Drops idle peers outside the view: a vector per peer is too costly in a large cluster.
     pub(crate) fn expire_idle(&mut self, now: Time, keep: impl Fn(&Peer) -> bool) {
-        self.peers.retain(|id, peer| keep(id) || now.since(peer.last_seen) < IDLE_MAX);
+        self.peers.retain(|id, peer| keep(id) || now.since(peer.last_seen) < PEER_IDLE_MAX);
     }
 
     pub(crate) fn connected(&mut self, id: Peer, now: Time) {
@@ -180,7 +173,7 @@ impl AntiEntropy {
             self.repairers.clear();
         }
         if holder != Some(to) {
-            self.lease = Some((to, fx.now.plus(LEASE)));
+            self.lease = Some((to, fx.now.plus(REPAIR_LEASE)));
         }
         self.send_vector(&targets, ours, log, reply, fx);
     }
@@ -247,7 +240,7 @@ impl AntiEntropy {
     pub(crate) fn repaired_by(&mut self, id: Peer, now: Time) {
         let is_repairer = |holder| holder == id || self.repairers.contains(&id);
         if self.lease.is_none_or(|(holder, until)| is_repairer(holder) || now >= until) {
-            self.lease = Some((id, now.plus(LEASE)));
+            self.lease = Some((id, now.plus(REPAIR_LEASE)));
         }
     }
 

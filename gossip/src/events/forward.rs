@@ -12,7 +12,6 @@
 pub(crate) mod host;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use crate::causality::cursor::Cursor;
 use crate::causality::vector::VersionVector;
@@ -22,17 +21,12 @@ use crate::interface::input::{Level, Publish};
 use crate::interface::output::{Class, Output, PublishError, Published, Write};
 use crate::overlay::membership::Membership;
 use crate::records::event::Event;
+use crate::timing::{FORWARD_TICK, HOST_TIMEOUT, UNSENT_TIMEOUT};
 use crate::types::id::{NodeId, Peer};
 use crate::types::member::Member;
 use crate::types::time::Time;
 use crate::wire::frame::{Body, EVENTS_BYTES_MAX, Forward, Frame, Outcome};
 
-/// Interval for checking pending publishes. The backoff after a failure is half of it.
-const TICK: Duration = Duration::from_millis(250);
-/// Failover timeout for a host that does not respond, although it is pinged at every tick.
-const HOST_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for a publish that no host has received. It allows for startup and one unresponsive host.
-const UNSENT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a publisher's cursor, which must fit a frame together with the largest event.
 const CONTEXT_BYTES_MAX: usize = 32 * 1024;
 /// The scope of idempotency keys that are unique in the fleet.
@@ -162,7 +156,7 @@ impl Forwarder {
         let next =
             hosts.iter().cycle().take(2 * hosts.len()).skip_while(|host| **host != failed).nth(1);
         self.switch(next.cloned(), now);
-        self.paused_until = now.plus(TICK / 2);
+        self.paused_until = now.plus(FORWARD_TICK / 2);
     }
 
     fn is_at_barrier(&self) -> bool {
@@ -256,7 +250,7 @@ impl Forwarder {
             };
             fx.out.push(Output::Published { request, result: Err(error) });
         }
-        if !self.pending.is_empty() && now.since(self.last_seen) >= TICK {
+        if !self.pending.is_empty() && now.since(self.last_seen) >= FORWARD_TICK {
             self.send(Forward::default(), None, fx);
         }
     }
@@ -271,7 +265,7 @@ impl Forwarder {
         let has_unsent = last.sent_deps.is_none() && !self.is_at_barrier();
         let is_first = !std::mem::replace(&mut self.is_armed, true);
         if is_first {
-            fx.arm(TICK, Due::Forward);
+            fx.arm(FORWARD_TICK, Due::Forward);
         }
         let Some(host) = self.host.as_ref().filter(|_| has_unsent && fx.now >= self.paused_until)
         else {
@@ -344,7 +338,7 @@ fn empty_frame(pending: &Pending, after: &VersionVector, now: Time) -> Forward {
     };
     // Shorter than the local timeout, so that the host's error arrives in time.
     let remaining = pending.deadline.since(now);
-    let timeout = remaining - (remaining / 4).min(TICK * 2);
+    let timeout = remaining - (remaining / 4).min(FORWARD_TICK * 2);
     Forward { context, replicas, timeout_ms: timeout.as_millis() as u32, ..Forward::default() }
 }
 

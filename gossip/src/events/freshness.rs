@@ -14,23 +14,14 @@
 //! together count as complete, as after a restart of the whole fleet.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use crate::causality::vector::VersionVector;
+use crate::timing::{
+    FORMER_PEERS_WAIT, SETTLE_TIMEOUT, SILENCE_MIN, STALL_TIMEOUT, UNRESPONSIVE_TIMEOUT,
+};
 use crate::types::id::Peer;
 use crate::types::time::Time;
 use crate::wire::join_state::JoinState;
-
-/// Time to wait for a current peer when all seeds and peers are joining.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A node with peers hears from one several times in this period.
-const SILENCE_MIN: Duration = Duration::from_secs(8);
-/// Time that former peers get to dial a restarted or returning node. Exceeds their longest redial interval.
-const FORMER_PEERS_WAIT: Duration = Duration::from_secs(15);
-/// Replaces [`SETTLE_TIMEOUT`] while a seed or peer is unresponsive. Exceeds the gap timeout.
-const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(45);
-/// Time without progress after which missing events are presumed lost with their hosts.
-const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug)]
 enum Phase {

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_merkle::Digest;
 
@@ -16,11 +15,9 @@ use crate::interface::effects::{Done, Effects};
 use crate::interface::output::Write;
 use crate::records::event::{Batch, SignedBatch};
 use crate::records::header::BatchHeader;
+use crate::timing::SLOW_WRITE;
 use crate::types::id::{NodeId, Stream};
 use crate::types::time::Time;
-
-/// A write that takes this long delays events by more than gossip does.
-const SLOW_WRITE: Duration = Duration::from_millis(500);
 
 /// A verified batch.
 #[derive(Clone, Debug)]
@@ -122,5 +119,19 @@ impl Journal {
             self.pending.remove(&(ready.batch.stream, ready.batch.first_seq));
         }
         std::mem::take(&mut self.writing)
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self, durable: &VersionVector) {
+        let bytes: usize = self.queue.iter().map(|ready| ready.signed.body.len()).sum();
+        assert_eq!(self.queue_bytes, bytes, "bytes in the journal");
+        assert_eq!(self.pending.len(), self.queue.len() + self.writing.len(), "pending batches");
+        let mut staged = durable.clone();
+        let writing = self.writing.iter().map(|(_, ready)| ready);
+        for Ready { batch, header, .. } in writing.chain(&self.queue) {
+            assert_eq!(self.digest_at(batch.stream, batch.first_seq), Some(header.digest));
+            staged.advance(batch.stream, batch.last_seq());
+        }
+        assert_eq!(self.staged, staged, "staged events are either durable or pending");
     }
 }

@@ -1,19 +1,16 @@
 //! Fetches the keys and topics of evicted events from a peer, page by page.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use crate::causality::vector::VersionVector;
 use crate::interface::effects::Effects;
 use crate::interface::output::Class;
 use crate::records::evicted::{EvictedPage, REQUEST_STREAMS_MAX};
 use crate::records::keys::KeyKind;
+use crate::timing::KEY_DOWNLOAD_TIMEOUT;
 use crate::types::id::{Dot, Peer, Stream};
 use crate::types::time::Time;
 use crate::wire::frame::Body;
-
-/// Timeout after which the request goes to the next peer that reports a gap.
-const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pages received for gaps that are not accepted yet. One request is outstanding at a time.
 #[derive(Debug, Default)]
@@ -29,8 +26,10 @@ impl KeyDownload {
     }
 
     pub(crate) fn request(&mut self, peer: Peer, mut after: Vec<Dot>, fx: &mut Effects<'_>) {
-        let is_idle =
-            self.outstanding.as_ref().is_none_or(|(_, at, _)| fx.now.since(*at) >= TIMEOUT);
+        let is_idle = self
+            .outstanding
+            .as_ref()
+            .is_none_or(|(_, at, _)| fx.now.since(*at) >= KEY_DOWNLOAD_TIMEOUT);
         if is_idle && !after.is_empty() {
             after.truncate(REQUEST_STREAMS_MAX);
             fx.send(peer, Body::EvictedRequest(after.clone()), Class::Event);

@@ -345,6 +345,24 @@ impl Log {
         }
         planned
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        let evicted = self.entries.get(0).map_or(self.appended, |first| first.preceding);
+        assert_eq!(self.events, self.appended.0 - evicted.0, "events in the log");
+        assert_eq!(self.bytes, self.appended.1 - evicted.1, "bytes in the log");
+        assert!(self.vector.dominates(&self.dropped), "a dropped event is not seen");
+        assert!(self.vector.dominates(self.frontier.events()), "the frontier is ahead of the log");
+        for (&stream, &seq) in self.vector.iter() {
+            let last = Dot { stream, seq };
+            let is_known = self.has_dropped(&last) || self.positions.seek(&last).is_some();
+            assert!(is_known, "{last} is seen, but neither stored nor dropped");
+        }
+        let is_retained = |run: LabelRun| run.position >= self.first;
+        assert!(self.labels.get(0).is_none_or(is_retained), "an evicted batch has labels");
+        self.positions.check_invariants(self.first..self.next_position(), &self.vector);
+        self.keys.check_invariants();
+    }
 }
 
 #[cfg(test)]

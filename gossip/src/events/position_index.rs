@@ -46,4 +46,23 @@ impl PositionIndex {
             .get(entries.partition_point(|(seq, _)| *seq < dot.seq))
             .map(|(_, position)| position)
     }
+
+    /// Panics unless the index fits a log with these positions and this vector. O(streams).
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(
+        &self,
+        positions: std::ops::Range<u64>,
+        seen: &crate::causality::vector::VersionVector,
+    ) {
+        let indexed: usize = self.streams.values().map(Paged::len).sum();
+        assert_eq!(indexed as u64, positions.end - positions.start, "entries in the index");
+        for (stream, entries) in &self.streams {
+            let from_end = |back| entries.get(entries.len().checked_sub(back)?);
+            let Some((seq, position)) = from_end(1) else { panic!("{stream:?} has no entry") };
+            assert!(positions.contains(&position), "{stream:?} is indexed outside the log");
+            assert!(seq <= seen.get(stream), "{stream:?} is indexed beyond the vector");
+            let ascends = from_end(2).is_none_or(|before| before.0 < seq && before.1 < position);
+            assert!(ascends, "the log repeats or reorders event {seq} of {stream:?}");
+        }
+    }
 }

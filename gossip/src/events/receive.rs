@@ -276,4 +276,14 @@ impl Receiver {
     pub(crate) fn window_bytes(&self) -> u64 {
         self.window.bytes() as u64
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(
+        &self,
+        staged: &VersionVector,
+        limits: &crate::config::BufferConfig,
+    ) {
+        assert!(self.acks.len() <= ACKS_MAX && self.refused.len() <= REFUSED_MAX);
+        self.window.check_invariants(staged, limits);
+    }
 }

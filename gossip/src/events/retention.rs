@@ -16,10 +16,6 @@ use crate::records::dropped::Dropped;
 use crate::types::id::{Dot, Peer, Stream};
 use crate::types::time::Time;
 
-/// Multiplier for the gap timeout while a peer that may fill the gap is unreachable. Long enough for a host
-/// to restart.
-pub(crate) const UNREACHABLE_FACTOR: u32 = 10;
-
 /// An age checkpoint: a lower bound on the age of all entries before a log position.
 #[derive(Clone, Copy, Debug)]
 struct Mark {

@@ -136,6 +136,24 @@ impl Window {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(
+        &self,
+        staged: &VersionVector,
+        limits: &crate::config::BufferConfig,
+    ) {
+        let buffered = || self.streams.values().flat_map(BTreeMap::values);
+        let bytes: usize = buffered().map(|ready| ready.signed.body.len()).sum();
+        assert_eq!((self.count, self.bytes), (buffered().count(), bytes), "size of the window");
+        assert!(self.count <= limits.window_batches_max && bytes <= limits.window_bytes_max);
+        for ready in buffered() {
+            let id = (ready.batch.stream, ready.batch.first_seq);
+            let awaited =
+                first_missing(ready, staged).and_then(|dot| self.awaited.get(&dot.stream));
+            assert!(awaited.is_some_and(|ids| ids.contains_key(&id)), "nothing will wake {id:?}");
+        }
+    }
 }
 
 /// Returns the batch's first causal dependency that is not in `staged`.

@@ -30,12 +30,15 @@ use rand::rngs::StdRng;
 
 use self::attachments::Attachments;
 use self::changes::Changes;
-use self::lists::JOIN_PERIOD;
 use self::probe::Probe;
 use self::roster::Roster;
 use crate::config::{Config, LEARNED_SEEDS_MAX, SWIM_PACKET_BYTES_MAX};
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::{Alarm, Class, Output};
+use crate::timing::{
+    ANNOUNCE_BACKOFF_MAX, JOIN_PERIOD, RESYNC_INTERVAL, SYNC_INTERVAL_INITIAL, SYNC_INTERVAL_MIN,
+    SYNC_INTERVAL_PER_MEMBER,
+};
 use crate::types::address::Address;
 use crate::types::fault::Fault;
 use crate::types::health::Budget;
@@ -45,22 +48,9 @@ use crate::types::member::Member;
 use crate::types::time::Time;
 use crate::wire::frame::{Body, Frame};
 
-/// Maximum backoff between announcements to a seed that is not a member.
-const ANNOUNCE_BACKOFF_MAX: Duration = Duration::from_secs(5);
-
 /// Number of seeds contacted at a time. One response reveals the other members, and a coordinator's registry
 /// may list a whole fleet.
 const SEED_FANOUT: usize = 3;
-
-/// Interval between full member list syncs, per member, so that they cost about 80 B/s at any cluster size.
-/// The sync recovers lost membership updates.
-const SYNC_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(600);
-/// Minimum steady-state sync interval.
-const SYNC_INTERVAL_MIN: Duration = Duration::from_secs(30);
-/// Initial sync interval, which grows each time. A starting node is the most likely to miss updates.
-const SYNC_INTERVAL_INITIAL: Duration = Duration::from_secs(1);
-/// Minimum interval between the syncs that a disagreement about a member causes.
-const RESYNC_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Above this many members, gossip and probes use only open links. In a smaller fleet, dialing random members
 /// is cheap.
@@ -443,6 +433,11 @@ impl Membership {
             let is_known = responder.is_some_and(|peer| peer == self.own || self.is_member(&peer));
             **seed != fx.config.addr && !is_known
         })
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self, own: NodeId, members_max: usize) {
+        self.roster.check_invariants(own, members_max);
     }
 }
 

@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::config::NEAR_RTT;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::Output;
 use crate::overlay::membership::attachments::Links;
 use crate::overlay::membership::{Membership, ring};
+use crate::timing::{NEAR_RTT, OPTIMIZE_INTERVAL, UNDIALABLE_FACTOR};
 use crate::types::address::Address;
 use crate::types::id::{NodeId, Peer};
 use crate::types::member::Member;
@@ -21,14 +21,10 @@ use crate::types::time::Time;
 
 /// Number of random peers that are kept regardless of latency, as links to other regions.
 const DISTANT_PEERS: usize = 2;
-/// Minimum interval between replacements of a distant peer.
-const OPTIMIZE_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of measured members at which the search for nearer ones ends. Each costs a handshake.
 const MEASURED_MAX: usize = 64;
 /// Number of failed redials after which a random peer is replaced, although it was connected before.
 const REDIALS_MAX: u32 = 8;
-/// Factor by which the longest redial backoff grows once some member is known to be alive but not dialable.
-const UNDIALABLE_FACTOR: u32 = 10;
 
 #[derive(Debug)]
 struct Link {

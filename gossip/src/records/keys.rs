@@ -250,6 +250,14 @@ impl Keys {
         self.idempotency.retain(|_, (dot, _)| dot.stream.incarnation.epoch >= horizon);
         self.incomplete = self.incomplete.map(|epoch| epoch.filter(|epoch| *epoch >= horizon));
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        for pool in &self.pools {
+            let uses: usize = pool.uses.values().map(Vec::len).sum();
+            assert_eq!(pool.uses_count, uses, "uses of keys");
+        }
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+pub use crate::timing::{DOWN_RETENTION, EPHEMERAL_DOWN_RETENTION};
 use crate::types::element::{Element, appended, is_default};
 use crate::types::id::NodeId;
 use crate::types::time::Time;
@@ -15,13 +16,6 @@ pub const STATUS_BYTES_MAX: usize = 48 * 1024;
 pub const LEGACY_STATUS_BYTES_MAX: usize = 1024;
 /// Maximum number of records in a [`Body::Status`](crate::Body::Status).
 pub const STATUSES_MAX: usize = 32;
-
-/// Retention of a down node's status, so that operators can see which nodes are missing. Replaced nodes stay
-/// listed just as long. One hour is a guess that balances outage visibility against stale entries.
-pub const DOWN_RETENTION: Duration = Duration::from_secs(3_600);
-
-/// Retention of the status of a down ephemeral node, which is not expected to return.
-pub const EPHEMERAL_DOWN_RETENTION: Duration = Duration::from_secs(60);
 
 /// A node's self-reported status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

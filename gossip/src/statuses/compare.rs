@@ -1,22 +1,19 @@
 //! Anti-entropy for statuses: two nodes compare checksums, and the lagging node catches up.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 
-use super::table::{Checksums, JOIN_GRACE, RANGES, range_of};
+use super::table::{Checksums, RANGES, range_of};
 use super::{Statuses, frames};
 use crate::interface::effects::Effects;
 use crate::interface::output::{Class, Output};
 use crate::records::status::NodeStatus;
+use crate::timing::{JOIN_GRACE, STATUS_REQUEST_TIMEOUT};
 use crate::types::id::Peer;
 use crate::types::member::Member;
 use crate::types::time::Time;
 use crate::wire::changes::boot_id;
 use crate::wire::frame::{Body, Frame};
 
-/// Timeout for a status request, after which another peer may be tried.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum number of entries in a [`Body::StatusVersions`], so that it fits a frame. Longer lists are split.
 const VERSIONS_MAX: usize = 4_096;
 /// Maximum number of boot ids in a [`Body::StatusRequest`]. The rest are requested from other peers.
@@ -123,7 +120,7 @@ impl Statuses {
     /// Requests full records from `peer`, except those with an outstanding request.
     pub(super) fn request(&mut self, peer: Peer, ids: Vec<u32>, fx: &mut Effects<'_>) {
         let (now, requested_max) = (fx.now, fx.config.membership.members_max);
-        let timeout = fx.stretch(REQUEST_TIMEOUT);
+        let timeout = fx.stretch(STATUS_REQUEST_TIMEOUT);
         self.requested.retain(|_, at| now.since(*at) < timeout);
         let is_new = |id: &u32| {
             self.requested.len() < requested_max

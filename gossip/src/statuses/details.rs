@@ -6,7 +6,6 @@
 //! the application bounds the effect of a loss by moving them into its record.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -14,17 +13,13 @@ use super::Statuses;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::{Class, Output};
 use crate::records::status::NodeStatus;
+use crate::timing::{DETAILS_HOP_DELAY, REPEAT_INTERVAL_MIN, REPEAT_INTERVAL_PER_NODE};
 use crate::types::id::NodeId;
 use crate::types::member::Member;
 use crate::types::time::Time;
 use crate::wire::changes::{Change, Details, Dictionary};
 use crate::wire::frame::{Body, Frame};
 
-/// Delay for coalescing details at each hop.
-const HOP_DELAY: Duration = Duration::from_millis(10);
-/// Interval at which unchanged details are repeated: a minimum, and a share for each node of the fleet.
-const REPEAT_INTERVAL_MIN: Duration = Duration::from_secs(2);
-const REPEAT_INTERVAL_PER_NODE: Duration = Duration::from_millis(20);
 /// Ends a routing loop while the tree changes.
 const HOPS_MAX: u8 = 32;
 /// Maximum size of a patch. Longer details are not sent.
@@ -53,7 +48,7 @@ impl DetailsRelay {
 
     fn enqueue(&mut self, details: Details, fx: &mut Effects<'_>) {
         if self.pending.is_empty() {
-            fx.arm(fx.stretch_capped(HOP_DELAY), Due::StatusDetails);
+            fx.arm(fx.stretch_capped(DETAILS_HOP_DELAY), Due::StatusDetails);
         }
         let is_newer = match self.pending.get(&details.change.boot_id) {
             Some(known) => known.number < details.number,

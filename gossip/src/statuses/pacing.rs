@@ -4,22 +4,10 @@
 //! switch a command is waiting for them, so they are *expedited*: each hop's delay is proportional to the size
 //! of the fleet, and the aggregator broadcasts as soon as updates stop arriving.
 
-use std::time::Duration;
-
 use crate::interface::effects::{Due, Effects};
+use crate::timing::{BATCH_DELAY, EXPEDITE_WINDOW, HOP_DELAY_MIN, HOP_DELAY_PER_NODE, RELAY_DELAY};
 use crate::types::time::Time;
 
-/// Delay for coalescing local updates, so that a version's arrival and activation are sent as one update.
-const BATCH_DELAY: Duration = Duration::from_millis(60);
-/// Delay for coalescing relayed updates at each hop toward the aggregator.
-const RELAY_DELAY: Duration = Duration::from_millis(20);
-
-/// Time for which updates are expedited.
-const EXPEDITE_WINDOW: Duration = Duration::from_secs(2);
-/// Delay of an expedited update at each hop, per node of the fleet. Nothing is expedited in a fleet so large
-/// that this exceeds [`RELAY_DELAY`] (250 nodes), because every additional batch reaches every node.
-const HOP_DELAY_PER_NODE: Duration = Duration::from_micros(80);
-const HOP_DELAY_MIN: Duration = Duration::from_millis(1);
 /// Number of hop delays without an update after which the aggregator broadcasts. Each batch adds as many
 /// again, so a slow fleet soon returns to the normal delay.
 const QUIET_HOPS: u32 = 4;

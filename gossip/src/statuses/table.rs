@@ -7,14 +7,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::records::status::{DOWN_RETENTION, Down, EPHEMERAL_DOWN_RETENTION, NodeStatus};
+use crate::records::status::{Down, NodeStatus};
+use crate::timing::{DOWN_RETENTION, EPHEMERAL_DOWN_RETENTION, JOIN_GRACE};
 use crate::types::id::NodeId;
 use crate::types::time::Time;
 use crate::wire::changes::boot_id;
 
-/// Grace period before a non-member with a status counts as down. Statuses propagate faster than membership,
-/// so the node may have just joined.
-pub(super) const JOIN_GRACE: Duration = Duration::from_secs(5);
 /// Number of boot id ranges, each with its own checksum.
 pub(super) const RANGES: usize = 64;
 const RANGE_BITS: u32 = u32::BITS - RANGES.ilog2();
@@ -244,5 +242,23 @@ impl Table {
         let skipped = since.checked_sub(self.changes_count - self.changes.len() as u64);
         let skipped = skipped.filter(|_| since <= self.changes_count);
         (self.changes_count, skipped.map(|skipped| self.changes.range(skipped as usize..)))
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self, count_max: usize) {
+        assert!(self.known.len() <= count_max && self.changes.len() <= CHANGES_MAX);
+        assert_eq!(self.boot_ids.len(), self.known.len(), "indexed statuses");
+        let mut checksums = Checksums([0; RANGES]);
+        for (node, status) in &self.known {
+            let id = boot_id(node, status.boot);
+            assert!(self.boot_ids.contains(&(id, *node)), "the status of {node} is not indexed");
+            if !self.down.contains_key(node) {
+                checksums.add(status);
+            }
+        }
+        assert_eq!(self.checksums.0, checksums.0, "checksums of the statuses");
+        for node in self.down.keys() {
+            assert!(self.known.contains_key(node), "{node} is down without a status");
+        }
     }
 }

@@ -7,17 +7,10 @@
 
 use std::time::Duration;
 
+use crate::timing::{FREEZE_MIN, LAG_MIN, OVERLOAD_DECAY, PAUSE_MIN};
 use crate::types::time::Time;
 
-/// The lag that scores 1. Each doubling adds 1.
-const LAG_MIN: Duration = Duration::from_millis(100);
 const SCORE_MAX: u32 = 7;
-/// The time in which the score falls by 1.
-const DECAY: Duration = Duration::from_secs(4);
-/// The lag from which the process counts as having been paused.
-const PAUSE_MIN: Duration = Duration::from_secs(2);
-/// The pause after which peers may have declared the process down.
-const FREEZE_MIN: Duration = Duration::from_secs(6);
 
 #[derive(Debug, Default)]
 pub(crate) struct Health {
@@ -34,7 +27,8 @@ impl Health {
         let Some(doublings) = (lag.as_millis() / LAG_MIN.as_millis()).checked_ilog2() else {
             return;
         };
-        self.recovers_at = self.recovers_at.max(now.plus(DECAY * (doublings + 1).min(SCORE_MAX)));
+        self.recovers_at =
+            self.recovers_at.max(now.plus(OVERLOAD_DECAY * (doublings + 1).min(SCORE_MAX)));
         if lag >= PAUSE_MIN {
             // Every overdue timer reports the same pause.
             let pause = lag.min(now.since(self.resumed_at));
@@ -46,7 +40,7 @@ impl Health {
 
     /// Returns 0 for a healthy node, and up to 7 for an overloaded one.
     pub(crate) fn score(&self, now: Time) -> u32 {
-        self.recovers_at.since(now).as_millis().div_ceil(DECAY.as_millis()) as u32
+        self.recovers_at.since(now).as_millis().div_ceil(OVERLOAD_DECAY.as_millis()) as u32
     }
 }
 

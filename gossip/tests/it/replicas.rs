@@ -500,6 +500,19 @@ fn idle_cluster_sends_few_frames() {
 }
 
 #[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "the log repeats or reorders event 1")]
+fn the_self_check_catches_a_batch_that_is_logged_twice() {
+    let mut net = Net::new(4, |config| {
+        config.defects.dedupe_per_connection = cairn_gossip::Defect::new(true)
+    });
+    net.until(10_000, "all join", Net::joined);
+    net.publish(1, 1, event("t"), Level::Local);
+    net.run(500);
+    net.nodes.values().for_each(|node| node.replica.check_invariants());
+}
+
+#[test]
 fn seeded_defects_are_observable() {
     // Deduplicate per connection: a batch that comes from two peers is delivered twice.
     let mut net = Net::new(4, |config| {

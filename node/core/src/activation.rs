@@ -437,6 +437,32 @@ impl Activation {
         };
         self.channels.iter().map(status).collect()
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        for digest in &self.prepared {
+            assert_eq!(self.content.get(digest), Some(&Content::Stored), "prepared {digest}");
+        }
+        for (name, channel) in &self.channels {
+            channel.pointers.assert_ordered();
+            assert!(
+                !channel.live || !channel.history.is_empty(),
+                "{name} is live without a version"
+            );
+            let kept: BTreeSet<_> = channel.history.iter().map(|record| record.digest).collect();
+            assert_eq!(kept.len(), channel.history.len(), "{name} keeps a version twice");
+            let Some(Candidate { record, step }) = &channel.candidate else {
+                assert!(channel.deferred.is_none(), "{name} defers a version without a fallback");
+                continue;
+            };
+            let is_consistent = match step {
+                Step::Waiting => self.content.get(&record.digest) != Some(&Content::Stored),
+                Step::Staging => record.generation <= channel.pointers.stored,
+                Step::Recording(ticket) => self.writes.get(ticket) == Some(name),
+            };
+            assert!(is_consistent, "the candidate of {name} cannot be {step:?}: {channel:?}");
+        }
+    }
 }
 
 /// Returns `history` with `newest` prepended, deduplicated by bundle and truncated to `max`.

@@ -386,4 +386,17 @@ impl Agent {
         });
         consumers.collect()
     }
+
+    /// Panics if the internal state is inconsistent. Call it between inputs. Its cost is linear in the state,
+    /// except that it reads only the ends of the event log.
+    #[cfg(debug_assertions)]
+    pub fn check_invariants(&self) {
+        self.replica.check_invariants();
+        self.log.check_invariants();
+        self.consumers.check_invariants(&self.log);
+        self.activation.check_invariants();
+        assert_eq!(self.log.delivered(), self.replica.vector(), "consumers see the replica's log");
+        assert!(self.pending_opens.len() <= PENDING_OPENS_MAX);
+        assert!(self.pending_opens.is_sorted_by_key(|(_, deadline)| *deadline));
+    }
 }

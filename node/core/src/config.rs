@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use cairn_gossip::Defect;
 
+use crate::timing::{
+    DEFAULT_CONSUMER_IDLE_MAX, DEFAULT_CURSOR_LOST_AFTER, DEFAULT_CURSOR_WAIT_MAX,
+};
+
 /// Settings of the agent's core. [`Config::new`] returns the production defaults.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -66,11 +70,11 @@ impl Config {
             unacked_max: 256,
             sessions_max: 4_096,
             consumers_max: 4_096,
-            consumer_idle_max: Duration::from_secs(7 * 24 * 3_600),
+            consumer_idle_max: DEFAULT_CONSUMER_IDLE_MAX,
             join_wait_max: Duration::from_secs(10),
             acks_waiting_max: 1_024,
-            cursor_wait_max: Duration::from_secs(30),
-            cursor_lost_after: Duration::from_secs(150),
+            cursor_wait_max: DEFAULT_CURSOR_WAIT_MAX,
+            cursor_lost_after: DEFAULT_CURSOR_LOST_AFTER,
             versions_kept: 3,
             defects: Defects::default(),
         }

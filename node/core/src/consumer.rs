@@ -26,11 +26,8 @@ use crate::error::ConsumerError;
 use crate::input::{NAME_BYTES_MAX, SessionId, Subscription, TOPICS_MAX, Ticket};
 use crate::log::{Filter, Log};
 use crate::output::{Gap, Output};
+use crate::timing::{INSTANT_AHEAD_MS_MAX, SUBSCRIBED_RETENTION_MS};
 
-/// A cursor keeps its [`Subscribed`] for a week, which is longer than any event is retained.
-const SUBSCRIBED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
-/// Timer instants further in the future come from a skewed clock, and are ignored.
-const INSTANT_AHEAD_MS_MAX: u64 = 3_600_000;
 /// Number of epochs after which an idle consumer's cursor is renewed, before it can expire.
 const RENEWAL_EPOCHS: u32 = 2;
 
@@ -486,6 +483,18 @@ impl Consumers {
         all.map(|(name, cursor, idle)| {
             (name, cursor, (!self.by_name.contains_key(name)).then_some(idle))
         })
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self, log: &Log) {
+        assert!(self.sessions.len() <= self.sessions_max, "{} sessions", self.sessions.len());
+        assert_eq!(self.by_name.len(), self.sessions.len(), "sessions by name");
+        for (id, session) in &self.sessions {
+            assert_eq!(self.by_name.get(&session.name), Some(id), "session of {}", session.name);
+            assert!(self.contains(&session.name), "{} has a session, but no cursor", session.name);
+            session.check_invariants(self.unacked_max, log);
+        }
+        self.cursors.check_invariants();
     }
 }
 

@@ -20,9 +20,7 @@ use crate::error::ConsumerError;
 use crate::input::{SessionId, Ticket};
 use crate::output::{Output, Write};
 use crate::owner::Owner;
-
-/// The stored idle time that marks a consumer as reset. Real ones are written only after a sweep period.
-pub const RESET_IDLE: Duration = Duration::from_secs(1);
+use crate::timing::{RESET_IDLE, SWEEP_PERIOD_MAX};
 
 /// A request that waits for a cursor write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,9 +58,6 @@ impl Consumer {
         self.idle_before.saturating_add(now.since(self.last_used))
     }
 }
-
-/// Maximum interval between writes of idle times. A restart can delay a name's expiry by this much.
-const SWEEP_PERIOD_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug)]
 pub(crate) struct Cursors {
@@ -316,5 +311,20 @@ impl Cursors {
         }
         self.write(&name, out);
         Some(waiters)
+    }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        let mut written: Vec<_> = self.writes.values().flatten().collect();
+        written.sort();
+        let writing = self.known.iter().filter(|(_, consumer)| consumer.is_writing);
+        let writing: Vec<_> = writing.map(|(name, _)| name).collect();
+        assert_eq!(written, writing, "each writing consumer has one write in flight");
+        for (name, consumer) in &self.known {
+            let is_removed = consumer.position.is_none() && !consumer.is_reset;
+            let needs_write = consumer.is_dirty || is_removed || !consumer.in_flight.is_empty();
+            assert!(!needs_write || consumer.is_writing, "{name} lacks a write in flight");
+            assert!(consumer.queued.is_empty() || consumer.is_dirty, "{name} lacks a next write");
+        }
     }
 }

@@ -26,14 +26,15 @@ mod log;
 mod output;
 mod owner;
 mod status;
+mod timing;
 
 pub use agent::{Agent, Recovered};
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Defects;
-pub use cursor::RESET_IDLE;
 pub use error::ConsumerError;
 pub use input::{Input, NAME_BYTES_MAX, SessionId, StageFault, Subscription, TOPICS_MAX, Ticket};
 pub use output::{Delivery, Gap, Output, Write};
 pub use owner::{Instance, Owner};
 pub use status::{ActivationRecord, ChannelStatus, ConsumerStatus, Pointers, Rejection};
+pub use timing::RESET_IDLE;

@@ -306,4 +306,15 @@ impl Log {
                 .get(&item.dot)
                 .is_some_and(|copies| copies.iter().any(|copy| seen.contains(copy)))
     }
+
+    #[cfg(debug_assertions)]
+    pub(crate) fn check_invariants(&self) {
+        self.positions.check_invariants(self.start as u64..self.end() as u64, &self.delivered);
+        assert!(self.delivered.dominates(&self.dropped), "a dropped event is not delivered");
+        assert_eq!(self.names.len(), self.name_ids.len(), "interned names");
+        for dot in self.tombstones.keys() {
+            let item = self.positions.seek(dot).and_then(|index| self.item(index as usize));
+            assert!(item.is_some_and(|item| item.dot == *dot), "tombstone {dot} is not in the log");
+        }
+    }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::causality::vector::{STREAMS_MAX, VersionVector};
-use crate::content::repairs::AGE_STEP_MAX;
 use crate::events::log::Log;
+use crate::timing::AGE_STEP_MAX;
 use crate::types::id::{NodeId, Stream};
 use crate::types::time::Time;
 use crate::wire::frame::VectorPage;

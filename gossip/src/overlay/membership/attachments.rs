@@ -9,11 +9,14 @@
 //! is intact.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::Membership;
 use crate::interface::effects::Effects;
 use crate::interface::output::{Class, Output};
+use crate::timing::{
+    ANCHOR_REFUSAL_TIME, ANCHOR_RETRY_INTERVAL, ATTACH_HOLD_TIME, ATTACH_REFRESH_INTERVAL,
+    DEPENDENT_TTL,
+};
 use crate::types::id::{NodeId, Peer};
 use crate::types::member::Member;
 use crate::types::time::Time;
@@ -23,16 +26,6 @@ use crate::wire::frame::{Attachment, Body, Frame};
 const ANCHORS_MAX: usize = 3;
 /// The longest chain of attachments. The limit also dissolves a cycle whose cause has ended.
 pub(super) const DISTANCE_MAX: u8 = 6;
-/// Time before an anchor whose dial has failed is tried again, while another one works.
-const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// An anchor that closes the link so soon after a request counts as refusing it, as one at its limit of links does.
-const REFUSAL_TIME: Duration = Duration::from_secs(1);
-/// The time for which a request stands before it is weakened or withdrawn. Nodes that attach because of each other
-/// would otherwise oscillate at the speed of the network.
-const HOLD_TIME: Duration = Duration::from_secs(2);
-/// An attachment is soft state, because either end may miss the end of a connection.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(20);
-const DEPENDENT_TTL: Duration = Duration::from_secs(60);
 
 /// Whether a node has the links that it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,7 +61,7 @@ impl Attachments {
         if self
             .anchors
             .remove(peer)
-            .is_some_and(|(_, at)| !was_open || now.since(at) < REFUSAL_TIME)
+            .is_some_and(|(_, at)| !was_open || now.since(at) < ANCHOR_REFUSAL_TIME)
         {
             self.failed.insert(*peer, now);
         }
@@ -108,7 +101,8 @@ impl Membership {
         fx: &mut Effects<'_>,
     ) {
         let (now, has_anchor) = (fx.now, self.anchors().next().is_some());
-        let retry = if has_anchor { RETRY_INTERVAL } else { fx.config.membership.redial_max };
+        let retry =
+            if has_anchor { ANCHOR_RETRY_INTERVAL } else { fx.config.membership.redial_max };
         let attachments = &mut self.attachments;
         attachments.failed.retain(|_, at| now.since(*at) < retry);
         attachments.dependents.retain(|_, (_, at)| now.since(*at) < fx.stretch(DEPENDENT_TTL));
@@ -126,7 +120,8 @@ impl Membership {
             let stands = |(sent, at): &(Attachment, Time)| {
                 let is_stronger =
                     (request.distance, !request.is_relay) < (sent.distance, !sent.is_relay);
-                let period = if *sent == request { REFRESH_INTERVAL } else { HOLD_TIME };
+                let period =
+                    if *sent == request { ATTACH_REFRESH_INTERVAL } else { ATTACH_HOLD_TIME };
                 !is_stronger && now.since(*at) < period
             };
             let sent = sent.filter(stands);
@@ -142,7 +137,7 @@ impl Membership {
             }
             self.attachments.anchors.insert(peer, sent.unwrap_or((request, now)));
         }
-        let held = earlier.extract_if(.., |_, (_, at)| now.since(*at) < HOLD_TIME);
+        let held = earlier.extract_if(.., |_, (_, at)| now.since(*at) < ATTACH_HOLD_TIME);
         self.attachments.anchors.extend(held);
         earlier.into_keys().for_each(|peer| fx.send(peer, Body::Attach(None), Class::Directive));
     }

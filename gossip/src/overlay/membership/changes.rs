@@ -4,17 +4,14 @@
 //! reliably, the other side of a site's only link.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use foca::{Incarnation, Message, State};
 
 use super::Membership;
 use super::lists::{Entry, pack};
 use crate::interface::effects::{Due, Effects};
+use crate::timing::CHANGES_DELAY_PER_PEER;
 use crate::types::id::Peer;
-
-/// Delay for batching changes, per attached peer, so that an anchor sends at most 5,000 packets a second.
-const DELAY_PER_PEER: Duration = Duration::from_micros(200);
 
 /// An entry's number of rejoins, incarnation and state.
 type Version = (u32, Incarnation, State);
@@ -41,7 +38,7 @@ impl Membership {
             // The other end has requested the whole list when it joined.
             self.changes.sent = self.foca.iter_membership_state().map(version).collect();
         } else if self.changes.is_stale && !std::mem::replace(&mut self.changes.is_armed, true) {
-            let per_peer = DELAY_PER_PEER * self.attached().count() as u32;
+            let per_peer = CHANGES_DELAY_PER_PEER * self.attached().count() as u32;
             fx.arm(
                 fx.stretch_capped(per_peer.max(fx.config.membership.swim_update_delay)),
                 Due::MemberChanges,

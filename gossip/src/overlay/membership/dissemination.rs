@@ -3,21 +3,14 @@
 //! foca assumes UDP, where any member is equally cheap to reach. Here each new recipient costs a TLS
 //! handshake, so a large fleet gossips over open links, and shares the work of redialing down members.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use foca::{Header, Message};
 
 use super::{Membership, decode, encode, ring, send};
 use crate::interface::effects::{Due, Effects};
+use crate::timing::{DIAL_INTERVAL, JOIN_GOSSIP_INTERVAL};
 use crate::types::id::Peer;
 use crate::types::identity::Identity;
-
-/// Minimum interval between rounds of gossip about joins in a large fleet, so that a node's packet rate does
-/// not grow with the join rate. Failures do not wait for it.
-const JOIN_GOSSIP_INTERVAL: Duration = Duration::from_millis(400);
-/// Minimum interval between optional dials, per point of the overload score.
-const DIAL_INTERVAL: Duration = Duration::from_secs(4);
 
 impl Membership {
     /// Schedules [`Self::gossip`], unless it is due sooner.

@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::{Bound, RangeBounds as _};
-use std::time::Duration;
 
 use bytes::Bytes;
 use foca::{Codec as _, Message, PostcardCodec, State};
@@ -17,6 +16,7 @@ use super::{LARGE_FLEET, Membership};
 use crate::config::SWIM_PACKET_BYTES_MAX;
 use crate::interface::effects::Effects;
 use crate::interface::output::Class;
+use crate::timing::JOIN_PERIOD;
 use crate::types::id::{NodeId, Peer};
 use crate::types::identity::Identity;
 use crate::wire::frame::Body;
@@ -29,8 +29,6 @@ const FILTERED_BYTES: usize = 512;
 const PAGE_BYTES: usize = 48 * 1024;
 /// Maximum number of new entries in a list that a joining node gossips.
 const MERGED_MAX: usize = 512;
-/// Period after joining in which a first or a longer list is not gossiped, since it is new only to this node.
-pub(super) const JOIN_PERIOD: Duration = Duration::from_secs(30);
 
 pub(super) type Entry = foca::Member<Identity>;
 

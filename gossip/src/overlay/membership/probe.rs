@@ -16,6 +16,7 @@ use foca::{Codec as _, Header, Message, PostcardCodec, State};
 use super::lists::Entry;
 use super::{Membership, decode, encode, ring, send};
 use crate::interface::effects::{Due, Effects};
+use crate::timing::INDIRECT_INTERVAL;
 use crate::types::id::{NodeId, Peer};
 use crate::types::identity::Identity;
 use crate::types::member::Member;
@@ -24,9 +25,6 @@ use crate::wire::frame::Body;
 
 /// Number of peers that relay an indirect probe; at first one under overload.
 const RELAYS: usize = 3;
-/// Interval between probes of a member that answers only indirectly. Its anchors watch it more closely, but may
-/// fail together with it.
-const INDIRECT_INTERVAL: Duration = Duration::from_secs(20);
 
 /// An unanswered probe. There is at most one per member.
 #[derive(Clone, Copy)]

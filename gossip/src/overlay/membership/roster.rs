@@ -87,4 +87,18 @@ impl Roster {
         let addr = self.get(peer).or_else(|| self.spare.get(peer))?.addr.clone();
         Some(Identity { peer: *peer, rejoins: self.rejoins.get(peer).copied().unwrap_or(0), addr })
     }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self, own: NodeId, members_max: usize) {
+        assert!(self.members.len() <= members_max, "{} members", self.members.len());
+        assert!(!self.members.contains_key(&own), "this node is among the others");
+        for peer in self.spare.keys() {
+            let member = self.members.get(&peer.node);
+            let is_earlier = member.is_none_or(|member| peer.boot < member.peer.boot);
+            assert!(is_earlier, "{peer:?} is spare, but no older than its node's member");
+        }
+        for peer in self.rejoins.keys() {
+            assert!(self.identity(peer).is_some(), "{peer:?} is down, but has a rejoin count");
+        }
+    }
 }

@@ -4,12 +4,12 @@
 //! the same path.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::Membership;
 use super::attachments::DISTANCE_MAX;
 use crate::interface::effects::Effects;
 use crate::interface::output::Class;
+use crate::timing::DUPLICATE_WINDOW;
 use crate::types::id::Peer;
 use crate::types::member::Member;
 use crate::types::time::Time;
@@ -17,8 +17,6 @@ use crate::wire::frame::Body;
 
 /// Up one chain of attachments, and down another.
 const PATH_MAX: usize = 2 * (DISTANCE_MAX as usize + 1) + 1;
-/// Time for which further copies of a probe are dropped. It is shorter than the protocol period.
-const DUPLICATE_WINDOW: Duration = Duration::from_millis(700);
 /// Maximum number of remembered probes. Further ones are dropped, and their probers repeat them.
 const FLOODED_MAX: usize = 4_096;
 

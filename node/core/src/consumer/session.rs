@@ -219,4 +219,18 @@ impl Session {
             disposition => disposition,
         }
     }
+
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self, unacked_max: usize, log: &Log) {
+        let name = &self.name;
+        assert!(self.next <= log.end(), "{name} has scanned beyond the log");
+        assert!(self.unacked.len() <= unacked_max, "{name} has exceeded its window");
+        let is_open = self.phase == Phase::Streaming && self.cursor_epoch.is_some();
+        for dot in &self.unacked {
+            assert!(is_open, "{name} got {dot} before its session opened");
+            assert!(self.position.seen.contains(dot), "{name} got {dot}, but has not passed it");
+            let acked = self.acked.get(&dot.stream.slot()).map_or(0, |entry| entry.seq);
+            assert!(acked < dot.seq, "{name} got {dot}, which it has acknowledged");
+        }
+    }
 }

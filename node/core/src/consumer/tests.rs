@@ -153,6 +153,8 @@ impl Harness {
     /// Drains the outputs as short strings.
     fn outputs(&mut self) -> Vec<String> {
         let log = &self.log;
+        #[cfg(debug_assertions)]
+        self.consumers.check_invariants(log);
         let seen = |cursor: &Cursor| log.seen(cursor);
         let describe = |output: Output| match output {
             Output::Opened { session, gap: None, .. } => format!("opened {session}"),
@@ -645,4 +647,16 @@ fn deletion_closes_session_and_follows_pending_write() {
     assert_eq!(harness.outputs(), [r#"[RemoveConsumer { name: "a" }]"#, "acked 50"]);
     harness.persisted(2);
     assert_eq!((harness.outputs(), harness.consumers.count().0), (vec!["acked 51".to_owned()], 0));
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "which it has acknowledged")]
+fn the_self_check_catches_a_repeated_delivery() {
+    let mut harness = Harness::new(&[("a", cursor(&[(1, 2)]))]);
+    harness.consumers.defects.deliver_again = cairn_gossip::Defect::new(true);
+    harness.events(1, 1..=1);
+    harness.open(7, "a", None);
+    harness.events(1, 2..=2);
+    harness.consumers.check_invariants(&harness.log);
 }

@@ -5,14 +5,14 @@
 
 use std::fmt;
 
+use crate::timing::REPLACED_GRACE_MS;
+
 /// Maximum number of history entries. An older set is checked again before it goes live.
 const ENTRIES_MAX: usize = 1_024;
 /// The newest sets stay on disk whatever their age, so that a rollback needs no free space.
 const RETAINED_MIN: usize = 3;
 /// Maximum number of sets on disk, even within the grace period.
 const RETAINED_MAX: usize = 10;
-/// Retention of a replaced set, for readers that have already resolved its path.
-const GRACE_MS: u64 = 10 * 60 * 1_000;
 
 /// The sets of files that have been live, newest first, each once.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl History {
             None => false,
             Some(0..RETAINED_MIN) => true,
             // The next newer entry's time is an upper bound on when this set was replaced.
-            Some(index) => time_ms.saturating_sub(self.0[index - 1].1) < GRACE_MS,
+            Some(index) => time_ms.saturating_sub(self.0[index - 1].1) < REPLACED_GRACE_MS,
         }
     }
 }
@@ -87,12 +87,16 @@ mod tests {
         };
         history.record("0", 0);
         for name in 1..5 {
-            history.record(&name.to_string(), 5 * GRACE_MS);
+            history.record(&name.to_string(), 5 * REPLACED_GRACE_MS);
         }
-        assert_eq!(retained(&history, 6 * GRACE_MS - 1), 5, "0 is old, but was just replaced");
-        assert_eq!(retained(&history, 6 * GRACE_MS), RETAINED_MIN);
+        assert_eq!(
+            retained(&history, 6 * REPLACED_GRACE_MS - 1),
+            5,
+            "0 is old, but was just replaced"
+        );
+        assert_eq!(retained(&history, 6 * REPLACED_GRACE_MS), RETAINED_MIN);
         for name in 5..2_000 {
-            history.record(&name.to_string(), 7 * GRACE_MS);
+            history.record(&name.to_string(), 7 * REPLACED_GRACE_MS);
         }
         assert_eq!(retained(&history, 0), RETAINED_MAX, "the clock has jumped back");
         assert!(history.contains("1000") && !history.contains("0"));

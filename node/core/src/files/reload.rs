@@ -8,21 +8,12 @@
 //! also under a leader that does not know about files. A failed reload reverts nothing. It is retried with
 //! backoff, as is one that the server postpones, and stays reported until a retry succeeds.
 
-use std::time::Duration;
-
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
 use crate::input::StageFault;
 use crate::status::ActivationRecord;
-
-/// The first and the longest backoff. Each further attempt doubles it.
-type Backoff = (Duration, Duration);
-const SWAP_BACKOFF: Backoff = (Duration::from_millis(250), Duration::from_secs(30));
-/// Long, because each attempt may restart the server.
-const FAILURE_BACKOFF: Backoff = (Duration::from_secs(5), Duration::from_secs(300));
-/// Short, because the gap between two matches is.
-const BUSY_BACKOFF: Backoff = (Duration::from_secs(1), Duration::from_secs(10));
+use crate::timing::{BUSY_BACKOFF, Backoff, FAILURE_BACKOFF, SWAP_BACKOFF};
 
 /// The result of [`Action::Reload`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -238,6 +229,8 @@ impl<'a> Reloaders<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::Action::{Interrupt, Swap};
     use super::Reload::{Busy, Done, Failed};
     use super::*;
