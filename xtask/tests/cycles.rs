@@ -103,7 +103,9 @@ fn module_graph(source: &Path) -> Graph {
     let root = ["lib.rs", "main.rs", "mod.rs"].map(|name| source.join(name));
     let root = root.iter().find(|path| path.exists()).expect("a crate root");
     let tokens = without_tests(read(root));
-    let own = source.file_name().expect("a folder").to_string_lossy().into_owned();
+    let folders: Vec<String> = source.iter().map(|name| name.display().to_string()).collect();
+    let below = folders.iter().rposition(|name| name == "src").map_or(folders.len(), |at| at + 1);
+    let own = folders[below..].to_vec();
     let mut scanner = Scanner { own, names: root_exports(&tokens), graph: Graph::new() };
     for (at, pair) in tokens.windows(2).enumerate() {
         if let Some(module) = ident(&pair[1]).filter(|_| is_ident(&pair[0], "mod")) {
@@ -206,8 +208,8 @@ fn is_punct(token: &TokenTree, expected: char) -> bool {
 }
 
 struct Scanner {
-    /// The name of the scanned folder, with which paths from the crate root start if it is a module.
-    own: String,
+    /// The path of the scanned module in its crate. Empty for a whole crate.
+    own: Vec<String>,
     /// The module that defines each name at the crate root.
     names: BTreeMap<String, String>,
     graph: Graph,
@@ -255,11 +257,13 @@ impl Scanner {
                     let inner = without_tests(group.stream());
                     self.tokens(top, path, folder, &inner, depth);
                 }
-            } else if let Some(rest) = from_root(token, rest, depth) {
-                let rest = match rest {
-                    [first, _, _, rest @ ..] if is_ident(first, &self.own) => rest,
-                    _ => rest,
-                };
+            } else if let Some(mut rest) = from_root(token, rest, depth) {
+                for module in self.own.iter().filter(|_| is_ident(token, "crate")) {
+                    rest = match rest {
+                        [first, _, _, rest @ ..] if is_ident(first, module) => rest,
+                        _ => &[],
+                    };
+                }
                 for name in first_names(rest) {
                     if let Some(module) = self.names.get(&name) {
                         let imports = self.graph.entry(top.to_owned()).or_default();

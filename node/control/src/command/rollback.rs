@@ -72,7 +72,11 @@ pub fn reverted_without_quarantine(current: &Channel, from: &str) -> Option<Bund
 /// Returns an automatic rollback that the caller may have missed: nothing has followed it, or its version is not
 /// quarantined yet.
 fn unacknowledged_rollback(current: &Channel) -> Option<&Step> {
-    let rollback = current.automatic_rollback()?;
+    // A bridge's rollback of a canary counts too, once the leader has confirmed it.
+    let mut since_rollout = current.chain.iter().take_while(|step| step.step.is_none());
+    let confirmation =
+        since_rollout.find(|step| step.plan.is_some() && current.withdrawn.is_some());
+    let rollback = current.automatic_rollback().or(confirmation)?;
     let is_newest = current.chain.first() == Some(rollback) && !current.frozen;
     (is_newest || current.withdrawn.is_some()).then_some(rollback)
 }
@@ -367,6 +371,20 @@ mod tests {
             history.set(4, ROLLOUT);
             assert_eq!(history.current().automatic_rollback(), None);
         }
+    }
+
+    #[test]
+    fn plain_rollback_is_refused_after_a_confirmed_rollback_of_a_canary() {
+        use cairn_gossip::directive::{DELEGATED_FORMAT, Directive};
+
+        let mut history = History::released(2);
+        history.stage(3, BRIDGE);
+        history.set(2, BRIDGE);
+        let signed = history.record.as_ref().unwrap().newest().unwrap();
+        let bridged =
+            Directive { format: DELEGATED_FORMAT, ..Directive::decode(&signed.body).unwrap() };
+        history.push(&bridged.confirmation(signed, 0).unwrap());
+        assert_eq!(previous(&history.current()).unwrap_err().exit, Exit::Conflict);
     }
 
     #[test]

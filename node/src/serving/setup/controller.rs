@@ -2,8 +2,7 @@
 
 use std::net::SocketAddr;
 
-use cairn_agent::agent::NEW_FLEET_FILE;
-use cairn_agent::agent::distribution::host_address;
+use cairn_agent::agent::{NEW_FLEET_FILE, host_address};
 use cairn_client::address::API_PORT;
 use cairn_gossip::{Address, FleetId};
 use cairn_merkle::Digest;

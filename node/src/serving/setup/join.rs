@@ -143,8 +143,7 @@ fn add_settings(host: &mut Host, args: &Args, join: &mut JoinString) -> Result<(
 
 /// Returns whether an agent here would find an address to advertise only if it listened on IPv6.
 fn is_ipv6_only() -> bool {
-    let address =
-        |any: IpAddr| cairn_agent::agent::distribution::host_address(SocketAddr::new(any, 1));
+    let address = |any: IpAddr| cairn_agent::agent::host_address(SocketAddr::new(any, 1));
     address(Ipv4Addr::UNSPECIFIED.into()).is_err()
         && address(Ipv6Addr::UNSPECIFIED.into()).is_ok_and(|own| own.is_ipv6())
 }
