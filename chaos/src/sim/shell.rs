@@ -23,6 +23,9 @@ use crate::history::Observation;
 const PERSIST_COST: Duration = Duration::from_micros(60);
 /// Fixed, so that the messages of one session keep their order.
 const SESSION_LATENCY: Duration = Duration::from_micros(300);
+/// Inputs between two self-checks of a core: a minimum, and a share for each node, because a check reads every status.
+const CHECK_INTERVAL_MIN: usize = 128;
+const CHECK_INTERVAL_PER_NODE: usize = 4;
 
 impl World {
     /// Adds a replica's statistics to the run's counters, before they are lost with its process.
@@ -42,6 +45,8 @@ impl World {
     /// Passes an input to the node's core, and performs its outputs.
     pub(super) fn handle(&mut self, index: usize, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
+        self.inputs_count += 1;
+        let is_check_due = self.is_check_due();
         let node = &mut self.nodes[index];
         let local_now = self.now.plus(node.clock_offset);
         let got_forgery = node.got_forgery;
@@ -51,6 +56,10 @@ impl World {
                     resume_unwind(Box::new("a forged frame was accepted"));
                 }
                 agent.handle(input, local_now, &mut outputs);
+                if is_check_due {
+                    #[cfg(debug_assertions)]
+                    agent.check_invariants();
+                }
             }))
         });
         if let Some(Err(panic)) = handled {
@@ -68,6 +77,12 @@ impl World {
             self.perform(index, output);
         }
         self.outputs = outputs;
+    }
+
+    /// A run with a seeded defect has no self-checks, which would end it before the checker under test sees anything.
+    fn is_check_due(&self) -> bool {
+        let interval = CHECK_INTERVAL_MIN + CHECK_INTERVAL_PER_NODE * self.nodes.len();
+        self.config.bug.is_none() && self.inputs_count.is_multiple_of(interval)
     }
 
     /// Records a core's panic and ends the run, because its state is no longer meaningful.

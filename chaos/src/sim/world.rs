@@ -208,6 +208,8 @@ pub(super) struct World {
     pub(super) violations: Vec<Violation>,
     /// Reused between calls of a core.
     pub(super) outputs: Vec<cairn_core::Output>,
+    /// The number of inputs to all cores.
+    pub(super) inputs_count: usize,
     /// In the control-plane mode, the events that its shell has yet to handle, each with its node.
     pub(super) tap: Option<VecDeque<(usize, Tapped)>>,
     /// Connections that were refused because their ends belong to different fleets.
@@ -291,6 +293,7 @@ impl World {
             peak_sizes: Sizes::default(),
             violations: Vec::new(),
             outputs: Vec::new(),
+            inputs_count: 0,
             tap: None,
             refused_handshakes: 0,
             ignores_fleets: false,
