@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Records a core's panic and ends the run, because its state is no longer meaningful.
-    fn record_panic(&mut self, index: usize, panic: &(dyn Any + Send)) {
+    pub(super) fn record_panic(&mut self, index: usize, panic: &(dyn Any + Send)) {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
         let symptom = text.unwrap_or_else(|| "it panicked".to_owned());

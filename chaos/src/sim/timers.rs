@@ -175,6 +175,13 @@ impl World {
                 Leader::new(record, replica, Limits { late_ms_max, ..Limits::default() }, now_ms)
             });
             let event = leader.step(replica, has_etcd.then_some(&mut self.timers.record), now_ms);
+            #[cfg(debug_assertions)]
+            if let Err(panic) = std::panic::catch_unwind(|| {
+                leader.timers.check_invariants();
+                leader.ledger.check_invariants();
+            }) {
+                return self.record_panic(index, panic.as_ref());
+            }
             self.timers.leaders.insert(id, leader);
             if let Some(event) = event {
                 let publish = Publish {

@@ -151,6 +151,9 @@ pub(super) struct Cluster {
     /// The running commands by number.
     pub(super) clients: BTreeMap<u32, Client>,
     pub(super) observer: Observer,
+    /// The number of process events since the last self-check.
+    #[cfg(debug_assertions)]
+    unchecked_count: usize,
 }
 
 impl Cluster {
@@ -210,6 +213,8 @@ impl Cluster {
             workload: Workload::draw(&mut rng),
             clients: BTreeMap::new(),
             observer: Observer::new(seed, config.verbose),
+            #[cfg(debug_assertions)]
+            unchecked_count: 0,
             rng,
         }
     }
@@ -256,6 +261,8 @@ impl Cluster {
             Event::At(slot, process, event) => {
                 if self.processes[slot].as_ref().is_some_and(|one| one.id() == process) {
                     self.handle_process_event(slot, event);
+                    #[cfg(debug_assertions)]
+                    self.check_invariants(slot);
                 }
             }
             Event::Proposal(proposal) => self.advance(*proposal),
@@ -279,6 +286,23 @@ impl Cluster {
             }
         }
         true
+    }
+
+    /// Runs a process's self-check. Its cost grows with the fleet, and so does the interval.
+    #[cfg(debug_assertions)]
+    fn check_invariants(&mut self, slot: usize) {
+        use std::panic::{AssertUnwindSafe, catch_unwind};
+
+        self.unchecked_count += 1;
+        if self.unchecked_count <= self.processes.len() {
+            return;
+        }
+        self.unchecked_count = 0;
+        let Some(node) = self.node(slot) else { return };
+        let check = AssertUnwindSafe(|| node.process.control.check_invariants(node.core));
+        if let Err(panic) = catch_unwind(check) {
+            self.world.record_panic(slot, panic.as_ref());
+        }
     }
 
     fn handle_process_event(&mut self, slot: usize, event: ProcessEvent) {
