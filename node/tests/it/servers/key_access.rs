@@ -135,7 +135,7 @@ impl Fleet {
     }
 
     fn status_of(&self, line: &str, body: &str, connection: TlsStream<TcpStream>) -> u16 {
-        let request = Request::new("https://controller.example", line).body(body.to_owned());
+        let request = Request::new("https://controller.example", line).body(body);
         self.runtime.block_on(request.send_over(connection)).unwrap().status
     }
 }
