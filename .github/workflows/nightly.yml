@@ -29,6 +29,8 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
+        with:
+          cache-key: ${{ strategy.job-index }}
       - run: cargo xtask ${{ matrix.command }}
       - if: failure()
         uses: actions/upload-artifact@v6

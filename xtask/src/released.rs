@@ -4,11 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::fetch::{make_executable, tools_dir};
+use crate::fetch::tools_dir;
 use crate::step::{cargo, output, root, run};
-
-/// An optional directory of prebuilt binaries, `cairn-COMMIT.xz`, relative to the workspace.
-const PREBUILT: &str = "../shared/released";
 
 /// A release that this one must stay compatible with.
 pub(crate) struct Release {
@@ -54,7 +51,7 @@ pub(crate) const OLDEST: Release = Release {
 
 impl Release {
     /// Returns the binary from the environment variable, or else a copy cached in `target/tools`. The copy is
-    /// unpacked from [`PREBUILT`] or built from the git history.
+    /// built from the git history.
     pub(crate) fn binary(&self) -> Result<PathBuf, String> {
         let variable = self.variable;
         if let Some(configured) = std::env::var_os(variable).map(PathBuf::from) {
@@ -72,12 +69,7 @@ impl Release {
         // Renamed into place, so that an interrupted run leaves no partial binary.
         let work = binary.with_file_name("work");
         let failed = |error| format!("cannot write to {}: {error}", work.display());
-        let prebuilt = root().join(PREBUILT).join(name + ".xz");
-        let built = unpack(&prebuilt, &work).or_else(|reason| {
-            eprintln!("no prebuilt binary of release {}: {reason}", self.version);
-            self.build(&work)
-        });
-        let built = built.map_err(|error| {
+        let built = self.build(&work).map_err(|error| {
             format!("{error}\nhint: set {variable} to the binary of release {}", self.version)
         })?;
         fs::rename(built, &binary).map_err(failed)?;
@@ -109,16 +101,4 @@ impl Release {
         run(&title, build.args(["--profile", profile]))?;
         Ok(work.join("target").join(directory).join("cairn"))
     }
-}
-
-fn unpack(archive: &Path, work: &Path) -> Result<PathBuf, String> {
-    let bytes = output(Command::new("xz").arg("-dc").arg(archive))?;
-    let binary = work.join("cairn");
-    fs::create_dir_all(work)
-        .and_then(|()| fs::write(&binary, bytes))
-        .map_err(|error| format!("cannot write {}: {error}", binary.display()))?;
-    make_executable(&binary)?;
-    // Check that the binary runs on this platform.
-    output(Command::new(&binary).arg("--version"))?;
-    Ok(binary)
 }

@@ -38,6 +38,10 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
         Class::Pods => !is_root() || !kube::has_cgroup_v1(),
         Class::Long | Class::Cross | Class::Writes => true,
     });
+    let skips_pods = skipped.iter().any(|test| test.class == Class::Pods);
+    if skips_pods && std::env::var_os("GITHUB_ACTIONS").is_some() {
+        println!("::warning::The test on real pods did not run: this runner lacks cgroup v1.");
+    }
     let programs = lint_while_fetching()?;
     lint::scripts()?;
 

@@ -1,5 +1,9 @@
 name: Set up
 description: Adds what `cargo xtask` does not fetch itself to the rust image
+inputs:
+  cache-key:
+    description: Distinguishes the caches of a matrix
+    default: ""
 runs:
   using: composite
   steps:
@@ -9,3 +13,7 @@ runs:
         apt-get install --quiet --yes --no-install-recommends iproute2 procps python3-pip python3-venv
         rustup component add clippy rustfmt
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
+    - uses: Swatinem/rust-cache@v2
+      with:
+        key: ${{ inputs.cache-key }}
+        cache-on-failure: true
