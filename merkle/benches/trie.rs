@@ -58,7 +58,7 @@ fn main() {
     println!("rs_merkle, which rebuilds for a change: {rebuild:?}");
     let ratio = rebuild.as_secs_f64() / update.as_secs_f64();
     println!(
-        "figure: trie of {KEYS} keys, one changed | {update:.1?}; rs_merkle {ratio:.0}× | 10 µs"
+        "figure: trie of {KEYS} keys, one changed | {update:.1?} | rs_merkle = {ratio:.0}× | 10 µs"
     );
 
     let (mut round_trips_max, mut bytes_max, mut bytes_sum) = (0, 0, 0);

@@ -133,7 +133,9 @@ fn compare<K: Eq + std::hash::Hash>(
     }
     let ratio = ours / baseline;
     println!(
-        "figure: a cell by {key_type} key, of {ROWS} rows | {ours:.0} ns, {ratio:.1}× a `HashMap` lookup | {RATIO_MAX}×"
+        "figure: a cell by {key_type} key, of {ROWS} rows | {ours:.0} ns | `HashMap` = {:.2}× | {:.0} % of `HashMap`",
+        baseline / ours,
+        RATIO_MAX * 100.0
     );
     ratio
 }

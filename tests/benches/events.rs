@@ -40,7 +40,7 @@ async fn main() -> Result<()> {
     processes.push(nats.process.id().context("NATS ended")?);
     let rival = rival.as_deref().and_then(Path::file_name).map(|name| name.to_string_lossy());
     let baselines: Vec<&str> = rival.as_deref().into_iter().chain(["JetStream"]).collect();
-    for (count, budget) in [(64, " | 2× JetStream"), (1, "")] {
+    for (count, budget) in [(64, " | 200 % of JetStream"), (1, "")] {
         let event = format!(r#"{{"topic":"loot","payload":{PAYLOAD}}}"#);
         let (path, body) = match count {
             1 => ("/v1/events", event),
@@ -68,7 +68,7 @@ async fn main() -> Result<()> {
         print!("figure: agent CPU per acknowledged event, {count} per request | {ours:.1} µs");
         for (name, micros) in baselines.iter().zip(&rounds[1..]) {
             let theirs = micros[ROUNDS / 2];
-            print!("; {:.2}× {name}'s {theirs:.1} µs", ours / theirs);
+            print!(" | {name} = {theirs:.1} µs ({:.2}×)", theirs / ours);
         }
         println!("{budget}");
     }

@@ -29,10 +29,10 @@ const SMALL_LOG: [&str; 3] = ["--ephemeral", "CAIRN_EVENT_LOG=1MiB", "CAIRN_KEEP
 
 /// The label and the budget of each result of [`measure`].
 const ROWS: [(&str, &str, &str); 5] = [
-    ("restart of a controller", "s", " | 0.3× the time"),
+    ("restart of a controller", "s", " | 30 % of the earlier release"),
     ("restart of a controller, peak memory", "MiB", ""),
-    ("new sidecar with a log of 1 MiB, download", "MB", " | 0.15× the bytes"),
-    ("new sidecar with a log of 1 MiB, CPU", "s", " | 0.15× the CPU"),
+    ("new sidecar with a log of 1 MiB, download", "MB", " | 15 % of the earlier release"),
+    ("new sidecar with a log of 1 MiB, CPU", "s", " | 15 % of the earlier release"),
     ("new sidecar with a log of 1 MiB, first event", "s", ""),
 ];
 
@@ -50,7 +50,7 @@ async fn main() -> Result<()> {
     for (row, (label, unit, budget)) in ROWS.into_iter().enumerate() {
         print!("figure: a million events: {label} | {:.1} {unit}", results[row]);
         if let Some((name, theirs)) = &baseline {
-            print!("; {:.2}× {name}'s {:.1} {unit}", results[row] / theirs[row], theirs[row]);
+            print!(" | {name} = {:.1} {unit} ({:.2}×)", theirs[row], theirs[row] / results[row]);
         }
         println!("{budget}");
     }

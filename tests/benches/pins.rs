@@ -17,10 +17,10 @@ const TABLE_ROWS: usize = 100_000;
 const RUNS: usize = 15;
 /// The label, unit and budget of each result of `pins.c`.
 const ROWS: [(&str, &str, &str); 4] = [
-    ("a pin after the first, and its first evaluation", "µs", " | 0.1× the time"),
+    ("a pin after the first, and its first evaluation", "µs", " | 10 % of the earlier release"),
     ("a pin after the first, memory", "KiB", ""),
-    ("an evaluation by name in C", "ns", " | 1× the time"),
-    ("an evaluation by name in C, on a pin", "ns", " | 1× the time"),
+    ("an evaluation by name in C", "ns", " | 100 % of the earlier release"),
+    ("an evaluation by name in C, on a pin", "ns", " | 100 % of the earlier release"),
 ];
 const HEAD: &str = r#"ruleset "large" {
   dialect = 1
@@ -85,7 +85,7 @@ fn main() -> Result<()> {
         let [result, theirs] = best.map(|results| results[row]);
         print!("figure: 2,000 rules: {label} | {result:.0} {unit}");
         if let Some(rival) = &rival {
-            print!("; {:.2}× {}'s {theirs:.0} {unit}", result / theirs, common::name_of(rival));
+            print!(" | {} = {theirs:.0} {unit} ({:.2}×)", common::name_of(rival), theirs / result);
         }
         println!("{budget}");
     }

@@ -74,7 +74,7 @@ async fn compare(binary: &Path) -> Result<()> {
     let against = |figure: &dyn Fn(&Figures) -> f64| {
         rival.as_ref().map_or(String::new(), |(version, theirs)| {
             let version = version.split_whitespace().nth(1).unwrap_or_default();
-            format!("; {version} {:.2}×", figure(theirs) / figure(&ours))
+            format!(" | {version} = {:.2}×", figure(theirs) / figure(&ours))
         })
     };
     let latency = |name: &str, limit: Duration, figure: fn(&Figures) -> Duration, budget: &str| {

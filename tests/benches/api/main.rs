@@ -106,7 +106,7 @@ fn evaluations(agents: &mut [Agent]) -> Result<()> {
         let Some(ours) = medians[0][at] else { continue };
         // A baseline without the socket API is compared by its HTTP batches.
         let baselines = agents.iter().zip(&medians).skip(1).filter_map(|(agent, theirs)| {
-            Some(format!("; {} {:.1}×", agent.name, theirs[at].or(theirs[1])? / ours))
+            Some(format!(" | {} = {:.1}×", agent.name, theirs[at].or(theirs[1])? / ours))
         });
         let baselines: String = baselines.collect();
         let budget = if at == 0 { " | 1 µs" } else { "" };

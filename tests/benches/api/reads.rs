@@ -37,18 +37,18 @@ pub(crate) fn run(agents: &[Agent]) -> Result<()> {
         median(&mut Vec::from_iter(rounds.iter().map(figure))).unwrap_or_default()
     };
     let rate = |at: usize| over_rounds(&|round| round[at].rate);
-    let ratio = |at: usize| over_rounds(&|round| round[at].rate / round[0].rate);
+    let ratio = |at: usize| over_rounds(&|round| round[at].rate / round[1].rate);
     println!("parameter reads, median of {ROUNDS} alternating rounds");
     for (at, (name, ..)) in servers.iter().enumerate() {
         let micros = over_rounds(&|round| round[at].cpu_nanos) / 1e3;
         println!("  {name:24} {:7.0} a second, {micros:5.1} µs of CPU each", rate(at));
     }
-    let rival = agents.get(1).map(|rival| format!("; {} {:.2}×", rival.name, ratio(2)));
+    let rival = agents.get(1).map(|rival| format!(" | {} = {:.2}×", rival.name, ratio(2)));
     println!(
-        "figure: parameter reads a second over HTTP | {:.0}; {:.2}× nginx's {:.0}{} | at least 0.7×",
+        "figure: parameter reads a second over HTTP | {:.0} | nginx = {:.0} ({:.2}×){} | at least 70 % of nginx",
         rate(1),
-        ratio(1),
         rate(0),
+        ratio(0),
         rival.unwrap_or_default(),
     );
     Ok(())

@@ -76,7 +76,7 @@ impl Table {
             let mut cells = row.format_value(Some(ours));
             for (name, value) in self.contenders.iter().zip(&row.values).skip(1) {
                 if let Some(value) = value {
-                    cells += &format!("; {name} {:.2}×", value / ours);
+                    cells += &format!(" | {name} = {:.2}×", value / ours);
                 }
             }
             let separator = if budget.is_empty() { "" } else { " | " };

@@ -156,11 +156,14 @@ pub fn run() {
     assert!(kib > 127.0);
     let file = [Source { name: "large.rules.hcl".to_owned(), text: text.clone() }];
     let label = format!("a file of {kib:.1} KiB, its tree at the limit, parsed and checked");
-    let ours = time(&label, ROUNDS, Some(10.0), || check(&file));
-    let label = "hcl-edit: the same file, parsed only";
+    let ours = best_ms(&label, ROUNDS, || check(&file));
+    let rival = "hcl-edit: the same file, parsed only";
     let baseline =
-        best_ms(label, ROUNDS, || text.parse::<hcl_edit::structure::Body>().expect("HCL"));
-    println!("figure: {label} | {:.2}×", baseline / ours);
+        best_ms(rival, ROUNDS, || text.parse::<hcl_edit::structure::Body>().expect("HCL"));
+    println!(
+        "figure: {label} | {ours:.1} ms | hcl-edit, parsing only = {:.2}× | 10 ms",
+        baseline / ours
+    );
 }
 
 /// Returns a file with as many rules as the syntax tree limit allows.
