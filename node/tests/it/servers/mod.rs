@@ -35,5 +35,6 @@ mod socket;
 mod startup;
 mod tabs;
 mod targeting;
+mod transcripts;
 mod tutorial;
 mod webhooks;
