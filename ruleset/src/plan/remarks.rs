@@ -13,7 +13,7 @@ const NEW_ITEMS_MAX: usize = 256;
 /// Shorter words often differ by one letter on purpose, as in `bat` and `rat`, or `key_a` and `key_b`.
 const WORD_CHARS_MIN: usize = 4;
 
-/// What is known about the channel's fleet. The default is for a comparison without one.
+/// The known state of the channel's fleet. The default is for a comparison without one.
 #[derive(Clone, Debug, Default)]
 pub struct Fleet {
     /// The parameters whose overrides a kill switch has disabled.

@@ -36,7 +36,7 @@ pub enum Target {
     Other,
 }
 
-/// What the writer of a change means by it. Together with the [`Target`], it determines the [`Kind`].
+/// The intent of a change's writer. Together with the [`Target`], it determines the [`Kind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Intent {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-/// Where a version's sources are in Git.
+/// The location of a version's sources in Git.
 #[derive(Clone, Copy)]
 pub enum Checkout<'a> {
     /// A rule directory, or a file in it.

@@ -83,7 +83,7 @@ pub fn lines(all: &[Revert]) -> Vec<String> {
     all.iter().take(SHOWN_MAX).map(ToString::to_string).chain(more).collect()
 }
 
-/// What is known about the work that a version undoes.
+/// The result of a search for the work that a version undoes.
 #[derive(Default)]
 pub struct Found {
     pub reverts: Vec<Revert>,

@@ -8,7 +8,7 @@ use system::System;
 
 const STEPS_MAX: usize = 5;
 
-/// How the release of a version ends.
+/// The result of a version's release.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fate {
     Good,
@@ -58,7 +58,7 @@ struct Object {
     revision: u32,
 }
 
-/// What an operator can observe.
+/// The state that an operator can observe.
 #[derive(Debug, PartialEq)]
 struct Outcome {
     /// Every version that the channel has named, in order, and whether it began on canaries.

@@ -1,4 +1,4 @@
-//! What is wrong with the fleet, and who is told.
+//! Fleet health: findings, blockers, durability and notifications.
 
 pub(crate) mod blockers;
 pub mod disagreement;

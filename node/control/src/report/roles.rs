@@ -24,7 +24,7 @@ pub(crate) struct ControllerReport {
     /// Nodes must gossip their [details](super::details) too.
     pub(crate) needs_whole_reports: bool,
     pub(crate) pod_loops: Vec<PodLoop>,
-    /// What the fleet's runs say about each channel's version. Not reported before 0.8, like the fields below.
+    /// The verdict of the fleet's runs on each channel's version. Not reported before 0.8, like the fields below.
     pub(crate) verdicts: BTreeMap<String, Verdict>,
     pub(crate) fingerprints: Option<Fingerprints>,
     pub(crate) disagreements: Disagreements,

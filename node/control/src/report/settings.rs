@@ -1,4 +1,4 @@
-//! What a controller reports about settings: the fingerprints of its own, and the disagreements that it finds.
+//! A controller's report on settings: the fingerprints of its own, and the disagreements that it finds.
 
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use cairn_gossip::rollout::RolloutAction;
 
-/// What a gate, or all gates together, say about a step.
+/// The result of one gate, or of all gates, for a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Verdict {
     pub(super) outcome: Outcome,
@@ -18,7 +18,7 @@ pub(super) enum Outcome {
     Fail(Ending),
 }
 
-/// What a held step waits for.
+/// The condition that a held step waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Wait {
     /// The step is healthy, and needs more time, traffic or answers.
