@@ -77,7 +77,8 @@ Usage: cargo xtask <command>
                   compare with other engines, and benchmark the compiler: decide, compile, sim
   package [deb|tar|image] [--target TRIPLE]
                   build the release packages in target/package; --help lists more
-  release vX.Y.Z  build the packages for every platform and language, the images, the charts and
+  release vX.Y.Z [--target TRIPLE]
+                  build the packages for every platform, or for one, the images, the charts and
                   their checksums in target/assets; needs root
   version X.Y.Z   set the release number of the crates, packages, charts and docs
   golden          write the golden corpus of the current bundle format; see sdk/tests/golden
@@ -96,7 +97,12 @@ fn main() -> ExitCode {
         Some("nightly") if rest == ["--help"] => return help(nightly::USAGE),
         Some("nightly") => nightly::nightly(&rest),
         Some("audit") if rest.is_empty() => audit::audit(),
-        Some("release") if rest.len() == 1 && rest != ["--help"] => package::release(&rest[0]),
+        Some("release") if rest.len() == 1 && rest != ["--help"] => {
+            package::release(&rest[0], None)
+        }
+        Some("release") if rest.len() == 3 && rest[1] == "--target" => {
+            package::release(&rest[0], Some(&rest[2]))
+        }
         Some("tools") if rest.is_empty() => programs::print(),
         Some("fix") if rest.is_empty() => lint::fix(),
         Some("semver") if rest.is_empty() => semver::check(),

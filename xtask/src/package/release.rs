@@ -14,11 +14,13 @@ use crate::target::Target;
 const CHARTS: [&str; 2] = ["cairn", "game"];
 const CHECKSUMS: &str = "SHA256SUMS";
 
-/// Builds the release `tag` in `target/assets`, and writes its notes to `target/notes.md`.
+/// Builds the release `tag` in `target/assets`, for the platform `only` or for all, and writes its notes to
+/// `target/notes.md`.
 ///
 /// # Errors
 /// Before any build, if the tag is not this version's or the changelog does not date it.
-pub(crate) fn release(tag: &str) -> Result<(), String> {
+pub(crate) fn release(tag: &str, only: Option<&str>) -> Result<(), String> {
+    let only = only.map(Target::parse).transpose()?;
     let changelog = read(&root().join("CHANGELOG.md"))?;
     let notes = notes(tag, VERSION, &String::from_utf8_lossy(&changelog))?;
     require_root("the container images")?;
@@ -29,7 +31,9 @@ pub(crate) fn release(tag: &str) -> Result<(), String> {
 
     charts(&kube::helm()?, &draft.join("charts"))?;
     let into = |folder: &str| ["--into".to_owned(), draft.join(folder).display().to_string()];
-    let targets = Target::ALL.map(|target| ["--target".to_owned(), target.triple.to_owned()]);
+    let targets = Target::ALL.into_iter().filter(|target| only.is_none_or(|only| only == *target));
+    let targets =
+        Vec::from_iter(targets.map(|target| ["--target".to_owned(), target.triple.to_owned()]));
     for target in &targets {
         package(&[target.clone(), into(&target[1])].concat())?;
     }
