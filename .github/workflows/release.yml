@@ -20,9 +20,11 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
+          fetch-depth: 0 # The tests of the previous release are built from the history.
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: cargo xtask release "$GITHUB_REF_NAME"
+      - run: cargo xtask compat target/dist/cairn
       - uses: actions/upload-artifact@v6
         with:
           name: release

@@ -11,6 +11,7 @@ mod bench_table;
 mod changes;
 mod chaos;
 mod check;
+mod compat;
 mod cross;
 mod emulators;
 mod fetch;
@@ -53,6 +54,8 @@ Usage: cargo xtask <command>
                   fuzzing until the time is up; --help lists the parts
   audit           check the dependencies for known vulnerabilities; fetches RustSec's advisories
   semver          check the public crates for breaking changes since the previous release
+  compat BINARY [TEST]...
+                  run the previous release's command-line and SDK tests against a cairn binary
   cross [windows|arm|macos]...
                   build and package for other platforms, and test under Wine and qemu
   fix             format and apply clippy's suggestions
@@ -106,6 +109,9 @@ fn main() -> ExitCode {
         Some("tools") if rest.is_empty() => programs::print(),
         Some("fix") if rest.is_empty() => lint::fix(),
         Some("semver") if rest.is_empty() => semver::check(),
+        Some("compat") if !rest.is_empty() && rest != ["--help"] => {
+            compat::check(rest[0].as_ref(), &rest[1..])
+        }
         Some("cross") => cross::cross(&rest),
         Some("sim") => shortcuts::sim(&rest),
         Some("chaos") if rest.len() > 1 => match chaos::chaos(&rest) {

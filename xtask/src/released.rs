@@ -1,4 +1,4 @@
-//! The binaries and sources of earlier releases, for the upgrade tests and the API check.
+//! The binaries and sources of earlier releases, for the upgrade tests and the compatibility checks.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -61,7 +61,7 @@ impl Release {
                 format!("{variable} names {}, which is not a file", configured.display())
             });
         }
-        let name = format!("cairn-{}", &self.commit[..7]);
+        let name = format!("cairn-{}", self.short_commit());
         let binary = tools_dir().join(&name).join("cairn");
         if binary.is_file() {
             return Ok(binary);
@@ -75,6 +75,10 @@ impl Release {
         fs::rename(built, &binary).map_err(failed)?;
         fs::remove_dir_all(&work).map_err(failed)?;
         Ok(binary)
+    }
+
+    pub(crate) fn short_commit(&self) -> &str {
+        &self.commit[..7]
     }
 
     /// Writes the release's source tree into `directory`.

@@ -344,10 +344,19 @@ pub(crate) fn write_launchers(bin: &Path, lines: &[(&str, String)]) -> Result<()
 
 /// Returns `cargo nextest run` for the workspace, with `first` prepended to `PATH`.
 pub(crate) fn nextest(first: Option<PathBuf>) -> Result<Command, String> {
+    let mut command = cargo_with_nextest(first)?;
+    command.args(["nextest", "run", "--workspace", "--locked", "--test-threads", &test_threads()]);
+    Ok(command)
+}
+
+/// One more than the cores, because tests on real processes often wait.
+pub(crate) fn test_threads() -> String {
+    (std::thread::available_parallelism().map_or(1, usize::from) + 1).to_string()
+}
+
+/// Returns a `cargo` command with nextest and `first` on its `PATH`.
+pub(crate) fn cargo_with_nextest(first: Option<PathBuf>) -> Result<Command, String> {
     let mut command = cargo();
-    // One more than the cores, because tests on real processes often wait.
-    let threads = (std::thread::available_parallelism().map_or(1, usize::from) + 1).to_string();
-    command.args(["nextest", "run", "--workspace", "--locked", "--test-threads", &threads]);
     command.env("PATH", path_with(nextest_folder()?.into_iter().chain(first))?);
     Ok(command)
 }
