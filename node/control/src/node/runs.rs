@@ -151,12 +151,11 @@ impl Control {
             let Some(directive) = replica.directive(channel) else { continue };
             let rollout = directive.rollout.as_ref();
             let evidence = rollout.and(self.rollouts.evidence(channel));
+            let baseline =
+                rollout.map(|it| &it.baseline).or_else(|| watch.ledger.last_good(&directive.prior));
             let subject = Subject {
                 version: directive.target.digest,
-                baseline: rollout
-                    .map(|it| &it.baseline)
-                    .or(directive.prior.first())
-                    .map(|it| it.digest),
+                baseline: baseline.map(|it| it.digest),
                 step: rollout.map(|it| (it.step, Duration::from_millis(it.bake_ms.into()))),
                 failed: &evidence.map(|evidence| evidence.failed_nodes()).unwrap_or_default(),
             };
@@ -164,7 +163,11 @@ impl Control {
             watch.ledger.update_members(|node| {
                 if *node == own { Membership::Live } else { self.fleet.membership(node) }
             });
-            self.runs.verdicts.insert(channel.clone(), watch.observe(&subject, now));
+            let mut verdict = watch.observe(&subject, now);
+            if let Some((alarm, baseline)) = verdict.alarm.as_mut().zip(baseline) {
+                *alarm = format!("{alarm} {}", baseline.version);
+            }
+            self.runs.verdicts.insert(channel.clone(), verdict);
         }
     }
 

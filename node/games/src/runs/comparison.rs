@@ -19,7 +19,7 @@ use super::Counts;
 use crate::timing::{HARM_TTL, OUTAGE_REPORT_SKEW};
 
 /// A smaller baseline says too little.
-const BASELINE_MIN: u64 = 10;
+pub(super) const BASELINE_MIN: u64 = 10;
 const NORMAL_SHARE_MIN: f64 = 0.02;
 /// Beyond this, the program does not normally end cleanly.
 const NORMAL_SHARE_MAX: f64 = 0.5;
@@ -27,6 +27,8 @@ const HARM_MARGIN: f64 = 0.2;
 const HARM_ODDS: f64 = 1_000.0;
 const HEALTH_ODDS: f64 = 10.0;
 const OUTAGE_ODDS: f64 = 100.0;
+/// Low, because an error only selects another healthy version as the baseline.
+const WORSE_ODDS: f64 = 10.0;
 /// The runs that must speak for the version if its step is to pass at the progress deadline.
 const DEADLINE_RUNS: u64 = 3;
 /// The first sample begins again at this size, so that a long, healthy past hides no new harm.
@@ -71,6 +73,13 @@ pub(super) fn applies(baseline: Counts) -> bool {
     baseline.ended() >= BASELINE_MIN
         && normal_share(baseline) <= NORMAL_SHARE_MAX
         && !baseline.is_long_lived()
+}
+
+/// Returns whether a finished `sample` has crashed clearly more than `other`, whose runs normally end cleanly.
+pub(super) fn is_worse(sample: Counts, other: Counts) -> bool {
+    normal_share(other) <= NORMAL_SHARE_MAX
+        && !other.is_long_lived()
+        && evidence(sample, other) >= WORSE_ODDS.ln()
 }
 
 /// Returns the logarithm of the odds for harm.

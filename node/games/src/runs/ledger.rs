@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::NodeId;
+use cairn_gossip::{BundleRef, NodeId};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::{Counts, Record, Runs};
+use super::comparison::{BASELINE_MIN, is_worse};
+use super::{Counts, Record, Runs, VERSIONS_MAX};
 
 /// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed.
 const FORMER_MAX: usize = 256;
@@ -100,6 +101,29 @@ impl Ledger {
             }
         }
         totals.0.pop().map(|(_, programs)| programs).unwrap_or_default()
+    }
+
+    /// Returns the first of the `prior` versions that has not crashed clearly more than one further back.
+    ///
+    /// It looks back only as far as hosts keep counts, so a share of crashes that lasts becomes the normal one.
+    pub fn last_good<'a>(&self, prior: &'a [BundleRef]) -> Option<&'a BundleRef> {
+        let mut good = 0;
+        for (index, older) in prior.iter().enumerate().take(VERSIONS_MAX - 1).skip(1) {
+            let has_worsened = |program: &String| {
+                // A version with too few runs is taken to be like those before it.
+                let mut sample = Counts::default();
+                for version in &prior[good..index] {
+                    if sample.ended() < BASELINE_MIN {
+                        sample = sample + self.baseline(version.digest, program);
+                    }
+                }
+                is_worse(sample, self.baseline(older.digest, program))
+            };
+            if self.totals(older.digest, &BTreeSet::new()).keys().any(has_worsened) {
+                good = index;
+            }
+        }
+        prior.get(good)
     }
 
     /// Returns a program's runs on the baseline. A few broken hosts are not what is normal.

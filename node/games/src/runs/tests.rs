@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_gossip::{NodeId, Time};
+use cairn_gossip::{BundleRef, NodeId, Time};
 use cairn_types::liveness::{Server, ServerState};
 
 use super::*;
@@ -225,6 +225,49 @@ fn without_a_rollout_harm_is_a_finding_until_it_ends() {
     ] {
         assert_eq!(fleet.play(&endings.repeat(count)), "passes");
         assert_eq!(fleet.verdict.alarm.is_some(), expected, "{endings} {count}");
+    }
+}
+
+/// Makes each version live in turn, for so many runs of which a percentage crashes. Returns the version against which
+/// the last one raises the finding.
+fn alarm_after(releases: &[(u8, u64, u64)]) -> Option<u8> {
+    let (mut watch, mut runs, mut now) = (Watch::default(), Runs::default(), Time::ZERO);
+    let (mut prior, mut alarm) = (Vec::<BundleRef>::new(), None);
+    for &(number, count, percent) in releases {
+        let digest = Digest([number; 32]);
+        prior.retain(|version| version.digest != digest);
+        for run in 1..=count {
+            let crashed = u64::from(run * percent % 100 < percent);
+            let counts = &mut runs.entry(digest, "game").counts;
+            *counts = *counts + Counts { clean: 1 - crashed, crashed, ..Counts::default() };
+            watch.record(NodeId([0; 16]), "host".to_owned(), runs.clone(), false);
+            let baseline = watch.ledger.last_good(&prior).map(|version| version.digest);
+            let subject =
+                Subject { version: digest, baseline, step: None, failed: &BTreeSet::new() };
+            now = now.plus(Duration::from_secs(3));
+            alarm = watch.observe(&subject, now).alarm.and(baseline);
+        }
+        prior.insert(0, BundleRef { version: number.to_string(), digest, envelope_bytes: 1 });
+    }
+    alarm.map(|digest| digest.0[0])
+}
+
+#[test]
+fn a_version_that_crashed_is_no_baseline_for_the_finding() {
+    let (good, bad) = (|number| (number, 24, 0), |number| (number, 32, 40));
+    for (case, releases, expected) in [
+        ("new fault", vec![good(0), bad(1)], Some(0)),
+        ("inherited", vec![good(0), good(1), bad(2), bad(3)], Some(1)),
+        ("rollback to the fault", vec![good(0), bad(1), bad(2), bad(1)], Some(0)),
+        ("brief release", vec![good(0), bad(1), (2, 2, 0), bad(3)], Some(0)),
+        ("second fault", vec![good(0), bad(1), good(2), bad(3)], Some(2)),
+        ("fixed", vec![good(0), bad(1), good(2)], None),
+        ("rollback past the fault", vec![good(0), good(1), bad(2), good(1)], None),
+        ("always a few", vec![good(0), (1, 500, 5), (2, 500, 5)], None),
+        ("always many", vec![bad(0), bad(1), bad(2)], None),
+        ("worse for good", vec![good(0), bad(1), bad(2), bad(3), bad(4)], None),
+    ] {
+        assert_eq!(alarm_after(&releases), expected, "{case}");
     }
 }
 
