@@ -66,7 +66,7 @@ fn games_receive_updates_through_the_state_and_games_directories() {
         let files = fs::read_dir(games.join(folder)).unwrap().map(|file| file.unwrap().path());
         for torn in files.filter(|file| file.is_file()) {
             let new = games.join("torn");
-            fs::write(&new, fs::read(&torn).unwrap().get(1..).unwrap_or_default()).unwrap();
+            fs::write(&new, &fs::read(&torn).unwrap()[1..]).unwrap();
             fs::rename(&new, &torn).unwrap();
         }
     }
