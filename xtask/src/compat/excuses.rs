@@ -1,4 +1,4 @@
-//! The tests of the previous release that must fail, each with its reason.
+//! The tests of the previous release that are expected to fail, each with its reason.
 //!
 //! CONTRIBUTING.md says what is excusable. A test stops at its first failed assertion, so check the rest of it
 //! before adding it here.
@@ -8,21 +8,37 @@ pub(super) const EXCUSES: &[Excuse] = &[
         test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
         failure: r#"no Some("cairn_build_info{version="#,
         reason: "it expects its own version number",
+        may_pass: false,
+    },
+    Excuse {
+        test: "releases::dead_canary_triggers_rollback",
+        failure: "with 1 of 3 nodes: down or cut off",
+        reason: "a silent canary holds its step for two minutes, and the test waits for one",
+        may_pass: false,
+    },
+    Excuse {
+        test: "releases::rollout_continues_after_leader_dies",
+        failure: "nodes: down or cut off",
+        reason: "if the leader happens to be a canary, its silence holds the step for two minutes",
+        may_pass: true,
     },
     Excuse {
         test: "servers::games::nothing_succeeds_until_the_games_directory_has_the_version",
         failure: "tiny/prod is 1.0.0 (generation 3) on 1/1 nodes",
         reason: "the agent restores a deleted games directory, so the rollback succeeds",
+        may_pass: false,
     },
     Excuse {
         test: "servers::key_access::each_key_is_authorized_only_for_its_role_and_scope",
         failure: "failed: POST /v1/repair",
         reason: "a key that is limited to channels cannot repair the servers of others",
+        may_pass: false,
     },
     Excuse {
         test: "servers::openapi::every_route_and_response_is_documented",
         failure: "('reads_optional_on_stall' was unexpected)",
         reason: "it rejects new fields in responses, which its OpenAPI document allows",
+        may_pass: false,
     },
 ];
 
@@ -35,6 +51,8 @@ pub(super) struct Excuse {
     /// A part of the test's output that identifies the excused failure.
     failure: &'static str,
     pub(super) reason: &'static str,
+    /// The test reaches the excused behaviour only by chance, so a pass does not make the excuse obsolete.
+    may_pass: bool,
 }
 
 impl Excuse {
@@ -49,6 +67,7 @@ impl Excuse {
         let hint = concat!("hint: remove its excuse from ", file!());
         match code {
             Some(TEST_RUN_FAILED) if output.contains(failure) => Ok(()),
+            Some(0) if self.may_pass => Ok(()),
             Some(0) => Err(format!("{test} passes\n{hint}")),
             Some(NO_TESTS_RUN) => Err(format!("{test} does not exist\n{hint}")),
             _ => Err(format!("{test} is only excused for `{failure}`, but failed with:\n{output}")),
@@ -62,7 +81,7 @@ mod tests {
 
     #[test]
     fn only_the_named_failure_is_excused() {
-        let excuse = Excuse { test: "a", failure: "a.rs:7:", reason: "wording" };
+        let excuse = Excuse { test: "a", failure: "a.rs:7:", reason: "wording", may_pass: false };
         assert_eq!(excuse.check(Some(TEST_RUN_FAILED), "panicked at a.rs:7:5"), Ok(()));
         for (code, output, expected) in [
             (Some(TEST_RUN_FAILED), "panicked at a.rs:3:5", "a is only excused"),
@@ -72,6 +91,8 @@ mod tests {
         ] {
             let error = excuse.check(code, output).unwrap_err();
             assert!(error.starts_with(expected), "{error}");
+            let by_chance = Excuse { may_pass: true, ..excuse };
+            assert_eq!(by_chance.check(code, output).is_ok(), code == Some(0));
         }
     }
 }
