@@ -3,8 +3,9 @@
 use std::error::Error;
 use std::fmt;
 
+use reqwest::header::HOST;
 use reqwest::redirect::Policy;
-use reqwest::{ClientBuilder, Response};
+use reqwest::{ClientBuilder, Method, RequestBuilder, Response};
 use rustls::ClientConfig;
 
 /// Starts a client that ignores the environment's proxy variables, follows no redirect, and opens a connection
@@ -16,6 +17,20 @@ pub fn builder(tls: Option<ClientConfig>) -> ClientBuilder {
         .redirect(Policy::none())
         .pool_max_idle_per_host(0)
         .user_agent(concat!("cairn/", env!("CARGO_PKG_VERSION")))
+}
+
+/// Starts a request without TLS to `address`, which is `HOST:PORT`. Unlike the host of a URL, this one may be an
+/// IPv6 address with a zone.
+pub async fn plain_request(
+    method: Method,
+    address: &str,
+    path: &str,
+) -> Result<RequestBuilder, Box<dyn Error + Send + Sync>> {
+    const PLACEHOLDER: &str = "host.invalid";
+    let (host, port) = address.rsplit_once(':').ok_or("the address has no port")?;
+    let resolved = tokio::net::lookup_host((host.trim_matches(['[', ']']), port.parse()?)).await?;
+    let client = builder(None).resolve_to_addrs(PLACEHOLDER, &Vec::from_iter(resolved)).build()?;
+    Ok(client.request(method, format!("http://{PLACEHOLDER}{path}")).header(HOST, address))
 }
 
 fn trust_nobody() -> ClientConfig {

@@ -40,10 +40,8 @@ impl HttpClient for Client {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let (tls, timeout) = (self.tls.clone(), self.timeout);
         let sending = async move {
-            match tokio::time::timeout(timeout, send(request, tls)).await {
-                Ok(response) => response.map_err(HttpError::from),
-                Err(_) => Err(format!("no response within {timeout:?}").into()),
-            }
+            let response = tokio::time::timeout(timeout, send(request, tls)).await;
+            response.unwrap_or_else(|_| Err(format!("no response within {timeout:?}").into()))
         };
         let response = self.runtime.spawn(sending).await?;
         *self.error.lock().unwrap_or_else(PoisonError::into_inner) =
@@ -55,11 +53,56 @@ impl HttpClient for Client {
 async fn send(
     request: Request<Bytes>,
     tls: Option<ClientConfig>,
-) -> Result<Response<Bytes>, RequestError> {
-    let received = client::builder(tls).build()?.execute(request.try_into()?).await?;
+) -> Result<Response<Bytes>, HttpError> {
+    let (mut head, body) = request.into_parts();
+    let request = if tls.is_some() {
+        client::builder(tls).build()?.request(head.method, head.uri.to_string())
+    } else {
+        let host = head.uri.host().ok_or("the endpoint has no host")?;
+        if head.uri.port().is_none() {
+            head.headers.entry("host").or_insert(host.parse()?);
+        }
+        let address = format!("{host}:{}", head.uri.port_u16().unwrap_or(80));
+        let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
+        client::plain_request(head.method, &address, path).await?
+    };
+    let sent = request.headers(head.headers).body(body).send();
+    let received = sent.await.map_err(RequestError::from)?;
     let mut response = Response::new(Bytes::new());
     *response.status_mut() = received.status();
     *response.headers_mut() = received.headers().clone();
     *response.body_mut() = client::body(received, RESPONSE_BYTES_MAX).await?.into();
     Ok(response)
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// The address is IPv4-mapped, because some machines have no IPv6 loopback address.
+    #[tokio::test]
+    async fn endpoint_may_have_an_ipv6_zone() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("[::ffff:127.0.0.1%1]:{}", listener.local_addr().unwrap().port());
+        let collector = tokio::spawn(async move {
+            let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+            let mut head = Vec::new();
+            while !head.last().is_some_and(String::is_empty) {
+                head.push(lines.next_line().await.unwrap().unwrap());
+            }
+            lines.get_mut().write_all(b"HTTP/1.0 200 OK\r\n\r\nstored").await.unwrap();
+            head
+        });
+        let request = Request::post(format!("http://{address}/v1/traces")).header("tenant", "a");
+        let response = send(request.body(Bytes::new()).unwrap(), None).await.unwrap();
+        assert_eq!(response.body(), "stored");
+        let head = collector.await.unwrap();
+        for line in ["POST /v1/traces HTTP/1.1", "tenant: a", &format!("host: {address}")] {
+            assert!(head.iter().any(|sent| sent == line), "{head:?}");
+        }
+    }
 }

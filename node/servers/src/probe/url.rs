@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use cairn_outbound::client::{self, RequestError};
 use cairn_types::duration;
-use hyper::Uri;
-use hyper::header::{CONNECTION, HOST, USER_AGENT};
-use tokio::net::{TcpStream, lookup_host};
+use hyper::header::{CONNECTION, USER_AGENT};
+use hyper::{Method, Uri};
+use tokio::net::TcpStream;
 
 /// `http://HOST[:PORT][/PATH]` or `tcp://HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,12 +55,8 @@ impl ProbeUrl {
             TcpStream::connect(&self.address).await?;
             return Ok(());
         };
-        // The URL has a placeholder for the host, because it cannot hold an IPv6 address with a zone.
-        let addresses: Vec<_> = lookup_host(&self.address).await?.collect();
-        let client = client::builder(None).resolve_to_addrs("probe.invalid", &addresses).build()?;
-        let request = client
-            .get(format!("http://probe.invalid{path}"))
-            .header(HOST, &self.address)
+        let request = client::plain_request(Method::GET, &self.address, path)
+            .await?
             .header(USER_AGENT, "cairn-probe")
             .header(CONNECTION, "close");
         match request.send().await.map_err(RequestError::from)?.status() {
