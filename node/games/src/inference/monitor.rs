@@ -139,7 +139,11 @@ impl Monitor {
                 self.note_job(server, survives, now);
                 continue;
             };
+            let was_server = self.slots[index].has_had_server();
             let new = self.slots[index].update(server, bake.unwrap_or_default(), now);
+            if !was_server && self.slots[index].is_server() {
+                self.take_over_from_job(&server.name);
+            }
             // A job that starts before the servers, or with them, looks like one.
             let is_beside =
                 |slot: &Slot| slot.is_up() && slot.server.age > server.age && survives(slot);
@@ -199,6 +203,19 @@ impl Monitor {
         incidents
     }
 
+    /// While a program's server and its jobs both fail at their start, they take each other's slots. So once a
+    /// server is past its start in a slot that never had one, its former slot may be a job's.
+    fn take_over_from_job(&mut self, name: &str) {
+        let is_former = |slot: &&mut Slot| {
+            slot.server.name == name && slot.is_server() && slot.has_failed_to_start()
+        };
+        if self.jobs.contains_key(name)
+            && let Some(former) = self.slots.iter_mut().find(is_former)
+        {
+            former.forget_server();
+        }
+    }
+
     fn share_records(&mut self) {
         let mut totals = BTreeMap::<String, Tally>::new();
         for slot in &self.slots {
@@ -242,9 +259,9 @@ impl Monitor {
         let is_next = |slot: &Slot| {
             (server.state == ServerState::Ended || server.has_exit_status) && slot.awaits_match(now)
         };
-        // A job that hangs grows as old as a server.
-        let may_rename =
-            is_server && server.worked_for() >= self.job_limit(name).unwrap_or_default();
+        // A job that hangs grows as old as a server, and one that fails may outlast its usual runs.
+        let needed = self.job_limit(name).map(|limit| limit.max(Duration::from_millis(START_MS)));
+        let may_rename = is_server && server.worked_for() >= needed.unwrap_or_default();
         let found = vacancy(Status::Missing, &is_own)
             .or_else(|| {
                 vacancy(Status::Free, &|one| {
@@ -277,7 +294,8 @@ impl Monitor {
                 && survives(slot)
                 && (!may_be_match || server.age < STEADY_MIN || slot.server.age >= server.age * 8)
         };
-        if is_job && has_room && self.slots.iter().any(is_server) {
+        let is_beside_server = self.slots.iter().any(is_server);
+        if is_job && has_room && is_beside_server {
             let (run, at) = self.jobs.entry(server.name.clone()).or_default();
             (*run, *at) = (server.worked_for().max(*run), now);
         }
@@ -287,8 +305,11 @@ impl Monitor {
             self.slots.retain(|slot| {
                 let last = &slot.server;
                 let was_match = slot.status == Status::Missing && !slot.has_failed_to_start();
-                let is_alike = last.name == server.name && last.worked_for() < limit;
-                !(is_alike && (slot.may_be_job() || was_match))
+                let is_short = last.worked_for() < limit;
+                // A job that fails may take longer than one that succeeds.
+                let was_job =
+                    slot.may_be_job() && (is_short || is_beside_server) || was_match && is_short;
+                !(was_job && last.name == server.name)
             });
         }
     }

@@ -312,9 +312,7 @@ impl Slot {
 
     /// Returns whether the slot is vacant, and none of its processes has got past its start.
     pub(crate) fn may_be_job(&self) -> bool {
-        self.status == Status::Missing
-            && !self.server.is_probed
-            && self.longest_run < Duration::from_millis(START_MS)
+        self.status == Status::Missing && !self.server.is_probed && !self.has_had_server()
     }
 
     /// Returns whether the slot is vacant, was not up as the step began, and has never had a steady process.
@@ -335,9 +333,16 @@ impl Slot {
 
     /// Returns whether a process in this slot has got past its start, and has not ended cleanly since.
     pub(crate) fn is_server(&self) -> bool {
-        self.status != Status::Free
-            && !self.server.is_probed
-            && self.longest_run >= Duration::from_millis(START_MS)
+        self.status != Status::Free && !self.server.is_probed && self.has_had_server()
+    }
+
+    pub(crate) fn has_had_server(&self) -> bool {
+        self.longest_run >= Duration::from_millis(START_MS)
+    }
+
+    /// Records that the slot's server has come back in another slot.
+    pub(crate) fn forget_server(&mut self) {
+        self.longest_run = self.server.worked_for();
     }
 
     /// Records that an earlier agent saw the program get past its start.

@@ -11,6 +11,9 @@ const SECOND: u64 = 10;
 const GRACE: u64 = 30 * SECOND;
 const DEADLINE: u64 = 60 * SECOND;
 const HEALING: u64 = 90 * SECOND;
+const CLEANUP: u64 = 3 * SECOND;
+/// The time after which an SDK reports that it was released.
+const RELEASE_DELAY: u64 = 2 * SECOND;
 
 struct Rng(u64);
 
@@ -44,6 +47,15 @@ enum Harm {
     HangAfter(u64),
 }
 
+/// The way in which a harmed process ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Crash {
+    #[default]
+    Abrupt,
+    /// It releases its SDK, and exits with an error after [`CLEANUP`].
+    AfterCleanup,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
     Release(Harm),
@@ -73,6 +85,7 @@ struct Process {
     version_since: u64,
     ends_at: u64,
     hung_at: Option<u64>,
+    released_at: Option<u64>,
 }
 
 struct Game {
@@ -97,6 +110,7 @@ struct Host {
     runs_count: u64,
     version: u8,
     harm: Option<Harm>,
+    crash: Crash,
     step: Option<CanaryStep>,
     quarantined: Option<Digest>,
     now: u64,
@@ -178,7 +192,10 @@ impl Host {
                     game.probe.iter_mut().for_each(Probe::pause);
                     game.down_since = game.down_since.and(Some(now));
                     let is_stuck = game.start_at.is_none()
-                        && game.process.as_ref().is_none_or(|one| one.hung_at.is_some());
+                        && game
+                            .process
+                            .as_ref()
+                            .is_none_or(|one| one.hung_at.or(one.released_at).is_some());
                     // The hook restarts a probed server, and the operator one that is hung or dead.
                     if game.spec.has_probe || (is_stuck && step == Step::Rollback) {
                         self.end(index, ServerState::Ended, Some(1));
@@ -222,11 +239,19 @@ impl Host {
                 version_since: now,
                 ends_at,
                 hung_at: None,
+                released_at: None,
             });
         }
         let Some(process) = game.process.as_mut().filter(|one| one.hung_at.is_none()) else {
             return;
         };
+        if let Some(at) = process.released_at {
+            if now >= at {
+                let restart_in = game.start_at.map(|at| at - now);
+                self.end(index, ServerState::Released, restart_in);
+            }
+            return;
+        }
         game.is_steady |= now - process.seen_at > 11 * SECOND;
         let (used_for, is_job) = (now - process.version_since, game.spec.kind == Kind::Job);
         let pause = if is_job { 2 * SECOND } else { 0 } + 1 + rng.below(3);
@@ -234,7 +259,14 @@ impl Host {
             Harm::CrashAfter(delay) if used_for >= delay => {
                 game.down_since.get_or_insert(now);
                 let restart_in = game.spec.restarts.then_some(pause.max(SECOND + pause % SECOND));
-                return self.end(index, ServerState::Ended, restart_in);
+                return match self.crash {
+                    Crash::AfterCleanup if !game.spec.has_probe => {
+                        process.released_at = Some(now + RELEASE_DELAY);
+                        game.start_at =
+                            restart_in.map(|delay| now + CLEANUP + delay + rng.below(SECOND));
+                    }
+                    _ => self.end(index, ServerState::Ended, restart_in),
+                };
             }
             Harm::HangAfter(delay) if used_for >= delay => {
                 game.down_since.get_or_insert(now);
@@ -257,6 +289,12 @@ impl Host {
         let (ticks, version) = (self.now, Digest([self.version; 32]));
         let now = Time::ZERO.plus(time(ticks));
         self.ended.retain(|(at, _)| ticks - at < 30 * SECOND);
+        for (at, server) in &mut self.ended {
+            if server.state == ServerState::Released && ticks - *at >= CLEANUP - RELEASE_DELAY {
+                (*at, server.state, server.has_exit_status) = (ticks, ServerState::Ended, true);
+            }
+        }
+        self.ended.sort_by_key(|(at, _)| *at);
         let mut servers = Vec::from_iter(self.ended.iter().map(|(_, server)| server.clone()));
         let ended_count = servers.len();
         servers.extend(self.games.iter().filter_map(|game| game.server(ServerState::Up, ticks)));
@@ -330,11 +368,11 @@ fn draw_steps(rng: &mut Rng) -> Vec<(u64, Step)> {
     steps
 }
 
-fn run(seed: u64) -> Result<(), String> {
+fn run(seed: u64, crash: Crash) -> Result<(), String> {
     let rng = &mut Rng(seed);
     let (count, are_scripts) = (rng.pick(&[1, 2, 2, 3]), rng.chance(50));
     let games = Vec::from_iter((0..count).map(|index| Game::draw(index, are_scripts, rng)));
-    let (mut host, steps) = (Host { games, ..Host::default() }, draw_steps(rng));
+    let (mut host, steps) = (Host { games, crash, ..Host::default() }, draw_steps(rng));
     for now in 0..steps.iter().map(|(at, _)| *at).max().unwrap_or(0) + 2 * HEALING {
         host.now = now;
         steps.iter().filter(|(at, _)| *at == now).for_each(|(_, step)| host.apply(*step));
@@ -352,13 +390,28 @@ fn run(seed: u64) -> Result<(), String> {
 
 #[test]
 fn games_that_are_down_are_findings_and_a_host_that_has_healed_has_none() {
-    let failures = Vec::from_iter((0..500).filter_map(|seed| run(seed).err()));
+    let failures = Vec::from_iter((0..500).filter_map(|seed| run(seed, Crash::Abrupt).err()));
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
 fn matches_end_a_loop_after_a_rollback_and_a_hung_job_takes_no_slot() {
     for seed in [17_415, 25_933, 51_751] {
-        assert_eq!(run(seed), Ok(()));
+        assert_eq!(run(seed, Crash::Abrupt), Ok(()));
+    }
+}
+
+#[test]
+fn games_that_clean_up_before_they_fail_are_findings_until_the_host_has_healed() {
+    // In the last two, jobs have the name of a server.
+    let seeds = (0..200).chain([1_814, 2_063]);
+    let failures = Vec::from_iter(seeds.filter_map(|seed| run(seed, Crash::AfterCleanup).err()));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn jobs_do_not_hide_the_loss_of_a_young_server() {
+    for seed in [3_517, 5_702] {
+        assert_eq!(run(seed, Crash::Abrupt), Ok(()));
     }
 }
