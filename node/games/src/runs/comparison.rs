@@ -77,9 +77,7 @@ pub(super) fn applies(baseline: Counts) -> bool {
 
 /// Returns whether a finished `sample` has crashed clearly more than `other`, whose runs normally end cleanly.
 pub(super) fn is_worse(sample: Counts, other: Counts) -> bool {
-    normal_share(other) <= NORMAL_SHARE_MAX
-        && !other.is_long_lived()
-        && evidence(sample, other) >= WORSE_ODDS.ln()
+    applies(other) && evidence(sample, other) >= WORSE_ODDS.ln()
 }
 
 /// Returns the logarithm of the odds for harm.

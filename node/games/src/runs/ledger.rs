@@ -6,7 +6,7 @@ use cairn_gossip::{BundleRef, NodeId};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::comparison::{BASELINE_MIN, is_worse};
+use super::comparison::{BASELINE_MIN, applies, is_worse};
 use super::{Counts, Record, Runs, VERSIONS_MAX};
 
 /// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed.
@@ -119,7 +119,15 @@ impl Ledger {
                 }
                 is_worse(sample, self.baseline(older.digest, program))
             };
-            if self.totals(older.digest, &BTreeSet::new()).keys().any(has_worsened) {
+            // A program that is newer than `older` must keep its baseline.
+            let loses_baseline = |program: &String| {
+                applies(self.baseline(prior[good].digest, program))
+                    && !applies(self.baseline(older.digest, program))
+            };
+            let programs = |version: &BundleRef| self.totals(version.digest, &BTreeSet::new());
+            if programs(older).keys().any(has_worsened)
+                && !programs(&prior[good]).keys().any(loses_baseline)
+            {
                 good = index;
             }
         }

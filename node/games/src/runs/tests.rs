@@ -258,8 +258,9 @@ fn a_version_that_crashed_is_no_baseline_for_the_finding() {
     for (case, releases, expected) in [
         ("new fault", vec![good(0), bad(1)], Some(0)),
         ("inherited", vec![good(0), good(1), bad(2), bad(3)], Some(1)),
-        ("rollback to the fault", vec![good(0), bad(1), bad(2), bad(1)], Some(0)),
+        ("rollback to the fault", vec![good(0), bad(1), bad(2), (1, 1, 0)], Some(0)),
         ("brief release", vec![good(0), bad(1), (2, 2, 0), bad(3)], Some(0)),
+        ("brief good release", vec![good(0), (1, 2, 0), bad(2), bad(3)], Some(0)),
         ("second fault", vec![good(0), bad(1), good(2), bad(3)], Some(2)),
         ("fixed", vec![good(0), bad(1), good(2)], None),
         ("rollback past the fault", vec![good(0), good(1), bad(2), good(1)], None),

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::comparison::{self, Comparison};
 use super::ledger::Ledger;
 use super::streak::Streak;
-use super::{Counts, Kind, Record, Runs};
+use super::{Counts, Kind, PROGRAMS_MAX, Record, Runs};
 use crate::timing::{PLAYED_MS_MIN, QUIET_MAX};
 
 /// The programs in a summary. Those with the most crashes come first.
@@ -20,7 +20,7 @@ const SHOWN_MAX: usize = 3;
 /// The versions to compare.
 pub struct Subject<'a> {
     pub version: Digest,
-    /// The rollout's baseline, or else the previous version.
+    /// The rollout's baseline, or else the [last good version](Ledger::last_good).
     pub baseline: Option<Digest>,
     /// The index and the bake time of a rollout's step.
     pub step: Option<(u8, Duration)>,
@@ -36,7 +36,7 @@ pub struct Verdict {
     /// The reason why the step cannot pass yet.
     pub wait: Option<String>,
     pub passes_at_deadline: bool,
-    /// The text of the finding.
+    /// The text of the finding. The caller appends the name of the baseline.
     pub alarm: Option<String>,
     /// The programs whose matches are compared, so that a crashed one needs no replacement.
     pub compared: BTreeSet<String>,
@@ -60,6 +60,8 @@ pub struct Watch {
     /// The first reports of hosts since then. Their endings may be old.
     past: Vec<Runs>,
     programs: BTreeMap<String, Program>,
+    /// The harm that was confirmed in earlier comparisons, by version and program, latest first.
+    harms: Vec<(Digest, String, Comparison)>,
 }
 
 #[derive(Debug, Default)]
@@ -86,8 +88,13 @@ impl Watch {
     pub fn observe(&mut self, subject: &Subject<'_>, now: Time) -> Verdict {
         let key = (subject.version, subject.baseline, subject.failed.len());
         let earlier = self.subject.replace(key);
-        if earlier != Some(key) {
-            self.programs.clear();
+        if let Some((version, ..)) = earlier.filter(|earlier| *earlier != key) {
+            for (name, program) in std::mem::take(&mut self.programs) {
+                if program.comparison.is_harmful() {
+                    self.harms.insert(0, (version, name, program.comparison));
+                }
+            }
+            self.harms.truncate(PROGRAMS_MAX);
         }
         let step = subject.step.map(|(index, _)| index);
         if std::mem::replace(&mut self.step, step) != step {
@@ -101,10 +108,16 @@ impl Watch {
             let reported = reported.filter(|(program, _)| **program == name);
             let mut old = reported.fold(Counts::default(), |sum, (_, record)| sum + record.counts);
             let baseline = self.ledger.baseline(baseline, &name);
+            let harm = self.harms.iter().position(|it| it.0 == subject.version && it.1 == name);
+            let harm = harm.map(|index| self.harms.remove(index).2);
             let program = self
                 .programs
                 .entry(name)
                 .or_insert_with_key(|name| Program { kind: Kind::of(name), ..Program::default() });
+            // A return to the version resumes its finding. An earlier attempt must not fail a step.
+            if let Some(harm) = harm.filter(|_| step.is_none()) {
+                program.comparison = harm;
+            }
             if earlier != Some(key) {
                 old = record.counts;
             }
@@ -234,7 +247,7 @@ impl Program {
             .is_some_and(|streak| streak.is_finding(baseline, servers, is_in_rollout, now));
         (is_streak || self.comparison.is_harmful()).then(|| {
             format!(
-                "{} of {} runs of {name} have crashed, against {} of {} on the previous version",
+                "{} of {} runs of {name} have crashed, against {} of {} on version",
                 counts.crashed,
                 counts.ended(),
                 baseline.crashed,
