@@ -67,7 +67,13 @@ impl Down {
         self.prior_downtime.saturating_add(now.since(self.since))
     }
 
-    /// Returns the time at which this node learned of the failure.
+    /// Returns the time of the failure, or zero if that precedes this node's clock.
+    pub fn failed_at(&self) -> Time {
+        let prior_ms = u64::try_from(self.prior_downtime.as_millis()).unwrap_or(u64::MAX);
+        Time::from_millis(self.since.as_millis().saturating_sub(prior_ms))
+    }
+
+    /// Returns the time at which this node saw the failure, or else was last told of it.
     pub fn since(&self) -> Time {
         self.since
     }

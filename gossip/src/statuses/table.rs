@@ -262,3 +262,20 @@ impl Table {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_reports_do_not_move_the_time_of_a_failure() {
+        let (mut table, node) = (Table::new(), NodeId([1; 16]));
+        let status =
+            NodeStatus { node, boot: 1, seq: 1, bytes: Vec::new().into(), is_ephemeral: false };
+        for (now_ms, down_ms) in [(10_000, 4_000), (90_000, 83_000)] {
+            let (downtime, now) = (Duration::from_millis(down_ms), Time::from_millis(now_ms));
+            table.insert_down(status.clone(), downtime, now);
+            assert_eq!(table.down_since(&node).unwrap().failed_at(), Time::from_millis(6_000));
+        }
+    }
+}

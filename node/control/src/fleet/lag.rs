@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cairn_gossip::Time;
 
+use crate::report::ChannelReport;
 use crate::timing::LAG_GRACE;
 
 /// The newest generation of every channel, and the time of its arrival.
@@ -39,6 +40,20 @@ impl Lag {
         };
         self.0.get(channel).map_or(0, due)
     }
+
+    /// Like [`Lag::expected_generation`], but a new member gets as much time for its first version as others get
+    /// for a release.
+    pub(crate) fn due_at_member(
+        &self,
+        served: &ChannelReport,
+        known_since: Time,
+        now: Time,
+    ) -> u64 {
+        let is_starting = served.active_generation == 0
+            && served.rejected.is_none()
+            && now.since(known_since) < LAG_GRACE;
+        if is_starting { 0 } else { self.expected_generation(&served.channel, now) }
+    }
 }
 
 #[cfg(test)]
@@ -49,6 +64,16 @@ mod tests {
 
     fn at(seconds: u64) -> Time {
         Time::ZERO.plus(Duration::from_secs(seconds))
+    }
+
+    #[test]
+    fn only_a_new_member_without_a_version_gets_time_to_start() {
+        let mut lag = Lag::default();
+        lag.record("hunt/prod", Some(27), at(0));
+        for (active_generation, now, expected) in [(0, 109, 0), (0, 110, 27), (26, 101, 27)] {
+            let served = ChannelReport { active_generation, ..ChannelReport::idle("hunt/prod") };
+            assert_eq!(lag.due_at_member(&served, at(100), at(now)), expected, "at {now} s");
+        }
     }
 
     #[test]

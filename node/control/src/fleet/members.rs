@@ -30,7 +30,9 @@ pub(crate) fn statuses(
         let mut status = status_from_report(replica, member);
         if let Some((peer, addr)) = &member.live {
             let health = member.report.as_ref().map(|report| {
-                node_health(report, &own.root, |channel| lag.expected_generation(channel, now))
+                node_health(report, &own.root, |served| {
+                    lag.due_at_member(served, member.known_since, now)
+                })
             });
             (status.state, status.detail) = health.unwrap_or_default();
             status.addr = addr.to_string();
@@ -142,7 +144,7 @@ impl LiveNodes {
 
     /// Returns whether a member is gone and a live node has replaced it.
     pub(crate) fn replaces(&self, member: &Member) -> bool {
-        let down_at = member.down.map_or(Time::ZERO, |down| down.since());
+        let down_at = member.down.map_or(Time::ZERO, |down| down.failed_at());
         (member.down.is_some() || member.is_leaving())
             && member.report.as_ref().is_some_and(|report| self.has_successor(report, down_at))
     }
@@ -172,7 +174,7 @@ impl LiveNodes {
 fn node_health(
     report: &Report,
     root: &str,
-    due: impl Fn(&str) -> u64,
+    due: impl Fn(&ChannelReport) -> u64,
 ) -> (MemberState, Option<String>) {
     if report.is_leaving {
         return (MemberState::Stopped, None);
@@ -184,7 +186,7 @@ fn node_health(
     let health = report
         .channels
         .iter()
-        .filter_map(|one| channel_health(&one.into(), due(&one.channel), &report.downloads));
+        .filter_map(|one| channel_health(&one.into(), due(one), &report.downloads));
     match health.max_by_key(|(state, _)| *state) {
         // The disk is the likely cause of the lag.
         Some((MemberState::Lagging, late)) if report.disk_full => {
