@@ -8,6 +8,8 @@ use cairn_types::clock::wall_ms;
 
 /// Interval at which the time is resent to peers, since clocks can be adjusted or drift.
 const SEND_INTERVAL: Duration = Duration::from_secs(600);
+/// The reading on a new link may be delayed by the initial synchronization, so another follows within this time.
+const SETTLING_TIME: Duration = Duration::from_secs(60);
 
 /// A larger difference indicates a wrong clock rather than latency or drift.
 const SKEW_MS_MAX: u64 = 3_600_000;
@@ -16,6 +18,8 @@ const SKEW_MS_MAX: u64 = 3_600_000;
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     sent_at: Time,
+    /// The time of the latest new link.
+    linked_at: Time,
     /// This agent's start time by each peer's clock. Unlike offsets, these reveal a local clock change at
     /// once.
     started_ms: BTreeMap<NodeId, i64>,
@@ -49,9 +53,22 @@ impl Clocks {
         self.started_ms.insert(node, started_ms(time_ms, now));
     }
 
+    pub(crate) fn record_new_link(&mut self, now: Time) {
+        self.linked_at = now;
+    }
+
+    /// The short interval applies until a reading has been sent over links that have all settled.
+    fn interval(&self) -> Duration {
+        if self.sent_at.since(self.linked_at) < SETTLING_TIME {
+            SETTLING_TIME
+        } else {
+            SEND_INTERVAL
+        }
+    }
+
     /// Returns whether the time should be resent to peers. If so, also drops the readings of former members.
     pub(crate) fn is_due(&mut self, replica: &Replica, now: Time) -> bool {
-        if now.since(self.sent_at) < SEND_INTERVAL {
+        if now.since(self.sent_at) < self.interval() {
             return false;
         }
         self.sent_at = now;
@@ -65,11 +82,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn time_is_resent_sooner_until_a_new_link_has_settled() {
+        let mut clocks = Clocks::default();
+        clocks.record_new_link(Time::from_millis(700_000));
+        for (sent_ms, expected) in
+            [(600_000, SETTLING_TIME), (701_000, SETTLING_TIME), (761_000, SEND_INTERVAL)]
+        {
+            clocks.sent_at = Time::from_millis(sent_ms);
+            assert_eq!(clocks.interval(), expected, "sent at {sent_ms} ms");
+        }
+    }
+
+    #[test]
     fn clock_is_untrusted_when_most_peers_disagree() {
         let hour = SKEW_MS_MAX.cast_signed();
         let agree_on = |own_ms, peers: &[i64]| {
             let peers = peers.iter().zip(0..).map(|(ms, n)| (NodeId([n; 16]), *ms));
-            Clocks { sent_at: Time::ZERO, started_ms: peers.collect() }.agree_on(own_ms)
+            Clocks { started_ms: peers.collect(), ..Clocks::default() }.agree_on(own_ms)
         };
         assert!(agree_on(0, &[]) && agree_on(hour, &[0, 0]));
         assert!(!agree_on(hour + 1, &[0]) && !agree_on(0, &[hour + 1, 0, 2 * hour]));

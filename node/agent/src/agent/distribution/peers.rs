@@ -178,7 +178,12 @@ impl Peers {
         });
     }
 
-    pub(crate) fn send_time(&mut self, to: Peer, fx: &mut Effects) {
+    pub(crate) fn on_new_link(&mut self, peer: Peer, fx: &mut Effects) {
+        self.clocks.record_new_link(fx.now());
+        self.send_time(peer, fx);
+    }
+
+    fn send_time(&mut self, to: Peer, fx: &mut Effects) {
         self.send(to, None, Class::Member, &Frame::new(Body::Clock { time_ms: wall_ms() }), fx);
     }
 

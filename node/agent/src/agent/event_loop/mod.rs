@@ -298,7 +298,7 @@ impl EventLoop {
                 cairn_gossip::Input::Received { from, frame } => self.on_frame(from, frame),
                 cairn_gossip::Input::Connected { peer, .. } => {
                     self.input(input);
-                    self.io.peers.send_time(peer, &mut self.fx);
+                    self.io.peers.on_new_link(peer, &mut self.fx);
                     self.drive();
                 }
                 other => self.input(other),
