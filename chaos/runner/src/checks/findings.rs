@@ -88,6 +88,10 @@ impl Problem {
         let layout = record.layout;
         let is_apart = !paths.connect(observer, host);
         let is_silent = is_apart || faults().any(|fault| fault.disables(host));
+        // A new pod joins through the controller, and its game stays down until it has.
+        let lacks_seed = self.kind == Kind::GameDown
+            && layout.is_pod(host)
+            && faults().any(|fault| fault.disables(0));
         // Pods come and go, a share of crashes is the fleet's, and a host that is cut off sees the others as down.
         let is_named = layout.is_pod(host)
             || shown.code.as_deref() == Some("crash_rate")
@@ -97,6 +101,7 @@ impl Problem {
                     .any(|fault| record.touches(fault, observer) && record.touches(fault, host));
         is_named && (has_code(self.kind.finding_codes()) || is_silent && has_code(&["member_down"]))
             || (layout.is_controller(host) || is_apart) && has_code(&NO_CONTROLLER)
+            || lacks_seed && has_code(&["seed_unreachable"])
     }
 }
 

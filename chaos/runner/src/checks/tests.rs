@@ -440,6 +440,8 @@ fn a_finding_needs_a_fitting_code_and_host() {
         (dead().fault("isolate", 1, 50, 100), "member_down", "host-1", true),
         (dead().in_pods(), "crash_loop", "pod-9", true),
         (dead().in_pods(), "not_durable", "pod-9", false),
+        (dead().in_pods(), "seed_unreachable", "", false),
+        (dead().in_pods().fault("pause", 0, 11, 100), "seed_unreachable", "", true),
         (stopped(), "coordinator_unreachable", "", true),
         (stopped(), "game_hung", "host-1", false),
     ] {
