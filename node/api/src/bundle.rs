@@ -72,7 +72,10 @@ pub async fn read(
         let store = store.clone();
         move || {
             let open = |digest| open(&store, digest, query.rules_only);
-            (open(digest), query.without.map(open).transpose())
+            (
+                open(digest).and_then(|bundle| check_complete(&store, &bundle.1).map(|()| bundle)),
+                query.without.map(open).transpose(),
+            )
         }
     });
     let (opened, known) = opened.await.map_err(Problem::stopped)?;
@@ -152,6 +155,14 @@ fn open(
         length: entry.length_bytes,
     });
     Ok((Bytes::from(upload::head(&bytes)), rest.collect()))
+}
+
+/// A node can have a manifest without its content. Once the response has begun, it could only be cut off.
+fn check_complete(store: &Store, fragments: &VecDeque<Unsent>) -> Result<(), String> {
+    match fragments.iter().find(|one| !store.dir().fragment_path(&one.digest).exists()) {
+        Some(missing) => Err(format!("its fragment {} is missing", missing.digest)),
+        None => Ok(()),
+    }
 }
 
 /// Reads the next [`CHUNK_BYTES`]. They usually span many fragments, since most have a few hundred bytes.

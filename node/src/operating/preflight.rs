@@ -25,6 +25,8 @@ use super::summary::{self, Summary};
 
 /// Timeout for a version that was published on another controller to reach this controller.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(20);
+/// A longer wait for a version is explained.
+const ARRIVAL_NOTICE: Duration = Duration::from_secs(2);
 const ARRIVAL_POLL: Duration = Duration::from_millis(100);
 /// Maximum number of breaking changes printed.
 const SHOWN_MAX: usize = 5;
@@ -112,19 +114,16 @@ pub(super) async fn check(
     let history = format!("`cairn history {} {}`", baseline.version, target.version);
     let rules_only = downloads.rules_only;
     let wait = if is_guarded { ARRIVAL_TIMEOUT } else { Duration::ZERO };
-    let downloaded =
-        tokio::try_join!(downloads.get(&baseline), download_with_retry(downloads, target, wait),);
+    let downloaded = tokio::try_join!(
+        async { downloads.get(&baseline).await.map_err(|failure| (&baseline, failure)) },
+        async {
+            download_with_retry(downloads, target, wait).await.map_err(|failure| (target, failure))
+        },
+    );
     let (old, new) = match downloaded {
         Ok(both) => both,
-        Err(failure) if is_guarded => {
-            let message = format!(
-                "cannot check {} for breaking changes: {}",
-                target.version, failure.message
-            );
-            return Err(Failure::new(failure.exit, message)
-                .hint(format!("nothing was changed; {ALLOW_HINT}")));
-        }
-        Err(failure) => {
+        Err((failed, failure)) if is_guarded => return Err(unchecked(target, failed, &failure)),
+        Err((_, failure)) => {
             output::note(&format!(
                 "warning: cannot compare the versions: {}",
                 sanitize(&failure.message)
@@ -173,6 +172,20 @@ pub(super) async fn check(
     Ok(summary)
 }
 
+/// Explains why `target` is not released, after the download of `failed`, which is the target or its baseline.
+fn unchecked(target: &BundleRef, failed: &BundleRef, failure: &Failure) -> Failure {
+    let version = &target.version;
+    // A client without access fails on the baseline first, so this is the agent's `unknown-version`.
+    if failed.digest == target.digest && failure.exit == Exit::Usage {
+        return Failure::usage(format!("no node has supplied the content of {version}")).hint(
+            "nothing was changed; publish it again from the same source, with the same --version \
+             and --revision",
+        );
+    }
+    let message = format!("cannot check {version} for breaking changes: {}", failure.message);
+    Failure::new(failure.exit, message).hint(format!("nothing was changed; {ALLOW_HINT}"))
+}
+
 /// Returns the canaries' version and its heading, if `target` replaces it. A failure is only a warning.
 async fn download_canaries(
     downloads: &Downloads<'_>,
@@ -194,11 +207,38 @@ async fn download_with_retry(
     version: &BundleRef,
     timeout: Duration,
 ) -> Result<Contents, Failure> {
-    let deadline = Instant::now() + timeout;
+    let (started, mut has_explained) = (Instant::now(), false);
     loop {
         match downloads.get(version).await {
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(ARRIVAL_POLL).await,
+            Err(_) if started.elapsed() < timeout => tokio::time::sleep(ARRIVAL_POLL).await,
             result => return result,
+        }
+        if started.elapsed() >= ARRIVAL_NOTICE && !std::mem::replace(&mut has_explained, true) {
+            let (seconds, version) = (timeout.as_secs(), sanitize(&version.version));
+            output::note(&format!("waiting up to {seconds} s for the content of {version}"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_target_without_content_must_be_published_again() {
+        let [old, new] = ["1.4.2", "1.4.3"].map(|version| BundleRef {
+            digest: cairn_merkle::Digest::of(version.as_bytes()),
+            version: version.to_owned(),
+            envelope_bytes: 1,
+        });
+        for (failed, exit, is_lost) in [
+            (&new, Exit::Usage, true),
+            (&old, Exit::Usage, false),
+            (&new, Exit::Unreachable, false),
+        ] {
+            let text = unchecked(&new, failed, &Failure::new(exit, "refused")).to_text();
+            assert_eq!(text.contains("publish it again"), is_lost, "{text}");
+            assert_eq!(text.contains("--allow-breaking"), !is_lost, "{text}");
         }
     }
 }

@@ -71,12 +71,11 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&stored)?,
         Format::Table => output::line(&format!(
-            "{} {} is {} on {}{} ({} bytes, {})",
+            "{} {} is {} on {} ({} bytes, {})",
             if stored.already { "already published:" } else { "published" },
             format_args!("{} {}", stored.ruleset, stored.version),
             stored.digest,
             stored.node,
-            if stored.already { ", nothing changed" } else { "" },
             manifest.total_bytes(),
             duration::show(started.elapsed())
         )),
@@ -145,15 +144,19 @@ type Content = (Manifest, BTreeMap<Digest, Vec<u8>>);
 /// Maximum number of loot tables that agents of the initial 0.1.0 build accept.
 const LEGACY_TABLES_MAX: usize = 4_096;
 
+/// A warning that concerns only agents and SDKs before release 0.`minor`.
+pub(super) struct CompatibilityWarning {
+    minor: u32,
+    text: String,
+}
+
 /// Keeps a [`compatibility_warning`] if a channel of the rule set may have such agents or SDKs, or cannot be read.
 pub(super) async fn concerning(
     client: &Client,
     ruleset: &str,
-    warning: Option<String>,
+    warning: Option<CompatibilityWarning>,
 ) -> Option<String> {
-    let warning = warning?;
-    // Releases before 0.5 cannot be told apart.
-    let minor = if warning == super::preflight::TARGETING { 6 } else { 5 };
+    let CompatibilityWarning { minor, text: warning } = warning?;
     let Ok(status) = client.read::<Status>("/v1/status").await else { return Some(warning) };
     let mut names = status.fleet_channels();
     names.retain(|name| name.split_once('/').is_some_and(|(own, _)| own == ruleset));
@@ -170,10 +173,16 @@ pub(super) async fn concerning(
 pub(super) fn compatibility_warning(
     manifest: &Manifest,
     blobs: &BTreeMap<Digest, Vec<u8>>,
-) -> Option<String> {
+) -> Option<CompatibilityWarning> {
     if cairn_ruleset::content::chunk::has_targeting(manifest) {
-        return Some(super::preflight::TARGETING.to_owned());
+        let text = super::preflight::TARGETING.to_owned();
+        return Some(CompatibilityWarning { minor: 6, text });
     }
+    // Releases before 0.5 cannot be told apart.
+    segment_warning(manifest, blobs).map(|text| CompatibilityWarning { minor: 5, text })
+}
+
+fn segment_warning(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<String> {
     let of_kind = |kind| {
         let entry = manifest.fragments.iter().find(|entry| entry.kind == kind);
         entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[][..], Vec::as_slice)
@@ -273,7 +282,7 @@ mod tests {
         let compiled = compile::check_sources(sources);
         let program = compiled.program.unwrap_or_else(|| panic!("{:?}", compiled.diagnostics));
         let built = compile::bundle(&program, "1.0.0", "").unwrap();
-        compatibility_warning(&built.manifest, &built.blobs)
+        compatibility_warning(&built.manifest, &built.blobs).map(|warning| warning.text)
     }
 
     #[test]

@@ -60,9 +60,14 @@ async fn content_travels_compressed_and_an_edit_costs_one_chunk() -> Result<()> 
     catalog.edit(0);
     catalog.write("hunt", "1.0.1", &cluster.path("other"))?;
     cluster.cli(0)?.exits(exit::CONFLICT, "publish other").await?;
-    let blobs = Upload::decode(&std::fs::read(cluster.path("1.0.1"))?)?.blobs;
+    let Upload { envelope, blobs, .. } = Upload::decode(&std::fs::read(cluster.path("1.0.1"))?)?;
     let (largest, _) = blobs.iter().max_by_key(|(_, bytes)| bytes.len()).context("no fragment")?;
-    std::fs::write(cluster.path(format!("node-0/fragments/{largest}")), "damaged")?;
+    let chunk = cluster.path(format!("node-0/fragments/{largest}"));
+    std::fs::remove_file(&chunk)?;
+    let download = format!("/v1/bundle?digest={}", envelope.digest());
+    let refusal = http::send(cluster.api(0)?, "GET", &download, &[], "").await?.body;
+    assert_contains(&String::from_utf8_lossy(&refusal), &["unknown-version", "is missing"])?;
+    std::fs::write(chunk, "damaged")?;
     assert_contains(&cluster.cli(0)?.ok("publish 1.0.1").await?, &["already published"])?;
     assert_content(&cluster, 0, "1.0.1").await?;
     // The swap file of the event log's indexes is unlinked, so it is not listed.
