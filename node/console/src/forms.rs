@@ -76,6 +76,10 @@ impl Form<'_> {
         let Channel { version, rollout, .. } = self.current;
         let (nodes, live) =
             (grouped(self.view.fleet.nodes), version.as_deref().unwrap_or("nothing"));
+        let (everyone, serving) = match self.view.fleet.nodes {
+            1 => ("the only node".to_owned(), "1 node serves".to_owned()),
+            _ => (format!("all {nodes} nodes"), format!("{nodes} nodes serve")),
+        };
         let next =
             rollout.as_ref().and_then(|rollout| rollout.steps.get(usize::from(rollout.step)));
         match self.action {
@@ -89,7 +93,7 @@ impl Form<'_> {
             Action::Release => (
                 format!("Roll out {}", self.field("version")),
                 format!(
-                    "{nodes} nodes serve this channel; {live} is {}.",
+                    "{serving} this channel; {live} is {}.",
                     if rollout.is_some() { "being rolled out" } else { "live" }
                 ),
             ),
@@ -102,9 +106,7 @@ impl Form<'_> {
                         )
                     }
                     None => {
-                        format!(
-                            "{live} goes live on all {nodes} nodes, which completes the rollout."
-                        )
+                        format!("{live} goes live on {everyone}, which completes the rollout.")
                     }
                 },
             ),
@@ -119,20 +121,20 @@ impl Form<'_> {
             Action::Kill if self.field("rule").starts_with(KILL_PREFIX) => (
                 "Disable overrides".to_owned(),
                 format!(
-                    "The parameter's overrides by time or player are disabled on all {nodes} nodes, \
+                    "The parameter's overrides by time or player are disabled on {everyone}, \
                      in this version and in later ones. Its default and its values by zone or shard apply."
                 ),
             ),
             Action::Kill => (
                 "Disable a rule".to_owned(),
                 format!(
-                    "The rule is disabled on all {nodes} nodes, in this version and in later \
+                    "The rule is disabled on {everyone}, in this version and in later \
                      ones. Other rules are not affected."
                 ),
             ),
             Action::Unkill => (
                 format!("Enable {}", self.field("rule")),
-                format!("It is enabled again on all {nodes} nodes."),
+                format!("It is enabled again on {everyone}."),
             ),
             Action::Freeze => (
                 "Freeze".to_owned(),

@@ -55,10 +55,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     let status: Status = client.read("/v1/status").await?;
     if !status.controller {
-        output::note(&format!(
-            "this agent shows only what it has received; controllers have the whole history: {}",
-            sanitize(&status.controllers().join(", "))
-        ));
+        output::note(&sanitize(&partial_notice(&status.controllers())));
     }
     let more = history.generations.len().saturating_sub(args.limit);
     history.generations.truncate(args.limit);
@@ -77,6 +74,14 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
     }
     Ok(Exit::Ok)
+}
+
+fn partial_notice(live_controllers: &[String]) -> String {
+    let notice = "this agent shows only what it has received; controllers have the whole history";
+    match live_controllers {
+        [] => format!("{notice}, but none is live"),
+        all => format!("{notice}: {}", all.join(", ")),
+    }
 }
 
 /// Looks up a version by name in the history, and then among the published versions.
@@ -126,4 +131,15 @@ fn show(history: &History) -> String {
         ],
         &rows,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_names_the_live_controllers_or_says_that_there_is_none() {
+        assert!(partial_notice(&["a".into(), "b".into()]).ends_with("history: a, b"));
+        assert!(partial_notice(&[]).ends_with("history, but none is live"));
+    }
 }

@@ -91,8 +91,7 @@ pub(crate) fn channel(replica: &Replica, rollouts: &Rollouts, channel: &str) -> 
         let fix = "sign it again with a valid key: `cairn rollout VERSION` or `cairn rollback`";
         return Some(on_channel(channel, BlockerKind::RevokedRecord, &cause, fix));
     }
-    let fix =
-        "`cairn rollout status` lists its nodes; `cairn rollout promote` or `abort` ends the wait";
+    let fix = "remove the cause, which `cairn rollout status` shows, and it continues; or end the wait with `cairn rollout promote` or `abort`";
     Some(on_channel(channel, BlockerKind::RolloutStalled, &rollouts.stall_reason(directive)?, fix))
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_gossip::rollout::RolloutAction;
 use cairn_gossip::{Directive, NodeId, Replica, Time};
 use cairn_types::channels::Progress;
-use cairn_types::duration::show;
+use cairn_types::duration::format_exact;
 
 use super::assessment::{Stage, at_stage, is_served, replacement};
 use super::clock::deadline;
@@ -264,7 +264,7 @@ impl Rollouts {
                 Outcome::Hold(_) | Outcome::Pass => ", but no leader advances it",
                 Outcome::Fail(_) => ", but no leader rolls it back",
             };
-            let (version, deadline) = (&directive.target.version, show(deadline(rollout)));
+            let (version, deadline) = (&directive.target.version, format_exact(deadline(rollout)));
             format!("the rollout of {version} is stalled at {step}, past its deadline of {deadline}: {}{unmoved}", tracked.verdict.reason)
         })
     }

@@ -37,7 +37,7 @@ pub(super) fn run(servers: &[Server]) -> Vec<Check> {
 fn check_instance(Instance { name, directory, .. }: &Instance, channel: &str) -> Check {
     let path = directory.display();
     match rustix::fs::access(directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) {
-        Ok(()) => Check::ok(CHECK, format!("{name}: {path} follows {channel}")),
+        Ok(()) => Check::ok(CHECK, format!("{name}: {path} is writable, for {channel}")),
         Err(error) if error.kind() == ErrorKind::NotFound => {
             Check::skipped(CHECK, format!("{name}: {path} does not exist yet"))
         }

@@ -7,7 +7,7 @@ use cairn_types::channels::Channel;
 use cairn_types::durability::Durability;
 use cairn_types::health::{Code, Finding, Severity, by_cause};
 use cairn_types::status::{ChannelStatus, CoordinatorStatus, LogStatus, MemberStatus, Status};
-use cairn_types::text::name_list;
+use cairn_types::text::{name_list, plural};
 
 use super::Check;
 
@@ -120,7 +120,7 @@ fn clock(members: &[MemberStatus]) -> Check {
     };
     let seconds = median.unsigned_abs().div_ceil(1_000);
     if median.unsigned_abs() <= SKEW_MS_MAX.unsigned_abs() {
-        return Check::ok(CHECK, format!("agrees with {} peers", ahead.len()));
+        return Check::ok(CHECK, format!("agrees with {}", plural(ahead.len(), "peer")));
     }
     let direction = if median > 0 { "behind" } else { "ahead of" };
     Check::finding(
@@ -214,6 +214,10 @@ mod tests {
             run(status, &[]).0.into_iter().filter(Check::is_finding).collect()
         };
         assert_eq!(findings(&status), []);
+        assert_eq!(
+            clock(&status.members[..1]),
+            Check::ok("clock", "agrees with 1 peer".to_owned())
+        );
         status.members[0].clock_ahead_ms = Some(-7_500);
         assert!(format!("{:?}", findings(&status)).contains("8 s ahead of the peers'"));
         // An agent of release 0.6.

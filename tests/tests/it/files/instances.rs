@@ -102,7 +102,10 @@ async fn drift_is_reported_until_the_server_has_reloaded() -> Result<()> {
     assert_contains(&status, &[drift, "config/motd"])?;
     ensure!(!status.contains("bans.txt"), "{status}");
     let doctor = "doctor --state node-1 --trust keys --embedded --instances instances.toml";
-    assert_contains(&cluster.cli(1)?.exits(exit::FINDINGS, doctor).await?, &[drift])?;
+    assert_contains(
+        &cluster.cli(1)?.exits(exit::FINDINGS, doctor).await?,
+        &[drift, "lobby is writable"],
+    )?;
 
     cluster.restart_host().await?;
     cluster.assert_calls(1, "reload")?;
