@@ -301,6 +301,14 @@ fn report_with_zones_of_games() {
 }
 
 #[test]
+fn report_of_a_sidecar_that_was_cut_off() {
+    let mut report = Report { level: 7, ..Report::default() };
+    report.sidecar.was_cut_off = true;
+    let bytes = golden("report-cut-off.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
 fn report_with_codes_of_troubles() {
     use Trouble::{CrashLoop, Gone, Hung, ProbeFailing, Signal};
     let kinds = [[ProbeFailing, Signal], [CrashLoop, Hung], [ProbeFailing, Gone]];

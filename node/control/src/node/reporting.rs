@@ -19,7 +19,7 @@ use crate::report::{
     Challenge, ChannelReport, ControllerReport, LEVEL, LEVEL_EXTENDED, LEVEL_SERVERS, LeaderReport,
     Report, SidecarReport, report_interval,
 };
-use crate::timing::{DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
+use crate::timing::{DETECTION_TIME, DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
 
 /// Maximum length of a node's name in its report.
 const NAME_CHARS_MAX: usize = 64;
@@ -85,6 +85,9 @@ impl Control {
         });
         let stopped =
             self.monitors.iter().filter(|_| facts.leaving && replica.config().is_ephemeral);
+        let is_cut_off = replica.config().is_ephemeral
+            && replica.others_count() == 0
+            && self.startup.waited(now) >= DETECTION_TIME;
         let report = Report {
             deviations: deviations.collect(),
             secrets: host.secrets(),
@@ -151,6 +154,7 @@ impl Control {
             },
             sidecar: SidecarReport {
                 last_runs: stopped.filter_map(|(name, one)| one.last_run(name)).collect(),
+                was_cut_off: self.own.sidecar.was_cut_off || is_cut_off,
             },
             unreadable: Vec::new(),
         };

@@ -41,6 +41,8 @@ pub(crate) struct LeaderReport {
 pub(crate) struct SidecarReport {
     /// Set while the sidecar is stopping.
     pub(crate) last_runs: Vec<LastRun>,
+    /// Whether it has been without any other member, well after its start.
+    pub(crate) was_cut_off: bool,
 }
 
 /// A watcher's view of the coordinator's state.

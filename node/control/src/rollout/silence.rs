@@ -252,12 +252,13 @@ fn before(time: Time, period: Duration) -> Time {
     Time::ZERO.plus(time.since(Time::ZERO).saturating_sub(period))
 }
 
-/// Returns whether a sidecar has just joined, although its game has run for a while.
+/// Returns whether a sidecar has just joined, although it has run for a while: alone, and so without rules for
+/// its game, or among other nodes that were cut off.
 fn has_run_unseen(member: &Member, now: Time) -> bool {
     let mut games = member.report.iter().flat_map(|report| &report.games);
-    member.is_ephemeral
-        && now.since(member.known_since) <= JOIN_TIME
-        && games.any(|one| member.game_time(&one.channel) >= DETECTION_TIME)
+    let has_played = games.any(|one| member.game_time(&one.channel) >= DETECTION_TIME);
+    let was_alone = member.report.as_ref().is_some_and(|report| report.sidecar.was_cut_off);
+    member.is_ephemeral && now.since(member.known_since) <= JOIN_TIME && (was_alone || has_played)
 }
 
 fn is_back(node: &NodeId, view: &View<'_>) -> bool {
@@ -294,6 +295,22 @@ impl Lost {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fleet::Fleet;
+    use crate::report::Report;
+
+    #[test]
+    fn a_sidecar_without_a_game_joins_late_only_if_it_was_cut_off() {
+        for (was_cut_off, now_ms, expected) in
+            [(true, 1_000, true), (false, 1_000, false), (true, 9_000, false)]
+        {
+            let mut report = Report { addr: "pod:7601".into(), ..Report::default() };
+            report.sidecar.was_cut_off = was_cut_off;
+            let fleet = Fleet::of_live([(NodeId([1; 16]), report, true)].into_iter());
+            let is_late =
+                fleet.live().any(|member| has_run_unseen(member, Time::from_millis(now_ms)));
+            assert_eq!(is_late, expected, "{was_cut_off} at {now_ms} ms");
+        }
+    }
 
     #[test]
     fn late_joins_excuse_one_outage_of_each_step() {
