@@ -78,10 +78,12 @@ pub(crate) fn check(record: &Record, now: Duration, coverage: &mut Coverage) -> 
         }
         let served = run.uses.first().map(|(at, _)| *at).or(run.ended.map(|(at, _)| at));
         let until = served.unwrap_or(now);
-        let touches = |fault| {
-            (0..record.layout.controllers())
-                .chain([run.place.host])
-                .any(|host| record.touches(fault, host))
+        let touches = |fault: &Fault| {
+            let own = run.place.host;
+            // A new pod knows only its seed, so a path through other nodes does not help it.
+            let lacks_seed = record.layout.is_pod(own) && fault.loss(own, 0) > 0;
+            let mut needed = (0..record.layout.controllers()).chain([own]);
+            lacks_seed || needed.any(|host| record.touches(fault, host))
         };
         if until > run.started + RECOVERY + record.transfer_time
             && !record.faults_in(until.saturating_sub(REJOIN), until).any(touches)

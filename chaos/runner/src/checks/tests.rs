@@ -150,6 +150,7 @@ fn every_limit_is_in_its_section_of_the_guarantees() {
 fn success_holds_for_every_game_that_was_not_rightly_listed() {
     let half = || fleet().uses(1, 101, NEW);
     let cut_off = || half().fault("isolate", 2, 90, 200);
+    let unserved = || fleet().game(1, |run| run.uses.clear());
     for (record, expected) in [
         (half().uses(2, 131, NEW).release(0, &[]), ""),
         (half().release(0, &[]), "C1.wrong_value"),
@@ -172,7 +173,10 @@ fn success_holds_for_every_game_that_was_not_rightly_listed() {
             fleet().crash(1, 50).command(Intent::Back { from: 1, break_glass: false }, 5, |_| {}),
             "requests",
         ),
-        (fleet().game(1, |run| run.uses.clear()), "requests"),
+        (unserved(), "requests"),
+        (unserved().partition([&[0, 2], &[1, 2]]), "requests"),
+        (unserved().in_pods().partition([&[0, 2], &[1, 2]]), ""),
+        (unserved().in_pods().partition([&[0, 1], &[1, 2]]), "requests"),
         (fleet().game(1, |run| run.uses.clear()).fault("isolate", 1, 0, 190), ""),
         (fleet().command(Intent::Switch { is_disabled: true }, 0, |_| {}), "C1.wrong_value"),
         (fleet().game(1, |run| run.ended = Some((s(5), Ending::Died))), "requests"),
