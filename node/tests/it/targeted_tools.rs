@@ -114,6 +114,17 @@ fn plan_reports_every_change_of_targeting() {
 }
 
 #[test]
+fn plan_against_a_bundle_does_not_read_the_system_clock() {
+    let old = RULES.replace("during = night", "").replace("2027-01-08T21", "2020-01-08T21");
+    let new = old.replace("level = 1", "level = 2");
+    let dir = files::folder(&[("old/a.rules.hcl", &old), ("new/a.rules.hcl", &new)]);
+    let cli = cairn().dir(dir.path());
+    cli.run("build old --version 1.0.0 --out old.bundle").exits(0);
+    let plan = cli.run("plan old.bundle new --at 2019-01-01").exits(3);
+    plan.prints(&["~ rule badge", "1 rule or condition decides differently"]);
+}
+
+#[test]
 fn odds_limit_applies_within_a_small_audience_at_a_later_date() {
     let plan = ["plan old new --at 2027-01-01 --max-odds-change 3x"];
     run(&RULES.replace("value    = 2", "value = 4"), &plan).exits(0);

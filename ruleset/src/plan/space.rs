@@ -176,7 +176,8 @@ impl Space {
                 add(Role::Timer, &timer.name, slots, Some(flag), None);
             }
         }
-        let instant = Slot { ty: Type::Instant, min: 0, max: INSTANT_MAX };
+        // To the SDK, which runs a version without sources, the time 0 stands for the system clock.
+        let instant = Slot { ty: Type::Instant, min: 1, max: INSTANT_MAX };
         let any = Slot { ty: Type::Int, min: i64::MIN, max: i64::MAX };
         add(Role::Now, "now", (None, None), None, Some(instant));
         add(Role::Seed, "seed", (None, None), None, Some(any));
@@ -240,7 +241,7 @@ impl Space {
         let (mut now, mut seed, mut player) = (0, 0, 0);
         for (input, value) in self.inputs.iter().zip(point) {
             match input.role {
-                Role::Now => now = *value,
+                Role::Now => now = (*value).max(input.min),
                 Role::Seed => seed = *value as u64,
                 Role::Player => player = *value as u64,
                 Role::Field | Role::Counter | Role::Timer => {
