@@ -105,7 +105,10 @@ fn shown(comparison: &Comparison) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for change in &comparison.plan().changes {
         let name = change.title().1;
-        for detail in change.details.iter().filter(|one| one.old != one.new) {
+        // The players who join or leave an audience are details without values.
+        let details =
+            change.details.iter().filter(|one| one.old != one.new || change.is_audience());
+        for detail in details {
             let entry = detail.what.split(' ').next().unwrap();
             names.insert(if name == "chest" { format!("chest.{entry}") } else { name.to_owned() });
         }
