@@ -220,7 +220,10 @@ async fn fleets_behind_nat_and_with_lost_canaries_pass() -> Result<()> {
     };
     tokio::try_join!(
         check(include_str!("../../../chaos/scenarios/clones-behind-nat.toml")),
-        check(include_str!("../../../chaos/scenarios/drained-canary.toml")),
+        async {
+            check(include_str!("../../../chaos/scenarios/drained-canary.toml")).await?;
+            check(include_str!("../../../chaos/scenarios/drained-at-start.toml")).await
+        },
         check(include_str!("../../../chaos/scenarios/site-outage.toml")),
     )?;
     check(include_str!("../../../chaos/scenarios/many-behind-nat.toml")).await

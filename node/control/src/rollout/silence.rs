@@ -105,8 +105,11 @@ impl LateJoins {
 }
 
 /// Returns whether a canary had games, and all of them had ended in order at its last report.
-fn is_drained(part: &Participation) -> bool {
-    let had_games = part.measured.canary.game_ms > 0 || part.measured.baseline.game_ms > 0;
+fn is_drained(member: &Member, part: &Participation) -> bool {
+    // The games may have ended before the rollout has measured them.
+    let had_games = part.measured.canary.game_ms > 0
+        || part.measured.baseline.game_ms > 0
+        || !member.game_time(&part.channel).is_zero();
     had_games && part.servers.count == 0 && part.servers.holds.is_empty()
 }
 
@@ -176,7 +179,8 @@ impl Silence {
             return false;
         };
         let drained_count = if self.drained.0 == step.index { self.drained.1 } else { 0 };
-        let is_left_out = is_drained(part) && drained_count < (step.canaries_count / 10).max(1);
+        let is_left_out =
+            is_drained(member, part) && drained_count < (step.canaries_count / 10).max(1);
         self.drained = (step.index, drained_count + usize::from(is_left_out));
         let canary = Canary {
             name: member.name(),
