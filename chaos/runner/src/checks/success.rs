@@ -81,7 +81,7 @@ pub(crate) fn check(record: &Record, now: Duration, coverage: &mut Coverage) -> 
         let touches = |fault: &Fault| {
             let own = run.place.host;
             // A new pod knows only its seed, so a path through other nodes does not help it.
-            let lacks_seed = record.layout.is_pod(own) && fault.loss(own, 0) > 0;
+            let lacks_seed = record.layout.is_pod(own) && fault.loss(own, 0) == 100;
             let mut needed = (0..record.layout.controllers()).chain([own]);
             lacks_seed || needed.any(|host| record.touches(fault, host))
         };
