@@ -16,6 +16,7 @@ use tokio::sync::Mutex;
 
 use crate::command::{self, CommandError, Environment};
 use crate::config::{Identity, Server};
+use crate::drift::Drift;
 use crate::output::{self, Log};
 use crate::render::{Rendered, missing_secrets, render};
 use crate::renderings;
@@ -311,14 +312,22 @@ impl Deployer {
     }
 
     /// Describes the drift of the live files, and bounds the hooks' logs.
-    pub async fn scan(&self) -> Option<String> {
+    pub async fn scan(&self) -> Option<Drift> {
         let drift = self.blocking(|_, State { site, live, .. }| {
             site.home().iter().for_each(output::trim_all);
             let error = live.as_ref().and_then(|live| live.error.as_ref());
-            let error = error.map(|error| format!("an earlier rendering is in use: {error}"));
-            Ok(error.into_iter().chain(site.drift()).reduce(|all, one| format!("{all}; {one}")))
+            let error = error.map(|error| Drift {
+                text: format!("an earlier rendering is in use: {error}"),
+                has_edits: false,
+            });
+            let all = error.into_iter().chain(site.drift());
+            Ok(all.reduce(|error, files| Drift {
+                text: format!("{}; {}", error.text, files.text),
+                ..files
+            }))
         });
-        Some(self.server.label(drift.await.ok()??))
+        let drift = drift.await.ok()??;
+        Some(Drift { text: self.server.label(drift.text), ..drift })
     }
 
     /// Makes the next install render and restore the files again, and reload a server that may differ from them.

@@ -13,6 +13,14 @@ const NAMED_MAX: usize = 3;
 /// A file's inode number and status change time, in seconds.
 type Stamp = (u64, i64);
 
+/// The differences between a server's files and the installed version.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Drift {
+    pub text: String,
+    /// Whether the server may run other contents than the version's.
+    pub has_edits: bool,
+}
+
 pub(crate) struct Scanner {
     /// The entries as installed. The manifest on disk may be lost together with the files.
     files: BTreeMap<String, Entry>,
@@ -41,7 +49,8 @@ impl Scanner {
         rewritten: &Patterns,
         loaded: &Loaded,
         time_ms: u64,
-    ) -> Option<String> {
+    ) -> Option<Drift> {
+        let mut has_edits = false;
         let is_public = root.dir.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
         let mut findings = self.files.iter().filter_map(|(path, entry)| {
             let found = self.cache.inspect(root, path, time_ms);
@@ -50,6 +59,7 @@ impl Scanner {
                 && (is_public || !is_rewritten)
                 && self.secret.contains(path);
             let drift = entry.drift(found, is_rewritten);
+            has_edits |= drift.or(loaded.drift(path)).is_some();
             let is_closed = found.digest() == entry.desired
                 && entry.adopted.is_none()
                 && root.excludes_owner(path);
@@ -60,10 +70,11 @@ impl Scanner {
             Some(format!("{path} {drift}"))
         });
         let named = findings.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
-        match findings.count() {
-            0 => Some(named).filter(|named| !named.is_empty()),
-            more => Some(format!("{named}, and {more} more")),
-        }
+        let text = match findings.count() {
+            0 => Some(named).filter(|named| !named.is_empty())?,
+            more => format!("{named}, and {more} more"),
+        };
+        Some(Drift { text, has_edits })
     }
 }
 

@@ -26,7 +26,7 @@ use cairn_types::clock::wall_ms;
 
 use crate::access::Access;
 use crate::config::{Layout, SECRETS_MARKER, Server};
-use crate::drift::Scanner;
+use crate::drift::{Drift, Scanner};
 use crate::install::Install;
 use crate::root::{Result, Root, kind, warn};
 use crate::tree::{Tree, make_dirs, parents, remove};
@@ -389,14 +389,16 @@ impl Site {
     }
 
     /// Describes the differences between the live files and the installed version.
-    pub(crate) fn drift(&mut self) -> Option<String> {
+    pub(crate) fn drift(&mut self) -> Option<Drift> {
         let scanner = self.scanner.as_mut().filter(|scanner| !scanner.is_empty())?;
         let folder = self.home.join(if self.versions.is_some() { "current" } else { "" });
         match Root::open(&folder) {
             Ok(root) => {
                 scanner.scan(&root, &self.server.rewritten, &self.manifest.loaded, wall_ms())
             }
-            Err(error) => Some(cairn_types::text::with_sources(&error)),
+            Err(error) => {
+                Some(Drift { text: cairn_types::text::with_sources(&error), has_edits: true })
+            }
         }
     }
 }

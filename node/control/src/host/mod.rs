@@ -34,6 +34,11 @@ pub trait Host {
         None
     }
 
+    /// Returns whether that drift concerns the files' contents, so that a server may not run the version.
+    fn has_edits(&self, _channel: &str) -> bool {
+        false
+    }
+
     /// Returns the first gate that the version being served on a channel fails.
     fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection>;
 

@@ -23,6 +23,7 @@ pub(super) struct Participant {
     /// The reason why time on this node is no bake time.
     pub(super) lacks_evidence: Option<&'static str>,
     pub(super) has_servers: bool,
+    pub(super) has_drift: bool,
     /// The current step added the node.
     pub(super) is_new: bool,
     pub(super) stage: Stage,
@@ -275,6 +276,7 @@ pub(super) mod tests {
             confirmed: None,
             hold: None,
             lacks_evidence: None,
+            has_drift: false,
             has_servers: false,
             is_new: false,
             stage: stage.clone(),

@@ -4,12 +4,14 @@
 //! reports its participation before it activates, so it counts even if the new version crashes it at once.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cairn_core::{Agent, StageFault};
 use cairn_games::{Lengths, Measurements, Observation, Servers, Tally};
 use cairn_gossip::{Directive, Rollout, Time};
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
+use super::edits::Edits;
 use super::{Identity, identity};
 use crate::fleet::Fleet;
 use crate::host::Host;
@@ -38,6 +40,7 @@ struct LocalState {
     step: Option<(u8, u64)>,
     canary: Tally,
     baseline: Tally,
+    edits: Edits,
     /// The current challenges, and when each was first seen.
     challenges: BTreeMap<u64, Time>,
     reported: Measurements,
@@ -78,7 +81,14 @@ impl Gatekeeper {
         let version = host.serving(channel).map(|one| one.digest);
         let is_canary = added_by.is_some() && version == Some(directive.target.digest);
 
-        let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| is_canary);
+        if is_canary {
+            part.edits.observe_target(host.has_edits(channel), now);
+        } else if version == Some(rollout.baseline.digest) {
+            part.edits.observe_baseline(host.has_edits(channel));
+        }
+        let bake = Duration::from_millis(rollout.bake_ms.into());
+        let may_confirm = is_canary && part.edits.allow_confirmation(bake, now);
+        let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| may_confirm);
         let is_final = part.confirm(challenges, rollout, games, now) || is_leaving;
         let is_due = is_final
             || part.refreshed_at.is_none_or(|at| now.since(at) >= report_interval(core.replica()));

@@ -312,6 +312,10 @@ impl Roster {
             hold: None,
             lacks_evidence: None,
             has_servers: false,
+            has_drift: report
+                .iter()
+                .flat_map(|report| &report.deviations)
+                .any(|one| one.channel == directive.channel && one.drift.is_some()),
             is_new: report
                 .and_then(|report| report.rollout(&directive.channel))
                 .is_some_and(|part| part.added_by == Some(step.index)),

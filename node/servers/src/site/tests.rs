@@ -118,11 +118,14 @@ fn edits_are_drift_until_the_server_reloads() {
     host.edit("c.ini", "rewritten");
     fs::remove_file(host.path("b")).unwrap();
     assert_eq!(host.deploy(files, false), "");
-    assert_eq!(host.site.drift().unwrap(), "a is modified, b is missing");
+    let edited = Drift { text: "a is modified, b is missing".into(), has_edits: true };
+    assert_eq!(host.site.drift(), Some(edited));
     for _ in 0..2 {
         host.restart();
         assert_eq!(host.deploy(files, false), "");
-        assert!(host.site.drift().unwrap().starts_with("a was restored, but the server has not"));
+        assert!(
+            host.site.drift().unwrap().text.starts_with("a was restored, but the server has not")
+        );
         host.expect("a=1 b=1 c.ini=rewritten", "a=edit");
     }
     for changed in ["a b", ""] {
@@ -250,7 +253,7 @@ fn unchanged_file_behind_a_link_does_not_block_a_rollback() {
     remove(&host.path("maps")).unwrap();
     symlink("../outside", host.path("maps")).unwrap();
     assert_eq!(host.deploy("a=1 maps/x=1", true), "a");
-    assert_eq!(host.site.drift().unwrap(), "maps/x is missing");
+    assert_eq!(host.site.drift().unwrap().text, "maps/x is missing");
 }
 
 #[test]
@@ -296,7 +299,8 @@ fn secrets_are_not_world_readable() {
         [0o775, 0o664, 0o660, 0o700, 0o600]
     );
     fs::set_permissions(host.path("rcon.ini"), fs::Permissions::from_mode(0o644)).unwrap();
-    assert_eq!(host.site.drift().unwrap(), "rcon.ini has a secret and is world-readable");
+    let text = "rcon.ini has a secret and is world-readable".into();
+    assert_eq!(host.site.drift(), Some(Drift { text, has_edits: false }));
 }
 
 #[test]
@@ -324,7 +328,7 @@ fn exposed_secret_in_a_private_directory_is_drift_unless_the_server_rewrites_it(
     for (path, mode) in [("", 0o770), ("a", 0o644), ("b.ini", 0o644)] {
         fs::set_permissions(host.path(path), fs::Permissions::from_mode(mode)).unwrap();
     }
-    assert_eq!(host.site.drift().unwrap(), "a has a secret and is world-readable");
+    assert_eq!(host.site.drift().unwrap().text, "a has a secret and is world-readable");
 }
 
 #[test]
@@ -332,5 +336,5 @@ fn lost_directory_stays_drift_when_a_candidate_is_staged() {
     let mut host = Host::with("a=1");
     remove(&host.site.home).unwrap();
     host.site.stage(tree("a=2"), false).unwrap();
-    assert_eq!(host.site.drift().unwrap(), "a is missing");
+    assert_eq!(host.site.drift().unwrap().text, "a is missing");
 }

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use cairn_harness::slot;
 use notify::{RecursiveMode, Watcher as _};
 
-use super::files_containing;
+use super::{CANARY, files_containing};
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -125,6 +125,33 @@ async fn drift_is_reported_until_the_server_has_reloaded() -> Result<()> {
     cluster.assert_file("lobby/bans.txt", "cheater")?;
     assert_contains(&cluster.cli(0)?.stderr(2, "repair").await?, &["manages no files"])?;
     eventually(async || cluster.cli(0)?.ok("status --check").await.map(drop)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_edited_canary_holds_its_step_unless_the_baseline_was_edited_too() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    let settings = "reload = 'test ! -e ../edits || echo edited > motd'";
+    cluster.add_instances(&[("lobby", settings)]).await?;
+    for version in ["1.0.0", "2.0.0", "3.0.0", "4.0.0"] {
+        cluster.publish_config(version, &[("motd", version)]).await?;
+    }
+    cluster.release(PROD, "1.0.0").await?;
+    let cli = cluster.cli(0)?;
+
+    fs::write(cluster.path("edits"), "")?;
+    cli.ok(&format!("rollout 2.0.0 {CANARY}")).await?;
+    let hold = "files have drifted on node-1: run `cairn repair` there";
+    eventually(async || assert_contains(&cli.ok("rollout status").await?, &["step 1 of 2", hold]))
+        .await?;
+    fs::remove_file(cluster.path("edits"))?;
+    cluster.cli(1)?.ok("repair").await?;
+    cli.ok("rollout status --watch").await?;
+    cluster.assert_file("lobby/motd", "2.0.0")?;
+
+    fs::write(cluster.path("edits"), "")?;
+    cluster.release(PROD, "3.0.0").await?;
+    cli.ok(&format!("rollout 4.0.0 {CANARY} --watch")).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

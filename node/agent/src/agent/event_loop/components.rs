@@ -76,6 +76,10 @@ impl Host for Components {
         self.activator.files.drift(channel)
     }
 
+    fn has_edits(&self, channel: &str) -> bool {
+        self.activator.files.has_edits(channel)
+    }
+
     fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection> {
         let failed = self
             .live

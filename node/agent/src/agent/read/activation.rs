@@ -304,7 +304,7 @@ impl Activator {
 
     /// Runs the retries that are due.
     pub(crate) fn retry(&mut self, core: &Agent, kills: &Kills, fx: &mut Effects) {
-        self.files.poll(fx);
+        self.files.poll(core, fx);
         for (channel, generation, goal) in self.retries.take_due(fx.now()) {
             if !goal.is_current(core, &channel, generation) {
                 self.retries.clear_through(&channel, generation);

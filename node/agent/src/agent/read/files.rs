@@ -14,7 +14,7 @@ use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
-use cairn_servers::{Deployer, Deployment, Identity, Server};
+use cairn_servers::{Deployer, Deployment, Drift, Identity, Server};
 use cairn_store::StoreError;
 use cairn_types::repair::{Outcome, Repair};
 use cairn_types::status::{RELOAD_PENDING_CODE, is_reload_fault};
@@ -24,6 +24,8 @@ use crate::agent::interface::completion::{Completion, FilesDone};
 use crate::agent::interface::effects::Effects;
 
 const DRIFT_INTERVAL: Duration = Duration::from_secs(15);
+/// The interval during a staged rollout, in which edits withhold a canary's confirmation.
+const ROLLOUT_DRIFT_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Files {
@@ -53,9 +55,10 @@ struct Managed {
     changes: Changes,
     /// Dropping this kills the running reload.
     reload_guard: Option<oneshot::Sender<()>>,
-    drift: Option<String>,
+    drift: Option<Drift>,
     /// `None` while a scan runs.
     scan_due: Option<Time>,
+    scan_interval: Duration,
     /// The callers of `cairn repair` that wait for the next install.
     repair_requests: Vec<oneshot::Sender<Repair>>,
     /// Those whose install has begun.
@@ -117,8 +120,16 @@ impl Files {
     }
 
     pub(crate) fn drift(&self, channel: &str) -> Option<String> {
-        let all: Vec<_> = self.on_channel(channel).filter_map(|one| one.drift.as_deref()).collect();
+        let all: Vec<_> = self
+            .on_channel(channel)
+            .filter_map(|one| one.drift.as_ref())
+            .map(|drift| drift.text.as_str())
+            .collect();
         (!all.is_empty()).then(|| all.join("; "))
+    }
+
+    pub(crate) fn has_edits(&self, channel: &str) -> bool {
+        self.on_channel(channel).filter_map(|one| one.drift.as_ref()).any(|drift| drift.has_edits)
     }
 
     /// Supersedes a channel's previous candidate. Returns the work for the new one, unless it is live already.
@@ -162,6 +173,9 @@ impl Files {
             self.servers.values_mut().filter(|one| one.deployer.server().channel == channel)
         {
             (server.live, server.was_staged) = (Some(live.clone()), candidate.is_some());
+            // The version may begin a staged rollout.
+            server.scan_interval = ROLLOUT_DRIFT_INTERVAL;
+            server.scan_due = server.scan_due.min(Some(fx.now().plus(server.scan_interval)));
             let action = server.reloader.on_activated(record, is_rollback);
             server.perform(action, fx);
         }
@@ -215,12 +229,17 @@ impl Files {
     }
 
     /// Starts the retries and drift scans that are due.
-    pub(crate) fn poll(&mut self, fx: &mut Effects) {
+    pub(crate) fn poll(&mut self, core: &Agent, fx: &mut Effects) {
         for server in self.servers.values_mut() {
             let action = server.reloader.poll(fx.now());
             server.perform(action, fx);
             if server.scan_due.take_if(|due| *due <= fx.now()).is_some() {
                 let deployer = server.deployer.clone();
+                let directive = core.replica().directive(&deployer.server().channel);
+                server.scan_interval = match directive.is_some_and(|one| one.rollout.is_some()) {
+                    true => ROLLOUT_DRIFT_INTERVAL,
+                    false => DRIFT_INTERVAL,
+                };
                 server.spawn(fx, async move { FilesDone::Scanned(deployer.scan().await) });
             }
         }
@@ -246,6 +265,7 @@ impl Managed {
             reload_guard: None,
             drift: None,
             scan_due: Some(Time::ZERO),
+            scan_interval: DRIFT_INTERVAL,
             repair_requests: Vec::new(),
             repairs: Vec::new(),
             has_reloaded: false,
@@ -285,7 +305,10 @@ impl Managed {
             channel: server.channel.clone(),
             instance: server.instance().map(|instance| instance.name.clone()),
             outcome,
-            detail: fault.map(|fault| fault.detail.clone()).or(self.drift.clone()),
+            detail: fault
+                .map(|fault| &fault.detail)
+                .or(self.drift.as_ref().map(|drift| &drift.text))
+                .cloned(),
         }
     }
 
@@ -314,17 +337,19 @@ impl Managed {
                 self.reloader.on_reloaded(result, now)
             }
             FilesDone::Scanned(drift) => {
-                self.scan_due = Some(now.plus(DRIFT_INTERVAL));
+                self.scan_due = Some(now.plus(self.scan_interval));
                 self.set_drift(drift);
                 None
             }
         }
     }
 
-    fn set_drift(&mut self, drift: Option<String>) {
-        if drift.is_some() && drift != self.drift {
+    fn set_drift(&mut self, drift: Option<Drift>) {
+        if let Some(Drift { text, .. }) = &drift
+            && drift != self.drift
+        {
             let channel = &self.deployer.server().channel;
-            tracing::warn!(channel, drift, "files differ from the live version");
+            tracing::warn!(channel, drift = text, "files differ from the live version");
         }
         self.drift = drift;
     }
