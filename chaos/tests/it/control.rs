@@ -147,13 +147,15 @@ fn replacing_every_pod_at_once_is_no_crash() {
 #[ignore = "slow: a sweep of seeds"]
 fn pending_and_pinned_canaries_are_no_evidence() {
     let config = Config { has_games: true, ..Config::default() };
-    let coverage = sweep(DEFERRAL_SEEDS.take(5), &config);
+    let coverage = sweep(DEFERRAL_SEEDS.take(7), &config);
     for name in [
         "Pinned: Completed",
         "Busy: Completed",
         "BusyAndFailingOnce: RolledBack",
         "OneBusyHost: Completed",
         "PartlyBusy: Completed",
+        "Edited: Completed",
+        "EditedBeforeDeadline: Completed",
     ] {
         assert!(coverage.of(name) > 0, "`{name}` never occurred in:\n{coverage}");
     }

@@ -16,7 +16,7 @@ use tokio::sync::Mutex;
 
 use crate::command::{self, CommandError, Environment};
 use crate::config::{Identity, Server};
-use crate::drift::Drift;
+use crate::drift::Scan;
 use crate::output::{self, Log};
 use crate::render::{Rendered, missing_secrets, render};
 use crate::renderings;
@@ -170,7 +170,7 @@ impl Deployer {
             };
             let Rendering { digest, files: rendered, .. } = live.insert(rendered);
             let installed =
-                site.install(this.tree(&version.staged, rendered)?, version.is_rollback);
+                site.install(*digest, this.tree(&version.staged, rendered)?, version.is_rollback);
             let changes = installed.map_err(|error| this.disk_error(&error))?;
             let retained =
                 site.home().and_then(|home| renderings::retain(&home, *digest, rendered));
@@ -311,23 +311,17 @@ impl Deployer {
             && matches!(error, CommandError::Failed { status, .. } if status.code() == busy)
     }
 
-    /// Describes the drift of the live files, and bounds the hooks' logs.
-    pub async fn scan(&self) -> Option<Drift> {
-        let drift = self.blocking(|_, State { site, live, .. }| {
+    /// Finds the drift of the live files, and bounds the hooks' logs.
+    pub async fn scan(&self) -> Scan {
+        let scan = self.blocking(|this, State { site, live, .. }| {
             site.home().iter().for_each(output::trim_all);
             let error = live.as_ref().and_then(|live| live.error.as_ref());
-            let error = error.map(|error| Drift {
-                text: format!("an earlier rendering is in use: {error}"),
-                has_edits: false,
-            });
+            let error = error.map(|error| format!("an earlier rendering is in use: {error}"));
             let all = error.into_iter().chain(site.drift());
-            Ok(all.reduce(|error, files| Drift {
-                text: format!("{}; {}", error.text, files.text),
-                ..files
-            }))
+            let drift = all.reduce(|all, one| format!("{all}; {one}"));
+            Ok(Scan { drift: drift.map(|all| this.server.label(all)), edits: site.edits().clone() })
         });
-        let drift = drift.await.ok()??;
-        Some(Drift { text: self.server.label(drift.text), ..drift })
+        scan.await.unwrap_or_default()
     }
 
     /// Makes the next install render and restore the files again, and reload a server that may differ from them.

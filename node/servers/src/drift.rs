@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt as _;
 
-use cairn_core::files::{Entry, Found, Loaded};
+use cairn_core::files::{Edits, Entry, Found, Manifest};
 use cairn_template::Patterns;
 
 use crate::root::Root;
@@ -13,12 +13,12 @@ const NAMED_MAX: usize = 3;
 /// A file's inode number and status change time, in seconds.
 type Stamp = (u64, i64);
 
-/// The differences between a server's files and the installed version.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Drift {
-    pub text: String,
-    /// Whether the server may run other contents than the version's.
-    pub has_edits: bool,
+/// The differences between a server and its installed version.
+#[derive(Debug, Default)]
+pub struct Scan {
+    /// Describes them, if there are any.
+    pub drift: Option<String>,
+    pub edits: Edits,
 }
 
 pub(crate) struct Scanner {
@@ -42,15 +42,19 @@ impl Scanner {
         self.files.is_empty()
     }
 
-    /// Describes the first few differences.
+    pub(crate) fn paths(&self) -> BTreeSet<String> {
+        self.files.keys().cloned().collect()
+    }
+
+    /// Describes the first few differences, and records the edits in `manifest`.
     pub(crate) fn scan(
         &mut self,
         root: &Root,
         rewritten: &Patterns,
-        loaded: &Loaded,
+        manifest: &mut Manifest,
         time_ms: u64,
-    ) -> Option<Drift> {
-        let mut has_edits = false;
+    ) -> Option<String> {
+        let mut edited = BTreeSet::new();
         let is_public = root.dir.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
         let mut findings = self.files.iter().filter_map(|(path, entry)| {
             let found = self.cache.inspect(root, path, time_ms);
@@ -59,22 +63,23 @@ impl Scanner {
                 && (is_public || !is_rewritten)
                 && self.secret.contains(path);
             let drift = entry.drift(found, is_rewritten);
-            has_edits |= drift.or(loaded.drift(path)).is_some();
+            edited.extend(drift.map(|_| path.clone()));
             let is_closed = found.digest() == entry.desired
                 && entry.adopted.is_none()
                 && root.excludes_owner(path);
             let drift = drift
                 .or(is_closed.then_some("has neither the owner nor the group of its directory"));
             let drift = drift.or(is_exposed.then_some("has a secret and is world-readable"));
-            let drift = drift.or(loaded.drift(path))?;
+            let drift = drift.or(manifest.loaded.drift(path))?;
             Some(format!("{path} {drift}"))
         });
         let named = findings.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
-        let text = match findings.count() {
-            0 => Some(named).filter(|named| !named.is_empty())?,
-            more => format!("{named}, and {more} more"),
-        };
-        Some(Drift { text, has_edits })
+        let more = findings.count();
+        manifest.observe_edits(edited);
+        match more {
+            0 => Some(named).filter(|named| !named.is_empty()),
+            more => Some(format!("{named}, and {more} more")),
+        }
     }
 }
 

@@ -40,5 +40,5 @@ pub use cairn_template::Patterns;
 pub use command::{command_output, validate as validate_command};
 pub use config::{Hooks, Identity, Instance, Layout, Server};
 pub use deployer::{Deployer, Deployment};
-pub use drift::Drift;
+pub use drift::Scan;
 pub use dry_run::dry_run;

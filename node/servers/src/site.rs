@@ -20,13 +20,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_core::files::{Changes, Deviation, Manifest, Ownership, is_reverted};
+use cairn_core::files::{Changes, Deviation, Edits, Manifest, Ownership, is_reverted};
+use cairn_merkle::Digest;
 use cairn_store::StoreError;
 use cairn_types::clock::wall_ms;
 
 use crate::access::Access;
 use crate::config::{Layout, SECRETS_MARKER, Server};
-use crate::drift::{Drift, Scanner};
+use crate::drift::Scanner;
 use crate::install::Install;
 use crate::root::{Result, Root, kind, warn};
 use crate::tree::{Tree, make_dirs, parents, remove};
@@ -113,7 +114,7 @@ impl Site {
         let stored = stored.and_then(|parsed| parsed.ok()).unwrap_or_default();
         let previous = std::mem::replace(&mut self.manifest, stored);
         if std::mem::replace(&mut self.is_attached, true) {
-            self.manifest.loaded = previous.loaded;
+            (self.manifest.loaded, self.manifest.edits) = (previous.loaded, previous.edits);
         }
         Ok(home)
     }
@@ -207,11 +208,12 @@ impl Site {
         }
     }
 
-    /// Makes these files the live ones. Returns the changes that the server must reload.
+    /// Makes a version's files the live ones. Returns the changes that the server must reload.
     ///
     /// Edited files are restored at the first call, after [`Site::require_repair`], and when a version changes any file.
     pub(crate) fn install(
         &mut self,
+        version: Digest,
         mut tree: Tree<'_>,
         is_rollback: bool,
     ) -> Result<Option<Changes>> {
@@ -223,7 +225,11 @@ impl Site {
         }
         if self.scanner.is_none() || !self.manifest.changes(&tree.digests).is_empty() {
             self.record_edits(&home);
+        } else {
+            // The last scan may be outdated.
+            self.drift();
         }
+        self.manifest.edits.begin(version);
         if self.manifest.begin(&tree.name(), &tree.digests, is_rollback) {
             self.scanner = None;
             self.leftovers.clear();
@@ -288,7 +294,6 @@ impl Site {
     /// Durably records the edits that are about to be restored.
     fn record_edits(&mut self, home: &Root) {
         let prefix = match (&self.versions, self.manifest.history.first()) {
-            _ if self.server.hooks.reload.is_none() => return,
             (None, _) => String::new(),
             (Some(versions), Some(set)) if versions.current().as_ref() == Some(set) => {
                 Versions::prefix(set)
@@ -296,7 +301,7 @@ impl Site {
             // The manifest could not be saved at the last swap.
             (Some(_), _) => return,
         };
-        self.manifest.record_edits(|path, entry| {
+        self.manifest.record_edits(self.server.hooks.reload.is_some(), |path, entry| {
             let found = home.inspect(&format!("{prefix}{path}"));
             !self.server.rewritten.matches(path)
                 && found.is_ok_and(|found| found.digest() != entry.desired)
@@ -389,17 +394,20 @@ impl Site {
     }
 
     /// Describes the differences between the live files and the installed version.
-    pub(crate) fn drift(&mut self) -> Option<Drift> {
+    pub(crate) fn drift(&mut self) -> Option<String> {
         let scanner = self.scanner.as_mut().filter(|scanner| !scanner.is_empty())?;
         let folder = self.home.join(if self.versions.is_some() { "current" } else { "" });
         match Root::open(&folder) {
-            Ok(root) => {
-                scanner.scan(&root, &self.server.rewritten, &self.manifest.loaded, wall_ms())
-            }
+            Ok(root) => scanner.scan(&root, &self.server.rewritten, &mut self.manifest, wall_ms()),
             Err(error) => {
-                Some(Drift { text: cairn_types::text::with_sources(&error), has_edits: true })
+                self.manifest.observe_edits(scanner.paths());
+                Some(cairn_types::text::with_sources(&error))
             }
         }
+    }
+
+    pub(crate) fn edits(&self) -> &Edits {
+        &self.manifest.edits
     }
 }
 

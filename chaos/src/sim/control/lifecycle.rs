@@ -10,6 +10,7 @@ use cairn_control::records::kill::Barrier;
 use cairn_control::startup::recovery::Start;
 use cairn_control::{Control, NodeRole, Profile};
 use cairn_core::Agent;
+use cairn_core::files::Edits;
 use cairn_gossip::{Input, NodeId, Peer};
 
 use super::archive::Archiver;
@@ -67,6 +68,7 @@ impl Cluster {
             runs: Default::default(),
             floor: None,
             has_crashed: false,
+            edits: Edits::default(),
             canary_crashes: BTreeSet::new(),
             failed_versions: BTreeSet::new(),
             kills_seen: BTreeSet::new(),
@@ -167,7 +169,7 @@ impl Cluster {
         );
         self.processes[slot] = Some(Process {
             control,
-            host: SimHost::default(),
+            host: SimHost { edits: machine.edits.clone(), ..SimHost::default() },
             verifier,
             barrier: Barrier::default(),
             watch: None,

@@ -9,7 +9,7 @@ use cairn_control::probe::Probe;
 use cairn_control::records::key_list::LostRevocations;
 use cairn_control::records::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
-use cairn_core::files::{Reloader, Reloaders};
+use cairn_core::files::{Edits, Integrity, Reloader, Reloaders};
 use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::{Directive, Notice, Rollout, SignedDirective, Time};
 use cairn_merkle::Digest;
@@ -43,6 +43,8 @@ pub(super) struct Machine {
     pub(super) host_list: Option<Bytes>,
     /// The saved counts of runs.
     pub(super) runs: Bytes,
+    /// The edits in the servers' manifest.
+    pub(super) edits: Edits,
     /// The saved lower bound for generations after a recovery.
     pub(super) floor: Option<u64>,
     /// Whether the last agent process ended without a graceful shutdown.
@@ -97,6 +99,8 @@ pub(super) struct SimHost {
     pub(super) games: Games,
     /// The servers that reload plain files.
     pub(super) instances: Vec<Reloader>,
+    pub(super) drift: Option<String>,
+    pub(super) edits: Edits,
     pub(super) has_controller_key: bool,
     pub(super) reinstated_keys: Vec<String>,
     pub(super) has_fleet_id: bool,
@@ -124,6 +128,14 @@ impl Host for SimHost {
 
     fn files(&self, _channel: &str) -> Option<Reloaders<'_>> {
         (!self.instances.is_empty()).then(|| Reloaders(self.instances.iter().collect()))
+    }
+
+    fn drift(&self, _channel: &str) -> Option<String> {
+        self.drift.clone()
+    }
+
+    fn integrity(&self, _channel: &str, rollout: &Rollout) -> Integrity {
+        self.edits.since(rollout.baseline.digest)
     }
 
     fn failed_gate(&self, channel: &str, _rollout: &Rollout) -> Option<Rejection> {

@@ -6,7 +6,7 @@ pub mod disk;
 
 use std::time::Duration;
 
-use cairn_core::files::Reloaders;
+use cairn_core::files::{Integrity, Reloaders};
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
 use cairn_types::error_rate::ErrorCounts;
@@ -34,9 +34,9 @@ pub trait Host {
         None
     }
 
-    /// Returns whether that drift concerns the files' contents, so that a server may not run the version.
-    fn has_edits(&self, _channel: &str) -> bool {
-        false
+    /// Returns whether those files have had edits that they did not have on the rollout's baseline.
+    fn integrity(&self, _channel: &str, _rollout: &Rollout) -> Integrity {
+        Integrity::Intact
     }
 
     /// Returns the first gate that the version being served on a channel fails.

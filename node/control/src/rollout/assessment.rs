@@ -24,6 +24,8 @@ pub(super) struct Participant {
     pub(super) lacks_evidence: Option<&'static str>,
     pub(super) has_servers: bool,
     pub(super) has_drift: bool,
+    /// It has had drift as a canary, and has none now.
+    pub(super) is_repaired: bool,
     /// The current step added the node.
     pub(super) is_new: bool,
     pub(super) stage: Stage,
@@ -277,6 +279,7 @@ pub(super) mod tests {
             hold: None,
             lacks_evidence: None,
             has_drift: false,
+            is_repaired: false,
             has_servers: false,
             is_new: false,
             stage: stage.clone(),

@@ -49,7 +49,7 @@ impl Challenge {
             if has_confirmed && one.hold.is_none() {
                 self.passed.insert(one.node);
             } else if !has_confirmed && one.has_drift {
-                // An edit withdraws the confirmation; see `edits`.
+                // An edit withdraws the confirmation.
                 self.passed.remove(&one.node);
             }
         }
@@ -63,14 +63,24 @@ impl Challenge {
             return Verdict::hold(Wait::Evidence, "");
         }
         let drifted: Vec<_> = pending().filter(|one| one.has_drift).map(|one| &one.name).collect();
-        let hint = match drifted.is_empty() {
-            true => String::new(),
-            false => {
-                format!("; files have drifted on {}: run `cairn repair` there", name_list(&drifted))
-            }
+        let repaired: Vec<_> = self.baking_again(nodes).map(|one| &one.name).collect();
+        let hint = if !drifted.is_empty() {
+            format!("; files have drifted on {}: run `cairn repair` there", name_list(&drifted))
+        } else if !repaired.is_empty() {
+            format!("; the repaired files bake again on {}", name_list(&repaired))
+        } else {
+            String::new()
         };
         let reason = format!("waiting for confirmation from {}{hint}", name_list(&late));
         Verdict::hold(Wait::Evidence, reason)
+    }
+
+    /// Returns the canaries that withhold their answer until one bake time after a repair.
+    pub(super) fn baking_again<'a>(
+        &self,
+        nodes: &'a [Participant],
+    ) -> impl Iterator<Item = &'a Participant> {
+        nodes.iter().filter(|one| one.is_repaired && self.awaits(&one.node))
     }
 
     pub(super) fn awaits(&self, node: &NodeId) -> bool {

@@ -277,8 +277,13 @@ impl RolloutState {
                 || (hold.is_down() && !are_few_down)
         });
         let worst = holding.clone().map(|(_, hold)| hold).min();
-        self.step.is_baking_again = worst
-            .map_or(self.roster.games.wait(false).is_some(), |(hold, _)| *hold == Hold::Baking);
+        let awaits_evidence = self.roster.games.wait(false).is_some()
+            || self
+                .challenge
+                .iter()
+                .any(|challenge| challenge.baking_again(nodes).next().is_some());
+        self.step.is_baking_again =
+            worst.map_or(awaits_evidence, |(hold, _)| *hold == Hold::Baking);
         let went_down = inputs.health != Health::Failing
             && worst.is_some_and(|(hold, _)| hold.is_down() && *hold != Hold::Inherited);
         self.step.held_since = went_down.then(|| self.step.held_since.unwrap_or(inputs.view.now));

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_core::files::Integrity;
 use cairn_core::{Agent, StageFault};
 use cairn_games::{Lengths, Measurements, Observation, Servers, Tally};
 use cairn_gossip::{Directive, Rollout, Time};
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
-use super::edits::Edits;
 use super::{Identity, identity};
 use crate::fleet::Fleet;
 use crate::host::Host;
@@ -40,7 +40,8 @@ struct LocalState {
     step: Option<(u8, u64)>,
     canary: Tally,
     baseline: Tally,
-    edits: Edits,
+    /// When this process first saw that the edited files were repaired.
+    repaired_at: Option<Time>,
     /// The current challenges, and when each was first seen.
     challenges: BTreeMap<u64, Time>,
     reported: Measurements,
@@ -81,13 +82,8 @@ impl Gatekeeper {
         let version = host.serving(channel).map(|one| one.digest);
         let is_canary = added_by.is_some() && version == Some(directive.target.digest);
 
-        if is_canary {
-            part.edits.observe_target(host.has_edits(channel), now);
-        } else if version == Some(rollout.baseline.digest) {
-            part.edits.observe_baseline(host.has_edits(channel));
-        }
-        let bake = Duration::from_millis(rollout.bake_ms.into());
-        let may_confirm = is_canary && part.edits.allow_confirmation(bake, now);
+        let may_confirm =
+            is_canary && part.has_run_unedited(host.integrity(channel, rollout), rollout, now);
         let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| may_confirm);
         let is_final = part.confirm(challenges, rollout, games, now) || is_leaving;
         let is_due = is_final
@@ -133,6 +129,15 @@ impl Gatekeeper {
 }
 
 impl LocalState {
+    /// Returns whether the managed files have had no edit for one bake time. A server that runs an edit is no
+    /// evidence for the version, least of all if someone has corrected a crash by hand.
+    fn has_run_unedited(&mut self, integrity: Integrity, rollout: &Rollout, now: Time) -> bool {
+        let bake = Duration::from_millis(rollout.bake_ms.into());
+        self.repaired_at =
+            (integrity == Integrity::Repaired).then(|| self.repaired_at.unwrap_or(now));
+        integrity == Integrity::Intact || self.repaired_at.is_some_and(|at| now.since(at) >= bake)
+    }
+
     /// Confirms each challenge once the games have made progress after it. Returns whether one is newly confirmed.
     fn confirm(
         &mut self,

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
+use super::edits::Edits;
 use super::loaded::{Deviation, Loaded};
 use super::ownership::Ownership;
 
@@ -36,6 +37,8 @@ pub struct Manifest {
     /// The files that a version dropped and the server keeps. They return to `files` as they are.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub left: BTreeMap<String, Entry>,
+    #[serde(default, skip_serializing_if = "Edits::is_unknown")]
+    pub edits: Edits,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,15 +154,25 @@ impl Manifest {
         has_moved
     }
 
-    /// Records the edits that the server may have loaded. Call it before they are restored.
-    pub fn record_edits(&mut self, is_edited: impl Fn(&str, &Entry) -> bool) {
-        for (path, entry) in &self.files {
+    /// Records the edits that the server may have loaded. Call it before they are restored. A server that
+    /// `needs_reload` keeps them until then.
+    pub fn record_edits(&mut self, needs_reload: bool, is_edited: impl Fn(&str, &Entry) -> bool) {
+        let edited = self.files.iter().filter(|(path, entry)| {
             // An interrupted install leaves a pending file with its previous content.
-            let is_pending = self.pending.as_ref().is_some_and(|one| one.paths.contains(path));
-            if entry.desired.is_some() && !is_pending && is_edited(path, entry) {
-                self.loaded.deviations.entry(path.clone()).or_insert(Deviation::Edited);
-            }
+            let is_pending = self.pending.as_ref().is_some_and(|one| one.paths.contains(*path));
+            entry.desired.is_some() && !is_pending && is_edited(path, entry)
+        });
+        let edited: BTreeSet<String> = edited.map(|(path, _)| path.clone()).collect();
+        for path in edited.iter().filter(|_| needs_reload) {
+            self.loaded.deviations.entry(path.clone()).or_insert(Deviation::Edited);
         }
+        self.observe_edits(edited);
+    }
+
+    /// Updates [`Manifest::edits`], given the files that differ on disk.
+    pub fn observe_edits(&mut self, mut files: BTreeSet<String>) {
+        files.extend(self.loaded.deviations.keys().cloned());
+        self.edits.observe(files, self.pending.is_none());
     }
 
     /// Makes a reload pending if the server may differ from the installed version. Returns whether it may.

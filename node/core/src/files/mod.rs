@@ -2,6 +2,7 @@
 //! reads them, and which old ones to keep.
 
 mod arrival;
+mod edits;
 mod history;
 mod loaded;
 mod manifest;
@@ -9,6 +10,7 @@ mod ownership;
 mod reload;
 
 pub use arrival::{Arrival, is_rollback};
+pub use edits::{Edits, Integrity};
 pub use history::History;
 pub use loaded::{Deviation, Loaded, is_reverted};
 pub use manifest::{Changes, Digests, Entry, Found, Manifest, Update};

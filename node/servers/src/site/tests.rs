@@ -1,6 +1,7 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 
+use cairn_core::files::Integrity;
 use cairn_template::Patterns;
 use tempfile::TempDir;
 
@@ -67,10 +68,14 @@ impl Host {
         self.site = open(&self.dir, self.site.server.instance().unwrap().mode).unwrap();
     }
 
+    fn install(&mut self, files: &str, is_rollback: bool) -> Result<Option<Changes>> {
+        self.site.install(Digest::of(files.as_bytes()), tree(files), is_rollback)
+    }
+
     /// Installs and reloads. Returns the changed files.
     fn deploy(&mut self, files: &str, is_rollback: bool) -> String {
         self.site.stage(tree(files), is_rollback).unwrap();
-        let Some(changes) = self.site.install(tree(files), is_rollback).unwrap() else {
+        let Some(changes) = self.install(files, is_rollback).unwrap() else {
             return String::new();
         };
         self.site.mark_reloaded(&[]).unwrap();
@@ -118,19 +123,44 @@ fn edits_are_drift_until_the_server_reloads() {
     host.edit("c.ini", "rewritten");
     fs::remove_file(host.path("b")).unwrap();
     assert_eq!(host.deploy(files, false), "");
-    let edited = Drift { text: "a is modified, b is missing".into(), has_edits: true };
-    assert_eq!(host.site.drift(), Some(edited));
+    assert_eq!(host.site.drift().unwrap(), "a is modified, b is missing");
     for _ in 0..2 {
         host.restart();
         assert_eq!(host.deploy(files, false), "");
-        assert!(
-            host.site.drift().unwrap().text.starts_with("a was restored, but the server has not")
-        );
+        assert!(host.site.drift().unwrap().starts_with("a was restored, but the server has not"));
         host.expect("a=1 b=1 c.ini=rewritten", "a=edit");
     }
     for changed in ["a b", ""] {
         host.site.require_repair().unwrap();
         assert_eq!((host.deploy(files, false), host.site.drift()), (changed.to_owned(), None));
+    }
+}
+
+#[test]
+fn new_edits_and_their_repair_outlive_a_restart() {
+    let baseline = "a=1 own=1";
+    let integrity = |host: &mut Host| {
+        host.site.drift();
+        host.site.edits().since(Digest::of(baseline.as_bytes()))
+    };
+    // The second version changes no file.
+    for target in ["a=2 own=1", "own=1 a=1"] {
+        let mut host = Host::with(baseline);
+        host.edit("own", "rewritten");
+        host.deploy(target, false);
+        host.edit("own", "rewritten");
+        for expected in [Integrity::Intact, Integrity::Edited, Integrity::Repaired] {
+            match expected {
+                Integrity::Intact => {}
+                Integrity::Edited => host.edit("a", "edit"),
+                Integrity::Repaired => host.site.require_repair().unwrap(),
+            }
+            for _ in 0..3 {
+                host.deploy(target, false);
+                assert_eq!(integrity(&mut host), expected, "{target}");
+                host.restart();
+            }
+        }
     }
 }
 
@@ -141,13 +171,13 @@ fn the_loaded_set_outlives_a_restart_but_not_an_interrupted_reload() {
     {
         let mut host = Host::with("a=1 b=1");
         host.edit("b", edit);
-        host.site.install(tree("a=2 b=1"), false).unwrap();
+        host.install("a=2 b=1", false).unwrap();
         let (loaded, _) = host.site.begin_reload();
         if is_postponed {
             host.site.replace_loaded(loaded);
         }
         host.restart();
-        assert!(host.site.install(tree("a=1 b=1"), true).unwrap().is_some());
+        assert!(host.install("a=1 b=1", true).unwrap().is_some());
         assert_eq!(host.site.begin_reload().1, is_same);
     }
 }
@@ -197,8 +227,8 @@ fn a_rewritten_file_stays_as_it_is_when_a_version_drops_it_and_brings_it_back() 
     assert_eq!(host.site.drift(), None);
 
     assert_eq!(host.deploy("a=1", false), "");
-    host.site.install(tree("a=2"), false).unwrap();
-    host.site.install(tree("a=1"), true).unwrap();
+    host.install("a=2", false).unwrap();
+    host.install("a=1", true).unwrap();
     assert!(host.site.begin_reload().1, "the server runs these files already");
 }
 
@@ -219,7 +249,7 @@ fn rewritten_file_is_installed_again_until_the_server_has_loaded_it() {
     let mut host = Host::with("c.ini=1");
     for _ in 0..3 {
         host.edit("c.ini", "old");
-        assert!(host.site.install(tree("c.ini=2"), false).unwrap().is_some());
+        assert!(host.install("c.ini=2", false).unwrap().is_some());
         host.site.reinstall(tree("c.ini=2"), &["c.ini".to_owned()].into()).unwrap();
         host.expect("c.ini=2", "c.ini=old");
     }
@@ -253,7 +283,7 @@ fn unchanged_file_behind_a_link_does_not_block_a_rollback() {
     remove(&host.path("maps")).unwrap();
     symlink("../outside", host.path("maps")).unwrap();
     assert_eq!(host.deploy("a=1 maps/x=1", true), "a");
-    assert_eq!(host.site.drift().unwrap().text, "maps/x is missing");
+    assert_eq!(host.site.drift().unwrap(), "maps/x is missing");
 }
 
 #[test]
@@ -262,7 +292,7 @@ fn interrupted_install_completes_with_either_version() {
     for files in [old, new] {
         let mut host = Host::with(old);
         host.edit("mods", "an obstacle");
-        assert!(host.site.install(tree(new), false).is_err());
+        assert!(host.install(new, false).is_err());
         fs::rename(host.path("mods"), host.path(".cairn.tmp")).unwrap();
         host.restart();
         assert_eq!(host.deploy(files, false), "a mods/x new old");
@@ -282,11 +312,11 @@ fn links_never_lead_outside() {
     fs::hard_link(host.path("../outside/x"), host.path("b")).unwrap();
     symlink("../outside", host.path("mods")).unwrap();
     assert!(host.site.stage(tree("mods/x=2"), false).is_err());
-    assert!(host.site.install(tree("a=2 b=2 mods/x=2"), false).is_err());
+    assert!(host.install("a=2 b=2 mods/x=2", false).is_err());
     host.deploy("a=3 b=3", false);
     remove(&host.path(".cairn")).unwrap();
     symlink("../outside", host.path(".cairn")).unwrap();
-    assert!(host.site.install(tree("a=4"), false).is_err());
+    assert!(host.install("a=4", false).is_err());
     assert_eq!(listing(&host.path("../outside")), ["x=1"]);
 }
 
@@ -299,8 +329,7 @@ fn secrets_are_not_world_readable() {
         [0o775, 0o664, 0o660, 0o700, 0o600]
     );
     fs::set_permissions(host.path("rcon.ini"), fs::Permissions::from_mode(0o644)).unwrap();
-    let text = "rcon.ini has a secret and is world-readable".into();
-    assert_eq!(host.site.drift(), Some(Drift { text, has_edits: false }));
+    assert_eq!(host.site.drift().unwrap(), "rcon.ini has a secret and is world-readable");
 }
 
 #[test]
@@ -316,6 +345,7 @@ fn manifest_format_is_stable() {
     for golden in [
         include_str!("../golden/manifest-1.json"),
         include_str!("../golden/manifest-1-loaded.json"),
+        include_str!("../golden/manifest-1-edits.json"),
     ] {
         let manifest: Manifest = serde_json::from_str(golden).unwrap();
         assert_eq!(serde_json::to_string(&manifest).unwrap(), golden.trim_end());
@@ -328,7 +358,7 @@ fn exposed_secret_in_a_private_directory_is_drift_unless_the_server_rewrites_it(
     for (path, mode) in [("", 0o770), ("a", 0o644), ("b.ini", 0o644)] {
         fs::set_permissions(host.path(path), fs::Permissions::from_mode(mode)).unwrap();
     }
-    assert_eq!(host.site.drift().unwrap().text, "a has a secret and is world-readable");
+    assert_eq!(host.site.drift().unwrap(), "a has a secret and is world-readable");
 }
 
 #[test]
@@ -336,5 +366,5 @@ fn lost_directory_stays_drift_when_a_candidate_is_staged() {
     let mut host = Host::with("a=1");
     remove(&host.site.home).unwrap();
     host.site.stage(tree("a=2"), false).unwrap();
-    assert_eq!(host.site.drift().unwrap().text, "a is missing");
+    assert_eq!(host.site.drift().unwrap(), "a is missing");
 }

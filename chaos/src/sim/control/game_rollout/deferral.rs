@@ -1,9 +1,11 @@
-//! Hosts that have the new version but do not run it: their servers are busy, or their games are pinned.
+//! Hosts that have the new version but do not run it: their servers are busy, their games are pinned, or their
+//! files are edited.
 
 use cairn_core::StageFault;
 use cairn_core::files::{Action, Reload, Reloader};
 use cairn_types::status::{RELOAD_FAILED_CODE, RELOAD_PENDING_CODE};
 
+use super::host::is_reached;
 use super::scenario::Deferral;
 use super::{CHANNEL, GameRollout};
 
@@ -21,13 +23,20 @@ impl GameRollout {
             && outage.is_none()
             && !matches!(deferral, Deferral::OneBusyHost | Deferral::PartlyBusy);
         if is_first {
-            self.record_outage(slot, "the version was deferred", Some(now.plus(self.bake * 2)));
+            let duration = match deferral {
+                Deferral::EditedBeforeDeadline => self.bake * 9 / 10,
+                _ => self.bake * 2,
+            };
+            self.record_outage(slot, "the version was deferred", Some(now.plus(duration)));
         }
         let is_busy = match deferral {
             Deferral::Pinned => false,
             Deferral::Busy | Deferral::BusyAndFailingOnce => is_canary && !is_over,
             Deferral::OneBusyHost => slot + 1 == self.games.len(),
             Deferral::PartlyBusy => true,
+            Deferral::Edited | Deferral::EditedBeforeDeadline => {
+                return self.scan_files(slot, is_canary && has_target && !is_over);
+            }
         };
         let Some(process) = &mut self.cluster.processes[slot] else { return };
         let (host, is_pinned) = (&mut process.host, deferral == Deferral::Pinned && !is_over);
@@ -57,6 +66,33 @@ impl GameRollout {
         }
         if has_reloaded {
             self.cluster.report(slot);
+        }
+    }
+
+    /// Records a host's edits, and restarts its agent when that is due.
+    fn scan_files(&mut self, slot: usize, is_edited: bool) {
+        let cluster = &mut self.cluster;
+        let (Some(process), Some(machine)) =
+            (&mut cluster.processes[slot], &mut cluster.machines[slot])
+        else {
+            return;
+        };
+        let Some(live) = process.host.serving.get(CHANNEL) else { return };
+        let restarts = self.scenario.deferral == Some(Deferral::Edited);
+        // A file that every server rewrites by itself must hold no step.
+        let files = [restarts.then_some("rewritten"), is_edited.then_some("edited")];
+        let mut files = files.into_iter().flatten().map(str::to_owned);
+        machine.edits.begin(live.digest);
+        machine.edits.observe(files.clone().collect(), true);
+        process.host.drift = files.next();
+        if std::mem::replace(&mut process.host.edits, machine.edits.clone()) != machine.edits {
+            cluster.report(slot);
+        }
+        // Once before the repair, and once after it.
+        let Some(outage) = cluster.observer.timeline.outages.first() else { return };
+        let times = [3, 5].map(|halves| outage.from.plus(self.bake * halves / 2));
+        if restarts && times.iter().any(|at| is_reached(*at, cluster.world.now)) {
+            cluster.leave(slot, true);
         }
     }
 }

@@ -21,7 +21,7 @@ pub use self::matches::row::{
     HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS, MATCH_SCENARIOS_COUNT, MATCH_SEEDS,
     YOUNG_FLEET_SEEDS, match_scenario,
 };
-use self::scenario::{Behavior, Disturbance, Regression, Scenario};
+use self::scenario::{Behavior, Deferral, Disturbance, Regression, Scenario};
 pub use self::scenario::{DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT};
 pub use self::silence::{LOST_HOST_SEEDS, PARTITION_SEEDS};
 use super::client::{Intent, Request};
@@ -197,6 +197,10 @@ impl GameRollout {
         let mut strategy = plan::strategy(vec![first], self.bake).ok();
         if let Some(strategy) = &mut strategy {
             strategy.gates.failing_max = self.tolerates_a_failure().into();
+            if self.scenario.deferral == Some(Deferral::EditedBeforeDeadline) {
+                strategy.limits.rolls_back_on_stall = true;
+                strategy.limits.progress_deadline_ms = Some(self.bake.as_millis() as u32 / 2);
+            }
         }
         // The command is refused while the only pod with the label is being replaced.
         let writes_count = self.cluster.observer.timeline.writes.len();

@@ -98,17 +98,23 @@ pub(super) enum Deferral {
     OneBusyHost,
     /// One of each host's two instances stays busy.
     PartlyBusy,
+    /// Someone edits the canaries' files, and repairs them after two bake times. Agents restart meanwhile.
+    Edited,
+    /// As `Edited`, but without restarts, and repaired late in the bake time. A short stall causes a rollback.
+    EditedBeforeDeadline,
 }
 
-const DEFERRALS: [Deferral; 5] = [
+const DEFERRALS: [Deferral; 7] = [
     Deferral::Pinned,
     Deferral::Busy,
     Deferral::BusyAndFailingOnce,
     Deferral::OneBusyHost,
     Deferral::PartlyBusy,
+    Deferral::Edited,
+    Deferral::EditedBeforeDeadline,
 ];
 
-/// The seeds that cycle through the scenarios with pending and pinned hosts, instead of the others.
+/// The seeds that cycle through the scenarios with pending, pinned and edited hosts, instead of the others.
 pub const DEFERRAL_SEEDS: Range<u64> = 1_000_000..2_000_000;
 /// The seeds of matches without an orderly exit, which the version crashes in their second half.
 pub const LATE_CRASH_SEEDS: Range<u64> = 2_000_000..2_000_012;
@@ -186,7 +192,8 @@ impl Scenario {
             return scenario;
         }
         if DEFERRAL_SEEDS.contains(&seed) {
-            scenario.deferral = Some(DEFERRALS[seed as usize % DEFERRALS.len()]);
+            scenario.deferral =
+                Some(DEFERRALS[(seed - DEFERRAL_SEEDS.start) as usize % DEFERRALS.len()]);
             return scenario;
         }
         if LATE_CRASH_SEEDS.contains(&seed) {

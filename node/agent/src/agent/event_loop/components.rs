@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_control::{Facts, Host};
-use cairn_core::files::Reloaders;
+use cairn_core::files::{Integrity, Reloaders};
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
 use cairn_runtime::live::LiveTable;
@@ -76,8 +76,8 @@ impl Host for Components {
         self.activator.files.drift(channel)
     }
 
-    fn has_edits(&self, channel: &str) -> bool {
-        self.activator.files.has_edits(channel)
+    fn integrity(&self, channel: &str, rollout: &Rollout) -> Integrity {
+        self.activator.files.integrity(channel, rollout.baseline.digest)
     }
 
     fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection> {

@@ -10,7 +10,7 @@ use cairn_core::{SessionId, StageFault};
 use cairn_gossip::{BlobRef, Peer};
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
-use cairn_servers::Drift;
+use cairn_servers::Scan;
 use cairn_store::CommitResult;
 
 /// The result of background work. Completions are exempt from disk backpressure; their number is bounded by
@@ -84,7 +84,7 @@ pub(crate) struct Requester {
 /// The result of a step on a server's plain files.
 pub(crate) enum FilesDone {
     /// The changes that the server has yet to reload, and the remaining drift.
-    Installed(Result<(Option<Changes>, Option<Drift>), StageFault>),
-    Reloaded(Reload, Option<Drift>),
-    Scanned(Option<Drift>),
+    Installed(Result<(Option<Changes>, Scan), StageFault>),
+    Reloaded(Reload, Scan),
+    Scanned(Scan),
 }

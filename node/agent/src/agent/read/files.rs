@@ -9,12 +9,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_core::files::{self, Action, Arrival, Changes, Reload, Reloader, Reloaders};
+use cairn_core::files::{self, Action, Arrival, Changes, Integrity, Reload, Reloader, Reloaders};
 use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
-use cairn_servers::{Deployer, Deployment, Drift, Identity, Server};
+use cairn_servers::{Deployer, Deployment, Identity, Scan, Server};
 use cairn_store::StoreError;
 use cairn_types::repair::{Outcome, Repair};
 use cairn_types::status::{RELOAD_PENDING_CODE, is_reload_fault};
@@ -24,8 +24,8 @@ use crate::agent::interface::completion::{Completion, FilesDone};
 use crate::agent::interface::effects::Effects;
 
 const DRIFT_INTERVAL: Duration = Duration::from_secs(15);
-/// The interval during a staged rollout, in which edits withhold a canary's confirmation.
-const ROLLOUT_DRIFT_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval on a canary, where an edit withholds the confirmation.
+const CANARY_DRIFT_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Files {
@@ -55,7 +55,7 @@ struct Managed {
     changes: Changes,
     /// Dropping this kills the running reload.
     reload_guard: Option<oneshot::Sender<()>>,
-    drift: Option<Drift>,
+    scan: Scan,
     /// `None` while a scan runs.
     scan_due: Option<Time>,
     scan_interval: Duration,
@@ -120,16 +120,13 @@ impl Files {
     }
 
     pub(crate) fn drift(&self, channel: &str) -> Option<String> {
-        let all: Vec<_> = self
-            .on_channel(channel)
-            .filter_map(|one| one.drift.as_ref())
-            .map(|drift| drift.text.as_str())
-            .collect();
+        let all: Vec<_> =
+            self.on_channel(channel).filter_map(|one| one.scan.drift.as_deref()).collect();
         (!all.is_empty()).then(|| all.join("; "))
     }
 
-    pub(crate) fn has_edits(&self, channel: &str) -> bool {
-        self.on_channel(channel).filter_map(|one| one.drift.as_ref()).any(|drift| drift.has_edits)
+    pub(crate) fn integrity(&self, channel: &str, baseline: Digest) -> Integrity {
+        self.on_channel(channel).map(|one| one.scan.edits.since(baseline)).max().unwrap_or_default()
     }
 
     /// Supersedes a channel's previous candidate. Returns the work for the new one, unless it is live already.
@@ -174,7 +171,7 @@ impl Files {
         {
             (server.live, server.was_staged) = (Some(live.clone()), candidate.is_some());
             // The version may begin a staged rollout.
-            server.scan_interval = ROLLOUT_DRIFT_INTERVAL;
+            server.scan_interval = CANARY_DRIFT_INTERVAL;
             server.scan_due = server.scan_due.min(Some(fx.now().plus(server.scan_interval)));
             let action = server.reloader.on_activated(record, is_rollback);
             server.perform(action, fx);
@@ -236,10 +233,11 @@ impl Files {
             if server.scan_due.take_if(|due| *due <= fx.now()).is_some() {
                 let deployer = server.deployer.clone();
                 let directive = core.replica().directive(&deployer.server().channel);
-                server.scan_interval = match directive.is_some_and(|one| one.rollout.is_some()) {
-                    true => ROLLOUT_DRIFT_INTERVAL,
-                    false => DRIFT_INTERVAL,
-                };
+                let is_canary = directive.zip(server.live.as_ref()).is_some_and(|(one, live)| {
+                    one.rollout.is_some() && one.target.digest == live.digest
+                });
+                server.scan_interval =
+                    if is_canary { CANARY_DRIFT_INTERVAL } else { DRIFT_INTERVAL };
                 server.spawn(fx, async move { FilesDone::Scanned(deployer.scan().await) });
             }
         }
@@ -263,7 +261,7 @@ impl Managed {
             was_staged: false,
             changes: Changes::default(),
             reload_guard: None,
-            drift: None,
+            scan: Scan::default(),
             scan_due: Some(Time::ZERO),
             scan_interval: DRIFT_INTERVAL,
             repair_requests: Vec::new(),
@@ -293,7 +291,7 @@ impl Managed {
 
     fn repair_result(&self) -> Repair {
         let fault = self.reloader.report(0).1;
-        let outcome = match (fault, &self.drift) {
+        let outcome = match (fault, &self.scan.drift) {
             (Some(fault), _) if fault.code == RELOAD_PENDING_CODE => Outcome::Postponed,
             (Some(_), _) => Outcome::Failed,
             (None, Some(_)) => Outcome::Drifted,
@@ -305,10 +303,7 @@ impl Managed {
             channel: server.channel.clone(),
             instance: server.instance().map(|instance| instance.name.clone()),
             outcome,
-            detail: fault
-                .map(|fault| &fault.detail)
-                .or(self.drift.as_ref().map(|drift| &drift.text))
-                .cloned(),
+            detail: fault.map(|fault| &fault.detail).or(self.scan.drift.as_ref()).cloned(),
         }
     }
 
@@ -316,11 +311,11 @@ impl Managed {
         let known = self.reloader.report(0).1;
         let channel = &self.deployer.server().channel;
         match done {
-            FilesDone::Installed(Ok((changes, drift))) => {
+            FilesDone::Installed(Ok((changes, scan))) => {
                 let must_reload = changes.is_some();
                 self.has_reloaded = must_reload;
                 self.changes = changes.unwrap_or_default();
-                self.set_drift(drift);
+                self.set_scan(scan);
                 self.reloader.on_swapped(Ok(must_reload), now)
             }
             FilesDone::Installed(Err(fault)) => {
@@ -329,29 +324,27 @@ impl Managed {
                 }
                 self.reloader.on_swapped(Err(fault), now)
             }
-            FilesDone::Reloaded(result, drift) => {
+            FilesDone::Reloaded(result, scan) => {
                 if let (Reload::Busy(fault), None) = (&result, known) {
                     tracing::info!(channel, detail = fault.detail, "the server is busy; retrying");
                 }
-                self.set_drift(drift);
+                self.set_scan(scan);
                 self.reloader.on_reloaded(result, now)
             }
-            FilesDone::Scanned(drift) => {
+            FilesDone::Scanned(scan) => {
                 self.scan_due = Some(now.plus(self.scan_interval));
-                self.set_drift(drift);
+                self.set_scan(scan);
                 None
             }
         }
     }
 
-    fn set_drift(&mut self, drift: Option<Drift>) {
-        if let Some(Drift { text, .. }) = &drift
-            && drift != self.drift
-        {
+    fn set_scan(&mut self, scan: Scan) {
+        if let Some(drift) = scan.drift.as_ref().filter(|_| scan.drift != self.scan.drift) {
             let channel = &self.deployer.server().channel;
-            tracing::warn!(channel, drift = text, "files differ from the live version");
+            tracing::warn!(channel, drift, "files differ from the live version");
         }
-        self.drift = drift;
+        self.scan = scan;
     }
 
     fn perform(&mut self, action: Option<Action>, fx: &mut Effects) {
