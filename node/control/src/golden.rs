@@ -79,6 +79,7 @@ fn report(flags: u16) -> Report {
             measured: Measurements::default(),
             servers: Servers::default(),
             lengths: Lengths::default(),
+            integrity: Default::default(),
         }],
         kills: 305,
         addr: "game-1:7601".into(),
@@ -305,6 +306,17 @@ fn report_of_a_sidecar_that_was_cut_off() {
     let mut report = Report { level: 7, ..Report::default() };
     report.sidecar.was_cut_off = true;
     let bytes = golden("report-cut-off.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_edited_files() {
+    use cairn_core::files::Integrity::{Edited, Intact, Repaired};
+    let part = report(0).rollouts.remove(0);
+    let rollouts =
+        [Edited, Intact, Repaired].map(|integrity| Participation { integrity, ..part.clone() });
+    let report = Report { level: 7, rollouts: rollouts.into(), ..Report::default() };
+    let bytes = golden("report-edits.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -63,7 +63,9 @@ impl Scanner {
                 && (is_public || !is_rewritten)
                 && self.secret.contains(path);
             let drift = entry.drift(found, is_rewritten);
-            edited.extend(drift.map(|_| path.clone()));
+            if drift.is_some() && entry.desired.is_some() && !is_rewritten {
+                edited.insert(path.clone());
+            }
             let is_closed = found.digest() == entry.desired
                 && entry.adopted.is_none()
                 && root.excludes_owner(path);

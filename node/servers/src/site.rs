@@ -124,7 +124,25 @@ impl Site {
         if home.read(MANIFEST)?.as_ref() == Some(&bytes) {
             return Ok(());
         }
-        home.replace(MANIFEST, &bytes[..], Access::PRIVATE)
+        // A version that changes no file must need no disk space.
+        let is_optional = self.is_saved_except_edits(home);
+        let saved = home.replace(MANIFEST, &bytes[..], Access::PRIVATE);
+        if is_optional {
+            warn(saved, "cannot record the edited files");
+            return Ok(());
+        }
+        saved
+    }
+
+    fn is_saved_except_edits(&self, home: &Root) -> bool {
+        let stored = home
+            .read(MANIFEST)
+            .ok()
+            .flatten()
+            .and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        stored.is_some_and(|stored: Manifest| {
+            Manifest { edits: self.edits().clone(), ..stored } == self.manifest
+        })
     }
 
     /// Prepares an operation on `tree`, and applies the server's settings to it.
@@ -315,7 +333,8 @@ impl Site {
         self.scanner = None;
         self.versions.iter_mut().for_each(Versions::require_repair);
         self.record_edits(&home);
-        if self.manifest.require_reload() {
+        self.manifest.begin_repair(|path| self.server.rewritten.matches(path));
+        if self.server.hooks.reload.is_some() && self.manifest.require_reload() {
             self.versions.as_ref().map_or(Ok(()), Versions::require_reload)?;
         }
         self.save(&home)
@@ -393,17 +412,26 @@ impl Site {
         self.save(&home).map(|()| self.reserve_space(&home))
     }
 
-    /// Describes the differences between the live files and the installed version.
+    /// Describes the differences between the live files and the installed version, and records the edits.
     pub(crate) fn drift(&mut self) -> Option<String> {
         let scanner = self.scanner.as_mut().filter(|scanner| !scanner.is_empty())?;
         let folder = self.home.join(if self.versions.is_some() { "current" } else { "" });
-        match Root::open(&folder) {
+        let known = self.manifest.edits.clone();
+        let drift = match Root::open(&folder) {
             Ok(root) => scanner.scan(&root, &self.server.rewritten, &mut self.manifest, wall_ms()),
             Err(error) => {
                 self.manifest.observe_edits(scanner.paths());
                 Some(cairn_types::text::with_sources(&error))
             }
+        };
+        // A manifest that was lost, or restored from a backup, must stay so until the next install reads it.
+        if self.manifest.edits != known
+            && let Ok(home) = self.home()
+            && self.is_saved_except_edits(&home)
+        {
+            warn(self.save(&home), "cannot record the edited files");
         }
+        drift
     }
 
     pub(crate) fn edits(&self) -> &Edits {

@@ -99,7 +99,6 @@ pub(super) struct SimHost {
     pub(super) games: Games,
     /// The servers that reload plain files.
     pub(super) instances: Vec<Reloader>,
-    pub(super) drift: Option<String>,
     pub(super) edits: Edits,
     pub(super) has_controller_key: bool,
     pub(super) reinstated_keys: Vec<String>,
@@ -128,10 +127,6 @@ impl Host for SimHost {
 
     fn files(&self, _channel: &str) -> Option<Reloaders<'_>> {
         (!self.instances.is_empty()).then(|| Reloaders(self.instances.iter().collect()))
-    }
-
-    fn drift(&self, _channel: &str) -> Option<String> {
-        self.drift.clone()
     }
 
     fn integrity(&self, _channel: &str, rollout: &Rollout) -> Integrity {

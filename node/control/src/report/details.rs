@@ -142,6 +142,7 @@ mod tests {
             },
             servers: Servers { is_up: true, ..Servers::default() },
             lengths: Default::default(),
+            integrity: Default::default(),
         };
         Report { rollouts: vec![part], ..Report::default() }
     }

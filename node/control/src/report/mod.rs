@@ -26,6 +26,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_core::files::Integrity;
 use cairn_games::{GameHealth, Lengths, Loading, Measurements, Runs, Servers};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
@@ -200,6 +201,9 @@ pub(crate) struct Participation {
     pub(crate) servers: Servers,
     #[serde(skip)]
     pub(crate) lengths: Lengths,
+    /// Not reported before 0.8.
+    #[serde(skip)]
+    pub(crate) integrity: Integrity,
 }
 
 /// A node's view of the coordinator.

@@ -18,6 +18,7 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(3, &mut report.game_zones);
     visitor.sparse_column(4, &mut report.games, |health| &mut health.codes);
     visitor.field(5, &mut report.sidecar.was_cut_off);
+    visitor.sparse_column(6, &mut report.rollouts, |part| &mut part.integrity);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

@@ -25,6 +25,7 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
         measured: Measurements::default(),
         servers: Servers::default(),
         lengths: Lengths::default(),
+        integrity: Default::default(),
     };
     let mut rollouts: Vec<_> = names.clone().map(rollout).collect();
     rollouts[channels_count - 1].failed =

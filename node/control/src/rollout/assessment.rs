@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_core::files::Integrity;
 use cairn_games::Hold;
 use cairn_gossip::rollout::{FULL_SHARE, rank};
 use cairn_gossip::{NodeId, Rollout, Step};
@@ -23,9 +24,7 @@ pub(super) struct Participant {
     /// The reason why time on this node is no bake time.
     pub(super) lacks_evidence: Option<&'static str>,
     pub(super) has_servers: bool,
-    pub(super) has_drift: bool,
-    /// It has had drift as a canary, and has none now.
-    pub(super) is_repaired: bool,
+    pub(super) integrity: Integrity,
     /// The current step added the node.
     pub(super) is_new: bool,
     pub(super) stage: Stage,
@@ -278,9 +277,8 @@ pub(super) mod tests {
             confirmed: None,
             hold: None,
             lacks_evidence: None,
-            has_drift: false,
-            is_repaired: false,
             has_servers: false,
+            integrity: Integrity::Intact,
             is_new: false,
             stage: stage.clone(),
         };

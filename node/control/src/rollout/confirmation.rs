@@ -44,15 +44,10 @@ impl Challenge {
 
     /// Records the answers, and passes once all canaries have. Answers take `delay` to reach this node.
     pub(super) fn judge(&mut self, nodes: &[Participant], delay: Duration, now: Time) -> Verdict {
-        for one in at_stage(nodes, &Stage::Active) {
-            let has_confirmed = one.confirmed.as_ref().is_none_or(|all| all.contains(&self.nonce));
-            if has_confirmed && one.hold.is_none() {
-                self.passed.insert(one.node);
-            } else if !has_confirmed && one.has_drift {
-                // An edit withdraws the confirmation.
-                self.passed.remove(&one.node);
-            }
-        }
+        let passes = |one: &&Participant| {
+            one.hold.is_none() && one.confirmed.as_ref().is_none_or(|all| all.contains(&self.nonce))
+        };
+        self.passed.extend(at_stage(nodes, &Stage::Active).filter(passes).map(|one| one.node));
         let pending = || self.remaining(nodes).filter(|canary| self.awaits(&canary.node));
         if pending().next().is_none() {
             return Verdict::pass("");
@@ -62,25 +57,7 @@ impl Challenge {
         if late.is_empty() || !self.is_overdue(delay, now) {
             return Verdict::hold(Wait::Evidence, "");
         }
-        let drifted: Vec<_> = pending().filter(|one| one.has_drift).map(|one| &one.name).collect();
-        let repaired: Vec<_> = self.baking_again(nodes).map(|one| &one.name).collect();
-        let hint = if !drifted.is_empty() {
-            format!("; files have drifted on {}: run `cairn repair` there", name_list(&drifted))
-        } else if !repaired.is_empty() {
-            format!("; the repaired files bake again on {}", name_list(&repaired))
-        } else {
-            String::new()
-        };
-        let reason = format!("waiting for confirmation from {}{hint}", name_list(&late));
-        Verdict::hold(Wait::Evidence, reason)
-    }
-
-    /// Returns the canaries that withhold their answer until one bake time after a repair.
-    pub(super) fn baking_again<'a>(
-        &self,
-        nodes: &'a [Participant],
-    ) -> impl Iterator<Item = &'a Participant> {
-        nodes.iter().filter(|one| one.is_repaired && self.awaits(&one.node))
+        Verdict::hold(Wait::Evidence, format!("waiting for confirmation from {}", name_list(&late)))
     }
 
     pub(super) fn awaits(&self, node: &NodeId) -> bool {
@@ -90,25 +67,5 @@ impl Challenge {
     /// Returns whether the answers are late, if they take `delay` to reach this node.
     pub(super) fn is_overdue(&self, delay: Duration, now: Time) -> bool {
         now.since(self.issued) > OVERDUE_AFTER + delay
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::assessment::tests::nodes;
-    use super::*;
-
-    #[test]
-    fn only_an_edit_withdraws_a_confirmation() {
-        for (confirmed, has_drift, passes) in
-            [(vec![], true, false), (vec![], false, true), (vec![7], true, true)]
-        {
-            let mut nodes = nodes(&[Stage::Active]);
-            let mut challenge = Challenge::new(7, &nodes, Time::ZERO);
-            nodes[0].confirmed = Some(vec![7]);
-            assert!(challenge.judge(&nodes, Duration::ZERO, Time::ZERO).passes());
-            (nodes[0].confirmed, nodes[0].has_drift) = (Some(confirmed), has_drift);
-            assert_eq!(challenge.judge(&nodes, Duration::ZERO, Time::ZERO).passes(), passes);
-        }
     }
 }

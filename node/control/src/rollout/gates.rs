@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_core::files::Integrity;
 use cairn_games::Hold;
 use cairn_gossip::{Directive, Rollout, Time};
 use cairn_merkle::Digest;
@@ -14,6 +15,7 @@ use super::assessment::{
 };
 use super::clock::{Restart, StepClock, deadline};
 use super::confirmation::Challenge;
+use super::edits::EditGate;
 use super::evidence::{BREACH, Evidence};
 use super::game_gates::is_few;
 use super::metric_gates::GateState;
@@ -37,6 +39,7 @@ pub(super) struct RolloutState {
     pub(super) gates: BTreeMap<String, GateState>,
     /// The reasons for which metric gates hold the step, according to the leader.
     pub(super) gate_holds: Vec<String>,
+    edits: EditGate,
 }
 
 /// The inputs that the gates share.
@@ -66,6 +69,7 @@ impl RolloutState {
             challenge: None,
             gates: BTreeMap::new(),
             gate_holds: Vec::new(),
+            edits: EditGate::default(),
         }
     }
 
@@ -101,7 +105,8 @@ impl RolloutState {
         let bake = self.bake_gate(rollout).explained_if(is_healthy);
         let traffic = self.traffic_gate(inputs).explained_if(is_healthy);
         let coverage = self.game_coverage(rollout, traffic.passes()).explained_if(is_healthy);
-        let evidence = Verdict::combine(&[bake, traffic, self.game_gate(rollout)]);
+        let edits = self.edits.judge(&self.roster.nodes, view.now);
+        let evidence = Verdict::combine(&[edits, bake, traffic, self.game_gate(rollout)]);
         self.is_ready = evidence.passes();
 
         // The confirmation follows the evidence, and the remaining gates depend on its challenge.
@@ -277,11 +282,8 @@ impl RolloutState {
                 || (hold.is_down() && !are_few_down)
         });
         let worst = holding.clone().map(|(_, hold)| hold).min();
-        let awaits_evidence = self.roster.games.wait(false).is_some()
-            || self
-                .challenge
-                .iter()
-                .any(|challenge| challenge.baking_again(nodes).next().is_some());
+        let awaits_evidence =
+            self.roster.games.wait(false).is_some() || self.edits.worst() == Integrity::Repaired;
         self.step.is_baking_again =
             worst.map_or(awaits_evidence, |(hold, _)| *hold == Hold::Baking);
         let went_down = inputs.health != Health::Failing

@@ -12,6 +12,7 @@
 mod assessment;
 mod clock;
 mod confirmation;
+mod edits;
 mod evidence;
 mod full_match;
 mod game_gates;

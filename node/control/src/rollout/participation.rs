@@ -82,9 +82,7 @@ impl Gatekeeper {
         let version = host.serving(channel).map(|one| one.digest);
         let is_canary = added_by.is_some() && version == Some(directive.target.digest);
 
-        let may_confirm =
-            is_canary && part.has_run_unedited(host.integrity(channel, rollout), rollout, now);
-        let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| may_confirm);
+        let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| is_canary);
         let is_final = part.confirm(challenges, rollout, games, now) || is_leaving;
         let is_due = is_final
             || part.refreshed_at.is_none_or(|at| now.since(at) >= report_interval(core.replica()));
@@ -111,6 +109,8 @@ impl Gatekeeper {
             part.failure = failed_reload(host, channel)
                 .or_else(|| part.failed_gate(context, channel, rollout, is_due));
         }
+        let integrity =
+            if is_canary { host.integrity(channel, rollout) } else { Integrity::Intact };
         let participation = Participation {
             channel: channel.to_owned(),
             generation: directive.generation,
@@ -122,6 +122,7 @@ impl Gatekeeper {
             measured: part.reported.clone(),
             servers: part.reported_servers.clone(),
             lengths: part.reported_lengths,
+            integrity: part.bake_repair(integrity, rollout, now),
         };
         self.0.insert(channel.to_owned(), (identity, part));
         Some(participation)
@@ -129,13 +130,13 @@ impl Gatekeeper {
 }
 
 impl LocalState {
-    /// Returns whether the managed files have had no edit for one bake time. A server that runs an edit is no
-    /// evidence for the version, least of all if someone has corrected a crash by hand.
-    fn has_run_unedited(&mut self, integrity: Integrity, rollout: &Rollout, now: Time) -> bool {
+    /// Returns the integrity to report: repaired files count as intact after one bake time.
+    fn bake_repair(&mut self, integrity: Integrity, rollout: &Rollout, now: Time) -> Integrity {
         let bake = Duration::from_millis(rollout.bake_ms.into());
         self.repaired_at =
             (integrity == Integrity::Repaired).then(|| self.repaired_at.unwrap_or(now));
-        integrity == Integrity::Intact || self.repaired_at.is_some_and(|at| now.since(at) >= bake)
+        let has_baked = self.repaired_at.is_some_and(|at| now.since(at) >= bake);
+        if has_baked { Integrity::Intact } else { integrity }
     }
 
     /// Confirms each challenge once the games have made progress after it. Returns whether one is newly confirmed.

@@ -70,8 +70,6 @@ pub(super) struct Roster {
     pub(super) nodes: Vec<Participant>,
     /// Whether some canary has had an incident.
     pub(super) has_incident: bool,
-    /// The canaries that have had drift.
-    drifted: BTreeSet<NodeId>,
 }
 
 impl Roster {
@@ -92,7 +90,6 @@ impl Roster {
             games: GameGates::default(),
             nodes: Vec::new(),
             has_incident: false,
-            drifted: BTreeSet::new(),
         }
     }
 
@@ -139,7 +136,6 @@ impl Roster {
         }
         failures.remove(&BREACH);
         self.nodes = self.participants((directive, rollout), step, &failures, view);
-        self.record_drift();
         if view.defects.deferred_is_evidence.is_on() {
             let deferred = self.nodes.iter_mut().filter(|one| one.stage.deferral().is_some());
             deferred.for_each(|one| one.stage = Stage::Active);
@@ -153,13 +149,6 @@ impl Roster {
         };
         let ended = assessment.departed.or(name(troubled)).filter(|_| !assessment.is_normal);
         name(crashed).map(Restart::Agent).or(ended.or(unheard).map(Restart::Server))
-    }
-
-    fn record_drift(&mut self) {
-        for one in self.nodes.iter_mut().filter(|one| one.stage == Stage::Active) {
-            self.drifted.extend(one.has_drift.then_some(one.node));
-            one.is_repaired = !one.has_drift && self.drifted.contains(&one.node);
-        }
     }
 
     /// Records the first breach of a metric gate. This node relays it even if it stops being a watcher.
@@ -323,11 +312,10 @@ impl Roster {
             hold: None,
             lacks_evidence: None,
             has_servers: false,
-            has_drift: report
-                .iter()
-                .flat_map(|report| &report.deviations)
-                .any(|one| one.channel == directive.channel && one.drift.is_some()),
-            is_repaired: false,
+            integrity: report
+                .and_then(|report| report.rollout(&directive.channel))
+                .map(|part| part.integrity)
+                .unwrap_or_default(),
             is_new: report
                 .and_then(|report| report.rollout(&directive.channel))
                 .is_some_and(|part| part.added_by == Some(step.index)),
@@ -539,6 +527,7 @@ mod tests {
                 evaluations: 0,
                 measured: Default::default(),
                 lengths: Default::default(),
+                integrity: Default::default(),
                 servers: Servers { is_partly_reloaded, ..Servers::default() },
             };
             let (channels, rollouts) = (vec![served], vec![part]);

@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 const REPLACED_MAX: usize = 8;
 
 /// Whether a server runs the files of the installed version. A host has the greatest value of its servers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Integrity {
     #[default]
     Intact,
-    /// It has had an edit on this version, and has none now.
+    /// It has had edits on this version, and a repair has ended them.
     Repaired,
     Edited,
 }
@@ -26,11 +26,16 @@ pub enum Integrity {
 pub struct Edits {
     /// The installed version.
     version: Option<Digest>,
-    /// The files in which the server may differ from it.
+    /// The files that are reported as drift.
     current: BTreeSet<String>,
+    /// Until the server has reloaded, the previous version may be the cause of that drift.
+    #[serde(skip)]
+    has_reloaded: bool,
     /// The files that have had an edit since the server loaded it.
     seen: BTreeSet<String>,
-    /// The earlier versions, newest first, each with the edits that it had when it was replaced.
+    /// Those that no repair has followed. Putting a file back does not make the server read it.
+    unrepaired: BTreeSet<String>,
+    /// The earlier versions, newest first, each with the files that the server may have rewritten by itself.
     replaced: Vec<(Digest, BTreeSet<String>)>,
 }
 
@@ -42,20 +47,42 @@ impl Edits {
 
     /// Records the version that is about to be installed.
     pub fn begin(&mut self, version: Digest) {
-        if let Some(previous) = self.version.replace(version).filter(|one| *one != version) {
-            self.seen.clear();
-            self.replaced.retain(|(known, _)| *known != previous);
-            self.replaced.insert(0, (previous, std::mem::take(&mut self.current)));
-            self.replaced.truncate(REPLACED_MAX);
+        let Some(previous) = self.version.replace(version).filter(|one| *one != version) else {
+            return;
+        };
+        let mut usual = std::mem::take(&mut self.current);
+        // After a repair or a rollback, a server that saves periodically may not have saved yet.
+        if let Some((_, before)) = self.replaced.first() {
+            usual.extend(self.seen.intersection(before).cloned());
+        }
+        usual.extend(self.replaced.extract_if(.., |one| one.0 == previous).flat_map(|one| one.1));
+        self.replaced.insert(0, (previous, usual));
+        self.replaced.truncate(REPLACED_MAX);
+        (self.seen, self.unrepaired) = Default::default();
+    }
+
+    /// Records the files that differ now. A difference needs a repair only if two scans in a row find it: one scan
+    /// can catch a server that is saving the same content.
+    pub fn observe(&mut self, files: BTreeSet<String>, has_reloaded: bool) {
+        self.current.retain(|path| files.contains(path));
+        self.confirm();
+        (self.current, self.has_reloaded) = (files, has_reloaded);
+    }
+
+    /// Makes the differences of the last scan count until their repair.
+    pub fn confirm(&mut self) {
+        if self.has_reloaded {
+            self.seen.extend(self.current.iter().cloned());
+            self.unrepaired.extend(self.current.iter().cloned());
         }
     }
 
-    /// Records the files that differ now. Until the server has reloaded, the previous version may be the cause.
-    pub fn observe(&mut self, files: BTreeSet<String>, has_reloaded: bool) {
-        if has_reloaded {
-            self.seen.extend(files.iter().cloned());
-        }
-        self.current = files;
+    pub fn unrepaired(&self) -> impl Iterator<Item = &String> {
+        self.unrepaired.iter()
+    }
+
+    pub fn mark_repaired(&mut self, path: &str) {
+        self.unrepaired.remove(path);
     }
 
     /// Compares with a rollout's baseline, or with the previous version if this server has skipped the baseline.
@@ -64,12 +91,15 @@ impl Edits {
     pub fn since(&self, baseline: Digest) -> Integrity {
         let found = self.replaced.iter().find(|(version, _)| *version == baseline);
         let earlier = found.or(self.replaced.first()).filter(|_| self.version != Some(baseline));
-        let new = earlier.into_iter().flat_map(|(_, usual)| self.seen.difference(usual));
-        let integrity = |path| match self.current.contains(path) {
-            true => Integrity::Edited,
-            false => Integrity::Repaired,
-        };
-        new.map(integrity).max().unwrap_or_default()
+        let has_new =
+            |files: &BTreeSet<String>| earlier.is_some_and(|(_, usual)| !files.is_subset(usual));
+        if has_new(&self.unrepaired) || (self.has_reloaded && has_new(&self.current)) {
+            Integrity::Edited
+        } else if has_new(&self.seen) {
+            Integrity::Repaired
+        } else {
+            Integrity::Intact
+        }
     }
 }
 
@@ -78,14 +108,15 @@ mod tests {
     use super::Integrity::{Edited, Intact, Repaired};
     use super::*;
 
-    /// A digit installs a version. Any other word is a scan: a letter for each edited file, and `?` if a reload
-    /// is pending.
+    /// A digit installs a version, and `!` repairs the file `a`. Any other word is a scan: a letter for each edited
+    /// file, and `?` if a reload is pending.
     fn after(history: &str) -> Edits {
         let mut edits = Edits::default();
         for word in history.split(' ') {
             let files = word.chars().filter(char::is_ascii_lowercase).map(String::from);
             match word.parse() {
                 Ok(version) => edits.begin(Digest([version; 32])),
+                Err(_) if word == "!" => edits.mark_repaired("a"),
                 Err(_) => edits.observe(files.collect(), !word.ends_with('?')),
             }
         }
@@ -98,16 +129,20 @@ mod tests {
             ("1 2 -", Intact, "no edit"),
             ("1 2 a", Edited, "an edit"),
             ("1 2 a 2 a", Edited, "the next step"),
-            ("1 2 a -", Repaired, "a repair"),
+            ("1 2 a a ! -", Repaired, "a repair"),
+            ("1 2 a -", Intact, "a file that is being saved"),
+            ("1 2 a a -", Edited, "a file that is only put back"),
             ("1 2 a a?", Edited, "a postponed repair"),
-            ("1 2 ab b", Edited, "a partial repair"),
-            ("1 a - 2 a", Edited, "a repaired baseline"),
+            ("1 2 ab ab ! b", Edited, "a partial repair"),
+            ("1 a a ! - 2 a", Edited, "a repaired baseline"),
             ("1 a 2 a", Intact, "a server that rewrites a file"),
             ("1 a 2 ab", Edited, "an edit beside that file"),
             ("1 a 2 - 3 a", Intact, "that server did not start on a replaced version"),
+            ("1 a 2 1 - 3 a", Intact, "it has not saved since a rollback"),
+            ("0 a 1 a a ! - 2 a", Intact, "it has not saved since a repair"),
             ("1 2 a 3 a", Edited, "the same edit in a replacing rollout"),
             ("1 2 a 3 a? -", Intact, "an edit of a replaced version"),
-            ("1 a 2 1 - 2 a", Edited, "a second attempt"),
+            ("1 2 a 1 - 2 a", Edited, "a second attempt"),
             ("0 1 a", Intact, "the target is not installed yet"),
             ("0 2 a", Edited, "a host that skipped the baseline"),
             ("2 a", Intact, "a new host"),

@@ -167,12 +167,28 @@ impl Manifest {
             self.loaded.deviations.entry(path.clone()).or_insert(Deviation::Edited);
         }
         self.observe_edits(edited);
+        self.edits.confirm();
     }
 
     /// Updates [`Manifest::edits`], given the files that differ on disk.
     pub fn observe_edits(&mut self, mut files: BTreeSet<String>) {
         files.extend(self.loaded.deviations.keys().cloned());
         self.edits.observe(files, self.pending.is_none());
+    }
+
+    /// Makes the next load end all edits, including those of files that have been put back.
+    pub fn begin_repair(&mut self, is_rewritten: impl Fn(&str) -> bool) {
+        // These may have been listed since their edit. A reload would overwrite what the server has saved.
+        let listed: Vec<_> = self
+            .edits
+            .unrepaired()
+            .filter(|path| is_rewritten(path) && !self.loaded.deviations.contains_key(*path))
+            .cloned()
+            .collect();
+        listed.iter().for_each(|path| self.edits.mark_repaired(path));
+        for path in self.edits.unrepaired() {
+            self.loaded.deviations.entry(path.clone()).or_insert(Deviation::Edited);
+        }
     }
 
     /// Makes a reload pending if the server may differ from the installed version. Returns whether it may.
@@ -187,6 +203,7 @@ impl Manifest {
     /// Records that the server has loaded the installed version.
     pub fn mark_loaded(&mut self) {
         self.pending = None;
+        self.loaded.deviations.keys().for_each(|path| self.edits.mark_repaired(path));
         self.loaded = Loaded { set: self.history.first().cloned(), ..Loaded::default() };
     }
 

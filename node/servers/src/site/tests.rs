@@ -64,8 +64,9 @@ impl Host {
 
     fn restart(&mut self) {
         // Closing is not enough: another test's child process may have inherited the descriptor.
-        self.site.lock.take().unwrap().unlock().unwrap();
-        self.site = open(&self.dir, self.site.server.instance().unwrap().mode).unwrap();
+        let lock = if self.site.versions.is_some() { crate::versions::LOCK } else { LOCK };
+        fs::remove_file(self.path(lock)).unwrap();
+        self.site = Site::open(self.site.server.clone(), self.dir.path()).unwrap().unwrap();
     }
 
     fn install(&mut self, files: &str, is_rollback: bool) -> Result<Option<Changes>> {
@@ -162,6 +163,49 @@ fn new_edits_and_their_repair_outlive_a_restart() {
             }
         }
     }
+}
+
+#[test]
+fn only_a_repair_ends_an_edit_in_either_layout_with_or_without_a_reload_command() {
+    for case in 0..8 {
+        let [is_instance, has_reload, is_put_back] = [1, 2, 4].map(|bit| case & bit != 0);
+        let mut host = Host::with("");
+        let mut server = Server { channel: "g/p".to_owned(), ..(*host.site.server).clone() };
+        server.hooks.reload.take_if(|_| !has_reload);
+        if !is_instance {
+            server.layout = Layout::Current { root: host.dir.path().join("files") };
+        }
+        host.site.server = Arc::new(server);
+        host.restart();
+        let integrity = |host: &mut Host| {
+            host.deploy("a=2 b.ini=1", false);
+            host.site.drift();
+            host.site.edits().since(Digest::of(b"a=1"))
+        };
+        host.deploy("a=1", false);
+        integrity(&mut host);
+        let folder = host.site.server.folder().unwrap();
+        fs::remove_file(folder.join("b.ini")).unwrap();
+        assert_eq!(integrity(&mut host), Integrity::Intact, "case {case}");
+        fs::remove_file(folder.join("a")).unwrap();
+        assert_eq!(integrity(&mut host), Integrity::Edited, "case {case}");
+        if is_put_back {
+            fs::write(folder.join("a"), "2").unwrap();
+        }
+        host.restart();
+        assert_eq!(integrity(&mut host), Integrity::Edited, "case {case}");
+        host.site.require_repair().unwrap();
+        assert_eq!(host.deploy("a=2 b.ini=1", false), if has_reload { "a" } else { "" });
+        assert_eq!(integrity(&mut host), Integrity::Repaired, "case {case}");
+    }
+}
+
+#[test]
+fn a_version_that_changes_no_file_needs_no_writable_manifest() {
+    let mut host = Host::with("a=1 b=1");
+    host.edit(".cairn/.cairn.tmp/obstacle", "");
+    assert_eq!(host.deploy("b=1 a=1", true), "");
+    assert!(host.install("a=2 b=1", false).is_err());
 }
 
 #[test]

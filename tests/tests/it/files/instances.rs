@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use cairn_harness::slot;
 use notify::{RecursiveMode, Watcher as _};
 
@@ -141,15 +141,12 @@ async fn an_edited_canary_holds_its_step_unless_the_baseline_was_edited_too() ->
 
     fs::write(cluster.path("edits"), "")?;
     cli.ok(&format!("rollout 2.0.0 {CANARY}")).await?;
-    let hold = "files have drifted on node-1: run `cairn repair` there";
+    let hold = "files were edited on node-1: run `cairn repair` there";
     let is_held =
         async || assert_contains(&cli.ok("rollout status").await?, &["step 1 of 2", hold]);
     eventually(is_held).await?;
-    cluster.agents[1].stop().await?;
-    eventually(async || is_held().await.err().context("the step still waits for node-1").map(drop))
-        .await?;
-    cluster.launch(1).await?;
-    eventually(is_held).await?;
+    cluster.restart_host().await?;
+    is_held().await?;
     fs::remove_file(cluster.path("edits"))?;
     cluster.cli(1)?.ok("repair").await?;
     cli.ok("rollout status --watch").await?;

@@ -7,7 +7,7 @@ use cairn_types::status::{RELOAD_FAILED_CODE, RELOAD_PENDING_CODE};
 
 use super::host::is_reached;
 use super::scenario::Deferral;
-use super::{CHANNEL, GameRollout};
+use super::{CHANNEL, CONTROLLERS, GameRollout};
 
 impl GameRollout {
     /// Runs one frame of a host's pins and of its two instances.
@@ -35,7 +35,7 @@ impl GameRollout {
             Deferral::OneBusyHost => slot + 1 == self.games.len(),
             Deferral::PartlyBusy => true,
             Deferral::Edited | Deferral::EditedBeforeDeadline => {
-                return self.scan_files(slot, is_canary && has_target && !is_over);
+                return self.scan_files(slot, slot == CONTROLLERS && has_target && !is_over);
             }
         };
         let Some(process) = &mut self.cluster.processes[slot] else { return };
@@ -78,13 +78,14 @@ impl GameRollout {
             return;
         };
         let Some(live) = process.host.serving.get(CHANNEL) else { return };
-        let restarts = self.scenario.deferral == Some(Deferral::Edited);
+        let restarts = slot == CONTROLLERS && self.scenario.deferral == Some(Deferral::Edited);
         // A file that every server rewrites by itself must hold no step.
-        let files = [restarts.then_some("rewritten"), is_edited.then_some("edited")];
-        let mut files = files.into_iter().flatten().map(str::to_owned);
+        let files = ["rewritten"].into_iter().chain(is_edited.then_some("edited"));
         machine.edits.begin(live.digest);
-        machine.edits.observe(files.clone().collect(), true);
-        process.host.drift = files.next();
+        machine.edits.observe(files.map(str::to_owned).collect(), true);
+        if !is_edited {
+            machine.edits.mark_repaired("edited");
+        }
         if std::mem::replace(&mut process.host.edits, machine.edits.clone()) != machine.edits {
             cluster.report(slot);
         }

@@ -145,7 +145,9 @@ impl GameRollout {
 
     /// Starts the agents and their games, and runs them on the baseline for a while.
     fn start_fleet(&mut self) {
-        self.canaries_count = if self.tolerates_a_failure() { 2 } else { 1 + self.rng.below(2) };
+        let needs_two =
+            self.tolerates_a_failure() || self.scenario.deferral == Some(Deferral::Edited);
+        self.canaries_count = if needs_two { 2 } else { 1 + self.rng.below(2) };
         self.release_baseline();
         let is_observed = self.scenario.behavior != Behavior::Unobserved;
         let count = match self.scenario.regression {

@@ -98,9 +98,9 @@ pub(super) enum Deferral {
     OneBusyHost,
     /// One of each host's two instances stays busy.
     PartlyBusy,
-    /// Someone edits the canaries' files, and repairs them after two bake times. Agents restart meanwhile.
+    /// Someone edits the files of one of two canaries, and repairs them after two bake times. Its agent restarts.
     Edited,
-    /// As `Edited`, but without restarts, and repaired late in the bake time. A short stall causes a rollback.
+    /// One canary's edit is repaired late in the bake time, in a rollout that a short stall rolls back.
     EditedBeforeDeadline,
 }
 

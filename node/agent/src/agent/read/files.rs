@@ -24,7 +24,7 @@ use crate::agent::interface::completion::{Completion, FilesDone};
 use crate::agent::interface::effects::Effects;
 
 const DRIFT_INTERVAL: Duration = Duration::from_secs(15);
-/// The interval on a canary, where an edit withholds the confirmation.
+/// The interval on a canary, where an edit holds the step.
 const CANARY_DRIFT_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]

@@ -1,0 +1,92 @@
+//! The gate on canaries whose managed files are edited. A server that runs an edit is no evidence for the
+//! version, least of all if someone has corrected a crash by hand.
+//!
+//! The server outlives its agent, so the hold continues while the agent restarts. A host that stays away is left
+//! out, like any other that has stopped.
+
+use std::collections::BTreeMap;
+
+use cairn_core::files::Integrity;
+use cairn_gossip::{NodeId, Time};
+use cairn_types::text::name_list;
+
+use super::assessment::{Participant, Stage};
+use super::verdict::{Verdict, Wait};
+use crate::timing::SILENCE_MAX;
+
+#[derive(Debug)]
+struct Canary {
+    name: String,
+    integrity: Integrity,
+    reported_at: Time,
+}
+
+/// The canaries of one rollout that are not intact.
+#[derive(Debug, Default)]
+pub(super) struct EditGate(BTreeMap<NodeId, Canary>);
+
+impl EditGate {
+    pub(super) fn judge(&mut self, nodes: &[Participant], now: Time) -> Verdict {
+        for Participant { node, name, stage, integrity, .. } in nodes {
+            match (stage, *integrity) {
+                // An agent that has just started has yet to read its manifests.
+                (Stage::Unreported | Stage::Silent, _) | (Stage::Activating, Integrity::Intact) => {
+                }
+                (_, Integrity::Intact) => drop(self.0.remove(node)),
+                (_, integrity) => {
+                    self.0
+                        .insert(*node, Canary { name: name.clone(), integrity, reported_at: now });
+                }
+            }
+        }
+        self.0.retain(|_, canary| now.since(canary.reported_at) < SILENCE_MAX);
+
+        let worst = self.worst();
+        let holding = self.0.values().filter(|canary| canary.integrity == worst);
+        let names = name_list(&holding.map(|canary| &canary.name).collect::<Vec<_>>());
+        match worst {
+            Integrity::Intact => Verdict::pass(""),
+            Integrity::Repaired => {
+                Verdict::hold(Wait::Evidence, format!("the repaired files bake again on {names}"))
+            }
+            Integrity::Edited => Verdict::hold(
+                Wait::Health,
+                format!("files were edited on {names}: run `cairn repair` there"),
+            ),
+        }
+    }
+
+    pub(super) fn worst(&self) -> Integrity {
+        self.0.values().map(|canary| canary.integrity).max().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_core::files::Integrity::{Edited, Intact, Repaired};
+
+    use super::super::assessment::tests::nodes;
+    use super::*;
+
+    #[test]
+    fn the_hold_outlasts_a_restart_of_the_agent_but_not_its_removal() {
+        let mut gate = EditGate::default();
+        for (seconds, canary, passes) in [
+            (0, Some((Stage::Unreported, Edited)), true),
+            (1, Some((Stage::Active, Edited)), false),
+            (500, Some((Stage::Active, Edited)), false),
+            (501, None, false),
+            (502, Some((Stage::Activating, Intact)), false),
+            (503, Some((Stage::Active, Repaired)), false),
+            (504, Some((Stage::Active, Intact)), true),
+            (600, Some((Stage::Active, Edited)), false),
+            (719, None, false),
+            (720, None, true),
+        ] {
+            let canary = canary
+                .map(|(stage, integrity)| Participant { integrity, ..nodes(&[stage]).remove(0) });
+            let verdict = gate.judge(canary.as_slice(), Time::from_millis(seconds * 1_000));
+            assert_eq!(verdict.passes(), passes, "after {seconds} s");
+        }
+    }
+}
