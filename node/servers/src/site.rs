@@ -241,13 +241,14 @@ impl Site {
             self.hand_over(&home, &tree, is_rollback);
             install.survey(&mut self.manifest)?;
         }
-        if self.scanner.is_none() || !self.manifest.changes(&tree.digests).is_empty() {
+        let changes_files = !self.manifest.changes(&tree.digests).is_empty();
+        if self.scanner.is_none() || changes_files {
             self.record_edits(&home);
         } else {
             // The last scan may be outdated.
             self.drift();
         }
-        self.manifest.edits.begin(version);
+        self.manifest.edits.begin(version, changes_files);
         if self.manifest.begin(&tree.name(), &tree.digests, is_rollback) {
             self.scanner = None;
             self.leftovers.clear();

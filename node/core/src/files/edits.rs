@@ -35,7 +35,7 @@ pub struct Edits {
     seen: BTreeSet<String>,
     /// Those that no repair has followed. Putting a file back does not make the server read it.
     unrepaired: BTreeSet<String>,
-    /// The earlier versions, newest first, each with the files that the server may have rewritten by itself.
+    /// The earlier versions, newest first, each with the files that a rollout from that version ignores.
     replaced: Vec<(Digest, BTreeSet<String>)>,
 }
 
@@ -45,12 +45,17 @@ impl Edits {
         self.version.is_none()
     }
 
-    /// Records the version that is about to be installed.
-    pub fn begin(&mut self, version: Digest) {
+    /// Records the version that is about to be installed. Unless it `changes_files`, the server does not reload, and
+    /// keeps the edits that it has read.
+    pub fn begin(&mut self, version: Digest, changes_files: bool) {
         let Some(previous) = self.version.replace(version).filter(|one| *one != version) else {
             return;
         };
+        if changes_files {
+            self.unrepaired.clear();
+        }
         let mut usual = std::mem::take(&mut self.current);
+        usual.extend(self.unrepaired.iter().cloned());
         // After a repair or a rollback, a server that saves periodically may not have saved yet.
         if let Some((_, before)) = self.replaced.first() {
             usual.extend(self.seen.intersection(before).cloned());
@@ -58,7 +63,7 @@ impl Edits {
         usual.extend(self.replaced.extract_if(.., |one| one.0 == previous).flat_map(|one| one.1));
         self.replaced.insert(0, (previous, usual));
         self.replaced.truncate(REPLACED_MAX);
-        (self.seen, self.unrepaired) = Default::default();
+        self.seen.clone_from(&self.unrepaired);
     }
 
     /// Records the files that differ now. A difference needs a repair only if two scans in a row find it: one scan
@@ -108,14 +113,14 @@ mod tests {
     use super::Integrity::{Edited, Intact, Repaired};
     use super::*;
 
-    /// A digit installs a version, and `!` repairs the file `a`. Any other word is a scan: a letter for each edited
-    /// file, and `?` if a reload is pending.
+    /// A digit installs a version, with `=` if it changes no file. `!` repairs the file `a`. Any other word is a
+    /// scan: a letter for each edited file, and `?` if a reload is pending.
     fn after(history: &str) -> Edits {
         let mut edits = Edits::default();
         for word in history.split(' ') {
             let files = word.chars().filter(char::is_ascii_lowercase).map(String::from);
-            match word.parse() {
-                Ok(version) => edits.begin(Digest([version; 32])),
+            match word.trim_end_matches('=').parse() {
+                Ok(version) => edits.begin(Digest([version; 32]), !word.ends_with('=')),
                 Err(_) if word == "!" => edits.mark_repaired("a"),
                 Err(_) => edits.observe(files.collect(), !word.ends_with('?')),
             }
@@ -132,6 +137,10 @@ mod tests {
             ("1 2 a a ! -", Repaired, "a repair"),
             ("1 2 a -", Intact, "a file that is being saved"),
             ("1 2 a a -", Edited, "a file that is only put back"),
+            ("1 2 a a - 3= -", Edited, "a replacing rollout that does not reload it"),
+            ("1 2 a a - 3= ! -", Repaired, "its repair"),
+            ("1 2 a a - 3 -", Intact, "a replacing rollout that reloads it"),
+            ("0 a a - 1= - 2= -", Intact, "a file that was put back before the rollout"),
             ("1 2 a a?", Edited, "a postponed repair"),
             ("1 2 ab ab ! b", Edited, "a partial repair"),
             ("1 a a ! - 2 a", Edited, "a repaired baseline"),

@@ -193,6 +193,8 @@ fn only_a_repair_ends_an_edit_in_either_layout_with_or_without_a_reload_command(
             fs::write(folder.join("a"), "2").unwrap();
         }
         host.restart();
+        // Another version with the same files.
+        host.deploy("b.ini=1 a=2", false);
         assert_eq!(integrity(&mut host), Integrity::Edited, "case {case}");
         host.site.require_repair().unwrap();
         assert_eq!(host.deploy("a=2 b.ini=1", false), if has_reload { "a" } else { "" });

@@ -81,7 +81,7 @@ impl GameRollout {
         let restarts = slot == CONTROLLERS && self.scenario.deferral == Some(Deferral::Edited);
         // A file that every server rewrites by itself must hold no step.
         let files = ["rewritten"].into_iter().chain(is_edited.then_some("edited"));
-        machine.edits.begin(live.digest);
+        machine.edits.begin(live.digest, true);
         machine.edits.observe(files.map(str::to_owned).collect(), true);
         if !is_edited {
             machine.edits.mark_repaired("edited");
