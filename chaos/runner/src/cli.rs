@@ -9,18 +9,16 @@ use std::time::Duration;
 use crate::explore::Search;
 use crate::game::program;
 use crate::network::relay;
-use crate::outcome::{Outcome, Unfinished, format_time};
-use crate::report;
-use crate::run::{Aborted, Settings, run};
+use crate::run::Settings;
 use crate::scenario::Scenario;
+use crate::suite::{Entry, Suite};
 use anyhow::{Context, Result, bail, ensure};
 use cairn_fixtures::etcd;
-use cairn_fixtures::shutdown::run_until_signal;
 use cairn_types::text;
 use clap::{Parser, Subcommand, value_parser};
 
 const EXAMPLES: &str = "Examples:
-  cairn-chaos run chaos/scenarios/                          all scenarios (90 minutes; needs root)
+  cairn-chaos run chaos/scenarios/                          all scenarios (45 minutes; needs root)
   cairn-chaos run chaos/scenarios/halves.toml --seed 7      one scenario, with the same hosts
   cairn-chaos run chaos/scenarios/ --small --out /tmp/a.html
   cairn-chaos explore --for 20m                             search with scenarios drawn from seeds";
@@ -35,7 +33,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run scenarios, check the invariants and write a report
+    /// Run scenarios, up to four at once, check the invariants and write a report
     #[command(before_help = EXAMPLES)]
     Run(RunArgs),
     /// Draw scenarios from seeds, run several at once, and write each failure as a scenario file
@@ -100,9 +98,6 @@ const EXIT_FAILED: u8 = 1;
 const EXIT_USAGE: u8 = 2;
 const EXIT_VIOLATED: u8 = 3;
 
-/// Maximum number of findings printed per scenario.
-const FINDINGS_SHOWN: usize = 20;
-
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// Runs the command that the process's arguments name.
@@ -111,15 +106,9 @@ pub fn main() -> ExitCode {
     let usage = |error| (EXIT_USAGE, error);
     let failed = |error| (EXIT_FAILED, error);
     let result = match Arguments::parse().command {
-        Command::Run(args) => load(&args).map_err(usage).and_then(|(scenarios, settings)| {
-            let task = run_until_signal(run_all(&args, scenarios, &settings));
-            let runtime =
-                tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-            runtime
-                .context("start the runtime")
-                .and_then(|runtime| runtime.block_on(task))
-                .map_err(failed)
-        }),
+        Command::Run(args) => load(&args)
+            .map_err(usage)
+            .and_then(|(scenarios, settings)| run_all(&args, scenarios, settings).map_err(failed)),
         Command::Explore(args) => {
             search(args).map_err(usage).and_then(|search| explore(&search).map_err(failed))
         }
@@ -160,58 +149,19 @@ fn explore(search: &Search) -> Result<u8> {
     })
 }
 
-/// Runs the scenarios, rewriting the report after each so that an interrupted run keeps it.
-async fn run_all(
-    args: &RunArgs,
-    scenarios: Vec<(PathBuf, Scenario)>,
-    settings: &Settings,
-) -> Result<u8> {
-    let (mut exit, mut runs) = (EXIT_OK, Vec::new());
-    for (file, scenario) in scenarios {
-        let name = text::sanitize(&scenario.name).into_owned();
-        print_line(&format!("{name}: {}", text::sanitize(&scenario.about)));
-        let progress = |line: &str| eprintln!("  {}", text::sanitize(line));
-        let command = repro_command(&file, args, settings);
-        // This stays in the report if a signal ends the run.
-        let reason = "The run was interrupted here.".to_owned();
-        runs.push(Err(Unfinished { scenario: scenario.clone(), command: command.clone(), reason }));
-        write_report(&args.out, &runs)?;
-        runs.pop();
-        let file = args.out.with_extension(format!("{}.log", scenario.name));
-        let save = |logs: &str| {
-            if logs.is_empty() {
-                return Ok(String::new());
-            }
-            std::fs::write(&file, logs).with_context(|| format!("write {}", file.display()))?;
-            Ok::<_, anyhow::Error>(format!("\n  logs: {}", file.display()))
-        };
-        let summary = match run(&scenario, settings, &progress).await {
-            Ok(outcome) => {
-                let outcome = Outcome { command, ..outcome };
-                exit = exit.max(if outcome.passed() { EXIT_OK } else { EXIT_VIOLATED });
-                let summary = format_summary(&name, &outcome) + &save(&outcome.logs)?;
-                runs.push(Ok(outcome));
-                summary
-            }
-            Err(Aborted { error, logs }) => {
-                exit = exit.max(EXIT_FAILED);
-                let reason = format!("{error:#}");
-                let summary =
-                    format!("{name}: did not complete: {}", text::sanitize_lines(&reason));
-                runs.push(Err(Unfinished { scenario, command, reason }));
-                summary + &save(&logs)?
-            }
-        };
-        // Write the report before printing, because standard output may be closed.
-        write_report(&args.out, &runs)?;
-        print_line(&summary);
-    }
+fn run_all(args: &RunArgs, scenarios: Vec<(PathBuf, Scenario)>, settings: Settings) -> Result<u8> {
+    let entries = scenarios
+        .into_iter()
+        .map(|(file, scenario)| Entry { scenario, command: repro_command(&file, args, &settings) });
+    let suite = Suite { entries: entries.collect(), settings, report: args.out.clone() };
+    let runs = suite.run(&print_line)?;
     print_line(&format!("report: {}", args.out.display()));
-    Ok(exit)
-}
-
-fn write_report(file: &Path, runs: &[Result<Outcome, Unfinished>]) -> Result<()> {
-    std::fs::write(file, report::page(runs)).with_context(|| format!("write {}", file.display()))
+    let codes = runs.iter().map(|run| match run {
+        Ok(outcome) if outcome.passed() => EXIT_OK,
+        Ok(_) => EXIT_VIOLATED,
+        Err(_) => EXIT_FAILED,
+    });
+    Ok(codes.max().unwrap_or(EXIT_OK))
 }
 
 /// Prints a line, ignoring a closed standard output.
@@ -301,33 +251,4 @@ fn repro_command(file: &Path, args: &RunArgs, settings: &Settings) -> String {
         settings.seed,
         quoted(&settings.binary)
     )
-}
-
-fn format_summary(name: &str, outcome: &Outcome) -> String {
-    let verdict = match outcome.passed() {
-        true if !outcome.findings.is_empty() => "failed as expected",
-        true if outcome.within_limits.is_empty() => "held",
-        true => "held within known limits",
-        false => "BROKEN",
-    };
-    let (events, deliveries) = (outcome.published, outcome.delivered);
-    let median = outcome.latency_quantile(0.5).map(format_time).unwrap_or_default();
-    let first = format!(
-        "{name}: {verdict}; {events} events, {deliveries} deliveries, median latency {median}"
-    );
-    let mut lines = vec![first];
-    let found = outcome.findings.iter().take(FINDINGS_SHOWN);
-    lines.extend(found.map(|found| format!("  {}", text::sanitize_lines(&found.to_string()))));
-    if let Some(more @ 1..) = outcome.findings.len().checked_sub(FINDINGS_SHOWN) {
-        lines.push(format!("  and {more} more"));
-    }
-    lines.extend(outcome.excuses().map(|line| format!("  {}", text::sanitize_lines(&line))));
-    if let Some(code) = outcome.missing_failure() {
-        let code = text::sanitize(code);
-        lines.push(format!("  {code} did not occur; if its bug is fixed, remove expected_failure"));
-    }
-    if !outcome.passed() {
-        lines.push(format!("  again: {}", outcome.command));
-    }
-    lines.join("\n")
 }

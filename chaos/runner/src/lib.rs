@@ -35,6 +35,7 @@ pub mod rollout;
 pub mod run;
 pub mod scenario;
 mod steps;
+mod suite;
 mod testbed;
 mod unit;
 pub mod violation;

@@ -27,7 +27,7 @@ pub const HOSTS_MAX: u8 = 250;
 /// Convergence is meaningless with fewer hosts.
 const HOSTS_MIN: u8 = 2;
 /// Maximum number of hosts after [`Scenario::scale_down`].
-const SMALL_HOSTS: u8 = 8;
+pub(crate) const SMALL_HOSTS: u8 = 8;
 /// Divisor that [`Scenario::scale_down`] applies to all times.
 const SMALL_DIVISOR: u32 = 4;
 /// Maximum duration of a scenario, to catch typos.
