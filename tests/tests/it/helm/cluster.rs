@@ -16,7 +16,8 @@ use super::{Helm, program};
 
 /// Long enough that only a bug reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Each poll starts `kubectl`, and the server needs seconds.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const ADMIN_TOKEN: &str = "admin-of-this-test";
 
 /// An API server and its etcd. Dropping it kills both processes and removes all data.
