@@ -18,6 +18,7 @@ mod output;
 mod poll;
 mod port;
 mod process;
+pub mod process_tree;
 pub mod receiver;
 pub mod signal;
 pub mod slot;

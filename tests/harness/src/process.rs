@@ -13,9 +13,10 @@ use tokio::time::timeout;
 
 use crate::Output;
 use crate::capture::Capture;
+use crate::process_tree::descendants;
 use crate::signal::{self, Signal};
 
-/// A running command. Dropping it kills the process and waits until it is gone.
+/// A running command. Dropping it kills the process and its descendants, and waits until it is gone.
 ///
 /// Every wait fails after the runner's timeout, with the output so far in the error.
 #[derive(Debug)]
@@ -154,9 +155,15 @@ impl Drop for Process {
     fn drop(&mut self) {
         let running = self.child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let Some(id) = running else { return };
+        // Listed first, because they get another parent when this process ends.
+        let descendants = descendants(self.id);
         if self.child.start_kill().is_ok() {
             // The next process may need this one's ports and locks. Tokio reaps the child.
             let _ = waitid(WaitId::Pid(id), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT);
+        }
+        for descendant in descendants {
+            // It may have ended with its parent.
+            let _ = signal::send(descendant.id, Signal::KILL);
         }
         if std::thread::panicking() {
             eprintln!("`{}` printed:\n{}{}", self.command_line, self.stdout(), self.stderr());

@@ -17,7 +17,7 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kubernetes/cluster.sh
 const CAIRN: &str = env!("CARGO_BIN_EXE_cairn-under-test");
 /// Long enough that only a bug reaches it.
 const TIMEOUT: Duration = Duration::from_secs(240);
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A running cluster, which is removed on drop.
 pub(super) struct KubeCluster {
@@ -32,7 +32,7 @@ impl KubeCluster {
     pub(super) fn start() -> Result<KubeCluster> {
         let dir = TempDir::with_prefix("cairn-pods-")?;
         let mut guard = Command::new("sh");
-        guard.args(["-c", r#"read -r _; exec "$0" down"#, SCRIPT]).process_group(0);
+        guard.args(["-c", r#"trap "" TERM; read -r _; exec "$0" down"#, SCRIPT]).process_group(0);
         let guard = guard.env("CLUSTER_DIR", dir.path().join("cluster")).stdin(Stdio::piped());
         let nodes = KubeCluster { guard: guard.spawn()?, dir };
         nodes.cluster(&["up", "3"])?;
