@@ -110,6 +110,18 @@ fn assert_covered(coverage: &Coverage, expected: &[(&str, &[&str])]) {
 }
 
 #[test]
+fn harmless_rollout_with_games_completes() {
+    let coverage = sweep(0..1, &Config { has_games: true, ..Config::default() });
+    assert_eq!(coverage.of("good version, Steady: Completed"), 1, "{coverage}");
+}
+
+#[test]
+fn rollout_that_crashes_games_is_rolled_back() {
+    let coverage = sweep(7..8, &Config { has_games: true, ..Config::default() });
+    assert_eq!(coverage.of("CrashLoop, Steady: RolledBack"), 1, "{coverage}");
+}
+
+#[test]
 #[ignore = "slow: a sweep of seeds"]
 fn harmful_versions_are_stopped_and_good_ones_complete() {
     let coverage = sweep(0..SCENARIOS_COUNT * 8, &Config { has_games: true, ..Config::default() });
