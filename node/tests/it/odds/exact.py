@@ -1,7 +1,7 @@
 """Prints loot tables and their odds in exact fractions, as JSON.
 
-This follows docs/reference.md and shares no method with Cairn: it enumerates every outcome of a roll, and
-solves the balance equations of the miss counts by Gauss-Jordan elimination.
+This follows docs/reference.md and shares no method with Cairn: it enumerates every outcome of a
+roll, and solves the balance equations of the miss counts by Gauss-Jordan elimination.
 """
 
 import json
@@ -131,10 +131,15 @@ class Player:
         for i in range(size):
             pivot = rows.pop(next(j for j in range(i, size) if rows[j][i]))
             pivot = [value / pivot[i] for value in pivot]
-            rows = [[a - r[i] * b if b else a for a, b in zip(r, pivot)] if r[i] else r for r in rows]
+            rows = [
+                [a - r[i] * b if b else a for a, b in zip(r, pivot, strict=True)] if r[i] else r
+                for r in rows
+            ]
             rows.insert(i, pivot)
         odds: dict[str, Fraction] = defaultdict(Fraction)
-        for (_, items), probability in mix(zip((row[-1] for row in rows), rolls)).items():
+        for (_, items), probability in mix(
+            zip((row[-1] for row in rows), rolls, strict=True)
+        ).items():
             for item in items:
                 odds[item] += probability
         return odds
@@ -148,28 +153,38 @@ def block(head: str, attributes: dict[str, object], inner: str = "") -> str:
 def source(table: Table) -> str:
     inner = ""
     for e in table.entries:
-        inner += block(f'entry "{e.name}"', {
-            "item": isinstance(e.gives, str) and json.dumps(e.gives),
-            "table": isinstance(e.gives, Table) and e.gives.name,
-            "weight": e.weight,
-            "chance": e.chance,
-            "guaranteed": not e.weight and not e.chance and "true",
-            "count": list(e.count),
-            "when": e.level and f"trigger.level >= {e.level}",
-        })
+        inner += block(
+            f'entry "{e.name}"',
+            {
+                "item": isinstance(e.gives, str) and json.dumps(e.gives),
+                "table": isinstance(e.gives, Table) and e.gives.name,
+                "weight": e.weight,
+                "chance": e.chance,
+                "guaranteed": not e.weight and not e.chance and "true",
+                "count": list(e.count),
+                "when": e.level and f"trigger.level >= {e.level}",
+            },
+        )
         if e.after:
-            inner += block(f'pity "{e.name}"', {
-                "after": e.after,
-                "soft_from": e.soft_from,
-                "soft_step": e.soft_step,
-                "or_better": e.or_better and json.dumps(e.or_better),
-            })
-    return block(f'loot_table "{table.name}"', {
-        "id": f'"game/{table.name}"',
-        "on": "kill",
-        "rolls": list(table.rolls),
-        "unique": table.unique and "true",
-    }, inner)
+            inner += block(
+                f'pity "{e.name}"',
+                {
+                    "after": e.after,
+                    "soft_from": e.soft_from,
+                    "soft_step": e.soft_step,
+                    "or_better": e.or_better and json.dumps(e.or_better),
+                },
+            )
+    return block(
+        f'loot_table "{table.name}"',
+        {
+            "id": f'"game/{table.name}"',
+            "on": "kill",
+            "rolls": list(table.rolls),
+            "unique": table.unique and "true",
+        },
+        inner,
+    )
 
 
 def random_table(rng: random.Random, name: str, inner: Table | None) -> Table:
@@ -195,11 +210,14 @@ def main() -> None:
         Table("hard", [common, Entry("rare", "rare", 6, after=89)]),
         Table("soft", [common, Entry("rare", "rare", 6, after=39, soft_from=30, soft_step=60)]),
         Table("queue", [common, Entry("x", "x", 70, after=2), Entry("y", "y", 300, after=3)]),
-        Table("tiers", [
-            common,
-            Entry("five", "five", 6, after=8, soft_from=5, soft_step=99),
-            Entry("four", "four", 51, after=3, or_better=("five",)),
-        ]),
+        Table(
+            "tiers",
+            [
+                common,
+                Entry("five", "five", 6, after=8, soft_from=5, soft_step=99),
+                Entry("four", "four", 51, after=3, or_better=("five",)),
+            ],
+        ),
     ]
     rng = random.Random(1)
     for number in range(8):
@@ -209,7 +227,9 @@ def main() -> None:
     for level, by_table in expected.items():
         for table in tables:
             both = [Player(level, has_pity).odds(table) for has_pity in (False, True)]
-            by_table[table.name] = {item: [round(odds[item] * 10**12) for odds in both] for item in both[0]}
+            by_table[table.name] = {
+                item: [round(odds[item] * 10**12) for odds in both] for item in both[0]
+            }
     print(json.dumps({"rules": "".join(map(source, tables)), "trillionths": expected}))
 
 

@@ -1,8 +1,9 @@
+# shellcheck shell=sh
 # Creates the tutorial's machines below the working directory, and defines `on MACHINE`, which runs standard input there.
 # Runs as PID 1 of private namespaces, so its exit removes everything. The outer network is the laptop's.
 set -eu
 test $$ = 1
-export MACHINES=$PWD
+export MACHINES="$PWD"
 trap 'test $? = 0 || tail -n 30 "$MACHINES"/*/log >&2' EXIT
 ip link set lo up
 ip link add switch type bridge
@@ -53,32 +54,33 @@ chmod +x bin/systemctl bin/scp bin/ssh
 OTHERS="host-1 host-2 host-3 host-4 host-5 host-6 alice"
 mkdir -p laptop/home/safe
 for machine in laptop $OTHERS; do
-    mkdir -p $machine/home $machine/etc/cairn/trust $machine/lib $machine/run/bin
-    cp "$PACKAGING/cairn.toml" $machine/etc/cairn
-    cp "$PACKAGING/cairn.service" $machine/etc
-    printf 'root:x:0:0::/:\ncairn:x:990:991::/:\n' > $machine/etc/passwd
-    printf 'root:x:0:\ncairn:x:991:\n' > $machine/etc/group
-    echo 'hosts: files' > $machine/etc/nsswitch.conf
-    (echo 10.77.0.9 etcd; for number in 1 2 3 4 5 6; do echo 10.77.0.$number host-$number; done) > $machine/etc/hosts
-    chmod -R a+rX $machine
-    touch $machine/variables
-    mkfifo $machine/ready
-    unshare --mount --uts $(test $machine = laptop || echo --net) sh -euc '
+    mkdir -p "$machine"/home "$machine"/etc/cairn/trust "$machine"/lib "$machine"/run/bin
+    cp "$PACKAGING/cairn.toml" "$machine"/etc/cairn
+    cp "$PACKAGING/cairn.service" "$machine"/etc
+    printf 'root:x:0:0::/:\ncairn:x:990:991::/:\n' > "$machine"/etc/passwd
+    printf 'root:x:0:\ncairn:x:991:\n' > "$machine"/etc/group
+    echo 'hosts: files' > "$machine"/etc/nsswitch.conf
+    (echo 10.77.0.9 etcd; for number in 1 2 3 4 5 6; do echo 10.77.0.$number host-$number; done) > "$machine"/etc/hosts
+    chmod -R a+rX "$machine"
+    touch "$machine"/variables
+    mkfifo "$machine"/ready
+    # shellcheck disable=SC2046,SC2016 # The flag is optional, and the inner shell expands its script.
+    unshare --mount --uts $(test "$machine" = laptop || echo --net) sh -euc '
         hostname $0
         mount -n --bind $0/run /run
         mount -n --rbind bin /run/bin
         mount -n --bind $0/lib /var/lib
         mount -n --bind $0/etc /etc
         echo
-        exec sleep infinity' $machine > $machine/ready &
-    echo $! > $machine/pid
-    read -r _ < $machine/ready
+        exec sleep infinity' "$machine" > "$machine"/ready &
+    echo $! > "$machine"/pid
+    read -r _ < "$machine"/ready
 done
 chmod a+rx bin
 number=0
 for machine in $OTHERS; do
     number=$((number + 1))
-    pid=$(cat $machine/pid)
+    pid=$(cat "$machine"/pid)
     ip link add port$number type veth peer name eth0 netns "$pid"
     ip link set port$number master switch up
     printf 'link set lo up\nlink set eth0 up\naddress add 10.77.0.%s/24 dev eth0\n' $number |

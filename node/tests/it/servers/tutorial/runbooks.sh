@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Starts etcd, Prometheus and a webhook's receiver, and defines `before` and `check`, which surround each run of a runbook.
 # The test's game writes its version to game.version.
 "$ETCD" --data-dir etcd --listen-client-urls http://10.77.0.9:2379 --advertise-client-urls http://10.77.0.9:2379 \
@@ -49,7 +50,7 @@ within_a_minute() {
     deadline=$(($(date +%s) + 60))
     until "$@" > attempt.log 2>&1; do
         test "$(date +%s)" -lt $deadline || { echo "timed out: $*" | cat - attempt.log >&2; return 1; }
-        sleep 0.2
+        sleep 0.5
     done
 }
 
@@ -71,6 +72,7 @@ assert len(secrets) == 1, secrets'
 
 # Prometheus scrapes exactly the fleet and evaluates every rule. No alert fires, and no critical one is pending.
 is_quiet() {
+    # shellcheck disable=SC2046 # Each host is one argument.
     python3 -c '
 import http.client, json, sys
 def read(path):

@@ -1,4 +1,7 @@
-"""A game that knows OpenFeature and nothing of Cairn: prints a parameter and a rule for each line it reads."""
+"""A game that knows OpenFeature and nothing of Cairn.
+
+Prints a parameter and a rule for each line it reads.
+"""
 
 import os
 import sys
