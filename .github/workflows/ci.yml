@@ -15,6 +15,10 @@ concurrency:
 
 jobs:
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, default, sim, fleet, languages, kubernetes, upgrade, chaos, rustdoc]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # The tests unpack Debian's packages, and create namespaces and mounts as root.
@@ -27,4 +31,12 @@ jobs:
           fetch-depth: 0 # Earlier releases are built from the history.
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: .ci/run
+        with:
+          cache-key: ${{ matrix.part }}
+      - if: matrix.part == 'default'
+        name: The README's two commands
+        run: |
+          cargo run --locked -- dev examples/treasure-hunt --exit-after-ready
+          cargo test --workspace --locked
+      - if: matrix.part != 'default'
+        run: cargo xtask verify ${{ matrix.part }}

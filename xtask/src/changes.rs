@@ -40,6 +40,14 @@ pub(crate) fn latest(root: &Path) -> Result<Changes, String> {
     Ok(committed.find(|changes| !changes.files.is_empty()).unwrap_or(uncommitted))
 }
 
+/// Returns every file of the working tree that git does not ignore, relative to `root`.
+pub(crate) fn all_files(root: &Path) -> Result<BTreeSet<PathBuf>, String> {
+    let list = ["ls-files", "--cached", "--others", "--exclude-standard", "-z"];
+    let files = text(Command::new("git").current_dir(root).args(list))?;
+    let files = files.split_terminator('\0').map(PathBuf::from);
+    Ok(files.filter(|file| root.join(file).is_file()).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -85,6 +93,8 @@ mod tests {
         fs::write(root.join("né w"), "untracked").unwrap();
         assert_eq!(names(latest(root)), ["a", "b", "moved", "né w"]);
         assert_eq!(names(since(root, "main")), ["a", "b", "c", "d", "moved", "né w"]);
+        fs::remove_file(root.join("c")).unwrap();
+        assert_eq!(all_files(root), Ok(["b", "d", "moved", "né w"].map(PathBuf::from).into()));
         assert!(since(root, "no-such-branch").is_err());
     }
 }

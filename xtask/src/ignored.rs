@@ -41,6 +41,8 @@ impl Class {
 #[derive(Debug)]
 pub(crate) struct Test {
     pub(crate) name: String,
+    /// Relative to the root of the scan.
+    pub(crate) file: PathBuf,
     pub(crate) reason: String,
     pub(crate) class: Class,
 }
@@ -53,12 +55,18 @@ pub(crate) fn tests(root: &Path) -> Result<Vec<Test>, String> {
     let mut sources = Vec::new();
     read_sources(root, &mut sources)
         .map_err(|error| format!("cannot read the sources in {}: {error}", root.display()))?;
+    for (file, _) in &mut sources {
+        *file = file.strip_prefix(root).unwrap_or(file).to_owned();
+    }
     scan(&sources)
 }
 
 /// A nextest filter for these tests.
-pub(crate) fn filter(tests: &[Test]) -> String {
-    let names = Vec::from_iter(tests.iter().map(|test| test.name.as_str()));
+pub(crate) fn filter<'a>(tests: impl IntoIterator<Item = &'a Test>) -> String {
+    let names = Vec::from_iter(tests.into_iter().map(|test| test.name.as_str()));
+    if names.is_empty() {
+        return "none()".to_owned();
+    }
     format!("test(/\\b({})$/)", names.join("|"))
 }
 
@@ -91,7 +99,7 @@ fn scan(sources: &[(PathBuf, String)]) -> Result<Vec<Test>, String> {
                     file.display()
                 )
             })?;
-            tests.push(Test { name, reason, class });
+            tests.push(Test { name, file: file.clone(), reason, class });
         }
     }
     let lines = sources.iter().flat_map(|(_, text)| text.lines());

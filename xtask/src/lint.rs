@@ -1,11 +1,9 @@
-//! Formatting and linters: checked by `check` and `verify`, applied by `fix`.
+//! Formatting and lints of the Rust code: checked by `check` and `verify`, applied by `fix`.
 
-use std::fs;
-use std::process::Command;
+use std::path::Path;
 
-use crate::fetch::{conda, tools_dir};
-use crate::step::{cargo, root, run, target_dir};
-use crate::tools;
+use crate::changes;
+use crate::step::{all_passed, cargo, output, root, run, target_dir};
 
 /// The separate workspaces, with the compiler flags that they need.
 const SEPARATE_WORKSPACES: [(&str, &str); 2] =
@@ -41,34 +39,27 @@ pub(crate) fn separate_workspaces() -> Result<(), String> {
     Ok(())
 }
 
-/// Runs ShellCheck, actionlint and Luacheck.
-pub(crate) fn scripts() -> Result<(), String> {
-    let linters = conda("linters", &["shellcheck=0.11", "actionlint=1.7"])?.join("bin");
-    let shellcheck = linters.join("shellcheck");
-    let scripts = [
-        ".ci/run",
-        "examples/minetest/serve.sh",
-        "tests/kubernetes/cluster.sh",
-        "tests/samples/dev.sh",
-        "tests/samples/state.sh",
-        "tests/tests/it/languages/cross/arm.sh",
-    ];
-    run("shell lints", Command::new(&shellcheck).current_dir(root()).args(scripts))?;
-    let mut actionlint = Command::new(linters.join("actionlint"));
-    run("workflow lints", actionlint.current_dir(root()).arg("-shellcheck").arg(shellcheck))?;
-    let [_, luacheck] = tools::lua()?;
-    let mut mods = Command::new(&luacheck);
-    mods.current_dir(root()).args(["examples/minetest/mod", "tests/tests/it/minetest"]);
-    mods.args(["--std=luajit", "--globals=minetest", "--read-globals", "vector", "ItemStack"]);
-    run("Minetest mod lints", &mut mods)?;
-    let failed =
-        |error: std::io::Error| format!("cannot extract the Argo CD health check: {error}");
-    let config = fs::read_to_string(root().join("helm/gitops/argocd-cm.yaml")).map_err(failed)?;
-    let (_, lua) = config.split_once(": |\n").ok_or("argocd-cm.yaml has no health check")?;
-    let file = tools_dir().join("health.lua");
-    fs::write(&file, lua).map_err(failed)?;
-    // Argo CD passes the object in the global variable `obj`.
-    run("Lua lints", Command::new(luacheck).arg(file).args(["--std=lua51", "--read-globals=obj"]))
+/// Type-checks the SDK as a game without Wasmtime builds it. In the workspace, other crates enable that feature.
+pub(crate) fn sdk_without_features() -> Result<(), String> {
+    let mut check = cargo();
+    check.args(["check", "--locked", "--package=cairn-sdk", "--no-default-features"]);
+    run("type check", &mut check)
+}
+
+/// Checks that the lock file of every workspace matches its manifests. That compiles nothing.
+pub(crate) fn lock_files() -> Result<(), String> {
+    let files = changes::all_files(&root())?;
+    all_passed(files.iter().filter(|file| file.ends_with("Cargo.lock")).map(|file| lock_file(file)))
+}
+
+fn lock_file(file: &Path) -> Result<(), String> {
+    let manifest = file.with_file_name("Cargo.toml");
+    let mut update = cargo();
+    update.args(["update", "--workspace", "--locked", "--manifest-path"]).arg(&manifest);
+    output(&mut update).map(drop).map_err(|error| {
+        let manifest = manifest.display();
+        format!("{error}\nhint: run `cargo update --workspace --manifest-path {manifest}`")
+    })
 }
 
 /// Applies clippy's suggestions, then formats.
@@ -76,4 +67,36 @@ pub(crate) fn fix() -> Result<(), String> {
     let fix = ["--fix", "--allow-dirty", "--allow-staged"];
     run("lints", cargo().args(["clippy", "--workspace", "--all-targets"]).args(fix))?;
     format(&[])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn new_dependency_of_another_workspace_makes_a_lock_file_stale() {
+        let directory = tempfile::tempdir().unwrap();
+        let write_crate = |name: &str, dependencies: &str| {
+            let folder = directory.path().join(name);
+            fs::create_dir_all(folder.join("src")).unwrap();
+            fs::write(folder.join("src/lib.rs"), "").unwrap();
+            let manifest =
+                format!("package.name = '{name}'\n[workspace]\n[dependencies]\n{dependencies}");
+            fs::write(folder.join("Cargo.toml"), manifest).unwrap();
+            folder
+        };
+        write_crate("new", "");
+        write_crate("product", "");
+        let fuzz = write_crate("fuzz", "product.path = '../product'");
+        output(cargo().current_dir(&fuzz).arg("generate-lockfile")).unwrap();
+        let file = fuzz.join("Cargo.lock");
+        assert_eq!(lock_file(&file), Ok(()));
+
+        let before = fs::read(&file).unwrap();
+        write_crate("product", "new.path = '../new'");
+        assert!(lock_file(&file).unwrap_err().contains("--locked was passed"));
+        assert_eq!(fs::read(&file).unwrap(), before);
+    }
 }

@@ -20,16 +20,20 @@ mod ignored;
 mod kube;
 mod lint;
 mod managed;
+mod nextest;
 mod nightly;
 mod npm;
 mod package;
+mod part;
 mod programs;
 mod released;
+mod script_lints;
 mod search;
 mod semver;
 mod shortcuts;
 mod step;
 mod target;
+mod timing;
 mod toolchain;
 mod tools;
 mod verify;
@@ -38,17 +42,15 @@ mod workspace;
 
 use std::process::ExitCode;
 
-use verify::Mode;
-
 const USAGE: &str = "\
 Usage: cargo xtask <command>
 
   check [--since REVISION]
                   format, lints and tests of the crates that changed: in the uncommitted work,
-                  else on this branch, else in the last commit
-  verify          format, lints, documentation and all tests but those of nightly; writes only
-                  below target/
-  verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
+                  else on this branch, else in the last commit; names the parts of verify to run next
+  verify [PART]...
+                  format, lints, documentation and all tests but those of nightly; writes only
+                  below target/; --help lists the parts
   nightly [--for DURATION] [PART]...
                   the long tests, semver, cross and all chaos scenarios, then fresh seeds and
                   fuzzing until the time is up; --help lists the parts
@@ -95,8 +97,8 @@ fn main() -> ExitCode {
     let outcome = match command.as_deref() {
         Some("check") if rest.is_empty() => check::check(None),
         Some("check") if rest.len() == 2 && rest[0] == "--since" => check::check(Some(&rest[1])),
-        Some("verify") if rest.is_empty() => verify::verify(Mode::Default),
-        Some("verify") if rest == ["--ci"] => verify::verify(Mode::Ci),
+        Some("verify") if rest == ["--help"] => return help(verify::USAGE),
+        Some("verify") => verify::verify(&rest),
         Some("nightly") if rest == ["--help"] => return help(nightly::USAGE),
         Some("nightly") => nightly::nightly(&rest),
         Some("audit") if rest.is_empty() => audit::audit(),

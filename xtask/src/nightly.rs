@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::search::{self, Outcome, Search, out_of_time};
+use crate::step::all_passed;
 use crate::{chaos, cross, lint, semver, verify};
 
 pub(crate) const USAGE: &str = "\
@@ -12,9 +13,10 @@ Usage: cargo xtask nightly [--for DURATION] [PART]...
                   what the other parts leave. A step that has started is never interrupted
 
 Parts (default: all):
-  tests      the long tests, among them the upgrades from releases 0.5.1 and 0.1.0; needs root
+  tests      the long tests, among them the upgrades from older releases; needs root
   rustdoc    the documentation of every crate, without warnings
-  semver     `cargo xtask semver`, and a type check of the fuzzers and the comparison benchmarks
+  semver     `cargo xtask semver`, and a type check of the fuzzers, the comparison benchmarks and the
+             SDK without default features
   cross      `cargo xtask cross`
   scenarios  every file in chaos/scenarios, on an optimised build; needs root
   explore    search: `cairn-chaos explore` with fresh seeds, on the same build; needs root
@@ -33,7 +35,9 @@ type Searches = fn() -> Result<Vec<Search>, String>;
 const CHECKS: [(&str, Check); 5] = [
     ("tests", verify::long_tests),
     ("rustdoc", verify::documentation),
-    ("semver", || lint::separate_workspaces().and(semver::check())),
+    ("semver", || {
+        all_passed([lint::separate_workspaces(), lint::sdk_without_features(), semver::check()])
+    }),
     ("cross", || cross::cross(&[])),
     ("scenarios", chaos::scenarios),
 ];

@@ -2,8 +2,9 @@
 
 use crate::fetch::on_path;
 use crate::npm::npm_packages;
+use crate::part::Part;
 use crate::tools::{self, Programs};
-use crate::{kube, managed};
+use crate::{kube, managed, script_lints};
 
 /// Programs that are not fetched, each with the Debian package that has it.
 const SYSTEM_PROGRAMS: [(&str, &str); 7] = [
@@ -27,52 +28,69 @@ const ROOT_PROGRAMS: [(&str, &str); 7] = [
     ("unshare", "util-linux"),
 ];
 
-/// Name and lock file directory of each npm project that the tests use: the linter, OpenFeature clients, the
-/// browser driver and the Node SDK's build tools.
-const NPM: [(&str, &str); 4] = [
-    ("eslint", "tests/tests/it/languages/eslint"),
+/// Name and lock file directory of each npm project that the tests use: OpenFeature clients, the browser driver
+/// and the Node SDK's build tools.
+const NPM: [(&str, &str); 3] = [
     ("openfeature-node", "tests/tests/it/languages/openfeature"),
     ("playwright", "node/tests/it/servers/console"),
     ("node-package", "sdk/node"),
 ];
 
-/// Fetches missing test programs and packages. Returns the programs by environment variable.
-pub(crate) fn fetch() -> Result<Programs, String> {
-    require(SYSTEM_PROGRAMS.iter().chain(ROOT_PROGRAMS.iter().filter(|_| is_root())))?;
-    let [mcs, mono] = tools::mono()?;
-    let [prometheus, promtool] = tools::prometheus()?;
-    let [lua, _] = tools::lua()?;
-    let mut programs = vec![
-        ("CAIRN_ETCD", tools::etcd()?),
-        ("CAIRN_NODE", tools::node()?),
-        ("CAIRN_GO", tools::go()?),
-        ("CAIRN_MCS", mcs),
-        ("CAIRN_MONO", mono),
-        ("CAIRN_JDK", managed::jdk()?),
-        ("CAIRN_DOTNET", managed::dotnet()?),
-        ("CAIRN_PROMETHEUS", prometheus),
-        ("CAIRN_PROMTOOL", promtool),
-        ("CAIRN_NGINX", tools::nginx()?),
-        ("CAIRN_LUA", lua),
-        ("CAIRN_CHROMIUM", tools::chromium()?),
-    ];
-    tools::python()?;
-    tools::openfeature()?;
-    for (name, from) in NPM {
-        npm_packages(name, from)?;
+/// Fetches the missing programs and packages for the tests of these parts, except earlier releases. Returns the
+/// programs by environment variable.
+pub(crate) fn fetch(parts: &[Part]) -> Result<Programs, String> {
+    let has_any = |wanted: &[Part]| wanted.iter().any(|part| parts.contains(part));
+    let mut programs = Programs::new();
+    if has_any(&Part::SYSTEM) {
+        require(SYSTEM_PROGRAMS.iter().chain(ROOT_PROGRAMS.iter().filter(|_| is_root())))?;
+        programs.push(("CAIRN_ETCD", tools::etcd()?));
     }
-    programs.extend(kube::programs()?);
-    if is_root() {
-        programs.extend([("CAIRN_PODMAN", tools::podman()?), ("CAIRN_DEBIAN", tools::debian()?)]);
-        programs.push(("CAIRN_MINETEST", tools::minetest()?));
-        programs.push(("CAIRN_NODE_RUNTIME", kube::node_runtime()?));
+    if has_any(&[Part::Fleet, Part::Kubernetes]) {
+        programs.push(("CAIRN_NGINX", tools::nginx()?));
+    }
+    if parts.contains(&Part::Fleet) {
+        let [prometheus, promtool] = tools::prometheus()?;
+        programs.extend([("CAIRN_PROMETHEUS", prometheus), ("CAIRN_PROMTOOL", promtool)]);
+        if is_root() {
+            programs.extend([
+                ("CAIRN_PODMAN", tools::podman()?),
+                ("CAIRN_DEBIAN", tools::debian()?),
+                ("CAIRN_MINETEST", tools::minetest()?),
+            ]);
+        }
+    }
+    if parts.contains(&Part::Languages) {
+        let [mcs, mono] = tools::mono()?;
+        programs.extend([
+            ("CAIRN_NODE", tools::node()?),
+            ("CAIRN_GO", tools::go()?),
+            ("CAIRN_MCS", mcs),
+            ("CAIRN_MONO", mono),
+            ("CAIRN_JDK", managed::jdk()?),
+            ("CAIRN_DOTNET", managed::dotnet()?),
+            ("CAIRN_CHROMIUM", tools::chromium()?),
+        ]);
+        tools::python()?;
+        tools::openfeature()?;
+        for (name, from) in NPM {
+            npm_packages(name, from)?;
+        }
+    }
+    if parts.contains(&Part::Kubernetes) {
+        let [lua, _] = tools::lua()?;
+        programs.push(("CAIRN_LUA", lua));
+        programs.extend(kube::programs()?);
+        if is_root() {
+            programs.push(("CAIRN_NODE_RUNTIME", kube::node_runtime()?));
+        }
     }
     Ok(programs)
 }
 
 /// Fetches the missing test dependencies and prints their environment variables.
 pub(crate) fn print() -> Result<(), String> {
-    for (variable, program) in fetch()? {
+    script_lints::fetch()?;
+    for (variable, program) in fetch(&Part::ALL)? {
         println!("{variable}={}", program.display());
     }
     if let Some(folder) = tools::node_folder()? {

@@ -20,6 +20,14 @@ pub(crate) struct Release {
 /// The latest release.
 pub(crate) const PREVIOUS: Release = Release {
     variable: "CAIRN_PREVIOUS",
+    version: "0.8.0",
+    commit: "1674ec03780ef1f55de21978ee9d3c0a051a472b",
+    profile: ("cross", "cross"),
+};
+
+/// The last release before version 5 of the gossip protocol.
+pub(crate) const BEFORE_0_8: Release = Release {
+    variable: "CAIRN_BEFORE_0_8",
     version: "0.7.0",
     commit: "512ec3f962996af0da8f478934124a98e51b8bc9",
     profile: ("cross", "cross"),

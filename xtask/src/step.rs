@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Instant;
 
+use crate::timing::charge_child;
+
 /// The workspace's root, wherever xtask is called from.
 pub(crate) fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -70,6 +72,7 @@ pub(crate) fn tee(title: &str, command: &mut Command) -> Result<String, String> 
 pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>, String> {
     let line = command_line(command);
     let output = command.output().map_err(|error| format!("cannot start `{line}`: {error}"))?;
+    charge_child();
     if !output.status.success() {
         let errors = String::from_utf8_lossy(&output.stderr);
         return Err(format!("`{line}` failed ({}): {}", output.status, errors.trim()));
@@ -82,6 +85,15 @@ pub(crate) fn text(command: &mut Command) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&output(command)?).into_owned())
 }
 
+/// Combines the results of steps that all ran, and keeps every failure.
+pub(crate) fn all_passed(
+    results: impl IntoIterator<Item = Result<(), String>>,
+) -> Result<(), String> {
+    let mut errors = Vec::from_iter(results.into_iter().filter_map(Result::err));
+    errors.dedup();
+    if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
+}
+
 fn step(
     title: &str,
     command: &mut Command,
@@ -92,6 +104,7 @@ fn step(
     let started = Instant::now();
     let status =
         execute(command).map_err(|error| format!("{title}: cannot start `{line}`: {error}"))?;
+    charge_child();
     let seconds = started.elapsed().as_secs_f64();
     if !status.success() {
         return Err(format!("{title} failed after {seconds:.1} s ({status}): {line}"));

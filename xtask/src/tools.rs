@@ -4,10 +4,10 @@
 //! unpacked from its Debian package.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::fetch::{make_executable, on_path, pip, tools_dir, unpack_debian, unpack_wheel};
-use crate::step::{cargo, run};
+use crate::step::run;
 
 /// Programs by the environment variable that the tests read.
 pub(crate) type Programs = Vec<(&'static str, PathBuf)>;
@@ -340,43 +340,6 @@ pub(crate) fn write_launchers(bin: &Path, lines: &[(&str, String)]) -> Result<()
         make_executable(&file)?;
     }
     Ok(())
-}
-
-/// Returns `cargo nextest run` for the workspace, with `first` prepended to `PATH`.
-pub(crate) fn nextest(first: Option<PathBuf>) -> Result<Command, String> {
-    let mut command = cargo_with_nextest(first)?;
-    command.args(["nextest", "run", "--workspace", "--locked", "--test-threads", &test_threads()]);
-    Ok(command)
-}
-
-/// One more than the cores, because tests on real processes often wait.
-pub(crate) fn test_threads() -> String {
-    (std::thread::available_parallelism().map_or(1, usize::from) + 1).to_string()
-}
-
-/// Returns a `cargo` command with nextest and `first` on its `PATH`.
-pub(crate) fn cargo_with_nextest(first: Option<PathBuf>) -> Result<Command, String> {
-    let mut command = cargo();
-    command.env("PATH", path_with(nextest_folder()?.into_iter().chain(first))?);
-    Ok(command)
-}
-
-/// Builds `cargo-nextest` if it is not installed, and returns the directory to prepend to `PATH`.
-fn nextest_folder() -> Result<Option<PathBuf>, String> {
-    let works = |mut command: Command| {
-        command.args(["nextest", "--version"]).stdout(Stdio::null()).stderr(Stdio::null());
-        command.status().is_ok_and(|status| status.success())
-    };
-    if works(cargo()) {
-        return Ok(None);
-    }
-    let bin = tools_dir().join("bin");
-    if !bin.join("cargo-nextest").is_file() {
-        let mut install = cargo();
-        install.args(["install", "cargo-nextest", "--locked", "--root"]).arg(tools_dir());
-        run("cargo-nextest is missing: building it below target/tools", &mut install)?;
-    }
-    Ok(Some(bin))
 }
 
 /// Returns `PATH` with `first` prepended.

@@ -1,83 +1,248 @@
-//! `verify`: format, lints, tests and the documentation. Also runs the long tests for `nightly`.
+//! `verify`: format, lints, tests and the documentation, in named parts. Also runs the long tests for `nightly`.
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Instant;
 
-use crate::ignored::{self, Class};
+use crate::ignored::{self, Class, Test};
+use crate::part::Part;
 use crate::programs::{self, is_root, require_root};
-use crate::released::{BEFORE_0_6, BEFORE_0_7, OLDEST, PREVIOUS};
-use crate::step::{cargo, output, root, run};
+use crate::released::{BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, OLDEST, PREVIOUS};
+use crate::step::{all_passed, cargo, output, root, run};
+use crate::timing::{self, Cost, TestRun};
 use crate::tools::{self, Programs};
-use crate::{kube, lint, workspace};
+use crate::{kube, lint, nextest, script_lints, workspace};
 
-/// The set of tests that `verify` runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mode {
-    /// All tests except those of `nightly`.
-    Default,
-    /// The tests of [`Mode::Default`] that `cargo test` skips, since CI has already run that command. It
-    /// builds no rustdoc.
-    Ci,
-}
+pub(crate) const USAGE: &str = "\
+Usage: cargo xtask verify [PART]...
+       cargo xtask verify --ci
+
+  --ci  every part except default and rustdoc, for use after `cargo test --workspace`; needs root
+
+Parts (default: all):
+  lint        format, lock files, clippy, and the linters of the other languages
+  default     the tests of `cargo test --workspace`
+  sim         the simulation's sweeps
+  fleet       every ignored test that no other part has: etcd, packages, real servers
+  languages   the SDKs, generated code, editors and the console in a browser
+  kubernetes  the charts, the bridge and real pods
+  upgrade     to and from the previous release
+  chaos       small chaos scenarios; needs root
+  rustdoc     the documentation of every crate, without warnings
+
+`cargo xtask check` names the parts that a change affects. Only a failure of lint stops the others.
+";
 
 /// The tests that [`simulation`] runs instead of nextest.
 const SIMULATION: &str = "binary_id(cairn-chaos::it)";
 /// Cases of each `proptest!` in `nightly`, in place of its own number.
 const PROPERTY_CASES: &str = "1024";
+/// Tests that start servers have no properties, so `nightly` would only repeat what CI ran.
+const WITHOUT_SERVERS: &str = "all() - package(=cairn-tests) - test(/^servers::/)";
 
-/// Runs every check. The lints come first, and the other builds use the CPU while tests on real processes wait.
-pub(crate) fn verify(mode: Mode) -> Result<(), String> {
-    if mode == Mode::Ci {
+/// The result of one part.
+struct Outcome {
+    part: Part,
+    result: Result<(), String>,
+    cost: Cost,
+    /// The tests that nextest ran.
+    runs: Vec<TestRun>,
+}
+
+impl Outcome {
+    fn of(part: Part, work: impl FnOnce(&mut Vec<TestRun>) -> Result<(), String>) -> Outcome {
+        let mut runs = Vec::new();
+        let (result, cost) = Cost::measure(|| work(&mut runs));
+        Outcome { part, result, cost, runs }
+    }
+}
+
+/// Runs the named parts, or all. The lints come first, and the simulation uses the CPU while tests on real
+/// processes wait.
+pub(crate) fn verify(args: &[String]) -> Result<(), String> {
+    let mut parts = parse(args)?;
+    if args == ["--ci"] {
         require_root("the tests of `verify --ci`")?;
     }
-    let mut skipped = ignored::tests(&root())?;
-    skipped.retain(|test| match test.class {
-        Class::Verify => false,
-        Class::Root => !is_root(),
-        Class::Pods => !is_root() || !kube::has_cgroup_v1(),
-        Class::Long | Class::Cross | Class::Writes => true,
+    let tests = ignored::tests(&root())?;
+    let skipped = tests.iter().filter(|test| !can_run(test) && parts.contains(&Part::of(test)));
+    let skipped = Vec::from_iter(skipped);
+    if args.is_empty() && !is_root() {
+        // Its tests are listed as not run.
+        parts.retain(|part| *part != Part::Chaos);
+    } else if parts.contains(&Part::Chaos) {
+        require_root("the tests of the part `chaos`")?;
+    }
+    let mut outcomes = Vec::new();
+    let programs = lint_while_fetching(&parts, &mut outcomes)?;
+    let joined = std::thread::scope(|threads| {
+        let background = threads.spawn(|| {
+            parts.contains(&Part::Sim).then(|| Outcome::of(Part::Sim, |_| sweeps(&skipped)))
+        });
+        if parts.contains(&Part::Default) {
+            outcomes.push(Outcome::of(Part::Default, default_tests));
+        }
+        outcomes.extend(system_tests(&parts, &tests, programs));
+        // Last, because it holds Cargo's lock, which the tests that build packages need.
+        if parts.contains(&Part::Rustdoc) {
+            outcomes.push(Outcome::of(Part::Rustdoc, |_| documentation()));
+        }
+        background.join()
     });
+    outcomes.extend(joined.map_err(|_| "a thread panicked")?);
+    outcomes.sort_by_key(|outcome| outcome.part);
+    print_skipped(&skipped);
+    summarize(&outcomes)
+}
+
+fn parse(args: &[String]) -> Result<Vec<Part>, String> {
+    let mut parts = Part::ALL.to_vec();
+    if args == ["--ci"] {
+        parts.retain(|part| !matches!(part, Part::Default | Part::Rustdoc));
+    } else if let Some(arg) = args.iter().find(|arg| !Part::ALL.map(Part::name).contains(arg)) {
+        return Err(format!("`{arg}` is not a part of verify\n\n{USAGE}"));
+    } else if !args.is_empty() {
+        parts.retain(|part| args.contains(&part.name()));
+    }
+    Ok(parts)
+}
+
+/// Whether `verify` runs this test on this machine.
+fn can_run(test: &Test) -> bool {
+    match test.class {
+        Class::Verify => true,
+        Class::Root => is_root(),
+        Class::Pods => is_root() && kube::has_cgroup_v1(),
+        Class::Long | Class::Cross | Class::Writes => false,
+    }
+}
+
+/// On a new machine, fetching takes a minute or two and mostly waits for the network.
+fn lint_while_fetching(parts: &[Part], outcomes: &mut Vec<Outcome>) -> Result<Programs, String> {
+    if !parts.contains(&Part::Lint) {
+        return fetch(parts);
+    }
+    let (programs, cost) = Cost::measure(|| {
+        lint::format(&["--check"])?;
+        lint::lock_files()?;
+        // These fetch tools too, and two downloads must not share a directory.
+        script_lints::check()?;
+        std::thread::scope(|threads| {
+            let fetching = threads.spawn(|| fetch(parts));
+            lint::clippy()?;
+            fetching.join().map_err(|_| "the thread that fetches programs panicked".to_owned())?
+        })
+    });
+    let programs = programs?;
+    outcomes.push(Outcome { part: Part::Lint, result: Ok(()), cost, runs: Vec::new() });
+    Ok(programs)
+}
+
+fn fetch(parts: &[Part]) -> Result<Programs, String> {
+    let mut programs = programs::fetch(parts)?;
+    if parts.contains(&Part::Upgrade) {
+        programs.push((PREVIOUS.variable, PREVIOUS.binary()?));
+    }
+    Ok(programs)
+}
+
+/// They have no deadlines, so they run at the lowest priority.
+fn sweeps(skipped: &[&Test]) -> Result<(), String> {
+    lower_priority()?;
+    let skipped = skipped.iter().filter(|test| Part::of(test) == Part::Sim);
+    let mut selection = vec!["--ignored"];
+    selection.extend(skipped.flat_map(|test| ["--skip", &test.name]));
+    simulation(&selection)
+}
+
+fn default_tests(runs: &mut Vec<TestRun>) -> Result<(), String> {
+    let tested = nextest::run("default tests", &mut nextest::command(None)?, runs);
+    let examples = ["test", "--workspace", "--locked", "--doc"];
+    tested.and(run("documentation examples", cargo().args(examples)))
+}
+
+/// Runs the parts of [`Part::SYSTEM`] among `parts` together, so that no part's last test runs alone.
+fn system_tests(parts: &[Part], tests: &[Test], programs: Programs) -> Vec<Outcome> {
+    let parts = Vec::from_iter(Part::SYSTEM.into_iter().filter(|part| parts.contains(part)));
+    if parts.is_empty() {
+        return Vec::new();
+    }
+    let all = Outcome::of(Part::Fleet, |runs| {
+        let node = if parts.contains(&Part::Languages) { tools::node_folder()? } else { None };
+        let mut command = nextest::command(node)?;
+        command.envs(programs).args(["--run-ignored=only", "-E", &system_filter(&parts, tests)]);
+        nextest::run("tests", &mut command, runs)
+    });
+    divide(all, &parts, tests)
+}
+
+/// Returns the tests that are selected by name. [`Part::Fleet`] is the rest, so it also has any test that the scan
+/// of the sources misses.
+fn named(tests: &[Test]) -> impl Iterator<Item = &Test> {
+    tests.iter().filter(|test| !matches!(Part::of(test), Part::Fleet | Part::Sim))
+}
+
+fn system_filter(parts: &[Part], tests: &[Test]) -> String {
+    let (wanted, others): (Vec<&Test>, Vec<&Test>) =
+        named(tests).partition(|test| parts.contains(&Part::of(test)));
+    let selected = match parts.contains(&Part::Fleet) {
+        true => format!("all() - {}", ignored::filter(others)),
+        false => ignored::filter(wanted),
+    };
+    let skipped = ignored::filter(tests.iter().filter(|test| !can_run(test)));
+    format!("{selected} - {skipped} - {SIMULATION}")
+}
+
+/// Divides the outcome of a shared run among its parts. A failure of no particular test fails them all.
+fn divide(mut all: Outcome, parts: &[Part], tests: &[Test]) -> Vec<Outcome> {
+    let part_of = |run: &TestRun| {
+        let name = run.name.rsplit("::").next();
+        named(tests).find(|test| name == Some(&test.name)).map_or(Part::Fleet, Part::of)
+    };
+    let is_failure_named = all.runs.iter().any(|run| !run.passed && parts.contains(&part_of(run)));
+    let has_records = !all.runs.is_empty();
+    let outcome = |&part: &Part| {
+        let runs = Vec::from_iter(all.runs.extract_if(.., |run| part_of(run) == part));
+        let is_unaffected =
+            is_failure_named && !runs.is_empty() && runs.iter().all(|run| run.passed);
+        let result = if is_unaffected { Ok(()) } else { all.result.clone() };
+        let cost = if has_records { Cost::of_tests(&runs) } else { all.cost };
+        Outcome { part, result, cost, runs }
+    };
+    parts.iter().map(outcome).collect()
+}
+
+fn print_skipped(skipped: &[&Test]) {
     let skips_pods = skipped.iter().any(|test| test.class == Class::Pods);
     if skips_pods && std::env::var_os("GITHUB_ACTIONS").is_some() {
         println!("::warning::The test on real pods did not run: this runner lacks cgroup v1.");
     }
-    let programs = lint_while_fetching()?;
-    lint::scripts()?;
-
-    let (in_nextest, in_libtest) =
-        if mode == Mode::Ci { ("only", "--ignored") } else { ("all", "--include-ignored") };
-    let filter = format!("all() - ({}) - {SIMULATION}", ignored::filter(&skipped));
-    let mut tests = tools::nextest(tools::node_folder()?)?;
-    tests.envs(programs).args(["--run-ignored", in_nextest, "-E", &filter]);
-    let mut sweeps = vec![in_libtest];
-    sweeps.extend(skipped.iter().flat_map(|test| ["--skip", &test.name]));
-    std::thread::scope(|threads| {
-        let background = threads.spawn(|| {
-            lower_priority()?;
-            simulation(&sweeps)?;
-            if mode == Mode::Ci { Ok(()) } else { documentation() }
-        });
-        run("tests", &mut tests).and(background.join().map_err(|_| "a thread panicked".to_owned())?)
-    })?;
-    if mode != Mode::Ci {
-        run("documentation examples", cargo().args(["test", "--workspace", "--locked", "--doc"]))?;
-    }
-
-    eprintln!("\nverify: passed; simulated {:.0} virtual node-hours", simulated_hours());
     for (class, heading) in [
-        (Class::Root, "NOT run, because they need root:"),
-        (Class::Pods, "NOT run, because this machine cannot run pods:"),
         (Class::Long, "Left to `cargo xtask nightly tests`:"),
         (Class::Cross, "Left to `cargo xtask nightly cross`:"),
+        (Class::Root, "NOT run, because they need root:"),
+        (Class::Pods, "NOT run, because this machine cannot run pods:"),
     ] {
         let mut tests = skipped.iter().filter(|test| test.class == class).peekable();
         if tests.peek().is_some() {
-            eprintln!("{heading}");
+            eprintln!("\n{heading}");
         }
         tests.for_each(|test| eprintln!("  {} ({})", test.name, test.reason));
     }
-    Ok(())
+}
+
+fn summarize(outcomes: &[Outcome]) -> Result<(), String> {
+    timing::print_costliest(outcomes.iter().flat_map(|outcome| &outcome.runs));
+    eprintln!("\nverify:");
+    for Outcome { part, result, cost, runs } in outcomes {
+        let verdict = if result.is_ok() { "passed" } else { "FAILED" };
+        let covered = match runs.len() {
+            _ if *part == Part::Sim => format!("  {:.0} virtual node-hours", simulated_hours()),
+            0 => String::new(),
+            count => format!("  {count} tests"),
+        };
+        eprintln!("  {verdict}  {:10} {cost}{covered}", part.name());
+    }
+    all_passed(outcomes.iter().map(|outcome| outcome.result.clone()))
 }
 
 /// Runs the long tests, and the default tests with more cases for each property.
@@ -85,40 +250,28 @@ pub(crate) fn long_tests() -> Result<(), String> {
     require_root("the long tests")?;
     let mut long = ignored::tests(&root())?;
     long.retain(|test| test.class == Class::Long);
-    let mut programs = fetch()?;
-    for release in [BEFORE_0_6, BEFORE_0_7, OLDEST] {
+    let mut programs = fetch(&Part::ALL)?;
+    for release in [BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, OLDEST] {
         programs.push((release.variable, release.binary()?));
     }
     let filter = format!("({}) - {SIMULATION}", ignored::filter(&long));
-    let mut tests = tools::nextest(tools::node_folder()?)?;
-    let tested =
-        run("long tests", tests.envs(programs).args(["--run-ignored=only", "-E", &filter]));
+    let mut tests = nextest::command(tools::node_folder()?)?;
+    tests.envs(programs).args(["--run-ignored=only", "-E", &filter]);
+    let mut properties = nextest::command(None)?;
+    properties.env("PROPTEST_CASES", PROPERTY_CASES).args(["-E", WITHOUT_SERVERS]);
     let names = long.iter().map(|test| test.name.as_str());
-    let simulated = simulation(&Vec::from_iter(["--ignored"].into_iter().chain(names)));
-    let properties = run("properties", tools::nextest(None)?.env("PROPTEST_CASES", PROPERTY_CASES));
-    tested.and(simulated).and(properties)
-}
-
-/// Fetches the programs of the tests, and the previous release.
-fn fetch() -> Result<Programs, String> {
-    let mut programs = programs::fetch()?;
-    programs.push((PREVIOUS.variable, PREVIOUS.binary()?));
-    Ok(programs)
-}
-
-/// On a new machine, fetching takes a minute or two and mostly waits for the network.
-fn lint_while_fetching() -> Result<Programs, String> {
-    std::thread::scope(|threads| {
-        let fetching = threads.spawn(|| {
-            let started = Instant::now();
-            let programs = fetch()?;
-            eprintln!("== programs: done in {:.1} s", started.elapsed().as_secs_f64());
-            Ok(programs)
-        });
-        lint::format(&["--check"])?;
-        lint::clippy()?;
-        fetching.join().map_err(|_| "the thread that fetches programs panicked".to_owned())?
-    })
+    let sweeps = Vec::from_iter(["--ignored"].into_iter().chain(names));
+    let mut runs = Vec::new();
+    let results = std::thread::scope(|threads| {
+        let background = threads.spawn(|| lower_priority().and_then(|()| simulation(&sweeps)));
+        [
+            nextest::run("long tests", &mut tests, &mut runs),
+            nextest::run("properties", &mut properties, &mut runs),
+            background.join().unwrap_or_else(|_| Err("a thread panicked".to_owned())),
+        ]
+    });
+    timing::print_costliest(&runs);
+    all_passed(results)
 }
 
 /// Gives this thread and its child processes the lowest priority. Only Linux has per-thread priorities.
@@ -159,4 +312,84 @@ fn simulated_dir() -> PathBuf {
 fn simulated_hours() -> f64 {
     let files = std::fs::read_dir(simulated_dir()).into_iter().flatten().flatten();
     files.filter_map(|file| std::fs::read_to_string(file.path()).ok()?.parse::<f64>().ok()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ignored_tests() -> [Test; 4] {
+        let test = |name: &str, reason: &str, class| Test {
+            name: name.to_owned(),
+            file: "a.rs".into(),
+            reason: reason.to_owned(),
+            class,
+        };
+        [
+            test("etcd", "needs etcd", Class::Verify),
+            test("go", "needs go", Class::Verify),
+            test("helm", "needs helm", Class::Verify),
+            test("month", "long: a month", Class::Long),
+        ]
+    }
+
+    #[test]
+    fn arguments_select_the_parts() {
+        let parse_line =
+            |line: &str| parse(&Vec::from_iter(line.split_whitespace().map(str::to_owned)));
+        assert_eq!(parse_line(""), Ok(Part::ALL.to_vec()));
+        assert_eq!(parse_line("chaos sim sim"), Ok(vec![Part::Sim, Part::Chaos]));
+        assert_eq!(
+            parse_line("--ci"),
+            parse_line("lint sim fleet languages kubernetes upgrade chaos")
+        );
+        assert!(parse_line("sim helm").unwrap_err().starts_with("`helm` is not a part"));
+        assert!(Part::ALL.iter().all(|part| USAGE.contains(&format!("\n  {} ", part.name()))));
+    }
+
+    #[test]
+    fn fleet_is_everything_that_the_other_parts_leave() {
+        for (parts, selected) in [
+            (&Part::SYSTEM[..], "all() - none()"),
+            (&[Part::Fleet], r"all() - test(/\b(go|helm)$/)"),
+            (&[Part::Languages, Part::Kubernetes], r"test(/\b(go|helm)$/)"),
+            (&[Part::Upgrade], "none()"),
+        ] {
+            let expected = format!(r"{selected} - test(/\b(month)$/) - {SIMULATION}");
+            assert_eq!(system_filter(parts, &ignored_tests()), expected);
+        }
+    }
+
+    #[test]
+    fn a_name_selects_tests_of_one_part_only() {
+        let tests = ignored::tests(&root()).unwrap();
+        for test in named(&tests) {
+            let mut namesakes = tests.iter().filter(|other| other.name == test.name);
+            assert!(namesakes.all(|other| Part::of(other) == Part::of(test)), "rename {test:?}");
+        }
+    }
+
+    #[test]
+    fn a_failed_run_fails_the_parts_of_its_failed_tests_or_else_all() {
+        for (records, expected) in [
+            (&[("a::etcd", true), ("a::go", false)][..], [true, false]),
+            (&[("a::unknown", false), ("a::go", true)], [false, true]),
+            (&[("a::etcd", false)], [false, false]),
+            (&[("a::etcd", true), ("a::go", true)], [false, false]),
+            (&[], [false, false]),
+        ] {
+            let all = Outcome::of(Part::Fleet, |runs| {
+                for (name, passed) in records {
+                    let line = format!(
+                        r#"{{"name":"{name}","passed":{passed},"start":0,"end":1,"cpu":1}}"#
+                    );
+                    runs.push(TestRun::parse(&line).unwrap());
+                }
+                Err("failed".to_owned())
+            });
+            let outcomes = divide(all, &[Part::Fleet, Part::Languages], &ignored_tests());
+            let passed = Vec::from_iter(outcomes.iter().map(|outcome| outcome.result.is_ok()));
+            assert_eq!(passed, expected, "{records:?}");
+        }
+    }
 }

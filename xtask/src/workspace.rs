@@ -14,6 +14,8 @@ pub(crate) struct Crate {
     /// The library's name, with underscores.
     pub(crate) library: Option<String>,
     pub(crate) binaries: Vec<String>,
+    /// The names of its dependencies, without those of its tests.
+    pub(crate) dependencies: Vec<String>,
     /// Whether the crate can be published, and so is part of the public Rust API.
     pub(crate) is_public: bool,
 }
@@ -35,6 +37,11 @@ fn parse(metadata: &Value) -> Option<Vec<Crate>> {
             is_public: package["publish"].is_null(),
             ..Crate::default()
         };
+        for dependency in package["dependencies"].as_array()? {
+            if dependency["kind"] != "dev" {
+                member.dependencies.push(dependency["name"].as_str()?.to_owned());
+            }
+        }
         for target in package["targets"].as_array()? {
             let name = target["name"].as_str()?.to_owned();
             match target["kind"][0].as_str()? {
@@ -46,6 +53,13 @@ fn parse(metadata: &Value) -> Option<Vec<Crate>> {
         crates.push(member);
     }
     Some(crates)
+}
+
+/// Whether the crate `name` is `other`, or depends on it through the crates of the workspace.
+pub(crate) fn includes(crates: &[Crate], name: &str, other: &str) -> bool {
+    let member = crates.iter().find(|member| member.name == name);
+    let mut dependencies = member.into_iter().flat_map(|member| &member.dependencies);
+    name == other || dependencies.any(|dependency| includes(crates, dependency, other))
 }
 
 /// The binaries whose rustdoc pages would not overwrite those of a library with the same name.

@@ -207,31 +207,11 @@ fn python_passes_shared_cases() -> Result<()> {
     project.write("contract.py", include_str!("languages/contract.py"))?;
     project.write("events.py", include_str!("languages/events.py"))?;
     let tests = format!("{WORKSPACE}/tests/tests/it/languages/package_test.py");
-    // Type-check the drivers against the package, and lint the sources.
-    let tool = |arguments: &[&str]| -> Result<()> {
-        let mut check = project.command("python3")?;
-        let paths = std::env::join_paths([tools("python"), site.clone()])?;
-        check.env("PYTHONPATH", paths).arg("-m").args(arguments);
-        run(&mut check).map(drop)
-    };
-    let sources = Path::new(WORKSPACE).join("sdk/python");
-    let config = sources.join("pyproject.toml");
-    let (sources, config) = (sources.to_string_lossy(), config.to_string_lossy());
-    let package = format!("{sources}/src/cairn_game");
-    tool(&[
-        "mypy",
-        "--strict",
-        "--cache-dir=/dev/null",
-        "driver.py",
-        "events.py",
-        &tests,
-        &package,
-    ])?;
-    for subcommand in [&["check"][..], &["format", "--check"]] {
-        let files = ["driver.py", "content.py", "contract.py", "events.py", &tests, &sources];
-        let ruff = [&["ruff"], subcommand, &["--no-cache", "--config", &config], &files];
-        tool(&ruff.concat())?;
-    }
+    // The installed package must bring its types.
+    let mut check = project.command("python3")?;
+    check.env("PYTHONPATH", std::env::join_paths([tools("python"), site.clone()])?);
+    check.args(["-m", "mypy", "--strict", "--cache-dir=/dev/null"]);
+    run(check.args(["driver.py", "events.py", &tests]))?;
     run(project.command("python3")?.env("PYTHONPATH", &site).arg(&tests))?;
     run(project.command("python3")?.env("PYTHONPATH", &site).arg("contract.py"))?;
     events::check_wrapper(&project, &|| {
@@ -359,19 +339,6 @@ fn typescript_passes_shared_cases() -> Result<()> {
     run(&mut script("events.test.js")?)?;
     events::check(&|| script("events.js"))?;
     events::check_discovery(&|| script("events.js"))
-}
-
-#[test]
-#[ignore = "needs node and npm"]
-fn typescript_passes_eslint() -> Result<()> {
-    // The configuration imports packages, which Node looks for beside it.
-    let config = tools("eslint").join("eslint.config.mjs");
-    std::fs::write(&config, include_str!("languages/eslint/eslint.config.mjs"))?;
-    let mut lint = Command::new(node());
-    lint.current_dir(WORKSPACE).arg(tools("eslint").join("node_modules/eslint/bin/eslint.js"));
-    lint.args(["--max-warnings=0", "--config"]).arg(config);
-    run(lint.args(["sdk/node/src", "tests/tests/it/languages/{commonjs,events,rules}*.ts"]))
-        .map(drop)
 }
 
 fn node() -> OsString {

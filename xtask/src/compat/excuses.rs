@@ -3,44 +3,12 @@
 //! CONTRIBUTING.md says what is excusable. A test stops at its first failed assertion, so check the rest of it
 //! before adding it here.
 
-pub(super) const EXCUSES: &[Excuse] = &[
-    Excuse {
-        test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
-        failure: r#"no Some("cairn_build_info{version="#,
-        reason: "it expects its own version number",
-        may_pass: false,
-    },
-    Excuse {
-        test: "releases::dead_canary_triggers_rollback",
-        failure: "with 1 of 3 nodes: down or cut off",
-        reason: "a silent canary holds its step for two minutes, and the test waits for one",
-        may_pass: false,
-    },
-    Excuse {
-        test: "releases::rollout_continues_after_leader_dies",
-        failure: "nodes: down or cut off",
-        reason: "if the leader happens to be a canary, its silence holds the step for two minutes",
-        may_pass: true,
-    },
-    Excuse {
-        test: "servers::games::nothing_succeeds_until_the_games_directory_has_the_version",
-        failure: "tiny/prod is 1.0.0 (generation 3) on 1/1 nodes",
-        reason: "the agent restores a deleted games directory, so the rollback succeeds",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::key_access::each_key_is_authorized_only_for_its_role_and_scope",
-        failure: "failed: POST /v1/repair",
-        reason: "a key that is limited to channels cannot repair the servers of others",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::openapi::every_route_and_response_is_documented",
-        failure: "('reads_optional_on_stall' was unexpected)",
-        reason: "it rejects new fields in responses, which its OpenAPI document allows",
-        may_pass: false,
-    },
-];
+pub(super) const EXCUSES: &[Excuse] = &[Excuse {
+    test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
+    failure: r#"no Some("cairn_build_info{version="#,
+    reason: "it expects its own version number",
+    may_pass: false,
+}];
 
 /// Exit codes of nextest.
 const NO_TESTS_RUN: i32 = 4;

@@ -17,7 +17,8 @@ use crate::step::run;
 /// Tests that do not drive the binary as a user's program does: those of charts, mixed fleets, libraries and
 /// the tests' own checkers.
 const OUT_OF_SCOPE: &str = "test(/^(chaos|coordinator_etcd|helm|packaged|upgrade)::/) \
-                            + test(=exactly_once::deduplication_per_connection_is_caught)";
+                            + test(=exactly_once::deduplication_per_connection_is_caught) \
+                            + test(=languages::typescript_passes_eslint)";
 
 /// Tests `binary`. If there are `names`, runs only the tests whose names contain one, and excuses none.
 ///

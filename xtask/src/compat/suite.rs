@@ -6,10 +6,11 @@ use std::process::{Command, Stdio};
 use std::{fs, io};
 
 use crate::fetch::tools_dir;
-use crate::programs;
+use crate::part::Part;
 use crate::released::PREVIOUS;
 use crate::step::{output, run, text};
 use crate::tools::{self, Programs};
+use crate::{nextest, programs};
 
 /// The paths that `CARGO_BIN_EXE_*` compiles into the tests.
 const BINARIES: [&str; 2] = ["target/debug/cairn", "target/debug/cairn-under-test"];
@@ -39,7 +40,7 @@ impl Suite {
         let tree = tools_dir().join(format!("tests-{}", PREVIOUS.short_commit()));
         // This undoes any edit. The files get the commit's time, so Cargo rebuilds nothing.
         PREVIOUS.export(&tree)?;
-        let suite = Suite { tree, binary, programs: programs::fetch()? };
+        let suite = Suite { tree, binary, programs: programs::fetch(&Part::ALL)? };
 
         // The tests build their SDK packages with it.
         run("its xtask", suite.cargo()?.args(["build", "--locked", "--package=xtask"]))?;
@@ -63,7 +64,7 @@ impl Suite {
     pub(super) fn tests(&self, filter: &str) -> Result<Command, String> {
         let mut tests = self.cargo()?;
         tests.args(["nextest", "run", "--binaries-metadata", EXECUTABLES, "--no-tests=fail"]);
-        tests.args(["--test-threads", &tools::test_threads(), "--run-ignored=all", "-E", filter]);
+        tests.args(["--test-threads", &nextest::test_threads(), "--run-ignored=all", "-E", filter]);
         tests.envs(self.programs.clone());
         Ok(tests)
     }
@@ -83,7 +84,7 @@ impl Suite {
     }
 
     fn cargo(&self) -> Result<Command, String> {
-        let mut cargo = tools::cargo_with_nextest(tools::node_folder()?)?;
+        let mut cargo = nextest::cargo_with_nextest(tools::node_folder()?)?;
         cargo.current_dir(&self.tree).env("CARGO_TARGET_DIR", self.tree.join("target"));
         // `cargo xtask` puts this checkout's libcairn on the library path.
         cargo.env("CARGO_INCREMENTAL", "0").env_remove("LD_LIBRARY_PATH");

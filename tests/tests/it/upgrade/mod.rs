@@ -19,7 +19,7 @@ use cairn_harness::slot;
 
 use self::cluster::{Cluster, HOSTS, Release, Via};
 use self::load::Load;
-use self::release::{BEFORE_0_7, OLDEST, PREVIOUS};
+use self::release::{BEFORE_0_7, BEFORE_0_8, OLDEST, PREVIOUS};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and the previous release"]
@@ -41,6 +41,13 @@ async fn fleet_downgrades_to_the_previous_release_under_load() -> Result<()> {
     }
     run_operations(cluster, &mut load, &[0]).await?;
     load.verify(&cluster.fleet).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: needs etcd and release 0.7.0"]
+async fn release_before_gossip_5_upgrades_under_load() -> Result<()> {
+    let _slot = slot::take();
+    upgrade_under_load(&mut Cluster::start(BEFORE_0_8).await?, &[2]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

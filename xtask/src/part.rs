@@ -1,0 +1,146 @@
+//! The parts of `verify`: the tests that each runs, and the changes that affect it.
+
+use std::path::Path;
+
+use crate::ignored::Test;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Part {
+    Lint,
+    /// Every test that is not ignored.
+    Default,
+    Sim,
+    /// Every ignored test that no other part or tier has.
+    Fleet,
+    Languages,
+    Kubernetes,
+    Upgrade,
+    Chaos,
+    Rustdoc,
+}
+
+/// The programs that put a test into [`Part::Languages`], as its `#[ignore]` names them.
+const LANGUAGES: [&str; 8] = ["c++", "chromium", "dotnet", "go", "jdk", "mono", "node", "python3"];
+/// The start of each path on which all of [`Part::SYSTEM`] depend.
+const SYSTEM_INPUTS: &str = "chaos/src/history chaos/src/invariant chaos/src/proxy node/src/serving/ \
+    tests/fixtures/ tests/harness/ tests/src/ xtask/src/fetch xtask/src/programs xtask/src/tools";
+
+impl Part {
+    pub(crate) const ALL: [Part; 9] = [
+        Part::Lint,
+        Part::Default,
+        Part::Sim,
+        Part::Fleet,
+        Part::Languages,
+        Part::Kubernetes,
+        Part::Upgrade,
+        Part::Chaos,
+        Part::Rustdoc,
+    ];
+    /// The parts that divide the ignored tests outside the simulation.
+    pub(crate) const SYSTEM: [Part; 5] =
+        [Part::Fleet, Part::Languages, Part::Kubernetes, Part::Upgrade, Part::Chaos];
+
+    pub(crate) fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+
+    /// Returns the part of an ignored test. The programs that it needs decide, so that its part fetches them.
+    pub(crate) fn of(test: &Test) -> Part {
+        let programs = test.reason.strip_prefix("needs ").unwrap_or_default().to_lowercase();
+        let needs = |names: &[&str]| programs.split([' ', ',']).any(|word| names.contains(&word));
+        if test.file.starts_with("chaos/tests/it") {
+            Part::Sim
+        } else if needs(&["helm", "kubectl", "kube-apiserver", "cgroup"]) {
+            Part::Kubernetes
+        } else if needs(&LANGUAGES) {
+            Part::Languages
+        } else if needs(&["previous"]) {
+            Part::Upgrade
+        } else if test.file.with_extension("").starts_with("tests/tests/it/chaos") {
+            Part::Chaos
+        } else {
+            Part::Fleet
+        }
+    }
+
+    /// Whether this part is meant to catch a mistake in `file`. Nearly every test runs the agent, so the
+    /// dependency graph would name every part. For [`Part::Sim`] it is exact, and `check` uses it.
+    pub(crate) fn covers(self, file: &Path) -> bool {
+        let prefixes = match self {
+            Part::Lint | Part::Default => return true,
+            Part::Rustdoc => return file.extension().is_some_and(|extension| extension == "rs"),
+            Part::Sim => return false,
+            Part::Fleet => {
+                ".pre-commit README.md docs/ examples/ gossip/ helm/ merkle/ node/ packaging/ \
+                 ruleset/ sdk/c/ sdk/src/ sdk/tests/ tests/ xtask/src/package/"
+            }
+            Part::Languages => {
+                "docs/games docs/sdk docs/socket node/api/ node/console/ node/games/ node/runtime/ \
+                 node/tests/it/editors node/tests/it/odds node/tests/it/servers/console ruleset/ \
+                 sdk/ tests/agree/ tests/tests/it/content_api tests/tests/it/languages \
+                 xtask/src/managed xtask/src/package/"
+            }
+            Part::Kubernetes => {
+                "docs/files-on-servers docs/gitops docs/kubernetes examples/kubernetes/ helm/ \
+                 node/bridge/ node/control/ node/kubernetes/ tests/kubernetes/ \
+                 tests/tests/it/helm xtask/src/kube"
+            }
+            Part::Upgrade => {
+                "gossip/src/ merkle/src/ node/agent/ node/api/ node/client/ node/control/ \
+                 node/coordinator/ node/core/ node/store/ node/trust/ node/types/ ruleset/bundle/ \
+                 tests/tests/it/upgrade xtask/src/released"
+            }
+            Part::Chaos => {
+                "chaos/runner/ chaos/scenarios/ gossip/src/ node/agent/ node/control/ \
+                 node/coordinator/ node/core/ node/games/ node/runtime/ node/servers/ node/store/ \
+                 node/timers/"
+            }
+        };
+        let mut prefixes = prefixes.split(' ').chain(SYSTEM_INPUTS.split(' '));
+        prefixes.any(|prefix| file.to_string_lossy().starts_with(prefix))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ignored::{self, Class};
+    use crate::step::root;
+
+    #[test]
+    fn a_test_is_in_the_part_that_fetches_its_programs() {
+        for (file, reason, part) in [
+            ("chaos/tests/it/seeds.rs", "slow: a sweep of seeds", Part::Sim),
+            ("tests/tests/it/chaos.rs", "needs root, etcd and ip", Part::Chaos),
+            ("a.rs", "needs root, helm and nginx", Part::Kubernetes),
+            ("a.rs", "needs root and cgroup v1", Part::Kubernetes),
+            ("a.rs", "needs a JDK", Part::Languages),
+            ("a.rs", "needs etcd and the previous release", Part::Upgrade),
+            ("a.rs", "slow: every node of fifty reports", Part::Fleet),
+            ("a.rs", "needs something new", Part::Fleet),
+        ] {
+            let test = Test {
+                name: "a".to_owned(),
+                file: file.into(),
+                reason: reason.to_owned(),
+                class: Class::Verify,
+            };
+            assert_eq!(Part::of(&test), part, "{reason}");
+        }
+    }
+
+    #[test]
+    fn no_part_is_empty() {
+        let tests = ignored::tests(&root()).unwrap();
+        for part in Part::SYSTEM.into_iter().chain([Part::Sim]) {
+            assert!(tests.iter().any(|test| Part::of(test) == part), "{part:?}");
+        }
+    }
+
+    #[test]
+    fn the_workflow_has_a_job_for_every_part() {
+        let parts = format!("part: [{}]", Part::ALL.map(Part::name).join(", "));
+        assert!(include_str!("../../.github/workflows/ci.yml").contains(&parts), "{parts}");
+    }
+}
