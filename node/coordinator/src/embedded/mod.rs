@@ -1,7 +1,7 @@
 //! The in-process coordinator, for `dev`, tests and a single controller (`--embedded`).
 //!
 //! Agents in the process share it through an `Arc`. With a directory, versions and channels survive a
-//! restart: every accepted write is synced to its [`file`] or to that of the [`versions`] before
+//! restart: every accepted write is synced to its file or to that of the versions before
 //! it is acknowledged or visible. Node registrations and the election are in memory, because they end with
 //! the process that they describe.
 
