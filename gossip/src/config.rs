@@ -28,7 +28,7 @@ pub struct Config {
     pub publish: PublishConfig,
     /// Whether seeds may become known after the start, by [`Input::Seeds`](crate::Input::Seeds).
     pub expects_seeds: bool,
-    /// Whether this node stores no cursor, and so may [skip](crate::events::skip) the events that it would not retain.
+    /// Whether this node stores no cursor, and so may skip the events that it would not retain.
     pub may_skip_history: bool,
     /// Whether this node's disk is discarded when it stops. Such a node opens no event stream, but forwards
     /// its publishes to one of [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
