@@ -367,6 +367,8 @@ proptest! {
             assert!(error.reason.contains("no value to import"), "{error}");
             "map: []".to_owned()
         });
+        // The user supplies a unit of chances that the document does not show.
+        let suggested = suggested.replace("per: \"?\"", "per: 10000");
         for mapping in [suggested.as_str(), MAPPING] {
             let imported = crate::import::values(&input, &file("map.yaml", mapping), &target(), &[]);
             let imported = match imported {
