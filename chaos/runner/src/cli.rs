@@ -18,7 +18,7 @@ use cairn_types::text;
 use clap::{Parser, Subcommand, value_parser};
 
 const EXAMPLES: &str = "Examples:
-  cairn-chaos run chaos/scenarios/                          all scenarios (45 minutes; needs root)
+  cairn-chaos run chaos/scenarios/                          all scenarios (50 minutes; needs root)
   cairn-chaos run chaos/scenarios/halves.toml --seed 7      one scenario, with the same hosts
   cairn-chaos run chaos/scenarios/ --small --out /tmp/a.html
   cairn-chaos explore --for 20m                             search with scenarios drawn from seeds";
