@@ -44,6 +44,9 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const COMMANDS_TIMEOUT: Duration = Duration::from_secs(600);
 /// Delay after startup for membership gossip to settle.
 const SETTLE: Duration = Duration::from_secs(5);
+/// A larger fleet gets minimal rules. On two cores, its hosts could not all compile the example within an agent's
+/// timeout.
+const EXAMPLE_HOSTS_MAX: u8 = 128;
 
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -202,10 +205,11 @@ async fn execute(
 /// Returns the first rules of a fleet without games.
 fn first_rules(scenario: &Scenario, fleet: &Fleet) -> Result<Option<Rules>> {
     let folder = fleet.testbed.path("rules");
+    // A timer's event has a key, so consumers of lost events would wait minutes before it.
+    let loses_events = scenario.steps.iter().any(|step| matches!(step.action, Action::Lose { .. }));
     if scenario.layout().has_games() {
         Ok(None)
-    } else if scenario.steps.iter().any(|step| matches!(step.action, Action::Lose { .. })) {
-        // A timer's event has a key, so consumers of lost events would wait minutes before it.
+    } else if loses_events || scenario.hosts > EXAMPLE_HOSTS_MAX {
         Rules::without_timers(folder).map(Some)
     } else {
         Rules::idle(folder).map(Some)
