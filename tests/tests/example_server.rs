@@ -18,6 +18,8 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
 const CAIRN: &str = env!("CARGO_BIN_EXE_cairn-under-test");
+/// The players of all servers. Each acts in every frame, so more would leave two cores no time to compile a version.
+const PLAYERS: usize = 18;
 
 /// Starts `cairn dev` on the example, and returns its ready file.
 async fn dev(home: &Path, nodes: usize) -> Result<(Process, Value)> {
@@ -71,7 +73,7 @@ async fn release_under_load(nodes: usize) -> Result<()> {
     let servers = servers.collect::<Result<Vec<_>>>()?;
     let round = async || {
         let play = async |server: &SocketAddr| {
-            play(&Load { server: *server, players: 6, seconds: 2 }).await
+            play(&Load { server: *server, players: PLAYERS.div_ceil(nodes), seconds: 2 }).await
         };
         try_join_all(servers.iter().map(play)).await
     };
