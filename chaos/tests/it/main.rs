@@ -13,6 +13,7 @@ mod month;
 mod node_hours;
 mod overload;
 mod same_trace;
+mod scoreboard;
 mod scripts;
 mod seeds;
 mod silence;

@@ -10,8 +10,9 @@ use super::game::{FRAME, Game, RESTART, State};
 use super::scenario::Disturbance;
 use super::{CHANNEL, CONTROLLERS, GameRollout};
 
-const PROBE_PERIOD: Duration = Duration::from_secs(1);
-const TOLERANCE: Tolerance = Tolerance { grace: Duration::from_secs(60), threshold: None };
+pub(super) const PROBE_PERIOD: Duration = Duration::from_secs(1);
+pub(super) const TOLERANCE: Tolerance =
+    Tolerance { grace: Duration::from_secs(60), threshold: None };
 const JOB_PERIOD: Duration = Duration::from_secs(2);
 /// The length of an outage, and of each run during it.
 pub(super) const OUTAGE: Duration = Duration::from_secs(15);

@@ -8,6 +8,7 @@ mod host;
 mod matches;
 mod regression;
 mod scenario;
+mod scoreboard;
 mod silence;
 
 use std::time::Duration;
@@ -23,6 +24,7 @@ pub use self::matches::row::{
 };
 use self::scenario::{Behavior, Deferral, Disturbance, Regression, Scenario};
 pub use self::scenario::{DEFERRAL_SEEDS, LATE_CRASH_SEEDS, SCENARIOS_COUNT};
+pub use self::scoreboard::{Case, Score};
 pub use self::silence::{LOST_HOST_SEEDS, PARTITION_SEEDS};
 use super::client::{Intent, Request};
 use super::cluster::{Cluster, Event};
@@ -274,24 +276,29 @@ impl GameRollout {
 
     fn run_frames(&mut self, period: Duration, mut run_frame: impl FnMut(&mut Self, usize)) {
         let end = self.cluster.world.now.plus(period);
-        while self.cluster.world.now < end && self.ending().is_none() {
-            let frame = self.cluster.world.now.plus(FRAME);
-            self.cluster.after(FRAME, Event::Frame);
-            while self.cluster.world.now < frame {
-                let commands_count = self.cluster.observer.timeline.commands.len();
-                if self.cluster.world.done || !self.cluster.step() {
-                    return;
-                }
-                // C1 compares a command's claim with the fleet at the moment of its exit.
-                if !self.is_large()
-                    || self.cluster.observer.timeline.commands.len() > commands_count
-                {
-                    self.cluster.observe();
-                }
+        while self.cluster.world.now < end
+            && self.ending().is_none()
+            && self.next_frame(&mut run_frame)
+        {}
+    }
+
+    /// Runs the agents up to the next frame, and then each host's games. Returns false if the simulation is over.
+    fn next_frame(&mut self, mut run_frame: impl FnMut(&mut Self, usize)) -> bool {
+        let frame = self.cluster.world.now.plus(FRAME);
+        self.cluster.after(FRAME, Event::Frame);
+        while self.cluster.world.now < frame {
+            let commands_count = self.cluster.observer.timeline.commands.len();
+            if self.cluster.world.done || !self.cluster.step() {
+                return false;
             }
-            self.cluster.slots().skip(CONTROLLERS).for_each(|slot| run_frame(self, slot));
-            self.cluster.observe();
+            // C1 compares a command's claim with the fleet at the moment of its exit.
+            if !self.is_large() || self.cluster.observer.timeline.commands.len() > commands_count {
+                self.cluster.observe();
+            }
         }
+        self.cluster.slots().skip(CONTROLLERS).for_each(|slot| run_frame(self, slot));
+        self.cluster.observe();
+        true
     }
 
     /// Returns the rollout's outcome and the leader's reason, if it has ended.

@@ -1,0 +1,182 @@
+//! One frame of a host or pod: its processes, the incident, and what its agent sees.
+
+use std::time::Duration;
+
+use cairn_control::probe::Probe;
+use cairn_gossip::Time;
+use cairn_merkle::Digest;
+use cairn_types::liveness::Server;
+
+use super::super::game::FRAME;
+use super::super::host::{ENDED_MAX, PROBE_PERIOD, TOLERANCE, is_reached};
+use super::super::{CHANNEL, CONTROLLERS, GameRollout};
+use super::case::{Case, Exit, Harm, Incident, Place, Program};
+use super::seat::{Frame, Seat};
+use crate::sim::rng::Rng;
+
+const SEATS_PER_HOST: usize = 4;
+const POWER_LOSS: Duration = Duration::from_secs(25);
+/// The time from a host's start until its first job.
+const FIRST_JOB: Duration = Duration::from_secs(15);
+
+pub(super) struct Hosts {
+    case: Case,
+    /// The version that has the case's harm.
+    version: Digest,
+    /// By slot. A host without seats is gone for good.
+    seats: Vec<Vec<Seat>>,
+    pub(super) incident_at: Option<Time>,
+}
+
+impl Hosts {
+    pub(super) fn new(case: Case, fleet: &GameRollout) -> Hosts {
+        let now = fleet.cluster.world.now;
+        let has_job = case.program == Program::Job;
+        let count = match case.place {
+            Place::Hosts => SEATS_PER_HOST,
+            Place::Sidecars => 1 + usize::from(has_job),
+        };
+        let seat = |slot: usize, index: usize| {
+            let rng = Rng::new(slot as u64, index as u64);
+            match (has_job, index) {
+                (true, 0) => Seat::new(Program::Job, case.harm, slot, rng, now.plus(FIRST_JOB)),
+                (true, _) => Seat::new(Program::Supervised, Harm::None, 0, rng, now),
+                (false, _) => Seat::new(case.program, case.harm, slot + index, rng, now),
+            }
+        };
+        let seats = fleet.cluster.slots();
+        let seats = seats.map(|slot| (0..count).map(|index| seat(slot, index)).collect()).collect();
+        Hosts { case, version: fleet.target.digest, seats, incident_at: None }
+    }
+
+    pub(super) fn run_frame(&mut self, fleet: &mut GameRollout, slot: usize) {
+        let frame = self.frame(fleet, slot);
+        if self.incident_at.is_some_and(|at| is_reached(at, frame.now)) {
+            self.apply_incident(fleet, slot);
+        }
+        let is_due = |seat: &Seat| seat.starts_at.is_some_and(|at| at <= frame.now);
+        if fleet.cluster.machines[slot].is_none() && self.seats[slot].iter().any(is_due) {
+            fleet.start_host(slot);
+        }
+        // A game needs its agent and a version to start.
+        let process = fleet.cluster.processes[slot].as_ref();
+        if process.is_none_or(|process| process.host.is_leaving || process.host.serving.is_empty())
+        {
+            return;
+        }
+        for index in 0..self.seats[slot].len() {
+            let Some(exit) = self.seats[slot][index].run_frame(frame) else { continue };
+            self.end(fleet, slot, index, exit);
+            match (self.case.program, self.case.place) {
+                (Program::Unsupervised, Place::Hosts) => self.seats[slot][index].starts_at = None,
+                (Program::Unsupervised | Program::Match | Program::WarmMatch, Place::Sidecars) => {
+                    return fleet.cluster.leave(slot, false);
+                }
+                _ => {}
+            }
+        }
+        self.report(fleet, slot, frame);
+    }
+
+    /// Restarts the processes that are hung or dead, as an operator would before releasing a fix.
+    pub(super) fn restart_broken(&mut self, fleet: &mut GameRollout) {
+        for slot in fleet.cluster.slots().skip(CONTROLLERS) {
+            for index in 0..self.seats[slot].len() {
+                if !self.seats[slot][index].is_working() {
+                    self.end(fleet, slot, index, Exit::Signal);
+                }
+            }
+        }
+    }
+
+    fn frame(&self, fleet: &GameRollout, slot: usize) -> Frame {
+        Frame {
+            now: fleet.cluster.world.now,
+            has_players: self.case.incident != Incident::NoPlayers || self.incident_at.is_none(),
+            exposure: fleet.served_duration(slot).filter(|_| fleet.target.digest == self.version),
+            normal_exit: self.case.exit,
+        }
+    }
+
+    fn end(&mut self, fleet: &mut GameRollout, slot: usize, index: usize, exit: Exit) {
+        let frame = self.frame(fleet, slot);
+        let Some(server) = self.seats[slot][index].end(exit, frame) else { return };
+        let host = fleet.cluster.name(slot);
+        fleet
+            .cluster
+            .log(format!("{} ends on {host} after {:?}: {exit:?}", server.name, server.age));
+        if let Some(process) = &mut fleet.cluster.processes[slot] {
+            let server = in_seat(index, server);
+            process.host.games.running.retain(|running| running.id != server.id);
+            process.host.games.ended.push(server);
+        }
+    }
+
+    fn apply_incident(&mut self, fleet: &mut GameRollout, slot: usize) {
+        let Case { incident, place, program, exit, .. } = self.case;
+        let count = self.seats[slot].len();
+        let is_victim = slot == CONTROLLERS;
+        let stopped = match incident {
+            Incident::Deploy | Incident::EarlierDeploy => 0..count,
+            Incident::ScaleIn if place == Place::Hosts => count - 1..count,
+            Incident::ScaleIn if is_victim || slot == self.seats.len() - 1 => 0..count,
+            Incident::PowerLoss | Incident::LostHost | Incident::ToleratedLoss if is_victim => {
+                return self.cut_power(fleet, slot);
+            }
+            _ => return,
+        };
+        let exit = if program.plays_matches() { Exit::Signal } else { exit };
+        stopped.clone().for_each(|index| self.end(fleet, slot, index, exit));
+        if incident == Incident::ScaleIn {
+            self.seats[slot].truncate(stopped.start);
+        }
+        if place == Place::Sidecars {
+            fleet.cluster.leave(slot, false);
+        }
+    }
+
+    fn cut_power(&mut self, fleet: &mut GameRollout, slot: usize) {
+        let frame = self.frame(fleet, slot);
+        let returns = self.case.incident == Incident::PowerLoss;
+        fleet.cluster.observer.timeline.crashes.push(frame.now);
+        fleet
+            .cluster
+            .stop(slot, (returns && self.case.place == Place::Hosts).then_some(POWER_LOSS));
+        for seat in &mut self.seats[slot] {
+            seat.end(Exit::Signal, Frame { now: frame.now.plus(POWER_LOSS), ..frame });
+        }
+        if !returns {
+            self.seats[slot].clear();
+        }
+    }
+
+    fn report(&self, fleet: &mut GameRollout, slot: usize, frame: Frame) {
+        let Some(process) = &mut fleet.cluster.processes[slot] else { return };
+        let seats = self.seats[slot].iter().enumerate();
+        let seen = &mut process.host.games;
+        let (first, _) = seen.frames.unwrap_or((frame.now, frame.now));
+        seen.frames = Some((first, frame.now));
+        let running =
+            seats.clone().filter_map(|(index, seat)| Some(in_seat(index, seat.server(frame)?)));
+        seen.running = running.collect();
+        seen.running.sort_unstable_by_key(|server| server.id);
+        seen.ended.drain(..seen.ended.len().saturating_sub(ENDED_MAX));
+
+        let is_due = frame.now.since(first).as_nanos() % PROBE_PERIOD.as_nanos() < FRAME.as_nanos();
+        let Some(live) = process.host.serving.get(CHANNEL).filter(|_| is_due) else { return };
+        // A scale-in removes the instance together with its probe.
+        seen.probes.truncate(seats.len());
+        for (index, seat) in seats.filter(|(_, seat)| seat.program == Program::Probed) {
+            if index == seen.probes.len() {
+                seen.probes.push(Probe::new(format!("instance {index}"), TOLERANCE, false));
+            }
+            let result = if seat.is_working() { Ok(()) } else { Err("refused".to_owned()) };
+            seen.probes[index].record(live.digest, frame.now, result);
+        }
+    }
+}
+
+/// Gives processes that started in the same frame different ids.
+fn in_seat(index: usize, server: Server) -> Server {
+    Server { id: server.id + index as u64, ..server }
+}

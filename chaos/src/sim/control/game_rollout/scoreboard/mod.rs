@@ -1,0 +1,215 @@
+//! The scoreboard: the results of an unattended pipeline for each kind of program, incident and harm.
+//!
+//! The pipeline rolls out in two steps, with `--on-stall rollback`, and repeats that once unless the version is
+//! quarantined. If it still fails, an operator restarts what the version broke, and a healthy version follows.
+
+mod case;
+mod host;
+mod seat;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use cairn_control::command::plan;
+use cairn_gossip::Step;
+
+pub use self::case::Case;
+use self::case::{Harm, Incident, Place};
+use self::host::Hosts;
+use super::game::FRAME;
+use super::{CHANNEL, CONTROLLERS, Config, GameRollout, Intent, LABEL, ROLLOUT_MAX, SETTLING};
+use crate::invariant::{self, Violation};
+
+const WARM_UP: Duration = Duration::from_secs(70);
+/// The time from an incident that precedes the rollout until that starts. It outlasts any match.
+const LEAD_TIME: Duration = Duration::from_secs(35);
+/// The time from the start of the rollout until any other incident.
+const INCIDENT_DELAY: Duration = Duration::from_secs(8);
+const BAKE: Duration = Duration::from_secs(30);
+const DEADLINE: Duration = Duration::from_secs(90);
+/// The codes of the findings about games begin with one of these.
+const GAME_FINDINGS: [&str; 3] = ["crash_", "game_", "probe_"];
+
+/// The end of one rollout. Steps count from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    Passed,
+    /// It has passed, with the remark that no match was played.
+    Untested,
+    Quarantined {
+        step: u8,
+    },
+    /// It was rolled back without a quarantine.
+    Inconclusive {
+        step: u8,
+    },
+    /// It was refused, or has not ended.
+    Stuck,
+}
+
+/// The results of one case.
+#[derive(Debug)]
+pub struct Score {
+    case: Case,
+    first: Outcome,
+    rerun: Option<Outcome>,
+    next_version: Option<Outcome>,
+    /// Those seen before the next version.
+    findings: BTreeSet<String>,
+    /// The leader's reason for each outcome.
+    pub reasons: Vec<String>,
+    pub violations: Vec<Violation>,
+}
+
+struct Pipeline {
+    case: Case,
+    fleet: GameRollout,
+    hosts: Hosts,
+    findings: BTreeSet<String>,
+    reasons: Vec<String>,
+}
+
+impl Score {
+    /// The heading of the columns that a score is displayed in.
+    pub const HEADING: &str = "program       place     ends by  harm          incident       \
+        result          rerun           next version    wrong  findings";
+
+    /// Simulates a case. `verbose` prints its events.
+    #[must_use]
+    pub fn of(case: Case, verbose: bool) -> Score {
+        let mut pipeline = Pipeline::start(case, verbose);
+        let first = pipeline.roll_out();
+        let rerun = matches!(first, Outcome::Inconclusive { .. }).then(|| pipeline.roll_out());
+        let findings = pipeline.findings.clone();
+        let next_version = (!rerun.unwrap_or(first).is_live()).then(|| pipeline.roll_out_fix());
+        let mut report = pipeline.fleet.cluster.into_report();
+        report.violations.extend(invariant::check_control(&report.timeline));
+        let reasons = pipeline.reasons;
+        Score { case, first, rerun, next_version, findings, reasons, violations: report.violations }
+    }
+
+    /// A healthy version must go live. A harmful one must be quarantined in its first step, unless no match can
+    /// show the harm, and must not block the next.
+    fn is_right(&self) -> bool {
+        let Case { program, harm, incident, .. } = self.case;
+        let last = self.rerun.unwrap_or(self.first);
+        if program.plays_matches() && incident == Incident::NoPlayers {
+            last == Outcome::Untested
+        } else if harm == Harm::None {
+            last == Outcome::Passed
+        } else {
+            self.first != Outcome::Inconclusive { step: 2 }
+                && last == Outcome::Quarantined { step: 1 }
+                && self.next_version.is_some_and(Outcome::is_live)
+        }
+    }
+}
+
+impl Outcome {
+    fn is_live(self) -> bool {
+        matches!(self, Outcome::Passed | Outcome::Untested)
+    }
+}
+
+impl Pipeline {
+    fn start(case: Case, verbose: bool) -> Pipeline {
+        let canaries_count = if case.place == Place::Hosts { 2 } else { 3 };
+        let nodes_max = (CONTROLLERS + canaries_count * 2) as u32;
+        let config = Config { nodes_max, has_games: true, verbose, ..Config::default() };
+        let mut fleet = GameRollout { canaries_count, ..GameRollout::new(0, &config) };
+        if case.place == Place::Sidecars {
+            fleet.cluster.world.faults.ephemeral_from = CONTROLLERS;
+        }
+        fleet.release_baseline();
+        let hosts = Hosts::new(case, &fleet);
+        let mut pipeline =
+            Pipeline { case, fleet, hosts, findings: BTreeSet::new(), reasons: Vec::new() };
+        pipeline.run_for(WARM_UP);
+        let delay = match case.incident {
+            Incident::EarlierDeploy | Incident::NoPlayers => FRAME,
+            _ => LEAD_TIME + INCIDENT_DELAY,
+        };
+        pipeline.hosts.incident_at = Some(pipeline.fleet.cluster.world.now.plus(delay));
+        pipeline.run_for(LEAD_TIME);
+        pipeline
+    }
+
+    /// Runs the fleet, and then notes its findings.
+    fn run_for(&mut self, period: Duration) {
+        for _ in 0..period.as_millis() / FRAME.as_millis() {
+            self.fleet.next_frame(|fleet, slot| self.hosts.run_frame(fleet, slot));
+        }
+        let status = self.fleet.cluster.node(0).map(|mut node| node.status()).unwrap_or_default();
+        let codes = status.findings.into_iter().map(|finding| finding.code);
+        self.findings
+            .extend(codes.filter(|code| GAME_FINDINGS.iter().any(|start| code.starts_with(start))));
+    }
+
+    fn roll_out(&mut self) -> Outcome {
+        let mut strategy = plan::strategy(vec![Step::Label(LABEL.to_owned())], BAKE).ok();
+        if let Some(strategy) = &mut strategy {
+            strategy.gates.failing_max = (self.case.incident == Incident::ToleratedLoss).into();
+            strategy.limits.rolls_back_on_stall = true;
+            strategy.limits.progress_deadline_ms = Some(DEADLINE.as_millis() as u32);
+        }
+        let writes_count = self.fleet.cluster.observer.timeline.writes.len();
+        for _ in 0..ROLLOUT_MAX.as_secs() / SETTLING.as_secs() {
+            // The command is refused while every pod with the label is being replaced.
+            if self.fleet.cluster.observer.timeline.writes.len() == writes_count {
+                let target = self.fleet.target.clone();
+                self.fleet.submit(Intent::Release {
+                    target,
+                    strategy: strategy.clone(),
+                    watch: false,
+                });
+            } else if let Some(outcome) = self.outcome() {
+                self.run_for(SETTLING);
+                return outcome;
+            }
+            self.run_for(SETTLING);
+        }
+        Outcome::Stuck
+    }
+
+    fn roll_out_fix(&mut self) -> Outcome {
+        self.hosts.restart_broken(&mut self.fleet);
+        self.run_for(SETTLING * 3);
+        self.fleet.target = self.fleet.cluster.versions.build(CHANNEL, None, &mut self.fleet.rng);
+        self.roll_out()
+    }
+
+    fn outcome(&mut self) -> Option<Outcome> {
+        let write = self.fleet.cluster.observer.timeline.writes.last()?;
+        let end = Some(&write.directive).filter(|directive| directive.rollout.is_none())?;
+        let step = write.base.as_ref()?.rollout.as_ref()?.step + 1;
+        let is_quarantined = end.quarantined.iter().any(|entry| entry.version == self.fleet.target);
+        self.reasons.push(end.reason.clone());
+        Some(match end.target == self.fleet.target {
+            true if end.reason.contains("no match was played") => Outcome::Untested,
+            true => Outcome::Passed,
+            false if is_quarantined => Outcome::Quarantined { step },
+            false => Outcome::Inconclusive { step },
+        })
+    }
+}
+
+impl fmt::Display for Score {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.case)?;
+        for outcome in [Some(self.first), self.rerun, self.next_version] {
+            let text = match outcome {
+                None => "-".to_owned(),
+                Some(Outcome::Passed) => "passed".to_owned(),
+                Some(Outcome::Untested) => "untested".to_owned(),
+                Some(Outcome::Quarantined { step }) => format!("quarantined {step}"),
+                Some(Outcome::Inconclusive { step }) => format!("inconclusive {step}"),
+                Some(Outcome::Stuck) => "stuck".to_owned(),
+            };
+            write!(f, "{text:16}")?;
+        }
+        let findings = Vec::from_iter(self.findings.iter().map(String::as_str)).join(" ");
+        let mark = if self.is_right() { "-" } else { "WRONG" };
+        write!(f, "{mark:7}{}", if findings.is_empty() { "-" } else { &findings })
+    }
+}

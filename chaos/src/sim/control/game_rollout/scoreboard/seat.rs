@@ -1,0 +1,153 @@
+//! A seat: the successive processes of one server, series of matches or periodic job.
+
+use std::time::Duration;
+
+use cairn_gossip::Time;
+use cairn_types::liveness::{Server, ServerState};
+
+use super::super::game::{FRAME, RESTART};
+use super::super::host::is_reached;
+use super::case::{Exit, Harm, Program};
+use crate::sim::rng::Rng;
+
+const MATCH: (Duration, Duration) = (Duration::from_secs(12), Duration::from_secs(24));
+const ALLOCATION_DELAY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
+const JOB: Duration = Duration::from_secs(1);
+const JOB_PAUSE: Duration = Duration::from_secs(4);
+/// The time for which a server works on a harmful version.
+const ONSET: Duration = Duration::from_secs(4);
+const REPEATED_HANG: Duration = Duration::from_secs(13);
+
+pub(super) struct Seat {
+    pub(super) program: Program,
+    harm: Harm,
+    /// Selects the victims of a partial harm. It counts up with each match or job.
+    turn: usize,
+    /// Each seat has its own, so that a change to the control plane leaves the games as they are.
+    rng: Rng,
+    process: Option<Process>,
+    /// The start of the next process.
+    pub(super) starts_at: Option<Time>,
+}
+
+struct Process {
+    started: Time,
+    /// The time from which it evaluates rules.
+    allocated: Option<Time>,
+    /// The length of a match or job.
+    length: Option<Duration>,
+    hung_at: Option<Time>,
+    /// The start, or the end of the last hang.
+    working_since: Time,
+}
+
+/// The surroundings of a seat in one frame.
+#[derive(Clone, Copy)]
+pub(super) struct Frame {
+    pub(super) now: Time,
+    pub(super) has_players: bool,
+    /// The time for which the host has served the version under test.
+    pub(super) exposure: Option<Duration>,
+    pub(super) normal_exit: Exit,
+}
+
+impl Seat {
+    pub(super) fn new(program: Program, harm: Harm, turn: usize, rng: Rng, start: Time) -> Seat {
+        Seat { program, harm, turn, rng, process: None, starts_at: Some(start) }
+    }
+
+    /// Returns how the process ends in this frame, if it does.
+    pub(super) fn run_frame(&mut self, frame: Frame) -> Option<Exit> {
+        let now = frame.now;
+        let is_wanted = frame.has_players || self.program != Program::Match;
+        if self.starts_at.take_if(|at| *at <= now && is_wanted).is_some() {
+            self.start(frame);
+        }
+        let process = self.process.as_mut()?;
+        if let Some(at) = process.hung_at {
+            if self.harm == Harm::RepeatedHang && now.since(at) >= REPEATED_HANG {
+                process.hung_at = None;
+                process.working_since = now;
+            }
+            return None;
+        }
+        let allocated = process.allocated?;
+        let meets_fault = frame.exposure.is_some_and(|exposure| match process.length {
+            Some(length) => is_reached(allocated.plus(length * 3 / 5), now),
+            None => exposure.min(now.since(process.working_since)) >= ONSET,
+        });
+        match self.harm {
+            _ if !meets_fault => {
+                let is_over = process.length.is_some_and(|length| now.since(allocated) >= length);
+                is_over.then_some(frame.normal_exit)
+            }
+            Harm::None => None,
+            Harm::Signal => Some(Exit::Signal),
+            Harm::Error => Some(Exit::Error),
+            Harm::ExitZero => Some(Exit::Zero),
+            Harm::HalfSignal => self.turn.is_multiple_of(2).then_some(Exit::Signal),
+            Harm::ThirdError => self.turn.is_multiple_of(3).then_some(Exit::Error),
+            Harm::Hang | Harm::RepeatedHang => {
+                process.hung_at = Some(now);
+                None
+            }
+        }
+    }
+
+    fn start(&mut self, Frame { now, has_players, .. }: Frame) {
+        let length = match self.program {
+            Program::Match | Program::WarmMatch => Some(self.rng.duration(MATCH)),
+            Program::Job => Some(JOB),
+            Program::Supervised | Program::Unsupervised | Program::Probed => None,
+        };
+        let allocated = match self.program {
+            Program::WarmMatch => {
+                has_players.then(|| now.plus(self.rng.duration(ALLOCATION_DELAY)))
+            }
+            _ => Some(now),
+        };
+        self.turn += usize::from(length.is_some());
+        self.process =
+            Some(Process { started: now, allocated, length, hung_at: None, working_since: now });
+    }
+
+    /// Ends the process, and schedules the next. Returns what the agent sees of that.
+    pub(super) fn end(&mut self, exit: Exit, frame: Frame) -> Option<Server> {
+        let server = self.server(frame);
+        let pause =
+            if self.program == Program::Job { JOB_PAUSE } else { self.rng.duration(RESTART) };
+        self.process = None;
+        self.starts_at = Some(frame.now.plus(pause));
+        let state = match exit {
+            Exit::Orderly | Exit::Zero => ServerState::Closed,
+            Exit::Error | Exit::Signal => ServerState::Ended,
+        };
+        Some(Server { state, has_exit_status: matches!(exit, Exit::Zero | Exit::Error), ..server? })
+    }
+
+    pub(super) fn is_working(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| process.hung_at.is_none())
+    }
+
+    /// Returns the running process as its SDK reports it.
+    pub(super) fn server(&self, Frame { now, has_players, .. }: Frame) -> Option<Server> {
+        let process = self.process.as_ref()?;
+        let name = match self.program {
+            Program::Supervised | Program::Unsupervised => "world",
+            Program::Match => "arena",
+            Program::WarmMatch => "match:arena",
+            Program::Job => "export",
+            Program::Probed => return None,
+        };
+        let allocated = process.allocated.filter(|_| has_players);
+        Some(Server {
+            id: process.started.0,
+            name: name.to_owned(),
+            age: now.since(process.started),
+            quiet_for: process.hung_at.map_or(FRAME, |at| now.since(at) + FRAME),
+            evaluated_for: allocated
+                .map_or(Duration::ZERO, |at| process.hung_at.unwrap_or(now).since(at)),
+            ..Server::default()
+        })
+    }
+}
