@@ -17,6 +17,14 @@ pub(super) enum Restart {
     Server(String),
 }
 
+/// The bake time that one observation takes back.
+#[derive(Debug)]
+pub(super) struct Setback {
+    pub(super) restart: Option<Restart>,
+    /// A canary was declared down, and so has not served for some seconds.
+    pub(super) has_new_silence: bool,
+}
+
 /// The time that the current step has taken, by this node's monotonic clock.
 #[derive(Debug)]
 pub(super) struct StepClock {

@@ -42,12 +42,15 @@ impl Challenge {
         self.remaining(nodes).next().is_none()
     }
 
-    /// Records the answers, and passes once all canaries have. Answers take `delay` to reach this node.
-    pub(super) fn judge(&mut self, nodes: &[Participant], delay: Duration, now: Time) -> Verdict {
+    pub(super) fn record_answers(&mut self, nodes: &[Participant]) {
         let passes = |one: &&Participant| {
             one.hold.is_none() && one.confirmed.as_ref().is_none_or(|all| all.contains(&self.nonce))
         };
         self.passed.extend(at_stage(nodes, &Stage::Active).filter(passes).map(|one| one.node));
+    }
+
+    /// Passes once all canaries have answered. Answers take `delay` to reach this node.
+    pub(super) fn verdict(&self, nodes: &[Participant], delay: Duration, now: Time) -> Verdict {
         let pending = || self.remaining(nodes).filter(|canary| self.awaits(&canary.node));
         if pending().next().is_none() {
             return Verdict::pass("");

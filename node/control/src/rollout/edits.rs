@@ -26,7 +26,7 @@ struct Canary {
 pub(super) struct EditGate(BTreeMap<NodeId, Canary>);
 
 impl EditGate {
-    pub(super) fn judge(&mut self, nodes: &[Participant], now: Time) -> Verdict {
+    pub(super) fn record(&mut self, nodes: &[Participant], now: Time) {
         for Participant { node, name, stage, integrity, .. } in nodes {
             match (stage, *integrity) {
                 // An agent that has just started has yet to read its manifests.
@@ -40,7 +40,9 @@ impl EditGate {
             }
         }
         self.0.retain(|_, canary| now.since(canary.reported_at) < SILENCE_MAX);
+    }
 
+    pub(super) fn verdict(&self) -> Verdict {
         let worst = self.worst();
         let holding = self.0.values().filter(|canary| canary.integrity == worst);
         let names = name_list(&holding.map(|canary| &canary.name).collect::<Vec<_>>());
@@ -85,8 +87,8 @@ mod tests {
         ] {
             let canary = canary
                 .map(|(stage, integrity)| Participant { integrity, ..nodes(&[stage]).remove(0) });
-            let verdict = gate.judge(canary.as_slice(), Time::from_millis(seconds * 1_000));
-            assert_eq!(verdict.passes(), passes, "after {seconds} s");
+            gate.record(canary.as_slice(), Time::from_millis(seconds * 1_000));
+            assert_eq!(gate.verdict().passes(), passes, "after {seconds} s");
         }
     }
 }

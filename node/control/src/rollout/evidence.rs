@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Identity;
 use super::silence::Canary;
+use super::view::BootId;
 use crate::report::{Participation, Report, take_or_default};
 
 const FORMAT: u8 = 1;
@@ -27,9 +28,6 @@ const WITHDRAWN_MAX: usize = 8;
 /// The key of a metric gate's breach among the failures, so that it is stored and relayed like them. No node has
 /// this id, and it sorts first, so truncation keeps it.
 pub(super) const BREACH: NodeId = NodeId([0; 16]);
-
-/// A node and its boot number.
-pub(super) type BootId = (NodeId, u64);
 
 /// The measurements from one boot of a canary's agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +122,11 @@ impl Evidence {
         }
     }
 
+    /// Records that a node has failed. Its first reason stands.
+    pub(super) fn record_failure(&mut self, node: NodeId, name: &str, reason: &str) {
+        self.failures.entry(node).or_insert_with(|| (name.to_owned(), reason.to_owned()));
+    }
+
     pub(crate) fn failed_nodes(&self) -> BTreeSet<NodeId> {
         self.failures.keys().copied().collect()
     }
@@ -145,17 +148,20 @@ impl Evidence {
         self.withdrawn.extend(&stored.withdrawn);
     }
 
-    /// Records whether silent canaries end the rollout that began at `generation`. Returns whether they have
-    /// ended an earlier one of the same version.
-    pub(super) fn record_withdrawal(&mut self, generation: u64, is_ending: bool) -> bool {
+    /// Records whether silent canaries end the rollout that began at `generation`.
+    pub(super) fn record_withdrawal(&mut self, generation: u64, is_ending: bool) {
         let (version, ..) = self.identity;
         self.withdrawn.remove(&generation);
-        let is_repeated = self.withdrawn.values().any(|earlier| *earlier == version);
         self.withdrawn.extend(is_ending.then_some((generation, version)));
         while self.withdrawn.len() > WITHDRAWN_MAX {
             self.withdrawn.pop_first();
         }
-        is_repeated
+    }
+
+    /// Returns whether they have ended another rollout of the version than the one that began at `generation`.
+    pub(super) fn was_withdrawn(&self, generation: u64) -> bool {
+        let (version, ..) = self.identity;
+        self.withdrawn.iter().any(|(began, earlier)| *began != generation && *earlier == version)
     }
 
     /// Merges a boot's measurements. Returns whether they have a new exit or stall.
@@ -272,7 +278,8 @@ mod tests {
             step: 2,
         };
         let mut first = Evidence { silent: [(NodeId([4; 16]), canary)].into(), ..evidence() };
-        assert!(!first.record_withdrawal(300, true) && !first.record_withdrawal(300, true));
+        first.record_withdrawal(300, true);
+        assert!(!first.was_withdrawn(300));
         let bytes = crate::golden::golden("evidence-silent.bin", &first.encode("hunt/prod"));
         assert!(bytes.starts_with(&evidence().encode("hunt/prod")));
         assert_eq!(Evidence::decode("hunt/prod", &bytes).as_ref(), Ok(&first));
@@ -280,7 +287,7 @@ mod tests {
         for (version, expected) in [(1, true), (9, false)] {
             let mut second = Evidence::new((Digest([version; 32]), Digest([2; 32]), 7));
             second.inherit_withdrawn(&first);
-            assert_eq!(second.record_withdrawal(400, true), expected);
+            assert_eq!(second.was_withdrawn(400), expected);
         }
     }
 

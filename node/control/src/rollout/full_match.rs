@@ -10,7 +10,7 @@ use cairn_games::Lengths;
 use cairn_gossip::Time;
 use cairn_types::duration::show;
 
-use super::evidence::BootId;
+use super::view::BootId;
 
 /// The share of the median match that counts as a full one. More than half of all matches reach it.
 const FULL_PERCENT: u64 = 90;

@@ -11,8 +11,8 @@ use std::time::Duration;
 use cairn_games::{GameState, Hold, Lengths, Measurements, SHORT_MAX, Servers, Tally, early_limit};
 use cairn_gossip::{NodeId, Time};
 
-use super::evidence::BootId;
 use super::full_match::FullMatch;
+use super::view::BootId;
 use crate::timing::{CONCURRENT_MS_MIN, REPORT_SKEW};
 
 /// The baseline's record during a rollout replaces its history once that predicts so many endings.
@@ -44,6 +44,11 @@ pub(super) struct GameGates {
     boots: BTreeMap<BootId, Boot>,
     /// The baseline's record on the boots that are forgotten.
     retired: Tally,
+    /// The fleet's whole record on the baseline, and its part during the rollout.
+    history: Tally,
+    concurrent: Tally,
+    /// The canaries' record on the new version.
+    total: Tally,
     /// For each generation of sidecars in this step, the time at which the first left with an ended server.
     generations: Vec<Time>,
     /// The name and the run of each of those that replaced another.
@@ -76,8 +81,6 @@ struct Boot {
 pub(super) struct GameAssessment {
     /// Name and reason of each canary that fails.
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
-    /// A canary that has just left with a server that ended before its bake time was over.
-    pub(super) departed: Option<String>,
     /// The nodes that have had no server for longer than a pause between matches.
     pub(super) drained: BTreeSet<NodeId>,
     /// Whether the channel has servers, so that only those are evidence.
@@ -125,17 +128,37 @@ impl GameGates {
         self.runs.wait.as_ref().or(self.wait.as_ref())
     }
 
-    /// Judges the current reports. `history` is the fleet's whole record on the baseline, `total` the
-    /// canaries' on the new version, and `is_usable` selects the nodes whose baseline counts.
-    pub(super) fn judge(
+    /// Records the current reports, in which `is_usable` selects the nodes whose baseline counts. Returns a canary
+    /// that has just left with a server that had not baked.
+    pub(super) fn record(
         &mut self,
         witnesses: &[Witness<'_>],
-        (history, total): (Tally, Tally),
+        history: Tally,
+        total: Tally,
         is_usable: impl Fn(&NodeId) -> bool,
         bake: Duration,
         now: Time,
-    ) -> GameAssessment {
-        let departed = self.record(witnesses, bake, now);
+    ) -> Option<String> {
+        let departed = self.record_boots(witnesses, bake, now);
+        let usable = self.boots.iter().filter(|((node, _), _)| is_usable(node));
+        self.concurrent = self.retired + usable.map(|(_, boot)| boot.baseline).sum();
+        self.history = history;
+        self.total = total;
+
+        let live = witnesses.iter().filter(|witness| witness.is_live);
+        let servers: u64 = live.map(|witness| u64::from(witness.servers.count)).sum();
+        self.is_routine = self.was_routine || history.is_routine(servers);
+        // The pods that ended before the rollout have left only their totals.
+        let runs = history.exits.saturating_add(servers).max(1);
+        let mean_ms = (self.pod_size > 0).then_some(history.game_ms / runs);
+        let needs_match = self.full_match.is_needed(total.exits, self.is_routine, bake, now);
+        self.wait = needs_match.then(|| self.full_match.wait(bake, mean_ms)).flatten();
+        departed
+    }
+
+    /// Judges the reports that were recorded last.
+    pub(super) fn assess(&self, witnesses: &[Witness<'_>], now: Time) -> GameAssessment {
+        let GameGates { history, concurrent, total, is_routine, .. } = *self;
         let live = |is_canary| {
             witnesses.iter().filter(move |one| one.is_live && one.is_canary == is_canary)
         };
@@ -143,17 +166,7 @@ impl GameGates {
             live(is_canary).map(|one| u64::from(of(&one.servers))).sum()
         };
         let [canaries, others] = [true, false].map(|side| count(side, |servers| servers.count));
-        let usable = self.boots.iter().filter(|((node, _), _)| is_usable(node));
-        let concurrent = self.retired + usable.map(|(_, boot)| boot.baseline).sum();
         let baseline = baseline(history, concurrent);
-
-        let is_routine = self.was_routine || history.is_routine(canaries + others);
-        self.is_routine = is_routine;
-        // The pods that ended before the rollout have left only their totals.
-        let runs = history.exits.saturating_add(canaries + others).max(1);
-        let mean_ms = (self.pod_size > 0).then_some(history.game_ms / runs);
-        let needs_match = self.full_match.is_needed(total.exits, is_routine, bake, now);
-        self.wait = needs_match.then(|| self.full_match.wait(bake, mean_ms)).flatten();
         let is_normal = |of: fn(Tally) -> u64, is_credible: bool| {
             let is_current = of(concurrent) > 0 || others == 0;
             let is_credible = is_credible || is_few(of(total), canaries);
@@ -203,7 +216,6 @@ impl GameGates {
         GameAssessment {
             drained: live(true).filter(is_drained).map(|one| one.id.0).collect(),
             failures,
-            departed,
             is_observed: canaries + others > 0 || total.exits > 0,
             is_normal: is_normal(|one| one.exits, is_routine) && is_normal(|one| one.stalls, true),
             is_routine,
@@ -212,8 +224,12 @@ impl GameGates {
         }
     }
 
-    /// Records the reports. Returns a canary that has just left with a server that had not baked.
-    fn record(&mut self, witnesses: &[Witness<'_>], bake: Duration, now: Time) -> Option<String> {
+    fn record_boots(
+        &mut self,
+        witnesses: &[Witness<'_>],
+        bake: Duration,
+        now: Time,
+    ) -> Option<String> {
         let (mut earlier, mut departed) = (std::mem::take(&mut self.boots), None);
         for one in witnesses {
             let Measurements { canary, baseline, state, .. } = one.measured;
@@ -311,9 +327,17 @@ mod tests {
                 is_live: false,
                 is_leaving: true,
             };
-            let (tallies, now) =
-                ((pods(1, 100_000), pods(count, run_ms)), Time::from_millis(count * 20_000));
-            !gates.judge(&[witness], tallies, |_| true, SHORT_MAX, now).failures.is_empty()
+            let now = Time::from_millis(count * 20_000);
+            let witnesses = [witness];
+            gates.record(
+                &witnesses,
+                pods(1, 100_000),
+                pods(count, run_ms),
+                |_| true,
+                SHORT_MAX,
+                now,
+            );
+            !gates.assess(&witnesses, now).failures.is_empty()
         })
     }
 
@@ -339,7 +363,9 @@ mod tests {
                 is_leaving: false,
             };
             let matches = Tally { exits: 16, game_ms: 320_000, ..Tally::default() };
-            gates.judge(&[witness], (matches, matches), |_| true, SHORT_MAX, Time::ZERO).is_normal
+            let witnesses = [witness];
+            gates.record(&witnesses, matches, matches, |_| true, SHORT_MAX, Time::ZERO);
+            gates.assess(&witnesses, Time::ZERO).is_normal
         };
         let gates = &mut GameGates::default();
         assert_eq!([8, 9, 8].map(|count| is_normal(gates, count)), [true, false, true]);

@@ -12,47 +12,18 @@ use cairn_types::error_rate::ErrorRates;
 use cairn_types::status::{Rejection, is_transient};
 
 use super::Identity;
-use super::assessment::{Participant, Stage};
-use super::clock::{Restart, StepClock};
-use super::evidence::{BREACH, BootId, BootStats, Evidence};
+use super::assessment::{Health, Participant, Stage, assess, failing};
+use super::clock::{Restart, Setback, StepClock};
+use super::evidence::{BREACH, BootStats, Evidence};
 use super::game_gates::{GameAssessment, GameGates, Witness};
-use super::metric_gates::MetricGate;
 use super::participation::ERROR_GATE;
 use super::restarts::{Exposure, Restarts};
 use super::silence::{self, Silence};
+use super::view::{BootId, View};
 use crate::defects::Defects;
-use crate::fleet::{Fleet, Member, Ports};
+use crate::fleet::Member;
 use crate::report::{LEVEL_GAMES, LEVEL_SERVERS, Participation, Report};
-use crate::timing::{BASELINE_WAIT, DETECTION_TIME};
-
-/// The inputs of one observation.
-pub(crate) struct View<'a> {
-    /// This node and its boot number.
-    pub(crate) boot: (NodeId, u64),
-    pub(crate) own: &'a Report,
-    pub(crate) fleet: &'a Fleet,
-    pub(crate) ports: &'a Ports,
-    /// The verdicts from the counts of runs, by channel.
-    pub(crate) runs: &'a BTreeMap<String, cairn_games::Verdict>,
-    pub(crate) is_leader: bool,
-    pub(crate) metric_gates: &'a BTreeMap<String, MetricGate>,
-    pub(crate) defects: Defects,
-    /// The time for which this node may skip observations.
-    pub(crate) scan_period: Duration,
-    /// The time that a confirmation takes to reach a node that gets no details.
-    pub(crate) confirmation_delay: Duration,
-    pub(crate) now: Time,
-}
-
-impl View<'_> {
-    /// Returns the reports of all nodes, including this one and those that are down.
-    fn reports(&self) -> impl Iterator<Item = (BootId, &Report)> {
-        let others = self.fleet.all();
-        others
-            .filter_map(|one| Some(((one.node, one.boot()?), one.report.as_deref()?)))
-            .chain([(self.boot, self.own)])
-    }
-}
+use crate::timing::BASELINE_WAIT;
 
 /// The nodes of one rollout.
 #[derive(Debug)]
@@ -93,15 +64,9 @@ impl Roster {
         }
     }
 
-    /// Applies the current reports and any `stored` evidence. Returns the cause if the bake time must restart.
-    pub(super) fn update(
-        &mut self,
-        (directive, rollout): (&Directive, &Rollout),
-        step: &mut StepClock,
-        stored: Option<Evidence>,
-        view: &View<'_>,
-    ) -> Option<Restart> {
-        self.evidence.generation = directive.generation;
+    /// Begins an observation, and merges any `stored` evidence.
+    pub(super) fn restore(&mut self, generation: u64, stored: Option<Evidence>, view: &View<'_>) {
+        self.evidence.generation = generation;
         self.is_restored = view.is_leader && (self.is_restored || stored.is_some());
         if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten.is_on()) {
             self.evidence.inherit_withdrawn(&stored);
@@ -115,27 +80,35 @@ impl Roster {
         if view.defects.forget_failures.is_on() {
             self.evidence.failures.clear();
         }
+    }
+
+    /// Records the current reports, and derives each node's record. Returns what that costs the step in bake time.
+    pub(super) fn update(
+        &mut self,
+        directive: &Directive,
+        rollout: &Rollout,
+        step: &StepClock,
+        view: &View<'_>,
+    ) -> Setback {
         self.record_failures(directive, view);
-        let unheard = self.record_losses((directive, rollout), step, view);
+        let silence = self.record_losses(directive, rollout, step, view);
         let [crashed, troubled] = self.record_boots(directive, view);
         let witnesses = self.witnesses(directive, view);
-        let mut assessment = self.judge(&witnesses, (directive, rollout), view);
-        let mut failures = std::mem::take(&mut assessment.failures);
-        // The reports with the baseline's errors may be slower than a canary's. The step waits for them in any case.
-        let is_unreported = |one: &Member| {
-            one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Unreported)
+        let departed = self.record_games(&witnesses, directive, rollout, view);
+
+        let mut assessment = match rollout.limits.ignores_games {
+            true => GameAssessment { is_normal: true, ..GameAssessment::default() },
+            false => self.games.assess(&witnesses, view.now),
         };
-        let is_early = view.now.since(step.started_at) < BASELINE_WAIT;
-        if !(is_early && view.fleet.serving(&directive.channel).any(is_unreported)) {
-            failures.extend(self.error_failures(directive, rollout, view));
+        let mut failures = std::mem::take(&mut assessment.failures);
+        failures.extend(self.error_failures(directive, rollout, step, view));
+        // Another node may know too little of the baseline, so only the leader's comparisons are final.
+        for (node, (name, reason)) in failures.iter().filter(|_| self.is_restored) {
+            self.evidence.record_failure(*node, name, reason);
         }
         failures.extend(self.evidence.failures.clone());
-        // Another node may know too little of the baseline, so only the leader's comparisons are final.
-        if self.is_restored {
-            self.evidence.failures.clone_from(&failures);
-        }
         failures.remove(&BREACH);
-        self.nodes = self.participants((directive, rollout), step, &failures, view);
+        self.nodes = self.participants(directive, rollout, step, &failures, view);
         if view.defects.deferred_is_evidence.is_on() {
             let deferred = self.nodes.iter_mut().filter(|one| one.stage.deferral().is_some());
             deferred.for_each(|one| one.stage = Stage::Active);
@@ -147,13 +120,27 @@ impl Roster {
             let node = node.filter(|node| !failures.contains_key(node))?;
             Some(self.evidence.boots_of(node).next_back()?.name.clone())
         };
-        let ended = assessment.departed.or(name(troubled)).filter(|_| !assessment.is_normal);
-        name(crashed).map(Restart::Agent).or(ended.or(unheard).map(Restart::Server))
+        let ended = departed.or(name(troubled)).filter(|_| !assessment.is_normal);
+        let ended = ended.or(silence.excused).map(Restart::Server);
+        Setback {
+            restart: name(crashed).map(Restart::Agent).or(ended),
+            has_new_silence: silence.has_new_silence,
+        }
+    }
+
+    /// Returns the health of the canaries, and an explanation.
+    pub(super) fn health(&self, rollout: &Rollout, is_frozen: bool) -> (Health, String) {
+        match self.evidence.failures.get(&BREACH) {
+            Some((gate, reason)) => {
+                failing(format!("gate {gate} is breached: {reason}"), is_frozen)
+            }
+            None => assess(rollout, is_frozen, &self.nodes),
+        }
     }
 
     /// Records the first breach of a metric gate. This node relays it even if it stops being a watcher.
     pub(super) fn record_breach(&mut self, gate: &str, reason: String) {
-        self.evidence.failures.entry(BREACH).or_insert_with(|| (gate.to_owned(), reason));
+        self.evidence.record_failure(BREACH, gate, &reason);
         self.self_reported.insert(BREACH, false);
     }
 
@@ -201,13 +188,14 @@ impl Roster {
         view.reports().filter_map(witness).collect()
     }
 
-    /// Records the baseline, and applies the gates on servers.
-    fn judge(
+    /// Records the games on both versions. Returns a canary that has just left with a server that had not baked.
+    fn record_games(
         &mut self,
         witnesses: &[Witness<'_>],
-        (directive, rollout): (&Directive, &Rollout),
+        directive: &Directive,
+        rollout: &Rollout,
         view: &View<'_>,
-    ) -> GameAssessment {
+    ) -> Option<String> {
         let (channel, version) = (&directive.channel, rollout.baseline.digest);
         let healths = || {
             view.reports().filter_map(|((node, _), report)| {
@@ -231,13 +219,13 @@ impl Roster {
             self.evidence.record_baseline(history, errors.sample());
         }
         if rollout.limits.ignores_games {
-            return GameAssessment { is_normal: true, ..GameAssessment::default() };
+            return None;
         }
         let total: Tally = self.evidence.passing().map(|(_, stats)| stats.games).sum();
         let is_usable = |node: &NodeId| !is_ignored && !broken.contains(node);
         let bake = Duration::from_millis(rollout.bake_ms.into());
         self.games.runs = view.runs.get(channel).cloned().unwrap_or_default();
-        self.games.judge(witnesses, (self.evidence.baseline, total), is_usable, bake, view.now)
+        self.games.record(witnesses, self.evidence.baseline, total, is_usable, bake, view.now)
     }
 
     /// Returns the canaries without a baseline of their own whose error rate exceeds the fleet's.
@@ -245,8 +233,17 @@ impl Roster {
         &self,
         directive: &Directive,
         rollout: &Rollout,
+        step: &StepClock,
         view: &View<'_>,
     ) -> Vec<(NodeId, (String, String))> {
+        // The reports with the baseline's errors may be slower than a canary's. The step waits for them in any case.
+        let is_unreported = |one: &Member| {
+            one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Unreported)
+        };
+        let is_early = view.now.since(step.started_at) < BASELINE_WAIT;
+        if is_early && view.fleet.serving(&directive.channel).any(is_unreported) {
+            return Vec::new();
+        }
         let baseline = ErrorRates::pooled([&self.evidence.baseline_errors]);
         let allowed = f64::from(rollout.gates.error_rate_max) / f64::from(FULL_SHARE);
         let failures = view.reports().filter_map(|((node, _), report)| {
@@ -295,7 +292,8 @@ impl Roster {
     /// Returns every node that may take part in the rollout.
     fn participants(
         &self,
-        (directive, rollout): (&Directive, &Rollout),
+        directive: &Directive,
+        rollout: &Rollout,
         step: &StepClock,
         failures: &BTreeMap<NodeId, (String, String)>,
         view: &View<'_>,
@@ -376,10 +374,7 @@ impl Roster {
         });
         for (node, report, is_live) in reports.chain([(view.boot.0, view.own, true)]) {
             if let Some(Rejection { code, reason }) = self.failure(directive, report) {
-                self.evidence
-                    .failures
-                    .entry(node)
-                    .or_insert_with(|| (report.name.clone(), format!("{reason} ({code})")));
+                self.evidence.record_failure(node, &report.name, &format!("{reason} ({code})"));
                 *self.self_reported.entry(node).or_default() |= is_live;
             }
             let is_watcher = is_live && report.reachability.is_some_and(|reach| reach.reaches);
@@ -387,8 +382,7 @@ impl Roster {
                 if (&one.channel, one.salt) == (&directive.channel, self.evidence.identity.2)
                     && (self.first_generation..=directive.generation).contains(&one.generation)
                 {
-                    let failure = || (one.name.clone(), one.reason.clone());
-                    self.evidence.failures.entry(one.node).or_insert_with(failure);
+                    self.evidence.record_failure(one.node, &one.name, &one.reason);
                     self.self_reported
                         .entry(one.node)
                         .and_modify(|is_reported| *is_reported |= is_watcher);
@@ -398,13 +392,13 @@ impl Roster {
     }
 
     /// Records losses and crashes now, because a member's state stops showing them once it restarts or expires.
-    /// Returns a sidecar whose loss an outage has just excused.
     fn record_losses(
         &mut self,
-        (directive, rollout): (&Directive, &Rollout),
-        step: &mut StepClock,
+        directive: &Directive,
+        rollout: &Rollout,
+        step: &StepClock,
         view: &View<'_>,
-    ) -> Option<String> {
+    ) -> silence::Outcome {
         let View { fleet, now, .. } = *view;
         let down = fleet
             .all()
@@ -419,11 +413,8 @@ impl Roster {
             canaries_count: step.canaries_peak,
             is_stalled: step.is_stalled(rollout, Duration::ZERO),
         };
-        let outcome = self.silence.observe(down.into_iter(), state, view);
-        if outcome.has_new_silence {
-            step.take_back(DETECTION_TIME);
-        }
-        let mut failures = outcome.failures;
+        let mut outcome = self.silence.observe(down.into_iter(), state, view);
+        let mut failures = std::mem::take(&mut outcome.failures);
         for member in fleet.all().filter(|member| member.report.is_some()) {
             let exposure = self.exposure(directive, step, member, now);
             let crash = self.restarts.observe(member.node, member.boot_after_crash(), exposure);
@@ -431,14 +422,11 @@ impl Roster {
         }
         self.restarts.retain(|node| fleet.contains(node));
         for (node, name, reason) in failures {
-            self.evidence
-                .failures
-                .entry(node)
-                .or_insert_with(|| (name, format!("{reason} (node.down)")));
+            self.evidence.record_failure(node, &name, &format!("{reason} (node.down)"));
         }
         self.evidence.silent =
             self.silence.silent().map(|(node, canary)| (node, canary.clone())).collect();
-        outcome.excused
+        outcome
     }
 
     /// Returns whether a member's crash counts against the version. It counts only during the step that added

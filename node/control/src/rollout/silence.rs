@@ -16,7 +16,7 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-use super::roster::View;
+use super::view::View;
 use crate::fleet::Member;
 use crate::report::Participation;
 use crate::timing::{

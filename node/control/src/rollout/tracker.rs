@@ -11,11 +11,12 @@ use cairn_types::duration::format_exact;
 use super::assessment::{Stage, at_stage, is_served, replacement};
 use super::clock::deadline;
 use super::evidence::Evidence;
-use super::gates::RolloutState;
 use super::identity;
 use super::metric_gates::{MetricGate, Query, Reading};
-use super::roster::{Roster, View};
+use super::roster::Roster;
+use super::state::RolloutState;
 use super::verdict::{Outcome, Wait};
+use super::view::View;
 use crate::report::{GateHold, RelayedFailure, StepTraffic};
 use crate::timing::{
     CHECK_INTERVAL_MIN, CHECK_INTERVAL_PER_MEMBER, ROLLBACK_MARGIN, SILENCE_MARGIN,

@@ -1,0 +1,43 @@
+//! What a node knows of its fleet when it observes a rollout.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_gossip::{NodeId, Time};
+
+use super::metric_gates::MetricGate;
+use crate::defects::Defects;
+use crate::fleet::{Fleet, Ports};
+use crate::report::Report;
+
+/// A node and its boot number.
+pub(super) type BootId = (NodeId, u64);
+
+/// The inputs of one observation.
+pub(crate) struct View<'a> {
+    /// This node and its boot number.
+    pub(crate) boot: (NodeId, u64),
+    pub(crate) own: &'a Report,
+    pub(crate) fleet: &'a Fleet,
+    pub(crate) ports: &'a Ports,
+    /// The verdicts from the counts of runs, by channel.
+    pub(crate) runs: &'a BTreeMap<String, cairn_games::Verdict>,
+    pub(crate) is_leader: bool,
+    pub(crate) metric_gates: &'a BTreeMap<String, MetricGate>,
+    pub(crate) defects: Defects,
+    /// The time for which this node may skip observations.
+    pub(crate) scan_period: Duration,
+    /// The time that a confirmation takes to reach a node that gets no details.
+    pub(crate) confirmation_delay: Duration,
+    pub(crate) now: Time,
+}
+
+impl View<'_> {
+    /// Returns the reports of all nodes, including this one and those that are down.
+    pub(super) fn reports(&self) -> impl Iterator<Item = (BootId, &Report)> {
+        let others = self.fleet.all();
+        others
+            .filter_map(|one| Some(((one.node, one.boot()?), one.report.as_deref()?)))
+            .chain([(self.boot, self.own)])
+    }
+}
