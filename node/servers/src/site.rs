@@ -249,6 +249,8 @@ impl Site {
             self.drift();
         }
         self.manifest.edits.begin(version, changes_files);
+        let added = tree.digests.keys().filter(|path| !self.manifest.files.contains_key(*path));
+        self.manifest.edits.add_files(added.cloned());
         if self.manifest.begin(&tree.name(), &tree.digests, is_rollback) {
             self.scanner = None;
             self.leftovers.clear();

@@ -1,7 +1,7 @@
 //! The record of a server's edited files, by version.
 //!
 //! Nothing on disk tells an edit by hand from a file that the server rewrites by itself. The server did that on
-//! the baseline too, so a rollout counts only the files that had no edit then.
+//! the baseline too, so a rollout counts only the files that the baseline had, without an edit.
 
 use std::collections::BTreeSet;
 
@@ -66,6 +66,13 @@ impl Edits {
         self.seen.clone_from(&self.unrepaired);
     }
 
+    /// Records the files that the version adds. No earlier version shows whether the server rewrites them.
+    pub fn add_files(&mut self, paths: impl Iterator<Item = String>) {
+        if let Some((_, usual)) = self.replaced.first_mut() {
+            usual.extend(paths);
+        }
+    }
+
     /// Records the files that differ now. A difference needs a repair only if two scans in a row find it: one scan
     /// can catch a server that is saving the same content.
     pub fn observe(&mut self, files: BTreeSet<String>, has_reloaded: bool) {
@@ -113,8 +120,8 @@ mod tests {
     use super::Integrity::{Edited, Intact, Repaired};
     use super::*;
 
-    /// A digit installs a version, with `=` if it changes no file. `!` repairs the file `a`. Any other word is a
-    /// scan: a letter for each edited file, and `?` if a reload is pending.
+    /// A digit installs a version, with `=` if it changes no file. `!` repairs the file `a`, and `+a` adds it. Any
+    /// other word is a scan: a letter for each edited file, and `?` if a reload is pending.
     fn after(history: &str) -> Edits {
         let mut edits = Edits::default();
         for word in history.split(' ') {
@@ -122,6 +129,7 @@ mod tests {
             match word.trim_end_matches('=').parse() {
                 Ok(version) => edits.begin(Digest([version; 32]), !word.ends_with('=')),
                 Err(_) if word == "!" => edits.mark_repaired("a"),
+                Err(_) if word.starts_with('+') => edits.add_files(files),
                 Err(_) => edits.observe(files.collect(), !word.ends_with('?')),
             }
         }
@@ -154,6 +162,10 @@ mod tests {
             ("1 2 a 1 - 2 a", Edited, "a second attempt"),
             ("0 1 a", Intact, "the target is not installed yet"),
             ("0 2 a", Edited, "a host that skipped the baseline"),
+            ("1 2 +a a a", Intact, "a file that the version adds"),
+            ("1 2 +a ab", Edited, "an edit beside an added file"),
+            ("1 2 +a - 3 a", Intact, "a file that a replaced rollout has added"),
+            ("0 1 +a - 2 a", Edited, "a file that the baseline has added"),
             ("2 a", Intact, "a new host"),
         ] {
             assert_eq!(after(history).since(Digest([1; 32])), expected, "{case}");
