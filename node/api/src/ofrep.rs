@@ -219,7 +219,8 @@ pub async fn single(
         };
         // A missing key may have been a parameter or a rule, so both share one error rate.
         let is_missing = matches!(&flag, Err(failure) if failure.status == StatusCode::NOT_FOUND);
-        live.count_read(Read::Param, &key, (!is_missing).then_some(()));
+        let name = key.strip_suffix(OUTCOMES).unwrap_or(&key);
+        live.count_read(Read::Param, name, (!is_missing).then_some(()));
         flag
     };
     match result.await {

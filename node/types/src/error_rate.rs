@@ -21,6 +21,8 @@ const SAMPLED_MAX: usize = 32;
 struct Rate {
     attempts: f64,
     errors: f64,
+    /// The part of `errors` that asked for a name which the version lacks.
+    missing: f64,
 }
 
 impl Rate {
@@ -72,11 +74,38 @@ impl ErrorRates {
         }
     }
 
+    /// Marks errors that were counted under `kind` as reads of a name that the version lacks.
+    pub fn mark_missing(&mut self, kind: &str, count: u64) {
+        if let Some(rate) = self.triggers.get_mut(kind) {
+            rate.missing += count as f64;
+        }
+    }
+
+    /// Returns the rates without those reads, except for the number whose names the version has `removed`. These also
+    /// get a rate of their own, so that a baseline's missing names cannot hide them.
+    #[must_use]
+    pub fn without_missing(&self, removed: u64) -> ErrorRates {
+        let mut rates = self.clone();
+        let mut own = Rate { errors: removed as f64, ..Rate::default() };
+        for rate in rates.triggers.values_mut().filter(|rate| rate.missing > 0.0) {
+            let dropped = (std::mem::take(&mut rate.missing) - own.errors).max(0.0);
+            rate.attempts -= dropped;
+            rate.errors -= dropped;
+            own.attempts += rate.attempts;
+        }
+        rates.triggers.extend((removed > 0).then(|| ("reads of removed flags".to_owned(), own)));
+        rates
+    }
+
     /// Scales the counts down to the size of a baseline, so that older evaluations fade.
     pub fn decay(&mut self) {
         for rate in self.triggers.values_mut().chain([&mut self.overall]) {
             let factor = (BASELINE_EVALUATIONS / rate.attempts).min(1.0);
-            *rate = Rate { attempts: rate.attempts * factor, errors: rate.errors * factor };
+            *rate = Rate {
+                attempts: rate.attempts * factor,
+                errors: rate.errors * factor,
+                missing: rate.missing * factor,
+            };
         }
     }
 

@@ -3,17 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairn_gossip::Gates;
 use cairn_gossip::rollout::FULL_SHARE;
+use cairn_gossip::{Gates, Rollout};
 use cairn_merkle::Digest;
+use cairn_sdk::report::Read;
 use cairn_types::duration;
 use cairn_types::error_rate::{ErrorCounts, ErrorRates};
-use cairn_types::traffic::{Counts, total};
+use cairn_types::traffic::{Counts, add, total};
 
-use super::LiveTable;
+use super::missing_flags::{Missing, Removed};
+use super::{Live, LiveTable};
+use crate::stage::Stager;
 
 /// Minimum number of evaluations for a p99.
 const SAMPLES_MIN: u64 = 100;
@@ -39,6 +42,9 @@ struct Errors {
     /// Successful evaluations, including those of earlier generations of this version.
     succeeded: u64,
     generation: ErrorRates,
+    missing: Missing,
+    /// Looked up once a flag is missing during a rollout. The inner value is `None` if the baseline is not stored.
+    removed: Option<Option<Removed>>,
     /// This version's latest evaluations, which may become another version's baseline.
     recent: ErrorRates,
     /// The latest rates of earlier versions, newest first. The newest is not a rollout's baseline if it was a
@@ -65,6 +71,16 @@ pub struct GateFailure {
     pub reason: String,
 }
 
+impl Errors {
+    /// Returns the number of reads that missed a flag which the baseline has, if that is known.
+    fn removed_reads(&self) -> Option<u64> {
+        if self.missing == Missing::default() {
+            return Some(0);
+        }
+        self.removed.as_ref()?.as_ref()?.count_in(&self.missing)
+    }
+}
+
 impl Default for GateMetrics {
     fn default() -> GateMetrics {
         GateMetrics {
@@ -85,7 +101,12 @@ impl GateMetrics {
                 Errors { earlier: earlier.take(EARLIER_MAX).collect(), ..Errors::default() };
             return GateMetrics { errors: Mutex::new(errors), ..GateMetrics::default() };
         }
-        let errors = Mutex::new(Errors { generation: ErrorRates::default(), ..errors });
+        let errors = Mutex::new(Errors {
+            generation: ErrorRates::default(),
+            missing: Missing::default(),
+            removed: None,
+            ..errors
+        });
         GateMetrics {
             errors,
             alarms: Mutex::new(previous.alarms().clone()),
@@ -116,6 +137,22 @@ impl GateMetrics {
         let errors = &mut *self.errors();
         errors.generation.add_by_name(counts);
         errors.recent.add_by_name(counts);
+        message.into_iter().for_each(|message| errors.message = message);
+    }
+
+    /// Counts reads of a flag that the version lacks. An SDK does not give its `name`.
+    pub(super) fn add_missing(&self, name: Option<&str>, count: u64, message: Option<String>) {
+        let kind = Read::Param.name();
+        let counts = Counts { errors: [(kind.to_owned(), count)].into(), ..Counts::default() };
+        let errors = &mut *self.errors();
+        for rates in [&mut errors.generation, &mut errors.recent] {
+            rates.add_by_name(&counts);
+            rates.mark_missing(kind, count);
+        }
+        match name {
+            Some(name) => add(&mut errors.missing.named, name, count),
+            None => errors.missing.has_unnamed = true,
+        }
         message.into_iter().for_each(|message| errors.message = message);
     }
 
@@ -163,7 +200,19 @@ impl GateMetrics {
             errors.earlier.iter().find(|(version, _)| *version == baseline),
         );
         let baseline = known.map_or(&unknown, |(_, rates)| rates);
-        let regression = errors.generation.regression(baseline, allowed)?;
+        let with_all = errors.generation.regression(baseline, allowed);
+        let keeping = |kept| {
+            errors
+                .generation
+                .without_missing(kept)
+                .regression(&baseline.without_missing(0), allowed)
+        };
+        let regression = match errors.removed_reads() {
+            // Another error's message can hide that an SDK's failed reads are those of a missing flag.
+            Some(0) => with_all.and_then(|_| keeping(0))?,
+            Some(kept) => keeping(kept)?,
+            None => with_all?,
+        };
         Some(GateFailure { gate: "refused", reason: format!("{}; {regression}", errors.message) })
     }
 
@@ -194,6 +243,40 @@ impl GateMetrics {
     }
 }
 
+impl Live {
+    /// Returns the first gate of a rollout that this version fails.
+    pub fn failed_gate(&self, rollout: &Rollout, stager: &Arc<Stager>) -> Option<GateFailure> {
+        let metrics = self.gate_metrics();
+        let baseline = rollout.baseline.digest;
+        // Checked first, so that a read which arrives in between cannot fail the gate unexamined.
+        let failure = metrics.check(&rollout.gates, baseline);
+        let errors = metrics.errors();
+        if errors.removed.is_some() || errors.missing == Missing::default() {
+            return failure;
+        }
+        drop(errors);
+        self.find_removed_flags(baseline, stager.clone());
+        metrics.check(&rollout.gates, baseline)
+    }
+
+    /// A new canary has to stage the baseline first. Its missing flags count once that is done.
+    fn find_removed_flags(&self, baseline: Digest, stager: Arc<Stager>) {
+        let metrics = self.metrics.clone();
+        let version = self.loaded.version().clone();
+        let known =
+            stager.open_image(&baseline).map(|baseline| Removed::between(&baseline, &version));
+        metrics.errors().removed = Some(Some(known.clone().unwrap_or_default()));
+        if known.is_none() {
+            tokio::spawn(async move {
+                let staged = stager.stage_when_idle(&baseline).await.ok();
+                let removed =
+                    staged.map(|staged| Removed::between(staged.loaded.version(), &version));
+                metrics.errors().removed = Some(removed);
+            });
+        }
+    }
+}
+
 impl LiveTable {
     /// The error rates of a channel, for comparison with other nodes.
     pub fn error_rates(&self, channel: &str) -> ErrorCounts {
@@ -201,7 +284,12 @@ impl LiveTable {
         let errors = live.gate_metrics().errors();
         let earlier = errors.earlier.iter().map(|(version, rates)| (*version, rates.sample()));
         let versions = std::iter::once((live.digest(), errors.recent.sample())).chain(earlier);
-        ErrorCounts { current: errors.generation.sample(), versions: versions.collect() }
+        let known =
+            errors.removed_reads().map(|removed| errors.generation.without_missing(removed));
+        ErrorCounts {
+            current: known.as_ref().unwrap_or(&errors.generation).sample(),
+            versions: versions.collect(),
+        }
     }
 }
 

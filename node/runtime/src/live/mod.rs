@@ -15,6 +15,7 @@ mod kill_switch;
 mod liveness;
 mod local;
 mod location;
+mod missing_flags;
 mod packed;
 mod params;
 mod parts;

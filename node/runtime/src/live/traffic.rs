@@ -13,6 +13,7 @@ use cairn_sdk::{Evaluator, Scope};
 use cairn_types::traffic::{Counts, OTHER, Tally, Usage, VersionTraffic, add};
 
 use super::gate_metrics::SignalSource;
+use super::missing_flags::names_missing_param;
 use super::usage::{ChannelUsage, sanitize_prefix};
 use super::{EvalError, Live};
 
@@ -123,6 +124,14 @@ impl Live {
     pub fn count_read<T>(&self, kind: Read, name: &str, found: Option<T>) -> Option<T> {
         self.meter().inspect(|meter| match &found {
             Some(_) => meter.read(kind),
+            None if kind == Read::Param => {
+                let name = sanitize_prefix(name, TEXT_CHARS_MAX);
+                self.metrics.add_missing(
+                    Some(&name),
+                    1,
+                    Some(format!("this version has no `{name}`")),
+                );
+            }
             None => meter.read_failed(kind, &format_args!("this version has no `{name}`")),
         });
         found
@@ -170,7 +179,12 @@ impl Live {
             traffic.counts.lock().unwrap_or_else(PoisonError::into_inner).merge(&counts);
             let message =
                 batch.error.as_deref().map(|error| sanitize_prefix(error, TEXT_CHARS_MAX));
-            self.metrics.add_reads(&reads_of(&batch), message.clone());
+            let mut reads = reads_of(&batch);
+            let is_missing =
+                message.as_ref().is_some_and(|text| names_missing_param(text, &self.served));
+            let missing = is_missing.then(|| reads.errors.remove(Read::Param.name())).flatten();
+            self.metrics.add_reads(&reads, message.clone());
+            missing.into_iter().for_each(|count| self.metrics.add_missing(None, count, None));
             self.metrics.add(&counts, message);
         }
         let mut state = traffic.usage.state();

@@ -30,7 +30,7 @@ use cairn_bundle::manifest::{FragmentKind, Manifest};
 use cairn_bundle::scope::Scope;
 use cairn_bundle::value::Value;
 use cairn_merkle::Digest;
-use cairn_sdk::chain;
+use cairn_sdk::{ImageBytes, Version, chain};
 use cairn_store::{Store, StoreError, create_dir};
 use cairn_trust::identity::Verifier;
 use cairn_types::text::with_sources;
@@ -275,6 +275,12 @@ impl Stager {
         restored.loaded.unload();
         self.recent().record_opened(&restored);
         Ok(restored)
+    }
+
+    /// Opens a version without its machine code, if it has an image.
+    pub(crate) fn open_image(&self, digest: &Digest) -> Option<Version> {
+        Version::open_at(0, ImageBytes::map(&self.image_path(digest)).ok()?, self.scope.clone())
+            .ok()
     }
 
     fn load(&self, digest: &Digest, on_missing: OnMissingCode) -> Result<Staged, StageError> {

@@ -81,11 +81,7 @@ impl Host for Components {
     }
 
     fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection> {
-        let failed = self
-            .live
-            .load(channel)?
-            .gate_metrics()
-            .check(&rollout.gates, rollout.baseline.digest)?;
+        let failed = self.live.load(channel)?.failed_gate(rollout, &self.activator.stager)?;
         Some(Rejection { code: format!("gate.{}", failed.gate), reason: failed.reason })
     }
 

@@ -30,7 +30,7 @@ pub(crate) struct Activator {
     name: String,
     channels: Vec<String>,
     store: Store,
-    stager: Arc<Stager>,
+    pub(crate) stager: Arc<Stager>,
     live: Arc<LiveTable>,
     games: Arc<Games>,
     metrics: Arc<Metrics>,
