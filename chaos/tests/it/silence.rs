@@ -23,13 +23,9 @@ fn thirty_outages_cause_no_rollback() {
 #[ignore = "slow: a sweep of seeds"]
 fn a_version_that_takes_hosts_down_never_passes_and_silence_alone_quarantines_it_the_second_time() {
     let coverage = sweep(LOST_HOST_SEEDS.take(12), &config());
-    for outcome in [
-        "HostDies, attempt 1: withdrawn",
-        "HostDies, attempt 2: quarantined",
-        "HostFreezes, attempt 1: quarantined",
-    ] {
-        assert_eq!(coverage.of(outcome), 4, "{outcome}\n{coverage}");
+    for loss in ["HostDies", "AgentDies", "HostFreezes"] {
+        for outcome in ["attempt 1: withdrawn", "attempt 2: quarantined"] {
+            assert_eq!(coverage.of(&format!("{loss}, {outcome}")), 4, "{loss}\n{coverage}");
+        }
     }
-    // A controller that restarts has not seen the port accept connections, and so waits like for silence.
-    assert!(coverage.of("AgentDies, attempt 1: quarantined") >= 2, "{coverage}");
 }

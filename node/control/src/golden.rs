@@ -38,6 +38,7 @@ pub(crate) fn runs() -> Runs {
             lost: 504,
             played: 505,
             played_ms: 506,
+            exits: Default::default(),
         },
         servers: 507,
         proven: 508,
@@ -205,6 +206,7 @@ fn status_report_with_game_health() {
     let holds =
         [Hold::Dead, Hold::Hung, Hold::Ended, Hold::Baking].into_iter().zip(["a", "b", "c", "d"]);
     report.rollouts[1].servers = Servers {
+        programs: Default::default(),
         count: 410,
         hung_count: 411,
         is_up: true,
@@ -254,6 +256,7 @@ fn status_report_with_game_health() {
     let bytes = golden("report-lengths.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     let verdict = Verdict {
+        excess: None,
         summary: Some("counts".into()),
         wait: Some("waiting".into()),
         passes_at_deadline: true,
@@ -390,4 +393,26 @@ fn expiry_merged_with_a_concurrent_kill() {
     assert_eq!(register.records().collect::<Vec<_>>(), [&expiry, &concurrent]);
     assert_eq!(register.latest().expired_kill(), Ok(Some(expired)));
     assert_eq!(register.effective(), &concurrent.kill);
+}
+
+#[test]
+fn report_with_lost_servers_and_clean_exits() {
+    let mut part = report(0).rollouts.remove(0);
+    let presence = |bit: u32| cairn_games::Presence {
+        is_up: bit == 0,
+        has_failed: bit == 1,
+        is_missed: bit == 2,
+        lost_earlier: 701,
+        may_be_match: bit == 3,
+        lost_on_baseline: 702,
+        has_new_baseline_loss: bit == 4,
+    };
+    part.servers.programs = (0..5).map(|bit| (bit.to_string(), presence(bit))).collect();
+    let mut counted = runs();
+    *counted.clean_exits().next().unwrap() =
+        cairn_games::CleanExits { orderly: 203, unclosed: 204 };
+    let runs = [("hunt/beta".into(), runs()), ("hunt/prod".into(), counted)].into();
+    let report = Report { level: 8, rollouts: vec![part], runs, ..Report::default() };
+    let bytes = golden("report-losses.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
 }

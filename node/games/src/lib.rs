@@ -19,12 +19,14 @@ use serde::{Deserialize, Serialize};
 pub use self::inference::lengths::Lengths;
 pub use self::inference::monitor::{CanaryStep, Monitor, Observation};
 pub use self::inference::pods::{LastRun, Pods};
+pub use self::inference::presence::Presence;
 pub use self::inference::tally::Tally;
 pub use self::loading::Loading;
+pub use self::runs::alarm::Alarm;
 pub use self::runs::counter::{Counter, Snapshot};
 pub use self::runs::ledger::{Ledger, Membership};
-pub use self::runs::watch::{Subject, Verdict, Watch};
-pub use self::runs::{Counts, Record, Runs};
+pub use self::runs::watch::{Verdict, Watch};
+pub use self::runs::{CleanExits, Counts, Record, Runs, Subject};
 pub use self::timing::{LOAD_WAIT, SHORT_MAX};
 
 /// Maximum number of versions in a [`History`]: the live version, a baseline and a superseded canary.
@@ -58,7 +60,7 @@ impl Hold {
     }
 }
 
-/// A node's servers during a rollout. A node on the baseline reports only `count` and `is_up`.
+/// A node's servers during a rollout. A node on the baseline reports only `count`, `is_up` and `programs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Servers {
     /// The servers that run or are expected back.
@@ -72,6 +74,9 @@ pub struct Servers {
     pub holds: BTreeMap<Hold, String>,
     /// The server with the most replacements that have ended early in succession, and those runs.
     pub streak: Option<(String, Tally)>,
+    /// The servers with an SDK, by program. Encoded separately, and not reported before 0.9.
+    #[serde(skip)]
+    pub programs: BTreeMap<String, Presence>,
 }
 
 impl Servers {
@@ -91,7 +96,16 @@ impl Servers {
             is_partly_reloaded: false,
             holds: hold.map(|hold| (hold, name())).into_iter().collect(),
             streak: canary.exits.checked_sub(1).map(|exits| (name(), Tally { exits, ..*canary })),
+            programs: BTreeMap::new(),
         }
+    }
+
+    /// Lets every server that a rollback has left gone hold the step. A leader before 0.9 does not read `programs`.
+    pub fn hold_for_older_leader(&mut self) {
+        let mut gone = self.programs.iter().filter(|(_, presence)| {
+            presence.is_missed || presence.lost_earlier > 0 && !presence.may_be_match
+        });
+        self.holds.extend(gone.next().map(|(name, _)| (Hold::Inherited, name.clone())));
     }
 
     pub fn state(&self) -> GameState {

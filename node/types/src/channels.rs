@@ -465,6 +465,16 @@ pub struct History {
     pub generations: Vec<Step>,
 }
 
+/// The leader's remark on a version that no match has tried. It is stored in the reason of the directive that
+/// completes the rollout, so it cannot change.
+pub const NO_MATCH_PLAYED: &str = "no match was played";
+
+/// Returns whether a directive with this writer and reason passed a step with the remark [`NO_MATCH_PLAYED`].
+pub fn lacks_matches(writer: &str, reason: &str) -> bool {
+    writer == cairn_gossip::rollout::CONTROLLER
+        && reason.split("; ").any(|part| part == NO_MATCH_PLAYED)
+}
+
 /// The status of a staged rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {

@@ -18,6 +18,18 @@ pub struct Failure {
     pub findings: Vec<Finding>,
     /// The diagnostics as text, printed above the message.
     pub rendered: Option<String>,
+    /// Set if the leader has rolled a staged rollout back.
+    pub result: Option<StepResult>,
+}
+
+/// The result of a step that has not passed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum StepResult {
+    /// The version is quarantined.
+    Harmful,
+    /// The rollout can be repeated.
+    Inconclusive,
 }
 
 /// The JSON shape of a [`Failure`].
@@ -35,11 +47,20 @@ struct Body<'a> {
     hint: Option<&'a str>,
     #[serde(skip_serializing_if = "<[Finding]>::is_empty")]
     findings: &'a [Finding],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<StepResult>,
 }
 
 impl Failure {
     pub fn new(exit: Exit, message: impl Into<String>) -> Failure {
-        Failure { exit, message: message.into(), hint: None, findings: Vec::new(), rendered: None }
+        Failure {
+            exit,
+            message: message.into(),
+            hint: None,
+            findings: Vec::new(),
+            rendered: None,
+            result: None,
+        }
     }
 
     /// Creates a failure for an invalid command line or setting.
@@ -58,7 +79,7 @@ impl Failure {
         self
     }
 
-    /// Returns one JSON document: `{"error": {"code", "exit", "message", "hint", "findings"}}`.
+    /// Returns one JSON document: `{"error": {"code", "exit", "message", "hint", "findings", "result"}}`.
     pub fn to_json(&self) -> String {
         let body = Body {
             code: self.exit.name(),
@@ -66,6 +87,7 @@ impl Failure {
             message: &self.message,
             hint: self.hint.as_deref(),
             findings: &self.findings,
+            result: self.result,
         };
         serde_json::to_string(&Document { error: body }).unwrap_or_default()
     }

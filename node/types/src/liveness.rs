@@ -70,6 +70,12 @@ impl Server {
         !matches!(self.state, ServerState::Released | ServerState::Closed | ServerState::Ended)
     }
 
+    /// Returns whether the process has exited with 0, without an orderly exit.
+    #[must_use]
+    pub fn is_unclosed(&self) -> bool {
+        self.state == ServerState::Closed && self.has_exit_status
+    }
+
     /// Returns the length of the run up to its last progress.
     #[must_use]
     pub fn worked_for(&self) -> Duration {

@@ -5,7 +5,7 @@ use cairn_gossip::rollout::CONTROLLER;
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Progress};
 use cairn_types::exit::Exit;
-use cairn_types::failure::Failure;
+use cairn_types::failure::{Failure, StepResult};
 use cairn_types::status::{
     FETCH_CODE, MemberChannel, MemberState, MemberStatus, NodeRollout, Pins, Rejection, Status,
     is_reload_fault, is_transient,
@@ -168,15 +168,19 @@ impl Goal {
             && current.withdrawn.as_ref().is_some_and(|one| one.digest == self.digest);
         let has_failed = is_quarantined && [CONTROLLER, ROLLBACK].contains(&newest.writer.as_str());
         if self.is_staged && (has_failed || is_stalled) {
-            let hint = match is_quarantined {
-                true => "fix it and publish a new version; `cairn history` has the details",
-                false => "it is not quarantined: remove the cause, and roll it out again",
+            let (result, hint) = match is_quarantined {
+                true => (
+                    StepResult::Harmful,
+                    "fix it and publish a new version; `cairn history` has the details",
+                ),
+                false => (
+                    StepResult::Inconclusive,
+                    "it is not quarantined: remove the cause, and roll it out again",
+                ),
             };
-            return Err(Failure::new(
-                Exit::Rollout,
-                format!("{version} was rolled back to {to}: {reason}"),
-            )
-            .hint(hint));
+            let message = format!("{version} was rolled back to {to}: {reason}");
+            let result = (newest.writer == CONTROLLER).then_some(result);
+            return Err(Failure { result, ..Failure::new(Exit::Rollout, message).hint(hint) });
         }
         let message = format!(
             "{version} was superseded: {} made {to} live in the meantime: {reason}",

@@ -182,7 +182,7 @@ impl Fleet {
                     report,
                     is_ephemeral,
                     known_since: Time::ZERO,
-                    version: None,
+                    version: Some((1, 0)),
                     details: 0,
                 },
             )

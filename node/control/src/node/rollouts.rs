@@ -11,7 +11,7 @@ use super::scans::{self, Scan};
 use super::{Control, NodeRole};
 use crate::host::Host;
 use crate::report::details::confirmation_delay;
-use crate::report::{LEVEL_EXTENDED, LEVEL_RUNS, Participation, report_interval};
+use crate::report::{LEVEL_EXTENDED, LEVEL_LOSSES, LEVEL_RUNS, Participation, report_interval};
 use crate::rollout::{
     Action, Agenda, Decision, Evidence, GateContext, Leader, Query, Reading, View,
 };
@@ -26,9 +26,9 @@ impl Control {
         now: Time,
     ) -> Vec<Participation> {
         let context = GateContext { core, host, fleet: &self.fleet, is_leaving, now };
-        let mut controllers =
+        let controllers =
             self.fleet.priority_reports().filter(|(member, _)| member.is_controller());
-        let has_older_controller = controllers.any(|(_, report)| report.level < LEVEL_RUNS);
+        let leader_level = controllers.map(|(_, report)| report.level).min().unwrap_or(u8::MAX);
         let mut parts = Vec::new();
         for channel in &self.profile.channels {
             let mut liveness = host.liveness(channel);
@@ -50,7 +50,14 @@ impl Control {
                 index: one.step,
                 bake: Duration::from_millis(one.bake_ms.into()),
             });
-            let for_older = has_older_controller.then(|| without_exit_statuses(&liveness));
+            if let Some(directive) = directive {
+                monitor.follow(
+                    directive.target.digest,
+                    directive.rollout.as_ref().map(|rollout| rollout.salt),
+                    now,
+                );
+            }
+            let for_older = (leader_level < LEVEL_RUNS).then(|| without_exit_statuses(&liveness));
             let mut games = monitor.observe(
                 for_older.as_ref().unwrap_or(&liveness),
                 version,
@@ -58,6 +65,9 @@ impl Control {
                 is_quarantined,
                 now,
             );
+            if leader_level < LEVEL_LOSSES {
+                games.servers.hold_for_older_leader();
+            }
             if let Some(version) = version {
                 let snapshot = Snapshot {
                     servers: &liveness.servers,
@@ -135,7 +145,7 @@ impl Control {
             agenda.decisions.retain(|decision| match decision.action {
                 _ if decision.directive.channel != channel => true,
                 Action::Advance | Action::Complete => false,
-                Action::RollBack => evidence.has_failures(),
+                Action::RollBack => evidence.has_harm(),
                 _ => true,
             });
             agenda.to_load.push((channel.to_owned(), evidence));

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_games::{Counter, Ledger, Membership, Runs, Subject, Verdict, Watch};
+use cairn_games::{Alarm, CleanExits, Counter, Ledger, Membership, Runs, Subject, Verdict, Watch};
 use cairn_gossip::{Replica, Time};
 use cairn_types::traffic::ProgramRuns;
 use serde::{Deserialize, Serialize};
 
 use super::{Control, Effect, NodeRole};
-use crate::report::{Participation, report_interval};
+use crate::report::{Participation, report_interval, take_or_default};
 use crate::timing::RUNS_SAVE_INTERVAL;
 
 const FORMAT: u8 = 1;
@@ -39,17 +39,33 @@ struct Saved {
     own: BTreeMap<String, Runs>,
     servers: BTreeMap<String, BTreeSet<String>>,
     departed: BTreeMap<String, Ledger>,
+    /// Since 0.9, the clean exits of all records and these follow the other fields, unless there are none.
+    #[serde(skip)]
+    alarms: BTreeMap<String, Alarm>,
 }
 
 impl Saved {
-    fn encode(&self) -> Vec<u8> {
+    fn clean_exits(&mut self) -> impl Iterator<Item = &mut CleanExits> {
+        let own = self.own.values_mut().flat_map(Runs::clean_exits);
+        own.chain(self.departed.values_mut().flat_map(Ledger::clean_exits))
+    }
+
+    fn encode(&mut self) -> Vec<u8> {
         // Serialising these types into memory cannot fail.
-        postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
+        let bytes = postcard::to_extend(self, vec![FORMAT]).unwrap_or_default();
+        let exits = Vec::from_iter(self.clean_exits().map(|exits| *exits));
+        if self.alarms.is_empty() && exits.iter().all(|exits| *exits == CleanExits::default()) {
+            return bytes;
+        }
+        postcard::to_extend(&(exits, &self.alarms), bytes).unwrap_or_default()
     }
 
     fn decode(bytes: &[u8]) -> Option<Saved> {
-        let (saved, _later) = postcard::take_from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
-        Some(saved)
+        let (mut saved, mut rest) =
+            postcard::take_from_bytes::<Saved>(bytes.strip_prefix(&[FORMAT])?).ok()?;
+        let (exits, alarms): (Vec<CleanExits>, _) = take_or_default(&mut rest);
+        saved.clean_exits().zip(exits).for_each(|(field, stored)| *field = stored);
+        Some(Saved { alarms, ..saved })
     }
 }
 
@@ -58,7 +74,7 @@ impl Control {
     pub fn load_runs(&mut self, bytes: &[u8]) -> bool {
         let saved = Saved::decode(bytes);
         let is_intact = saved.is_some() || bytes.is_empty();
-        let Saved { mut own, mut servers, departed } = saved.unwrap_or_default();
+        let Saved { mut own, mut servers, departed, mut alarms } = saved.unwrap_or_default();
         for channel in &self.profile.channels {
             let counter = Counter::resume(own.remove(channel).unwrap_or_default());
             self.runs.counters.insert(channel.clone(), counter);
@@ -67,7 +83,9 @@ impl Control {
         }
         if self.profile.role != NodeRole::Agent {
             for (channel, ledger) in departed {
-                self.runs.watches.entry(channel).or_default().ledger = ledger;
+                let watch = self.runs.watches.entry(channel.clone()).or_default();
+                watch.ledger = ledger;
+                watch.alarm = alarms.remove(&channel);
             }
         }
         is_intact
@@ -83,6 +101,10 @@ impl Control {
         let saved = Saved {
             own: self.runs.own(),
             servers: servers.filter(|(_, names)| !names.is_empty()).collect(),
+            alarms: watches
+                .clone()
+                .filter_map(|(name, watch)| Some((name.clone(), watch.alarm.clone()?)))
+                .collect(),
             departed: watches
                 .map(|(name, watch)| (name.clone(), watch.ledger.without_live_nodes()))
                 .collect(),
@@ -142,7 +164,7 @@ impl Control {
         let generations =
             replica.channels().map(|name| replica.generation(name)).fold(0, u64::wrapping_add);
         let has_changed = std::mem::replace(&mut self.runs.generations, generations) != generations;
-        let may_expire = self.runs.verdicts.values().any(|verdict| verdict.alarm.is_some());
+        let may_expire = self.runs.watches.values().any(|watch| watch.alarm.is_some());
         if !self.record_runs(replica) && !has_changed && !may_expire && self.rollouts.is_empty() {
             return;
         }
@@ -164,8 +186,14 @@ impl Control {
                 if *node == own { Membership::Live } else { self.fleet.membership(node) }
             });
             let mut verdict = watch.observe(&subject, now);
-            if let Some((alarm, baseline)) = verdict.alarm.as_mut().zip(baseline) {
-                *alarm = format!("{alarm} {}", baseline.version);
+            if let Some((text, digest)) =
+                verdict.alarm.as_mut().zip(watch.alarm.as_ref().map(Alarm::baseline))
+            {
+                let mut known =
+                    baseline.into_iter().chain(&directive.prior).chain([&directive.target]);
+                let name =
+                    known.find(|known| known.digest == digest).map(|known| known.version.clone());
+                *text = format!("{text} {}", name.unwrap_or_else(|| digest.to_string()));
             }
             self.runs.verdicts.insert(channel.clone(), verdict);
         }
@@ -244,6 +272,7 @@ impl RunCounts {
 
 #[cfg(test)]
 mod tests {
+    use cairn_games::{Counts, Record};
     use cairn_gossip::NodeId;
 
     use super::*;
@@ -253,7 +282,8 @@ mod tests {
     fn format_1_is_stable_and_a_torn_file_is_ignored() {
         let mut ledger = Ledger::default();
         ledger.record(NodeId([7; 16]), "pod-7".into(), runs());
-        let saved = Saved {
+        let mut saved = Saved {
+            alarms: BTreeMap::new(),
             own: [("hunt/prod".into(), runs())].into(),
             servers: [("hunt/prod".into(), ["world".into()].into())].into(),
             departed: [("hunt/beta".into(), ledger)].into(),
@@ -261,5 +291,40 @@ mod tests {
         let bytes = golden("runs.bin", &saved.encode());
         assert_eq!(Saved::decode(&bytes), Some(saved));
         assert!((0..bytes.len()).all(|length| Saved::decode(&bytes[..length]).is_none()));
+    }
+
+    #[test]
+    fn clean_exits_and_the_finding_follow_format_1() {
+        let [baseline, version] = [5, 6].map(|byte| cairn_merkle::Digest([byte; 32]));
+        let subject =
+            Subject { version, baseline: Some(baseline), step: None, failed: &BTreeSet::new() };
+        let mut watch = Watch::default();
+        for crashed in 0..6 {
+            let exits = CleanExits { orderly: 2, unclosed: 1 };
+            let counts = Counts {
+                clean: 3,
+                crashed,
+                failed: crashed,
+                lost: crashed,
+                exits,
+                ..Counts::default()
+            };
+            let programs = [("arena".into(), Record { counts, ..Record::default() })].into();
+            watch.record(NodeId([7; 16]), "pod-7".into(), Runs(vec![(version, programs)]), true);
+            watch.observe(&subject, Time::from_millis(crashed * 3_000));
+        }
+        let mut saved = Saved {
+            own: [("hunt/prod".into(), runs())].into(),
+            departed: [("hunt/beta".into(), watch.ledger)].into(),
+            alarms: [("hunt/beta".into(), watch.alarm.unwrap())].into(),
+            ..Saved::default()
+        };
+        let mut loaded = Saved::decode(&golden("runs-exits.bin", &saved.encode())).unwrap();
+        assert_eq!((&loaded.own, &loaded.departed), (&saved.own, &saved.departed));
+
+        let mut restarted = Watch::default();
+        restarted.alarm = loaded.alarms.remove("hunt/beta");
+        let text = restarted.observe(&subject, Time::ZERO).alarm.unwrap();
+        assert!(text.starts_with("5 of 8 runs of arena have crashed"), "{text}");
     }
 }

@@ -8,7 +8,7 @@ use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleProgress, Input, Time};
 use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
-use cairn_types::channels::{Channel, Progress};
+use cairn_types::channels::{Channel, NO_MATCH_PLAYED, Progress, lacks_matches};
 use cairn_types::kills::KillStatus;
 use cairn_types::startup::Phase;
 use cairn_types::status::{ChannelStatus, Status};
@@ -285,6 +285,9 @@ impl Control {
             (change.kind == Some(Kind::AutomaticRollback))
                 .then(|| format!("; the last one was rolled back automatically: {}", change.reason))
         };
+        let untested = directive
+            .filter(|directive| lacks_matches(&directive.writer, &directive.reason))
+            .map(|_| format!("; {NO_MATCH_PLAYED} during the last one"));
         directive.and_then(|directive| self.rollouts.progress(directive)).unwrap_or_else(|| {
             Progress {
                 channel: channel.to_owned(),
@@ -294,7 +297,7 @@ impl Control {
                 state: "none".to_owned(),
                 detail: format!(
                     "no staged rollout is running{}",
-                    rolled_back().unwrap_or_default()
+                    rolled_back().or(untested).unwrap_or_default()
                 ),
                 stalled: false,
                 nodes: Vec::new(),

@@ -14,12 +14,14 @@ pub(crate) const LEVEL_TARGETING: u8 = 5;
 pub(crate) const LEVEL_SERVERS: u8 = 6;
 /// The feature level of release 0.8: counts of clean and crashed runs, and rollbacks for silent canaries.
 pub(crate) const LEVEL_RUNS: u8 = 7;
+/// The feature level of release 0.9: reports on the servers that are gone.
+pub(crate) const LEVEL_LOSSES: u8 = 8;
 /// The feature level of this release.
-pub(crate) const LEVEL: u8 = LEVEL_RUNS;
+pub(crate) const LEVEL: u8 = LEVEL_LOSSES;
 
 /// Returns the first release that has a level.
 pub(crate) fn release_of(level: u8) -> &'static str {
     const RELEASES: [&str; LEVEL as usize + 1] =
-        ["0.1", "0.2", "0.3", "0.5", "0.6", "0.6", "0.7", "0.8"];
+        ["0.1", "0.2", "0.3", "0.5", "0.6", "0.6", "0.7", "0.8", "0.9"];
     RELEASES[usize::from(level.min(LEVEL))]
 }

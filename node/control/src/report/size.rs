@@ -75,6 +75,10 @@ impl Report {
                     || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
                     || self.reinstated_keys.pop().is_some()
                     || self.loading.pop_last().is_some()
+                    || self
+                        .rollouts
+                        .iter_mut()
+                        .any(|part| !std::mem::take(&mut part.servers.programs).is_empty())
                     || self.relayed.pop().is_some())
             {
                 continue;

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use cairn_games::Runs;
+
 use super::Report;
 use super::field::{Field, Visitor, append};
 
@@ -19,6 +21,9 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.sparse_column(4, &mut report.games, |health| &mut health.codes);
     visitor.field(5, &mut report.sidecar.was_cut_off);
     visitor.sparse_column(6, &mut report.rollouts, |part| &mut part.integrity);
+    visitor.sparse_column(7, &mut report.rollouts, |part| &mut part.servers.programs);
+    let mut exits = Vec::from_iter(report.runs.values_mut().flat_map(Runs::clean_exits));
+    visitor.sparse_column(8, &mut exits, |exits| &mut **exits);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

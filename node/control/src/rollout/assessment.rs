@@ -10,6 +10,8 @@ use cairn_types::channels::Node;
 use cairn_types::duration::show;
 use cairn_types::text::name_list;
 
+use super::loss::Loss;
+
 /// A node in a rollout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Participant {
@@ -21,6 +23,8 @@ pub(super) struct Participant {
     pub(super) confirmed: Option<Vec<u64>>,
     /// The reason why one of its servers holds the step, and its description.
     pub(super) hold: Option<(Hold, String)>,
+    /// Whether one of those servers has hung or failed, rather than only vanished.
+    pub(super) has_broken_server: bool,
     /// The reason why time on this node is no bake time.
     pub(super) lacks_evidence: Option<&'static str>,
     pub(super) has_servers: bool,
@@ -47,7 +51,7 @@ pub(super) enum Stage {
     Active,
     /// A canary that was declared down, and may only be cut off.
     Silent,
-    /// A canary that has been silent for too long. It counts as failed until it returns.
+    /// A canary that has been silent for too long, or that the step can do without. It counts as failed until it returns.
     Lost(Duration),
     /// Rejected the version, failed a gate or crashed.
     Failed(String),
@@ -62,6 +66,10 @@ impl Stage {
             Stage::Failed(reason) => Some(reason.clone()),
             _ => None,
         }
+    }
+
+    fn is_harmed(&self) -> bool {
+        matches!(self, Stage::Failed(reason) if !Loss::is_absence(reason))
     }
 
     /// Returns the reason why a canary that has the version does not run it. Such a canary is no evidence. It
@@ -147,12 +155,30 @@ pub(super) fn is_served(nodes: &[Participant]) -> bool {
         && at_stage(nodes, &Stage::Silent).next().is_none()
 }
 
-/// Returns whether the step fails only because canaries have stayed silent.
-pub(super) fn fails_by_silence(rollout: &Rollout, nodes: &[Participant]) -> bool {
-    let failed = nodes.iter().filter(|node| matches!(node.stage, Stage::Failed(_))).count();
-    let lost = nodes.iter().filter(|node| matches!(node.stage, Stage::Lost(_))).count();
-    (failed..failed + lost)
-        .contains(&rollout.failing_allowed(canaries_count(nodes) + failed + lost))
+fn failed_count(nodes: &[Participant]) -> usize {
+    nodes.iter().filter(|node| matches!(node.stage, Stage::Failed(_) | Stage::Lost(_))).count()
+}
+
+/// Returns whether the step fails only because canaries were lost.
+pub(super) fn fails_by_absence(rollout: &Rollout, nodes: &[Participant]) -> bool {
+    let harmed = nodes.iter().filter(|node| node.stage.is_harmed()).count();
+    let failed = failed_count(nodes);
+    (harmed..failed).contains(&rollout.failing_allowed(canaries_count(nodes) + failed))
+}
+
+/// Describes a canary's harm, if every other canary has failed or is lost too. `--max-failing` allows for a broken
+/// host, but nothing then shows that the version works on another.
+pub(super) fn harm_without_survivor(nodes: &[Participant]) -> Option<String> {
+    let node = nodes.iter().find(|node| node.stage.is_harmed() && canaries_count(nodes) == 0)?;
+    Some(format!("no canary is left, after {}: {}", node.name, node.stage.failure()?))
+}
+
+/// Returns whether the other canaries could pass the step even if all silent ones have failed.
+pub(super) fn tolerates_silence(rollout: &Rollout, nodes: &[Participant]) -> bool {
+    let failed = failed_count(nodes);
+    let allowed = rollout.failing_allowed(canaries_count(nodes) + failed);
+    failed + at_stage(nodes, &Stage::Silent).count() <= allowed
+        && at_stage(nodes, &Stage::Active).next().is_some()
 }
 
 /// Returns the assessment of a step that has failed.
@@ -176,7 +202,8 @@ pub(super) fn assess(
     let failures: Vec<String> = nodes.iter().filter_map(failure).collect();
     let included = canaries_count(nodes) + failures.len();
     if failures.len() > rollout.failing_allowed(included) {
-        let first = failures.first().map_or("", String::as_str);
+        let harm = nodes.iter().find(|node| node.stage.is_harmed()).and_then(failure);
+        let first = harm.as_ref().or(failures.first()).map_or("", String::as_str);
         return failing(
             format!("{} of {included} nodes failed, {first}", failures.len()),
             is_frozen,
@@ -276,6 +303,7 @@ pub(super) mod tests {
             has_games: true,
             confirmed: None,
             hold: None,
+            has_broken_server: false,
             lacks_evidence: None,
             has_servers: false,
             integrity: Integrity::Intact,
@@ -304,6 +332,7 @@ pub(super) mod tests {
 
     #[test]
     fn silence_holds_a_step_until_it_counts_as_a_failure() {
+        let down = |reason| Stage::Failed(format!("{reason} (node.down)"));
         let lost = || Stage::Lost(Duration::from_secs(120));
         for (failing_max, stages, health, is_by_silence) in [
             (0, [Active, Stage::Silent], Health::Waiting, false),
@@ -312,12 +341,21 @@ pub(super) mod tests {
             (1, [Active, lost()], Health::Healthy, false),
             (1, [failed(), lost()], Health::Failing, true),
             (0, [failed(), lost()], Health::Failing, false),
+            (0, [Active, down("it went down and restarted")], Health::Failing, true),
+            (
+                0,
+                [Active, down("it went down, and its address refuses connections")],
+                Health::Failing,
+                true,
+            ),
+            (0, [Active, down("it was frozen")], Health::Failing, true),
+            (0, [Active, down("its agent crashed twice")], Health::Failing, false),
         ] {
             let (mut rollout, nodes) = (rollout(Step::BasisPoints(100)), nodes(&stages));
             rollout.gates.failing_max = failing_max;
             assert_eq!(assess(&rollout, false, &nodes).0, health, "{failing_max} {stages:?}");
             assert_eq!(
-                fails_by_silence(&rollout, &nodes),
+                fails_by_absence(&rollout, &nodes),
                 is_by_silence,
                 "{failing_max} {stages:?}"
             );

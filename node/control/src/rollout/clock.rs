@@ -21,7 +21,7 @@ pub(super) enum Restart {
 #[derive(Debug)]
 pub(super) struct Setback {
     pub(super) restart: Option<Restart>,
-    /// A canary was declared down, and so has not served for some seconds.
+    /// A canary that the step needs was declared down, and so has not served for some seconds.
     pub(super) has_new_silence: bool,
 }
 
@@ -46,6 +46,8 @@ pub(super) struct StepClock {
     pub(super) is_baking_again: bool,
     /// The time since which a dead or hung server has held the step.
     pub(super) held_since: Option<Time>,
+    /// The same, without servers that have only vanished.
+    pub(super) broken_since: Option<Time>,
     /// The time that servers have baked again. Up to one bake time of it does not count towards the deadline.
     baked_again: Duration,
     pub(super) canaries_peak: usize,
@@ -67,6 +69,7 @@ impl StepClock {
             discarded: Duration::ZERO,
             is_baking_again: false,
             held_since: None,
+            broken_since: None,
             baked_again: Duration::ZERO,
             canaries_peak: 0,
             restart_cause: None,

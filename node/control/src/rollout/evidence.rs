@@ -12,6 +12,7 @@ use cairn_types::error_rate::ErrorSample;
 use serde::{Deserialize, Serialize};
 
 use super::Identity;
+use super::loss::Loss;
 use super::silence::Canary;
 use super::view::BootId;
 use crate::report::{Participation, Report, take_or_default};
@@ -70,7 +71,7 @@ pub struct Evidence {
     /// The silent canaries. This and the next field follow the others, unless both are empty.
     #[serde(skip)]
     pub(super) silent: BTreeMap<NodeId, Canary>,
-    /// The versions that were rolled back for silent canaries, by the first generation of that rollout. Each
+    /// The versions that were rolled back for lost hosts or servers, by the first generation of that rollout. Each
     /// rollout of the channel takes them over from the one before.
     #[serde(skip)]
     withdrawn: BTreeMap<u64, Digest>,
@@ -122,17 +123,21 @@ impl Evidence {
         }
     }
 
-    /// Records that a node has failed. Its first reason stands.
+    /// Records that a node has failed. Its first reason stands, except that harm replaces an absence.
     pub(super) fn record_failure(&mut self, node: NodeId, name: &str, reason: &str) {
-        self.failures.entry(node).or_insert_with(|| (name.to_owned(), reason.to_owned()));
+        let known = self.failures.get(&node);
+        if known.is_none_or(|(_, known)| Loss::is_absence(known) && !Loss::is_absence(reason)) {
+            self.failures.insert(node, (name.to_owned(), reason.to_owned()));
+        }
     }
 
     pub(crate) fn failed_nodes(&self) -> BTreeSet<NodeId> {
         self.failures.keys().copied().collect()
     }
 
-    pub(crate) fn has_failures(&self) -> bool {
-        !self.failures.is_empty()
+    /// Returns whether some failure is more than an absence.
+    pub(crate) fn has_harm(&self) -> bool {
+        self.failures.values().any(|(_, reason)| !Loss::is_absence(reason))
     }
 
     /// Returns whether the failures or the silent canaries differ from `stored`. Unlike totals, they are written at
@@ -148,7 +153,7 @@ impl Evidence {
         self.withdrawn.extend(&stored.withdrawn);
     }
 
-    /// Records whether silent canaries end the rollout that began at `generation`.
+    /// Records whether losses end the rollout that began at `generation`.
     pub(super) fn record_withdrawal(&mut self, generation: u64, is_ending: bool) {
         let (version, ..) = self.identity;
         self.withdrawn.remove(&generation);

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use cairn_games::{GameState, Hold, Lengths, Measurements, SHORT_MAX, Servers, Tally, early_limit};
 use cairn_gossip::{NodeId, Time};
+use cairn_types::duration::show;
 
 use super::full_match::FullMatch;
 use super::view::BootId;
@@ -49,6 +50,9 @@ pub(super) struct GameGates {
     concurrent: Tally,
     /// The canaries' record on the new version.
     total: Tally,
+    /// The most servers that the canaries have had, and that the whole channel has had.
+    canary_servers_peak: u64,
+    servers_peak: u64,
     /// For each generation of sidecars in this step, the time at which the first left with an ended server.
     generations: Vec<Time>,
     /// The name and the run of each of those that replaced another.
@@ -92,12 +96,60 @@ pub(super) struct GameAssessment {
     pub(super) is_silence_normal: bool,
     /// The programs that are known to play matches, from their clean endings.
     pub(super) matches: BTreeSet<String>,
+    /// Whether a server has ended on a canary.
+    pub(super) has_exits: bool,
+    /// The programs of which a server is up on a canary.
+    pub(super) running: BTreeSet<String>,
+    /// For each program, the most servers that one node has lost on the baseline during earlier attempts at this version.
+    pub(super) baseline_losses: BTreeMap<String, u32>,
 }
 
 impl GameAssessment {
     /// Returns the most serious reason for which a canary holds the step, and its description.
     pub(super) fn hold(&self, servers: &Servers) -> Option<(Hold, String)> {
-        servers.holds.iter().find_map(|(hold, name)| {
+        let all = self.abnormal_holds(servers).chain(self.holds_for_gone_servers(servers));
+        let (hold, name, text) = all.min_by_key(|(hold, ..)| (!hold.is_down(), *hold))?;
+        Some((hold, format!("{name} {text}")))
+    }
+
+    /// Returns whether a canary holds the step for more than absence. Probed servers are not among its programs,
+    /// and nor are those of an agent before 0.9, which would not hold the next attempt.
+    pub(super) fn has_broken_server(&self, servers: &Servers) -> bool {
+        self.abnormal_holds(servers).any(|(hold, name, _)| match hold {
+            Hold::Hung => true,
+            Hold::Dead | Hold::Ended => {
+                servers.programs.get(name).is_none_or(|presence| presence.has_failed)
+            }
+            Hold::Baking | Hold::Inherited | Hold::Starting => false,
+        })
+    }
+
+    /// A server that was gone before the rollout may have been scaled in, so others of its program stand in for it.
+    /// They do not if it vanished on this version, and no host on the baseline lost as many.
+    fn holds_for_gone_servers<'a>(
+        &self,
+        servers: &'a Servers,
+    ) -> impl Iterator<Item = (Hold, &'a String, &'static str)> {
+        servers.programs.iter().filter_map(|(name, presence)| {
+            let ends_normally = self.has_exits && self.is_normal && self.is_routine;
+            let was_match = presence.may_be_match && (ends_normally || self.matches.contains(name));
+            let excused = self.baseline_losses.get(name).copied().unwrap_or(0);
+            let text = if presence.lost_earlier > excused && !was_match {
+                "ended on this version in an earlier attempt: restart it, or its agent if it was stopped on purpose"
+            } else if presence.is_missed && !self.running.contains(name) {
+                "is down since an earlier version: restart it, or its agent if it was stopped on purpose"
+            } else {
+                return None;
+            };
+            Some((Hold::Inherited, name, text))
+        })
+    }
+
+    fn abnormal_holds<'a>(
+        &self,
+        servers: &'a Servers,
+    ) -> impl Iterator<Item = (Hold, &'a String, &'static str)> {
+        servers.holds.iter().filter_map(|(hold, name)| {
             let (is_normal, text) = match hold {
                 Hold::Dead => (false, "is down"),
                 Hold::Hung => (self.is_silence_normal, "has stopped making progress"),
@@ -109,7 +161,7 @@ impl GameAssessment {
                 Hold::Inherited => (false, "is down or hung since an earlier version: restart it"),
                 Hold::Starting => (false, "has not passed its health probe yet"),
             };
-            (!is_normal).then(|| (*hold, format!("{name} {text}")))
+            (!is_normal).then_some((*hold, name, text))
         })
     }
 }
@@ -146,7 +198,11 @@ impl GameGates {
         self.total = total;
 
         let live = witnesses.iter().filter(|witness| witness.is_live);
-        let servers: u64 = live.map(|witness| u64::from(witness.servers.count)).sum();
+        let count = |witness: &Witness<'_>| u64::from(witness.servers.count);
+        let servers: u64 = live.clone().map(count).sum();
+        let canaries: u64 = live.filter(|witness| witness.is_canary).map(count).sum();
+        self.servers_peak = self.servers_peak.max(servers);
+        self.canary_servers_peak = self.canary_servers_peak.max(canaries);
         self.is_routine = self.was_routine || history.is_routine(servers);
         // The pods that ended before the rollout have left only their totals.
         let runs = history.exits.saturating_add(servers).max(1);
@@ -213,7 +269,20 @@ impl GameGates {
             let since = self.boots.get(&one.id).and_then(|boot| boot.empty_since);
             since.is_some_and(|since| now.since(since) >= SHORT_MAX)
         };
+        let mut baseline_losses = BTreeMap::<String, u32>::new();
+        let programs = witnesses.iter().flat_map(|witness| &witness.servers.programs);
+        for (name, presence) in programs.filter(|(_, presence)| presence.lost_on_baseline > 0) {
+            let most = baseline_losses.entry(name.clone()).or_default();
+            *most = presence.lost_on_baseline.max(*most);
+        }
+        let programs = live(true).flat_map(|witness| &witness.servers.programs);
         GameAssessment {
+            running: programs
+                .filter(|(_, presence)| presence.is_up)
+                .map(|(name, _)| name.clone())
+                .collect(),
+            baseline_losses,
+            has_exits: total.exits > 0,
             drained: live(true).filter(is_drained).map(|one| one.id.0).collect(),
             failures,
             is_observed: canaries + others > 0 || total.exits > 0,
@@ -222,6 +291,30 @@ impl GameGates {
             matches: self.runs.compared.clone(),
             is_silence_normal: baseline.allows_silence(count(true, |one| one.hung_count), canaries),
         }
+    }
+
+    /// Describes this attempt's crashes or hangs, if those beyond one for each server are clearly more than the
+    /// baseline's, also over the same period.
+    pub(super) fn excess(&self) -> Option<String> {
+        let GameGates { history, concurrent, total, canary_servers_peak: servers, .. } = *self;
+        let beyond = total.without(Tally { exits: servers, stalls: servers, ..Tally::default() });
+        let describe = |verb: &str, of: fn(Tally) -> u64| {
+            let is_excess = of(beyond) >= 2
+                && history.is_exceeded_by(beyond, of, 1)
+                && !concurrent.allows(total, of);
+            let [canaries, baseline] = [total, history].map(|tally| {
+                format!("{} times in {}", of(tally), show(Duration::from_millis(tally.game_ms)))
+            });
+            is_excess.then(|| {
+                format!("servers {verb} {canaries} of run time, against {baseline} on the baseline")
+            })
+        };
+        // These endings may be matches, of which the baseline has not finished one yet.
+        let are_crashes = self.runs.compared.is_empty()
+            && history.shows_loop(self.servers_peak, total, beyond, 1);
+        (self.runs.excess.clone())
+            .or_else(|| describe("crashed", |tally| tally.exits).filter(|_| are_crashes))
+            .or_else(|| describe("hung", |tally| tally.stalls))
     }
 
     fn record_boots(

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use cairn_games::Hold;
-use cairn_gossip::{Directive, Rollout};
+use cairn_gossip::{Directive, Rollout, Time};
 use cairn_types::duration::format_exact;
 use cairn_types::text::name_list;
 
-use super::assessment::{Health, Participant, Stage, at_stage, canaries_count, fails_by_silence};
+use super::assessment::{
+    Health, Participant, Stage, at_stage, canaries_count, fails_by_absence, harm_without_survivor,
+};
 use super::clock::{StepClock, deadline};
 use super::confirmation::Challenge;
 use super::edits::EditGate;
@@ -52,14 +54,15 @@ impl Gates<'_> {
         let confirmation = self.routine(self.confirmation_gate(evidence.passes()));
         let metrics =
             self.metric_gate(self.inputs.health == Health::Healthy && confirmation.passes());
-        self.enforce_deadline(Verdict::combine(&[
+        let all = Verdict::combine(&[
             self.server_gate(),
             self.canary_gate(),
             evidence,
             confirmation,
             self.routine(self.game_coverage()),
             metrics,
-        ]))
+        ]);
+        self.review_withdrawal(self.enforce_deadline(all))
     }
 
     /// Returns the verdict of the gates that precede the confirmation.
@@ -77,26 +80,54 @@ impl Gates<'_> {
         verdict.explained_if(self.inputs.health == Health::Healthy)
     }
 
-    pub(super) fn fails_by_loss(&self) -> bool {
-        !self.roster.evidence.failures.contains_key(&BREACH)
-            && fails_by_silence(self.inputs.rollout, &self.roster.nodes)
+    /// Returns whether hosts or servers that were lost in this attempt keep the step from passing.
+    pub(super) fn has_losses(&self) -> bool {
+        let Roster { evidence, nodes, .. } = self.roster;
+        match self.inputs.health {
+            Health::Failing => {
+                !evidence.failures.contains_key(&BREACH)
+                    && fails_by_absence(self.inputs.rollout, nodes)
+            }
+            _ => self.is_lasting(self.step.held_since) && !self.is_lasting(self.step.broken_since),
+        }
     }
 
-    /// Judges the canaries' stages and the recorded failures. Spares the quarantine the first time that a version
-    /// fails only by silence.
+    /// A server that happens to be restarting is not the cause of a stall.
+    fn is_lasting(&self, since: Option<Time>) -> bool {
+        since.is_some_and(|at| self.inputs.view.now.since(at) >= deadline(self.inputs.rollout) / 2)
+    }
+
+    /// Judges the canaries' stages and the recorded failures.
     fn canary_gate(&self) -> Verdict {
         let Inputs { health, reason, .. } = self.inputs;
-        let is_repeated = self.roster.evidence.was_withdrawn(self.roster.first_generation);
         match health {
             Health::Healthy => Verdict::pass(reason),
             Health::Waiting => Verdict::hold(Wait::Health, reason),
-            Health::Failing if !self.fails_by_loss() => Verdict::fail(Ending::Quarantine, reason),
-            Health::Failing if !is_repeated => Verdict::fail(Ending::Withdraw, reason),
-            Health::Failing => Verdict::fail(
-                Ending::Quarantine,
-                format!("{reason}; canaries were lost in an earlier attempt too"),
-            ),
+            Health::Failing if self.has_losses() => Verdict::fail(Ending::Withdraw, reason),
+            Health::Failing => Verdict::fail(Ending::Quarantine, reason),
         }
+    }
+
+    /// Quarantines after all if the attempt has clearly more crashes or hangs than the baseline, or if it is the
+    /// second that losses end, and the baseline's hosts had none.
+    fn review_withdrawal(&self, verdict: Verdict) -> Verdict {
+        if verdict.outcome != Outcome::Fail(Ending::Withdraw) {
+            return verdict;
+        }
+        let Roster { evidence, games, first_generation, has_baseline_loss, .. } = self.roster;
+        let is_repeated =
+            self.has_losses() && evidence.was_withdrawn(*first_generation) && !has_baseline_loss;
+        let excess = games.excess().or_else(|| harm_without_survivor(&self.roster.nodes));
+        let (ending, remark) = match &excess {
+            Some(counts) => (Ending::Quarantine, counts.as_str()),
+            None if is_repeated => {
+                (Ending::Quarantine, "hosts or servers were lost in an earlier attempt too")
+            }
+            None => {
+                (Ending::Withdraw, "the result is inconclusive, so the rollout can be repeated")
+            }
+        };
+        Verdict::fail(ending, format!("{}; {remark}", verdict.reason))
     }
 
     fn bake_gate(&self) -> Verdict {
@@ -167,7 +198,7 @@ impl Gates<'_> {
         Verdict::pass(passed.join("; ")).explained_if(view.is_leader && is_confirmed)
     }
 
-    /// Returns the canaries whose servers hold the step. Of those that have passed, a few may have servers that are
+    /// Returns the nodes whose servers hold the step. Of those that have passed, a few may have servers that are
     /// restarting.
     pub(super) fn server_holds(
         &self,
@@ -178,6 +209,7 @@ impl Gates<'_> {
         let are_few_down = is_few(down as u64, canaries_count(nodes) as u64);
         all.filter(move |(canary, (hold, _))| {
             self.challenge.is_none_or(|challenge| challenge.awaits(&canary.node))
+                || canary.stage == Stage::Baseline
                 || (hold.is_down() && !are_few_down)
         })
     }
@@ -205,10 +237,8 @@ impl Gates<'_> {
         if !(is_stuck && view.is_leader && rollout.limits.rolls_back_on_stall) {
             return verdict;
         }
-        // A server that happens to be restarting is not the cause of a stall.
-        let is_down =
-            self.step.held_since.is_some_and(|at| view.now.since(at) >= deadline(rollout) / 2);
-        let ending = if is_down { Ending::Quarantine } else { Ending::Withdraw };
+        let is_broken = self.is_lasting(self.step.broken_since);
+        let ending = if is_broken { Ending::Quarantine } else { Ending::Withdraw };
         let waited = format_exact(deadline(rollout));
         Verdict::fail(ending, format!("the step stalled for {waited}: {}", verdict.reason))
     }

@@ -19,12 +19,15 @@ mod full_match;
 mod game_gates;
 mod gates;
 mod leader;
+mod loss;
 mod metric_gates;
 mod participation;
 mod restarts;
 mod roster;
 mod silence;
 mod state;
+#[cfg(test)]
+mod timelines;
 mod tracker;
 mod verdict;
 mod view;

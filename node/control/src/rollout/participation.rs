@@ -194,7 +194,12 @@ impl LocalState {
         if is_on_target {
             self.canary = self.canary + games.delta;
             is_urgent |= self.canary.has_other_incidents(reported.canary)
-                || servers != Servers { count: servers.count, ..known.clone() }
+                || servers
+                    != Servers {
+                        count: servers.count,
+                        programs: servers.programs.clone(),
+                        ..known.clone()
+                    }
                 || (servers.count == 0) != (known.count == 0)
                 || (reported.probe_error.is_none() && games.probe_error.is_some());
             reported.probe_error = reported.probe_error.take().or(games.probe_error.clone());

@@ -8,6 +8,8 @@ use std::mem::replace;
 
 use cairn_gossip::NodeId;
 
+use super::loss::Loss;
+
 /// Whether a crash of a node's agent would count against the new version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Exposure {
@@ -38,13 +40,13 @@ impl Restarts {
         node: NodeId,
         boot: Option<u64>,
         exposure: Exposure,
-    ) -> Option<&'static str> {
+    ) -> Option<Loss> {
         let process = self.0.entry(node).or_insert(Process { boot, exposure, has_crashed: false });
         let is_new_crash = replace(&mut process.boot, boot) < boot;
         match (is_new_crash, replace(&mut process.exposure, exposure)) {
-            (true, Exposure::Down) => Some("it went down and restarted"),
+            (true, Exposure::Down) => Some(Loss::Restarted),
             (true, Exposure::Live) => {
-                replace(&mut process.has_crashed, true).then_some("its agent crashed twice")
+                replace(&mut process.has_crashed, true).then_some(Loss::CrashedTwice)
             }
             _ => None,
         }

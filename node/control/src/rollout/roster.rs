@@ -12,7 +12,9 @@ use cairn_types::error_rate::ErrorRates;
 use cairn_types::status::{Rejection, is_transient};
 
 use super::Identity;
-use super::assessment::{Health, Participant, Stage, assess, failing};
+use super::assessment::{
+    Health, Participant, Stage, assess, failing, is_served, tolerates_silence,
+};
 use super::clock::{Restart, Setback, StepClock};
 use super::evidence::{BREACH, BootStats, Evidence};
 use super::game_gates::{GameAssessment, GameGates, Witness};
@@ -41,6 +43,9 @@ pub(super) struct Roster {
     pub(super) nodes: Vec<Participant>,
     /// Whether some canary has had an incident.
     pub(super) has_incident: bool,
+    /// Whether a host on the baseline has gone down, or has lost a server that is not back.
+    pub(super) has_baseline_loss: bool,
+    has_lost_baseline_host: bool,
 }
 
 impl Roster {
@@ -61,6 +66,8 @@ impl Roster {
             games: GameGates::default(),
             nodes: Vec::new(),
             has_incident: false,
+            has_baseline_loss: false,
+            has_lost_baseline_host: false,
         }
     }
 
@@ -95,6 +102,7 @@ impl Roster {
         let [crashed, troubled] = self.record_boots(directive, view);
         let witnesses = self.witnesses(directive, view);
         let departed = self.record_games(&witnesses, directive, rollout, view);
+        self.record_baseline_losses(&witnesses);
 
         let mut assessment = match rollout.limits.ignores_games {
             true => GameAssessment { is_normal: true, ..GameAssessment::default() },
@@ -109,6 +117,11 @@ impl Roster {
         failures.extend(self.evidence.failures.clone());
         failures.remove(&BREACH);
         self.nodes = self.participants(directive, rollout, step, &failures, view);
+        if tolerates_silence(rollout, &self.nodes) {
+            for canary in self.nodes.iter_mut().filter(|canary| canary.stage == Stage::Silent) {
+                canary.stage = Stage::Lost(self.silence.tolerate(&canary.node, view.now));
+            }
+        }
         if view.defects.deferred_is_evidence.is_on() {
             let deferred = self.nodes.iter_mut().filter(|one| one.stage.deferral().is_some());
             deferred.for_each(|one| one.stage = Stage::Active);
@@ -124,7 +137,7 @@ impl Roster {
         let ended = ended.or(silence.excused).map(Restart::Server);
         Setback {
             restart: name(crashed).map(Restart::Agent).or(ended),
-            has_new_silence: silence.has_new_silence,
+            has_new_silence: silence.has_new_silence && !is_served(&self.nodes),
         }
     }
 
@@ -186,6 +199,15 @@ impl Roster {
             })
         };
         view.reports().filter_map(witness).collect()
+    }
+
+    fn record_baseline_losses(&mut self, witnesses: &[Witness<'_>]) {
+        let is_down = |witness: &Witness<'_>| !witness.is_live && !witness.is_leaving;
+        self.has_lost_baseline_host |=
+            witnesses.iter().filter(|witness| !witness.is_canary).any(is_down);
+        let mut programs = witnesses.iter().flat_map(|witness| witness.servers.programs.values());
+        self.has_baseline_loss =
+            self.has_lost_baseline_host || programs.any(|presence| presence.has_new_baseline_loss);
     }
 
     /// Records the games on both versions. Returns a canary that has just left with a server that had not baked.
@@ -269,6 +291,10 @@ impl Roster {
             let is_lost = self.evidence.has_lost_servers(one.node);
             let is_paused = measured.canary.game_ms > 0 && !assessment.drained.contains(&one.node);
             one.has_servers = servers.is_up || servers.count > 0 || is_paused || is_lost;
+            // A rerun draws other canaries, and must not pass on those while the earlier ones lack servers.
+            if one.stage == Stage::Baseline {
+                one.hold = assessment.hold(servers).filter(|(hold, _)| *hold == Hold::Inherited);
+            }
             // Another instance or match on a deferred canary may have started the version, and hung.
             if one.stage != Stage::Active && one.stage.deferral().is_none() {
                 continue;
@@ -279,6 +305,7 @@ impl Roster {
                     Hold::Baking => !defects.bake_not_restarted.is_on(),
                     _ => !defects.silence_passes.is_on(),
                 });
+            one.has_broken_server = assessment.has_broken_server(servers);
             one.lacks_evidence = match measured.adoption {
                 Adoption::Pending if !is_adopted => Some("no game has loaded the version"),
                 _ if servers.is_up || !assessment.is_observed => None,
@@ -308,6 +335,7 @@ impl Roster {
                 .and_then(|report| report.rollout(&directive.channel))
                 .map(|part| part.measured.confirmed.clone()),
             hold: None,
+            has_broken_server: false,
             lacks_evidence: None,
             has_servers: false,
             integrity: report
@@ -422,7 +450,7 @@ impl Roster {
         }
         self.restarts.retain(|node| fleet.contains(node));
         for (node, name, reason) in failures {
-            self.evidence.record_failure(node, &name, &format!("{reason} (node.down)"));
+            self.evidence.record_failure(node, &name, &reason.to_string());
         }
         self.evidence.silent =
             self.silence.silent().map(|(node, canary)| (node, canary.clone())).collect();

@@ -7,6 +7,7 @@
 //! | is a sidecar, and was lost in a partition or while this node was suspended | left out; the step bakes again |
 //! | returns from a crash or a freeze, or its port is [closed](crate::fleet::Ports) | fails |
 //! | stays silent for [`SILENCE_MAX`], or past the progress deadline | counts as failed while it does |
+//! | is silent within `--max-failing`, beside an active canary | counts as failed at once, and so holds nothing |
 //!
 //! A sidecar that stops during a partition cannot report that, and never returns.
 
@@ -16,6 +17,7 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
+use super::loss::Loss;
 use super::view::View;
 use crate::fleet::Member;
 use crate::report::Participation;
@@ -55,6 +57,8 @@ struct Lost {
     since: Time,
     /// Whether the step was past its deadline already, which then does not end the silence.
     was_stalled: bool,
+    /// Whether the step may pass without it. It is then watched in the next steps too, until it is overdue.
+    is_tolerated: bool,
 }
 
 /// The state of the step.
@@ -69,7 +73,7 @@ pub(super) struct Step {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Outcome {
     /// The name and the reason of each canary that fails.
-    pub(super) failures: Vec<(NodeId, String, &'static str)>,
+    pub(super) failures: Vec<(NodeId, String, Loss)>,
     /// A sidecar that was excused, so that the step must bake again.
     pub(super) excused: Option<String>,
     pub(super) has_new_silence: bool,
@@ -122,6 +126,7 @@ impl Silence {
                 state: State::Silent,
                 since: now,
                 was_stalled: false,
+                is_tolerated: false,
             };
             self.lost.entry(*node).or_insert(lost);
         }
@@ -139,7 +144,10 @@ impl Silence {
         self.lost.retain(|node, lost| {
             let report = view.fleet.get(node).and_then(|member| member.report.as_ref());
             let is_current = match lost.state {
-                State::Silent => lost.canary.step == step.index,
+                State::Silent => {
+                    lost.canary.step == step.index
+                        || lost.is_tolerated && lost.silence(view.now) < SILENCE_MAX
+                }
                 State::Returned => view.now.since(lost.since) < REPORT_MAX,
                 State::Drained | State::Excused => true,
             };
@@ -190,8 +198,10 @@ impl Silence {
             step: step.index,
         };
         let state = if is_left_out { State::Drained } else { State::Silent };
-        self.lost
-            .insert(member.node, Lost { canary, state, since: now, was_stalled: step.is_stalled });
+        self.lost.insert(
+            member.node,
+            Lost { canary, state, since: now, was_stalled: step.is_stalled, is_tolerated: false },
+        );
         !is_left_out
     }
 
@@ -244,10 +254,17 @@ impl Silence {
         silent.map(|(node, lost)| (*node, &lost.canary))
     }
 
+    /// Lets the step go on without a silent canary, and returns the length of its silence.
+    pub(super) fn tolerate(&mut self, node: &NodeId, now: Time) -> Duration {
+        let Some(lost) = self.lost.get_mut(node) else { return Duration::ZERO };
+        lost.is_tolerated = true;
+        lost.silence(now)
+    }
+
     /// Returns the length of a canary's silence, if it counts as a failure by now.
     pub(super) fn overdue(&self, node: &NodeId, is_stalled: bool, now: Time) -> Option<Duration> {
         let lost = self.lost.get(node)?;
-        let silence = now.since(lost.since) + DETECTION_TIME;
+        let silence = lost.silence(now);
         (silence >= SILENCE_MAX || is_stalled && !lost.was_stalled).then_some(silence)
     }
 }
@@ -270,8 +287,12 @@ fn is_back(node: &NodeId, view: &View<'_>) -> bool {
 }
 
 impl Lost {
+    fn silence(&self, now: Time) -> Duration {
+        now.since(self.since) + DETECTION_TIME
+    }
+
     /// Follows the member's return, and returns the reason why it has failed, if it has.
-    fn follow(&mut self, node: &NodeId, view: &View<'_>) -> Option<&'static str> {
+    fn follow(&mut self, node: &NodeId, view: &View<'_>) -> Option<Loss> {
         let member = view.fleet.get(node).filter(|member| member.live.is_some());
         let Some((member, report)) =
             member.and_then(|member| Some((member, member.report.as_ref()?)))
@@ -281,7 +302,7 @@ impl Lost {
                 && self.state == State::Silent
                 && !is_back(node, view)
                 && view.ports.is_closed(node, view.now);
-            return is_closed.then_some("it went down, and its address refuses connections");
+            return is_closed.then_some(Loss::RefusesConnections);
         };
         let is_same_boot = member.boot() == Some(self.canary.boot);
         let has_crashed =
@@ -290,9 +311,7 @@ impl Lost {
             (self.state, self.since) = (State::Returned, view.now);
         }
         let was_frozen = is_same_boot && report.freezes_count > self.canary.freezes_count;
-        has_crashed
-            .then_some("it went down and restarted")
-            .or(was_frozen.then_some("it was frozen"))
+        has_crashed.then_some(Loss::Restarted).or(was_frozen.then_some(Loss::Frozen))
     }
 }
 

@@ -85,7 +85,7 @@ impl RolloutState {
         self.time_server_holds(inputs);
 
         self.verdict = self.judge(inputs).verdict();
-        let is_by_loss = self.judge(inputs).fails_by_loss();
+        let is_by_loss = self.verdict.fails() && self.judge(inputs).has_losses();
         self.roster.evidence.record_withdrawal(self.roster.first_generation, is_by_loss);
     }
 
@@ -199,6 +199,10 @@ impl RolloutState {
         self.step.is_baking_again = worst.map_or(awaits_evidence, |hold| hold == Hold::Baking);
         let went_down = inputs.health != Health::Failing
             && worst.is_some_and(|hold| hold.is_down() && hold != Hold::Inherited);
+        let is_broken = went_down
+            && self.judge(inputs).server_holds().any(|(canary, _)| canary.has_broken_server);
+        self.step.broken_since =
+            is_broken.then(|| self.step.broken_since.unwrap_or(inputs.view.now));
         self.step.held_since = went_down.then(|| self.step.held_since.unwrap_or(inputs.view.now));
     }
 }

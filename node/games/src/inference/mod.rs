@@ -22,6 +22,7 @@
 //! |---|---|
 //! | [`monitor`] | the slot of each process, or that it is a job |
 //! | [`slot`] | the status and the streak |
+//! | [`presence`] | when the servers that are gone were lost |
 //! | [`tally`] | whether a rate of endings is usual |
 //! | [`lengths`] | whether a run that ended by a signal was a full match |
 //! | [`pods`] | streaks across pods |
@@ -29,5 +30,6 @@
 pub(crate) mod lengths;
 pub(crate) mod monitor;
 pub(crate) mod pods;
+pub(crate) mod presence;
 mod slot;
 pub(crate) mod tally;

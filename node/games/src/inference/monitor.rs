@@ -9,22 +9,36 @@ use cairn_types::liveness::{Liveness, Server, ServerState};
 use cairn_types::text::name_list;
 
 use super::lengths::{Lengths, Recorder};
-use super::slot::{Slot, Status};
+use super::slot::{Replaced, Slot, Status};
+use crate::runs::Kind;
 use crate::timing::{
     JOBS_TTL, OBSERVATION_MAX_MS, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN,
 };
 use crate::{
-    Adoption, GameHealth, History, Hold, LastRun, SHORT_MAX, Servers, Tally, Trouble, TroubleCodes,
+    Adoption, GameHealth, History, Hold, LastRun, Presence, SHORT_MAX, Servers, Tally, Trouble,
+    TroubleCodes,
 };
 
 /// Bounds the slots and the programs with jobs, because games are not trusted.
 const ENTRIES_MAX: usize = 1_024;
+
+/// Maximum number of programs in a report. Those with a server that is gone come first.
+const PROGRAMS_MAX: usize = 16;
 
 /// The step in which this node serves a rollout's version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CanaryStep {
     pub index: u8,
     pub bake: Duration,
+}
+
+/// A running rollout, in which this node may or may not be a canary.
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    target: Digest,
+    salt: u64,
+    /// The time at which this node learned of it.
+    began: Time,
 }
 
 /// The result of one snapshot.
@@ -49,6 +63,9 @@ pub struct Monitor {
     observed_at: Time,
     version: Option<Digest>,
     step: Option<CanaryStep>,
+    rollout: Option<Attempt>,
+    /// Whether the served version has been a canary, and is not known to have completed its rollout.
+    is_on_trial: bool,
     slots: Vec<Slot>,
     /// The processes that had ended at the last snapshot.
     ended: BTreeSet<u64>,
@@ -69,6 +86,26 @@ pub struct Monitor {
 }
 
 impl Monitor {
+    /// Records the channel's desired version, and the `salt` of its running rollout. Call it before each snapshot.
+    pub fn follow(&mut self, desired: Digest, salt: Option<u64>, now: Time) {
+        let is_known =
+            self.rollout.is_some_and(|known| known.target == desired && Some(known.salt) == salt);
+        if is_known {
+            return;
+        }
+        self.rollout = salt.map(|salt| Attempt { target: desired, salt, began: now });
+        if !self.is_on_trial || self.version != Some(desired) {
+            return;
+        }
+        if salt.is_some() {
+            // The next attempt has overtaken the rollback.
+            self.change_step(None, None, |_| false, now);
+        } else {
+            self.is_on_trial = false;
+            self.slots.iter_mut().for_each(|slot| slot.complete(desired));
+        }
+    }
+
     /// Takes a snapshot while the node serves `version`.
     pub fn observe(
         &mut self,
@@ -78,28 +115,21 @@ impl Monitor {
         is_quarantined: impl Fn(Digest) -> bool,
         now: Time,
     ) -> Observation {
-        let previous = std::mem::replace(&mut self.version, version);
-        let is_new_step = std::mem::replace(&mut self.step, step) != step || previous != version;
+        let is_new_step = self.step != step || self.version != version;
         // Both ends are rounded, so that frequent snapshots lose no time.
         let last = std::mem::replace(&mut self.observed_at, now).as_millis();
         let elapsed = now.as_millis().saturating_sub(last).min(OBSERVATION_MAX_MS);
         let mut delta: Tally = self.slots.iter().map(|slot| slot.time(elapsed)).sum();
-        let matches = self.slots.iter().filter(|slot| is_new_step && !slot.server.is_probed);
-        let matches: BTreeMap<_, _> = matches
-            .filter_map(|slot| Some((slot.server.name.clone(), slot.match_length()?)))
-            .collect();
-        for slot in &mut self.slots {
-            if previous != version {
-                slot.change_version(previous.is_some_and(&is_quarantined), now);
-            }
-            if is_new_step && step.is_some() {
-                slot.begin_step(matches.get(&slot.server.name).copied(), now);
-            }
+        if is_new_step {
+            self.change_step(version, step, is_quarantined, now);
         }
         self.lengths.begin(version, step.map(|step| step.bake), now);
         delta = delta + self.update_slots(&liveness.servers, is_new_step, now);
         for slot in self.slots.iter().filter(|slot| slot.status == Status::Up) {
             self.lengths.record_run(slot, now);
+        }
+        if let Some(Attempt { target, began, .. }) = self.rollout.filter(|_| !self.is_on_trial) {
+            self.slots.iter_mut().for_each(|slot| slot.stay_on_baseline(target, began));
         }
         self.share_records();
         let exits = self.slots.iter_mut().map(|slot| std::mem::take(&mut slot.outage_exits)).sum();
@@ -114,6 +144,41 @@ impl Monitor {
         self.busy_error.clone_from(&liveness.busy_error);
         let vacated = std::mem::take(&mut self.vacated);
         Observation { delta, vacated, adoption: Adoption::of(liveness), ..self.summary(now) }
+    }
+
+    fn change_step(
+        &mut self,
+        version: Option<Digest>,
+        step: Option<CanaryStep>,
+        is_quarantined: impl Fn(Digest) -> bool,
+        now: Time,
+    ) {
+        let previous = std::mem::replace(&mut self.version, version);
+        self.step = step;
+        let replaced = previous.filter(|_| previous != version).map(|version| Replaced {
+            version,
+            is_quarantined: is_quarantined(version),
+            was_canary: self.is_on_trial && step.is_none(),
+        });
+        // A rollback ends the step a moment before it changes the version.
+        self.is_on_trial = step.is_some() || self.is_on_trial && replaced.is_none();
+        let processes = self.slots.iter().filter(|slot| !slot.server.is_probed);
+        let lengths: BTreeMap<_, _> = processes
+            .clone()
+            .filter_map(|slot| Some((slot.server.name.clone(), slot.match_length()?)))
+            .collect();
+        let matches = processes.filter(|slot| {
+            slot.endings().is_routine(2) || Kind::of(&slot.server.name) == Kind::Match
+        });
+        let matches = BTreeSet::from_iter(matches.map(|slot| slot.server.name.clone()));
+        for slot in &mut self.slots {
+            if let Some(replaced) = replaced {
+                slot.change_version(replaced, matches.contains(&slot.server.name), now);
+            }
+            let Some(version) = step.and(version) else { continue };
+            slot.begin_step(lengths.get(&slot.server.name).copied(), now);
+            slot.resume_attempt(version);
+        }
     }
 
     fn update_slots(&mut self, servers: &[Server], is_new_step: bool, now: Time) -> Tally {
@@ -135,10 +200,23 @@ impl Monitor {
             if known.is_none() && server.state == ServerState::Released {
                 continue;
             }
-            let Some(index) = known.or_else(|| self.assign(server, is_new_step, now)) else {
+            // Beside a server of its own program, a short process that exits with 0 is a job.
+            let may_be_restart = server.is_unclosed()
+                && !servers.iter().any(|other| {
+                    other.is_running()
+                        && other.name == server.name
+                        && other.age.as_millis() >= START_MS.into()
+                });
+            let Some(index) =
+                known.or_else(|| self.assign(server, may_be_restart, is_new_step, now))
+            else {
                 self.note_job(server, survives, now);
                 continue;
             };
+            let has_crashed = may_be_restart && self.slots[index].keeps_exiting(server, now);
+            let crashed =
+                has_crashed.then(|| Server { state: ServerState::Ended, ..server.clone() });
+            let server = crashed.as_ref().unwrap_or(server);
             let was_server = self.slots[index].has_had_server();
             let new = self.slots[index].update(server, bake.unwrap_or_default(), now);
             if !was_server && self.slots[index].is_server() {
@@ -228,7 +306,13 @@ impl Monitor {
     }
 
     /// Finds the slot of a process that has none, unless it is an extra, short one.
-    fn assign(&mut self, server: &Server, is_new_step: bool, now: Time) -> Option<usize> {
+    fn assign(
+        &mut self,
+        server: &Server,
+        may_be_restart: bool,
+        is_new_step: bool,
+        now: Time,
+    ) -> Option<usize> {
         let Server { name, is_probed, .. } = server;
         let has_room = self.slots.len() < ENTRIES_MAX;
         if !is_probed && has_room && self.expected.remove(name) {
@@ -258,6 +342,7 @@ impl Monitor {
         // The next match may crash as it starts.
         let is_next = |slot: &Slot| {
             (server.state == ServerState::Ended || server.has_exit_status) && slot.awaits_match(now)
+                || may_be_restart && slot.awaits_restart(now)
         };
         // A job that hangs grows as old as a server, and one that fails may outlast its usual runs.
         let needed = self.job_limit(name).map(|limit| limit.max(Duration::from_millis(START_MS)));
@@ -295,7 +380,10 @@ impl Monitor {
                 && (!may_be_match || server.age < STEADY_MIN || slot.server.age >= server.age * 8)
         };
         let is_beside_server = self.slots.iter().any(is_server);
-        if is_job && has_room && is_beside_server {
+        // A version may end a program's servers one by one, and the first replacements then look like jobs.
+        let is_awaited = |slot: &Slot| slot.server.name == server.name && slot.awaits_restart(now);
+        let may_be_restart = server.is_unclosed() && self.slots.iter().any(is_awaited);
+        if is_job && has_room && is_beside_server && !may_be_restart {
             let (run, at) = self.jobs.entry(server.name.clone()).or_default();
             (*run, *at) = (server.worked_for().max(*run), now);
         }
@@ -340,6 +428,7 @@ impl Monitor {
             is_partly_reloaded: false,
             holds,
             streak: streaks.max_by_key(|(_, streak)| streak.exits),
+            programs: self.programs(),
         };
         let failed = judged().find(|slot| slot.server.has_failed);
         let quiet_for = with(Status::Up).map(|slot| slot.server.quiet_for).max();
@@ -353,6 +442,20 @@ impl Monitor {
                 .then(|| quiet_for.unwrap_or_default()),
             ..Observation::default()
         }
+    }
+
+    fn programs(&self) -> BTreeMap<String, Presence> {
+        let mut programs = BTreeMap::<String, Presence>::new();
+        let Some(Attempt { target, began, .. }) = self.rollout else { return programs };
+        let processes = self.slots.iter().filter(|slot| !slot.server.is_probed);
+        let with = |status| processes.clone().filter(move |slot| slot.status == status);
+        for slot in with(Status::Missing).chain(with(Status::Up)) {
+            if programs.len() < PROGRAMS_MAX || programs.contains_key(&slot.server.name) {
+                let presence = slot.presence(target, began, self.step.is_some());
+                programs.entry(slot.server.name.clone()).or_default().add(presence);
+            }
+        }
+        programs
     }
 
     /// Returns the programs that only run as servers here.

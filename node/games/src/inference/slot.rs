@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use cairn_gossip::Time;
+use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
 use crate::timing::{
     PROMPT_MAX, REPORTED_VACANCY, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN, VACANCY_MAX,
 };
-use crate::{Hold, Tally, early_limit};
+use crate::{Hold, Presence, Tally, early_limit};
 
 /// The lone failed probes that a streak ignores. More of them are restarts between two probes.
 const BLIPS_MAX: u64 = 2;
@@ -40,6 +41,28 @@ enum Role {
     Exempt,
 }
 
+/// A version that the node has stopped serving.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Replaced {
+    pub(crate) version: Digest,
+    pub(crate) is_quarantined: bool,
+    /// Whether its rollout has ended without completing.
+    pub(crate) was_canary: bool,
+}
+
+/// A rollback since which a server has made no progress.
+#[derive(Clone, Copy, Debug)]
+struct Rollback {
+    at: Time,
+    /// The version that it left, until that is released without the server.
+    from: Option<Digest>,
+    /// Whether the rollouts of other versions expect the server too.
+    is_missed: bool,
+    was_steady: bool,
+    /// Whether it interrupted a crash loop.
+    was_looping: bool,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
     /// The latest run.
@@ -50,10 +73,11 @@ pub(crate) struct Slot {
     role: Role,
     /// Whether the slot was created in this step, so that it may be the early replacement of another.
     pub(crate) is_added: bool,
-    /// The time of a rollback since which the server has made no progress.
-    harmed_at: Option<Time>,
-    /// Whether that rollback interrupted a crash loop.
-    was_looping: bool,
+    rollback: Option<Rollback>,
+    /// The version that other nodes were trying when this server vanished on the baseline.
+    lost_beside: Option<Digest>,
+    /// The replacements of a server that stayed up on an earlier version, until one gets past its start.
+    restarts_count: Option<u32>,
     /// The runs before the streak, without crash loops.
     record: Tally,
     /// The runs of `record` that got past their start, however they ended.
@@ -83,16 +107,104 @@ impl Slot {
         Slot { is_added, baking_since: now, ..Slot::default() }
     }
 
-    /// `was_harmful`: the previous version is quarantined.
-    pub(crate) fn change_version(&mut self, was_harmful: bool, now: Time) {
-        if was_harmful && self.is_judged() && !self.is_abandoned(now) {
-            self.was_looping = self.has_crashed_out(now);
-            (self.harmed_at, self.streak, self.blips) = (Some(now), None, 0);
+    pub(crate) fn change_version(&mut self, replaced: Replaced, plays_matches: bool, now: Time) {
+        let is_recent = !self.is_abandoned(now);
+        let was_harmful = replaced.is_quarantined && is_recent;
+        if self.is_judged() && (was_harmful || replaced.was_canary && self.rollback.is_none()) {
+            let was_steady = self.role == Role::Steady;
+            self.rollback = Some(Rollback {
+                at: now,
+                from: Some(replaced.version),
+                is_missed: was_harmful || is_recent && was_steady && self.is_vacant(),
+                was_steady,
+                was_looping: was_harmful && self.has_crashed_out(now),
+            });
+            if was_harmful {
+                (self.streak, self.blips) = (None, 0);
+            }
+        }
+        if self.is_up() && self.run().game_ms >= START_MS {
+            self.restarts_count = (!plays_matches).then_some(0);
         }
         self.is_inherited = self.is_looping(now);
         if !self.is_inherited {
             self.end_streak();
         }
+    }
+
+    /// Records that the node is a canary of `version`. A server that an earlier attempt has left hung or
+    /// failed counts against this one too.
+    pub(crate) fn resume_attempt(&mut self, version: Digest) {
+        let has_failed = self.is_vacant() && self.server.has_exit_status;
+        let is_vacant = self.is_vacant();
+        let resumed = self.rollback.take_if(|rollback| {
+            let is_evidence =
+                if is_vacant { has_failed && rollback.was_steady } else { !rollback.is_missed };
+            rollback.from == Some(version) && is_evidence
+        });
+        if let Some(rollback) = resumed.filter(|_| self.role == Role::Exempt) {
+            self.role = if rollback.was_steady { Role::Steady } else { Role::Transient };
+        }
+    }
+
+    /// Records that `version` has completed its rollout.
+    pub(crate) fn complete(&mut self, version: Digest) {
+        if let Some(rollback) = &mut self.rollback {
+            rollback.from.take_if(|from| *from == version);
+        }
+    }
+
+    /// Records that the node serves the baseline of a rollout of `target`, which began at `began`.
+    pub(crate) fn stay_on_baseline(&mut self, target: Digest, began: Time) {
+        if self.is_vacant() && self.since >= began && self.rollback.is_none() {
+            self.lost_beside = Some(target);
+        }
+    }
+
+    /// Returns the slot's part in a rollout of `target`, which began at `began`.
+    pub(crate) fn presence(&self, target: Digest, began: Time, is_canary: bool) -> Presence {
+        if !self.is_vacant() {
+            return Presence { is_up: self.is_up(), ..Presence::default() };
+        }
+        let earlier = self.rollback.filter(|rollback| rollback.from == Some(target));
+        let is_baseline_loss = self.lost_beside == Some(target);
+        Presence {
+            is_up: false,
+            has_failed: is_canary && self.is_judged() && self.server.has_exit_status,
+            is_missed: is_canary && self.rollback.is_some_and(|rollback| rollback.is_missed),
+            lost_earlier: earlier.is_some().into(),
+            may_be_match: earlier.is_some_and(|rollback| !rollback.was_steady),
+            lost_on_baseline: (is_baseline_loss && self.since < began).into(),
+            has_new_baseline_loss: is_baseline_loss
+                && self.since >= began
+                && self.match_length().is_none(),
+        }
+    }
+
+    /// Returns whether a process has crashed, and nothing shows that it should exist. A probe would.
+    fn is_vacant(&self) -> bool {
+        self.status == Status::Missing && !self.server.is_probed
+    }
+
+    /// Returns whether a server that stayed up on an earlier version has just ended cleanly.
+    pub(crate) fn awaits_restart(&self, now: Time) -> bool {
+        self.restarts_count.is_some()
+            && self.status == Status::Free
+            && self.vacancy(now) <= RESTART_MAX
+    }
+
+    /// Returns whether such a server's replacements keep exiting with 0 at their start, `server` among them.
+    pub(crate) fn keeps_exiting(&self, server: &Server, now: Time) -> bool {
+        server.is_unclosed() && self.restarts_with(server, now) >= Some(2)
+    }
+
+    fn restarts_with(&self, server: &Server, now: Time) -> Option<u32> {
+        let is_new = server.id != self.server.id;
+        let is_unrelated = is_new && self.status == Status::Free && !self.awaits_restart(now);
+        let count = self.restarts_count?.saturating_add(is_new.into());
+        let has_started = server.worked_for() >= Duration::from_millis(START_MS)
+            || server.state == ServerState::Closed && !server.has_exit_status;
+        (count == 0 || !(has_started || is_unrelated)).then_some(count)
     }
 
     /// Returns the mean length of the slot's runs, if they end as matches do.
@@ -106,11 +218,17 @@ impl Slot {
         let is_match = self.match_length().is_some()
             || match_length.is_some_and(|length| self.server.age < length * 4);
         self.role = match self.status {
-            Status::Hung | Status::Missing if self.harmed_at.is_none() => Role::Exempt,
+            Status::Hung | Status::Missing if !self.is_left_broken() => Role::Exempt,
             _ if is_match => Role::Transient,
             _ => Role::Steady,
         };
         (self.baking_since, self.is_baking_again, self.is_added) = (now, false, false);
+    }
+
+    /// Returns whether a harmful version has left the server down, although it still exists. The leader decides
+    /// about one that is [gone](Slot::presence).
+    fn is_left_broken(&self) -> bool {
+        self.rollback.is_some_and(|rollback| rollback.is_missed) && !self.is_vacant()
     }
 
     /// Applies the state of the slot's current or next run, and returns its incidents. `bake` is zero outside
@@ -141,6 +259,14 @@ impl Slot {
         if server.id != self.server.id && was_vacant {
             let step = if self.vacancy(now) <= PROMPT_MAX { 1 } else { -1 };
             self.promptness = (self.promptness + step).clamp(-PROMPTNESS_MAX, PROMPTNESS_MAX);
+        }
+        self.restarts_count = self.restarts_with(server, now);
+        if server.id != self.server.id {
+            self.lost_beside = None;
+            // A canary's new process is the version's own, even if it ends before it is seen running.
+            if self.rollback.take_if(|_| !bake.is_zero()).is_some() && self.role == Role::Exempt {
+                self.role = Role::Transient;
+            }
         }
         self.since = if is_change { now } else { self.since };
         (self.status, self.server) = (status, server.clone());
@@ -180,15 +306,15 @@ impl Slot {
         };
         if status == Status::Up {
             self.role = if self.role == Role::Exempt { Role::Transient } else { self.role };
-            self.harmed_at.take_if(|at| server.quiet_for < now.since(*at));
+            self.rollback.take_if(|rollback| server.quiet_for < now.since(rollback.at));
         }
-        if self.harmed_at.is_some() { Tally::default() } else { incidents }
+        if self.rollback.is_some() { Tally::default() } else { incidents }
     }
 
     /// Returns the slot's share of `ms`. A server that a rolled-back version has left down has none.
     pub(crate) fn time(&self, ms: u64) -> Tally {
         match self.status {
-            _ if self.harmed_at.is_some() && self.status != Status::Up => Tally::default(),
+            _ if self.rollback.is_some() && self.status != Status::Up => Tally::default(),
             Status::Up => Tally { game_ms: ms, ..Tally::default() },
             Status::Hung | Status::Missing if self.server.is_running() || self.server.is_probed => {
                 Tally { game_ms: ms, silent_ms: ms, ..Tally::default() }
@@ -270,7 +396,7 @@ impl Slot {
     /// Returns whether the server is in a crash loop, or its supervisor has given up on one. A rollback ends
     /// that only once the server is back.
     pub(crate) fn has_crashed_out(&self, now: Time) -> bool {
-        (self.crash_loop().is_some() || (self.was_looping && self.harmed_at.is_some()))
+        (self.crash_loop().is_some() || self.rollback.is_some_and(|rollback| rollback.was_looping))
             && (self.server.is_running() || now.since(self.since) < REPORTED_VACANCY.end)
     }
 
@@ -362,7 +488,7 @@ impl Slot {
 
     pub(crate) fn hold(&self) -> Option<Hold> {
         match self.status {
-            Status::Missing | Status::Hung if self.harmed_at.is_some() => Some(Hold::Inherited),
+            Status::Missing | Status::Hung if self.is_left_broken() => Some(Hold::Inherited),
             Status::Starting if self.server.is_probed => Some(Hold::Starting),
             Status::Missing if self.role == Role::Steady || self.server.is_probed => {
                 Some(Hold::Dead)

@@ -90,12 +90,17 @@ impl Tally {
     /// `total` has the streak's surroundings, and is one of so many `trials`.
     pub fn shows_loop(self, servers: u64, streak: Tally, total: Tally, trials: u64) -> bool {
         let is_early = streak.game_ms / streak.exits.max(1) < self.early_ms(servers);
-        // One more ending than was seen allows for a small sample.
-        let mean = self.scaled(self.exits.saturating_add(self.exits.min(1)), total);
-        let count = total.exits as f64;
+        streak.exits >= 2 && is_early && self.is_exceeded_by(total, |tally| tally.exits, trials)
+    }
+
+    /// Returns whether one of the counts is above normal by more than chance explains in so many `trials`.
+    pub fn is_exceeded_by(self, other: Tally, of: fn(Tally) -> u64, trials: u64) -> bool {
+        // One more than was seen allows for a small sample.
+        let mean = self.scaled(of(self).saturating_add(of(self).min(1)), other);
+        let count = of(other) as f64;
         // The Chernoff bound on the upper tail of the Poisson distribution.
         let chance = (count * (mean / count).ln() + count - mean).exp() * trials as f64;
-        streak.exits >= 2 && is_early && count > RATIO_NORMAL * mean && chance < SIGNIFICANCE
+        count > RATIO_NORMAL * mean && chance < SIGNIFICANCE
     }
 }
 

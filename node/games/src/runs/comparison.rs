@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-use super::Counts;
+use super::{Counts, Symptom};
 use crate::timing::{HARM_TTL, OUTAGE_REPORT_SKEW};
 
 /// A smaller baseline says too little.
@@ -29,10 +29,20 @@ const HEALTH_ODDS: f64 = 10.0;
 const OUTAGE_ODDS: f64 = 100.0;
 /// Low, because an error only selects another healthy version as the baseline.
 const WORSE_ODDS: f64 = 10.0;
+/// Lower than [`HARM_ODDS`], because the sample is tested once, and its step has failed in any case.
+const EXCESS_ODDS: f64 = 20.0;
 /// The runs that must speak for the version if its step is to pass at the progress deadline.
 const DEADLINE_RUNS: u64 = 3;
 /// The first sample begins again at this size, so that a long, healthy past hides no new harm.
 const FIRST_SAMPLE_MAX: u64 = 200;
+
+/// The endings on the baseline, as one symptom [selects](Symptom::select) them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Baseline {
+    whole: Counts,
+    /// The part of it since the version began to run.
+    concurrent: Counts,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
@@ -63,6 +73,31 @@ struct Suspicion {
     harm: Option<f64>,
 }
 
+impl Baseline {
+    pub(super) fn new(symptom: Symptom, whole: Counts, before: Counts) -> Baseline {
+        Baseline { whole: symptom.select(whole), concurrent: symptom.select(whole.without(before)) }
+    }
+
+    /// Returns the endings that show what is normal. An earlier deploy inflates only the whole record.
+    pub(super) fn usual(self) -> Counts {
+        let Baseline { whole, concurrent } = self;
+        let is_lower = applies(concurrent) && normal_share(concurrent) < normal_share(whole);
+        if is_lower { concurrent } else { whole }
+    }
+
+    /// Returns whether the crashes in `sample`, less one for each server, are clearly more than the baseline's, also
+    /// over the same period.
+    pub(super) fn is_exceeded_by(self, sample: Counts, servers: u64) -> bool {
+        let excess = Counts { crashed: sample.crashed.saturating_sub(servers), ..sample };
+        let normal = normal_share(self.usual());
+        excess.crashed >= 2
+            && normal <= NORMAL_SHARE_MAX
+            && excess.share() > normal
+            && log_odds(excess, excess.share(), normal) >= EXCESS_ODDS.ln()
+            && sample.share() > 2.0 * self.concurrent.share()
+    }
+}
+
 /// Returns the share of crashes up to which a version is like its baseline.
 pub(super) fn normal_share(baseline: Counts) -> f64 {
     (2.0 * (baseline.crashed as f64 + 0.5) / (baseline.ended() as f64 + 1.0)).max(NORMAL_SHARE_MIN)
@@ -75,17 +110,30 @@ pub(super) fn applies(baseline: Counts) -> bool {
         && !baseline.is_long_lived()
 }
 
+/// Like [`applies`], for the finding. Fewer endings do if all were orderly: the normal share allows for their number.
+fn supports_finding(baseline: Counts) -> bool {
+    let is_orderly = baseline.ended() > 0 && baseline.ended() == baseline.exits.orderly;
+    applies(baseline) || is_orderly && !baseline.is_long_lived()
+}
+
 /// Returns whether a finished `sample` has crashed clearly more than `other`, whose runs normally end cleanly.
 pub(super) fn is_worse(sample: Counts, other: Counts) -> bool {
-    applies(other) && evidence(sample, other) >= WORSE_ODDS.ln()
+    Symptom::ALL.into_iter().any(|symptom| {
+        let other = symptom.select(other);
+        supports_finding(other) && evidence(symptom.select(sample), other) >= WORSE_ODDS.ln()
+    })
 }
 
 /// Returns the logarithm of the odds for harm.
 fn evidence(sample: Counts, baseline: Counts) -> f64 {
     let normal = normal_share(baseline).min(NORMAL_SHARE_MAX);
-    let harmful = normal + HARM_MARGIN;
-    sample.crashed as f64 * (harmful / normal).ln()
-        + sample.clean as f64 * ((1.0 - harmful) / (1.0 - normal)).ln()
+    log_odds(sample, normal + HARM_MARGIN, normal)
+}
+
+/// Returns the logarithm of the odds that the share of crashes is `harmful` rather than `normal`.
+fn log_odds(sample: Counts, harmful: f64, normal: f64) -> f64 {
+    let term = |count: u64, ratio: f64| if count == 0 { 0.0 } else { count as f64 * ratio.ln() };
+    term(sample.crashed, harmful / normal) + term(sample.clean, (1.0 - harmful) / (1.0 - normal))
 }
 
 /// Returns the evidence for these odds in the `nth` test. The errors of all tests add up to under twice the first's.
@@ -100,10 +148,11 @@ impl Comparison {
     }
 
     /// Adds the `new` endings on the version, which has so many `servers`.
-    pub(super) fn observe(&mut self, new: Counts, baseline: Counts, servers: u64, now: Time) {
-        let earlier = self.baseline.replace(baseline).unwrap_or(baseline);
+    pub(super) fn observe(&mut self, new: Counts, baseline: Baseline, servers: u64, now: Time) {
+        let usual = baseline.usual();
+        let earlier = self.baseline.replace(baseline.whole).unwrap_or(baseline.whole);
         self.first = self.first + new;
-        let is_suspect = applies(baseline) && self.first.share() > normal_share(baseline);
+        let is_suspect = supports_finding(usual) && self.first.share() > normal_share(usual);
         let Some(suspicion) = &mut self.suspicion else {
             if is_suspect {
                 self.tests_count = self.tests_count.saturating_add(1);
@@ -114,20 +163,19 @@ impl Comparison {
             return;
         };
         suspicion.add(new, servers, now);
-        let concurrent = baseline.without(suspicion.baseline);
+        let concurrent = baseline.whole.without(suspicion.baseline);
         if let Some(harm) = &mut suspicion.harm {
-            *harm = (*harm + evidence(new, baseline)).min(HARM_ODDS.ln());
+            *harm = (*harm + evidence(new, usual)).min(HARM_ODDS.ln());
             if *harm <= 0.0 || now.since(suspicion.last_crash) >= HARM_TTL {
                 self.dismiss();
             }
         } else if !is_suspect {
             self.suspicion = None;
         } else if evidence(concurrent, suspicion.baseline) >= OUTAGE_ODDS.ln() {
-            *suspicion = Suspicion::new(baseline, 0, now);
-        } else if -evidence(suspicion.recent, baseline) >= required(HEALTH_ODDS, suspicion.attempts)
-        {
+            *suspicion = Suspicion::new(baseline.whole, 0, now);
+        } else if -evidence(suspicion.recent, usual) >= required(HEALTH_ODDS, suspicion.attempts) {
             self.dismiss();
-        } else if evidence(suspicion.unexcused(servers), baseline)
+        } else if evidence(suspicion.unexcused(servers), usual)
             >= required(HARM_ODDS, self.tests_count)
             && suspicion.second.share() > 2.0 * concurrent.share()
             && now.since(suspicion.since) >= OUTAGE_REPORT_SKEW

@@ -7,7 +7,7 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
-use super::{Counts, Record, Runs};
+use super::{CleanExits, Counts, Kind, Record, Runs};
 use crate::timing::{PLAYED_MS_MIN, SNAPSHOT_DELAY};
 
 /// The length of a run that goes on is rounded down to such a part of the bake time, so that it causes few reports.
@@ -64,13 +64,16 @@ impl Counter {
         };
         let ended = servers.iter().filter(has_ended).map(|server| server.id).collect();
         let counted = std::mem::replace(&mut self.counted, ended);
+        let has_running = servers.iter().any(Server::is_running);
         let mut programs = BTreeMap::<&str, Record>::new();
         for server in servers.iter().filter(|server| snapshot.is_on_version(server)) {
             if !counted.contains(&server.id) {
                 let is_server = snapshot.vacated.contains(&server.id);
                 let mut run =
                     bake.map(|bake| on_canary(server, is_server, served, bake)).unwrap_or_default();
-                run.counts = ending(server, is_server);
+                let is_job = !is_server && has_running && Kind::of(&server.name) != Kind::Match;
+                run.counts =
+                    Counts { exits: clean_exit(server, is_job), ..ending(server, is_server) };
                 run.servers = server.is_running().into();
                 programs.entry(&server.name).or_default().merge(run);
             }
@@ -104,7 +107,8 @@ impl Counter {
     pub fn check_invariants(&self) {
         self.runs.check_invariants();
         for (program, record) in self.runs.0.iter().flat_map(|(_, programs)| programs) {
-            let Counts { clean, crashed, failed, lost, played, played_ms } = record.counts;
+            let Counts { clean, crashed, failed, lost, played, played_ms, exits } = record.counts;
+            assert!(exits.orderly + exits.unclosed <= clean, "{program}: {record:?}");
             assert!(failed <= lost && lost <= crashed, "{program}: {record:?}");
             assert!(played <= clean && record.early_exits <= clean, "{program}: {record:?}");
             assert!(played <= played_ms / PLAYED_MS_MIN, "{program}: {record:?}");
@@ -128,6 +132,13 @@ fn ending(server: &Server, is_server: bool) -> Counts {
     }
 }
 
+fn clean_exit(server: &Server, is_job: bool) -> CleanExits {
+    CleanExits {
+        orderly: (server.state == ServerState::Closed && !server.has_exit_status).into(),
+        unclosed: (server.is_unclosed() && !is_job).into(),
+    }
+}
+
 /// Measures a run on a canary that has `served` its version for so long.
 fn on_canary(server: &Server, is_server: bool, served: Duration, bake: Duration) -> Record {
     let is_new = server.age <= served + SNAPSHOT_DELAY;
@@ -136,7 +147,7 @@ fn on_canary(server: &Server, is_server: bool, served: Duration, bake: Duration)
     if server.is_running() && length < bake {
         length_ms -= length_ms % (bake.as_millis() as u64 / LENGTH_PARTS).max(1);
     }
-    let is_unclosed = is_server && server.state == ServerState::Closed && server.has_exit_status;
+    let is_unclosed = is_server && server.is_unclosed();
     let age_ms = server.age.as_millis() as u64;
     Record {
         proven: (is_new && server.is_running() && server.evaluated_for >= bake).into(),

@@ -7,7 +7,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use super::comparison::{BASELINE_MIN, applies, is_worse};
-use super::{Counts, Record, Runs, VERSIONS_MAX};
+use super::{CleanExits, Counts, Record, Runs, VERSIONS_MAX};
 
 /// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed.
 const FORMER_MAX: usize = 256;
@@ -82,6 +82,23 @@ impl Ledger {
         let gone = self.nodes.iter().filter(|(_, node)| node.membership != Membership::Live);
         let nodes = gone.map(|(id, node)| (*id, node.clone())).collect();
         Ledger { nodes, earlier: self.earlier.clone(), sequence: self.sequence }
+    }
+
+    /// See [`Runs::clean_exits`].
+    pub fn clean_exits(&mut self) -> impl Iterator<Item = &mut CleanExits> {
+        let all = self.nodes.values_mut().map(|node| &mut node.runs).chain([&mut self.earlier]);
+        all.flat_map(Runs::clean_exits)
+    }
+
+    /// Sums each program's endings on all versions.
+    pub(super) fn all_counts(&self) -> BTreeMap<&str, Counts> {
+        let mut totals = BTreeMap::<&str, Counts>::new();
+        let all = self.nodes.values().map(|node| &node.runs).chain([&self.earlier]);
+        for (program, record) in all.flat_map(|runs| &runs.0).flat_map(|(_, programs)| programs) {
+            let total = totals.entry(program).or_default();
+            *total = *total + record.counts;
+        }
+        totals
     }
 
     /// Sums each program's records on a version.

@@ -4,17 +4,21 @@
 //! [`Counter`](counter::Counter) and reports its [`Runs`]. Each controller adds them up in a [`Ledger`](ledger::Ledger), from which a
 //! [`Watch`](watch::Watch) derives both the gate and the finding.
 
+pub(crate) mod alarm;
 mod comparison;
 pub(crate) mod counter;
 pub(crate) mod ledger;
+mod program;
 mod streak;
 #[cfg(test)]
 mod tests;
 pub(crate) mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Add;
+use std::time::Duration;
 
+use cairn_gossip::NodeId;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
@@ -23,12 +27,14 @@ use crate::timing::MATCH_MS_MAX;
 /// Further programs of one version are counted together, because games are not trusted.
 const PROGRAMS_MAX: usize = 16;
 const OTHER_PROGRAMS: &str = "other programs";
+/// So many clean endings show that a program plays matches.
+const MATCHES_MIN: u64 = 3;
 /// The versions that were least recently served are forgotten.
 const VERSIONS_MAX: usize = 4;
 
 /// The kind that a program declares in its name, which every SDK since 0.7 takes from `CAIRN_PROGRAM`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Kind {
+pub(crate) enum Kind {
     /// Only the baseline's endings show what it does. Without any, one crash of each server may be a deploy.
     #[default]
     Undeclared,
@@ -37,7 +43,7 @@ enum Kind {
 }
 
 impl Kind {
-    fn of(program: &str) -> Kind {
+    pub(crate) fn of(program: &str) -> Kind {
         if program.starts_with("match:") { Kind::Match } else { Kind::Undeclared }
     }
 }
@@ -54,6 +60,64 @@ pub struct Counts {
     /// The part of `clean` that lasted long enough to be a match, and its total length.
     pub played: u64,
     pub played_ms: u64,
+    /// Encoded separately.
+    #[serde(skip)]
+    pub exits: CleanExits,
+}
+
+/// The known kinds of clean endings. Those that an agent before 0.9 has counted are in neither field.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CleanExits {
+    pub orderly: u64,
+    /// The exits with 0 without an orderly exit, except those of jobs beside a running server.
+    pub unclosed: u64,
+}
+
+/// A kind of ending whose share is compared with the baseline's. A variant's position is its stored code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Symptom {
+    Crash,
+    /// An earlier deploy inflates the baseline's crashes, but not these.
+    ErrorStatus,
+    /// Java and Python exit with 0 after the game's thread has died of an exception.
+    Unclosed,
+}
+
+impl Symptom {
+    const ALL: [Symptom; 3] = [Symptom::Crash, Symptom::ErrorStatus, Symptom::Unclosed];
+
+    /// Returns the endings with this symptom as crashes, beside those that speak against it as clean runs.
+    fn select(self, counts: Counts) -> Counts {
+        let CleanExits { orderly, unclosed } = counts.exits;
+        match self {
+            Symptom::Crash => counts,
+            Symptom::ErrorStatus => Counts {
+                clean: counts.ended().saturating_sub(counts.failed),
+                crashed: counts.failed,
+                ..counts
+            },
+            Symptom::Unclosed => Counts { clean: orderly, crashed: unclosed, ..counts },
+        }
+    }
+
+    fn verb(self) -> &'static str {
+        match self {
+            Symptom::Crash => "crashed",
+            Symptom::ErrorStatus => "crashed with an error status",
+            Symptom::Unclosed => "exited with 0 instead of an orderly exit",
+        }
+    }
+}
+
+/// The versions to compare.
+pub struct Subject<'a> {
+    pub version: Digest,
+    /// The rollout's baseline, or else the [last good version](ledger::Ledger::last_good).
+    pub baseline: Option<Digest>,
+    /// The index and the bake time of a rollout's step.
+    pub step: Option<(u8, Duration)>,
+    /// The canaries that have failed already, and so count only against `--max-failing`.
+    pub failed: &'a BTreeSet<NodeId>,
 }
 
 impl Counts {
@@ -84,6 +148,10 @@ impl Counts {
         self.mean_ms().is_some_and(|ms| ms >= MATCH_MS_MAX)
     }
 
+    fn shows_matches(self) -> bool {
+        self.played >= MATCHES_MIN && !self.is_long_lived()
+    }
+
     fn without(self, earlier: Counts) -> Counts {
         self.combine(earlier, u64::saturating_sub)
     }
@@ -96,6 +164,10 @@ impl Counts {
             lost: with(self.lost, other.lost),
             played: with(self.played, other.played),
             played_ms: with(self.played_ms, other.played_ms),
+            exits: CleanExits {
+                orderly: with(self.exits.orderly, other.exits.orderly),
+                unclosed: with(self.exits.unclosed, other.exits.unclosed),
+            },
         }
     }
 }
@@ -152,6 +224,12 @@ pub struct Runs(pub Vec<(Digest, BTreeMap<String, Record>)>);
 impl Runs {
     pub fn on(&self, version: Digest) -> impl Iterator<Item = (&String, &Record)> {
         self.0.iter().filter(move |(digest, _)| *digest == version).flat_map(|(_, all)| all)
+    }
+
+    /// Returns the parts that are encoded separately, in the order of their records.
+    pub fn clean_exits(&mut self) -> impl Iterator<Item = &mut CleanExits> {
+        let records = self.0.iter_mut().flat_map(|(_, programs)| programs.values_mut());
+        records.map(|record| &mut record.counts.exits)
     }
 
     /// Returns the name under which a program is counted.

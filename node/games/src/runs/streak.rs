@@ -1,15 +1,15 @@
 //! A program's crashes on all nodes, without a clean ending between them. They count where the baseline is too
 //! small for a [comparison](super::comparison), as when most servers idle until they are allocated.
 
+use std::time::Duration;
+
 use cairn_gossip::Time;
 
-use super::{Counts, Kind};
-use crate::timing::{BURST, QUIET_MAX, QUIET_MIN};
+use super::{Counts, Kind, MATCHES_MIN};
+use crate::timing::{BURST, quiet_time};
 
 /// So many crashes in a row are a finding.
 const CRASHES_MIN: u64 = 5;
-/// So many clean endings show that a program plays matches.
-const MATCHES_MIN: u64 = 3;
 /// A streak that is likelier than this on the baseline is no finding.
 const CHANCE_MAX: f64 = 1e-5;
 
@@ -44,7 +44,7 @@ impl Streak {
     }
 
     fn plays_matches(&self, baseline: Counts) -> bool {
-        self.kind == Kind::Match || baseline.played >= MATCHES_MIN && !baseline.is_long_lived()
+        self.kind == Kind::Match || baseline.shows_matches()
     }
 
     pub(super) fn add(&mut self, crashed: u64, failed: u64, now: Time) {
@@ -88,6 +88,11 @@ impl Streak {
             || bursts >= 2 && (self.failed >= 2 || self.crashed > servers.saturating_mul(2))
     }
 
+    /// Returns the mean time between its crashes.
+    pub(super) fn interval(&self) -> Duration {
+        self.last_at.since(self.first_at) / self.bursts
+    }
+
     /// Outside rollouts, a rolling deploy is the likelier cause of a few crashes.
     pub(super) fn is_finding(
         &self,
@@ -96,14 +101,13 @@ impl Streak {
         is_in_rollout: bool,
         now: Time,
     ) -> bool {
-        let interval = self.last_at.since(self.first_at) / self.bursts;
         let outlasts_deploy = self.crashed >= servers.saturating_add(3)
             && (self.plays_matches(baseline) || self.failed >= CRASHES_MIN);
         self.crashed >= CRASHES_MIN
             && self
                 .usual_share(baseline, servers)
                 .is_some_and(|share| share.powf(self.crashed as f64) < CHANCE_MAX)
-            && now.since(self.last_at) < (interval * 3).clamp(QUIET_MIN, QUIET_MAX)
+            && now.since(self.last_at) < quiet_time(self.interval())
             && (outlasts_deploy || is_in_rollout && u64::from(self.bursts) >= CRASHES_MIN)
     }
 }

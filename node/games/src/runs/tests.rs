@@ -106,7 +106,8 @@ impl Fleet {
 #[test]
 fn a_suspicion_is_confirmed_or_ended_by_later_runs() {
     for (servers, endings, expected) in [
-        (1, "..00..", "passes"),
+        (1, "......", "passes"),
+        (1, "..00..", "waits"),
         (1, "..x", "waits"),
         (1, "..x...........", "passes"),
         (1, "x.x.x.x.x.x", "fails"),
@@ -155,7 +156,8 @@ fn without_a_baseline_idle_servers_cancel_no_crash() {
         ("", "xxxx_", "passes", false),
         ("", "11_", "waits", false),
         ("", "xxxxx", "waits", true),
-        ("", "xxxxx.", "passes", false),
+        ("", "xxxxx.", "passes", true),
+        ("", "xxxxx._", "passes", false),
         (".....", "x_", "waits", false),
         ("", "xxxxxx_", "passes", false),
         ("xxxxx", "xxxxx", "passes", false),
@@ -353,5 +355,112 @@ fn the_servers_of_programs_beyond_the_limit_add_up() {
         for (program, record) in counter.runs().on(NEW) {
             assert_eq!(record.servers, if program == OTHER_PROGRAMS { 3 } else { 1 });
         }
+    }
+}
+
+#[test]
+fn exits_with_0_are_compared_with_orderly_exits() {
+    for (baseline, endings, expected) in [
+        (".", "0".repeat(12), "fails"),
+        (".", "0.".repeat(14), "fails"),
+        (".", "0000_".to_owned(), "passes at the deadline"),
+        (".", format!("0000{}", ".".repeat(12)), "passes"),
+        ("0", "0".repeat(40), "passes"),
+        ("0.", "0.".repeat(40), "passes"),
+    ] {
+        assert_eq!(
+            Fleet::new(&baseline.repeat(40), 4).play(&endings),
+            expected,
+            "{baseline} {endings}"
+        );
+    }
+}
+
+#[test]
+fn clean_runs_that_an_older_agent_counted_are_not_orderly() {
+    let mut runs = Runs::default();
+    runs.entry(OLD, "game").counts.clean = 40;
+    let mut fleet = Fleet::new("", 4);
+    fleet.counters[1] = Counter::resume(runs);
+    assert_ne!(fleet.play(&"0".repeat(40)), "fails");
+    assert_eq!(fleet.verdict.alarm.or(fleet.verdict.excess), None);
+}
+
+#[test]
+fn an_earlier_deploy_excuses_no_crashes() {
+    let deployed = || Fleet::new(&"x.....".repeat(25), 4);
+    assert_eq!(deployed().play(&"1...".repeat(30)), "fails");
+    assert_eq!(deployed().play(&"x...".repeat(30)), "passes");
+    assert_eq!(Fleet::new(&"x".repeat(40), 4).play(&"1xx".repeat(30)), "fails");
+    assert_eq!(Fleet::new(&"x".repeat(40), 4).play("1_"), "passes");
+    let mut fleet = deployed();
+    fleet.report("", &".".repeat(40));
+    assert_eq!(fleet.play(&"x...".repeat(30)), "fails");
+}
+
+#[test]
+fn an_excess_needs_more_than_a_deploy_chance_or_an_outage() {
+    for (canary, baseline, expected) in [
+        ("xxxx", "", false),
+        ("xxxxx", "", false),
+        ("x.x.x.x.x.x.x.x.", "", true),
+        ("x.x.x.x.x.x.x.x.", "x.x.", false),
+        ("00000000", "", true),
+    ] {
+        let mut fleet = Fleet::with_matches(4);
+        fleet.report(canary, baseline);
+        assert_eq!(fleet.verdict.excess.is_some(), expected, "{canary} {baseline}");
+        let rolled_back =
+            Subject { version: OLD, baseline: None, step: None, failed: &BTreeSet::new() };
+        fleet.watch.observe(&rolled_back, Time::from_millis(fleet.seconds * 1_000));
+        fleet.report("", "");
+        assert_eq!(fleet.verdict.excess, None, "the next attempt inherits {canary}");
+    }
+}
+
+#[test]
+fn a_few_orderly_runs_are_a_baseline_for_the_finding_but_not_for_the_gate() {
+    for (baseline, endings, expected) in
+        [("........", "x.", true), (".......0", "x.", false), ("........", "x.........", false)]
+    {
+        let mut fleet = Fleet::new(baseline, 4);
+        assert_eq!(fleet.play(&endings.repeat(30)), "passes");
+        assert_eq!(fleet.verdict.alarm.is_some(), expected, "{baseline} {endings}");
+    }
+}
+
+#[test]
+fn the_finding_outlasts_clean_runs_and_a_restart_while_others_crash() {
+    let mut fleet = Fleet { step: None, ..Fleet::new("", 1) };
+    fleet.play("11111");
+    for round in 0..40 {
+        if round == 20 {
+            let alarm = fleet.watch.alarm.take();
+            fleet.watch = Watch::default();
+            fleet.watch.alarm = alarm;
+        }
+        for ending in [".1", "1", "..1", "1", ".........1"][round % 5].chars() {
+            fleet.seconds += 10;
+            fleet.play(&ending.to_string());
+            assert!(fleet.verdict.alarm.is_some(), "{round}");
+        }
+    }
+    fleet.play(&".".repeat(200));
+    assert_eq!(fleet.verdict.alarm, None);
+    assert_eq!(alarm_after(&[(0, 24, 0), (1, 32, 40), (2, 5, 40)]), Some(0), "a later version");
+}
+
+#[test]
+fn the_summary_says_if_no_match_was_played() {
+    for (program, baseline, endings, expected) in [
+        ("game", "..........", "_", true),
+        ("game", "..........", ".", false),
+        ("game", "....", "_", false),
+        ("match:arena", "", "_", true),
+    ] {
+        let mut fleet = Fleet::of_program(program, baseline, 4);
+        assert_eq!(fleet.play(endings), "passes");
+        let has_remark = fleet.verdict.summary.as_deref() == Some("no match was played");
+        assert_eq!(has_remark, expected, "{program} {baseline} {endings}");
     }
 }

@@ -95,7 +95,7 @@ async fn stalled_game_blocks_step_until_marked_idle() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stalled_step_is_rolled_back_and_only_a_dead_server_quarantines() -> Result<()> {
+async fn a_stalled_step_is_rolled_back_and_only_repeated_losses_quarantine() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
@@ -108,13 +108,16 @@ async fn a_stalled_step_is_rolled_back_and_only_a_dead_server_quarantines() -> R
     cli.exits(exit::CONFLICT, "rollback --reason test").await?;
     cluster.await_live(PROD, "1.0.0").await?;
 
-    let game = start_game(&cluster).await?;
-    cli.ok(&format!("{unattended} --manual")).await?;
-    game.0.abort();
-    await_progress(&cluster, &["node-1", "is down"]).await?;
-    cli.ok("rollout resume --reason test").await?;
-    let error = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
-    assert_contains(&error, &["node-1", "is down"])?;
+    for result in [r#""result":"inconclusive""#, r#""result":"harmful""#] {
+        let game = start_game(&cluster).await?;
+        cli.ok(&format!("{unattended} --manual")).await?;
+        game.0.abort();
+        await_progress(&cluster, &["node-1", "is down"]).await?;
+        cli.ok("rollout resume --reason test").await?;
+        let error = cli.exits(exit::ROLLED_BACK, "rollout status --watch -o json").await?;
+        assert_contains(&error, &["node-1", "is down", result])?;
+        cluster.await_live(PROD, "1.0.0").await?;
+    }
     assert_contains(&cli.stderr(exit::USAGE, &unattended).await?, &["--override"])
 }
 

@@ -90,15 +90,17 @@ impl GameRollout {
                 .observer
                 .coverage
                 .count(format!("{loss:?}, attempt {attempt}: {treatment}"));
-            if is_quarantined || attempt == 2 || loss != Regression::HostDies {
+            if is_quarantined || attempt == 2 {
                 return;
             }
             for slot in self.cluster.slots() {
                 if self.cluster.machines[slot].is_none() {
                     self.start_host(slot);
+                } else {
+                    self.cluster.start(slot);
                 }
             }
-            self.cluster.run_to(self.cluster.world.now.plus(SETTLING * 2));
+            self.cluster.run_to(self.cluster.world.now.plus(FREEZE + SETTLING * 2));
             self.roll_out();
         }
     }

@@ -5,6 +5,7 @@ use std::fmt;
 use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, SignedDirective};
 use cairn_merkle::Digest;
+use cairn_types::channels::{NO_MATCH_PLAYED, lacks_matches};
 use cairn_types::health::Severity;
 use serde::{Deserialize, Serialize};
 
@@ -123,6 +124,10 @@ impl Message {
         let reason = match event {
             // A staged rollback was announced when it started.
             Event::Release if plan.writer == ROLLBACK && has_left_line => return None,
+            Event::Release if lacks_matches(&directive.writer, &directive.reason) => &format!(
+                "{} ({NO_MATCH_PLAYED})",
+                truncate(&plan.reason, REASON_BYTES_MAX - 2 * NO_MATCH_PLAYED.len())
+            ),
             Event::Release => &plan.reason,
             _ => &directive.reason,
         };
@@ -274,5 +279,28 @@ mod tests {
         let [one, other] = ["a", "b"].map(|reason| Message::of_stall(&record, reason).unwrap().id);
         assert_eq!(one, other);
         assert!(Message::of_channel(&record).iter().all(|message| message.id != one));
+    }
+
+    #[test]
+    fn a_release_says_if_no_match_was_played() {
+        for (remark, expected) in
+            [("", "job 41"), ("; no match was played", "job 41 (no match was played)")]
+        {
+            let mut history = History::released(1);
+            history.stage(2, ROLLOUT);
+            history.leader_step(Advance);
+            let signed = history.record.as_ref().unwrap().newest().unwrap();
+            let reason = format!("2 of 2 nodes are active{remark}");
+            history.push(
+                &Directive::decode(&signed.body)
+                    .unwrap()
+                    .successor(signed, Advance, reason, 0)
+                    .unwrap(),
+            );
+            assert_eq!(
+                Message::of_channel(&history.record.unwrap()).pop().unwrap().reason,
+                expected
+            );
+        }
     }
 }

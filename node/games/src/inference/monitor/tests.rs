@@ -13,6 +13,7 @@ struct Node {
     hung: BTreeSet<u64>,
     version: Option<Digest>,
     seconds: u64,
+    salt: u64,
     last: Observation,
 }
 
@@ -43,6 +44,12 @@ impl Node {
         self.run(1);
     }
 
+    fn exit_with_0(&mut self, id: u64) {
+        self.end(id, ServerState::Closed);
+        self.servers[id as usize].has_exit_status = true;
+        self.run(1);
+    }
+
     fn serve(&mut self, version: Digest) {
         self.version = Some(version);
         self.run(1);
@@ -59,6 +66,7 @@ impl Node {
             liveness.servers.sort_by_key(Server::is_running);
             let step = (self.version != Some(OLD)).then_some(CanaryStep { index: 0, bake: BAKE });
             let now = Time::from_millis(self.seconds * 1_000);
+            self.monitor.follow(self.version.unwrap_or(OLD), step.map(|_| self.salt), now);
             self.last = self.monitor.observe(&liveness, self.version, step, |one| one == NEW, now);
             #[cfg(debug_assertions)]
             self.monitor.check_invariants();
@@ -412,7 +420,8 @@ fn a_slow_loop_goes_on_when_a_new_version_crashes_later() {
     node.run_and_end("game", 600);
     (0..20).for_each(|_| node.run_and_end("game", 12));
     let now = Time::from_millis(node.seconds * 1_000);
-    node.monitor.slots[0].change_version(false, now);
+    let replaced = Replaced { version: OLD, is_quarantined: false, was_canary: false };
+    node.monitor.slots[0].change_version(replaced, false, now);
     for _ in 0..9 {
         node.run_and_end("game", 25);
         assert_eq!(node.troubles(), [Trouble::CrashLoop]);
@@ -532,4 +541,59 @@ fn the_servers_of_an_earlier_agent_count_towards_the_limit_of_slots() {
     node.servers.iter_mut().for_each(|server| server.age = SHORT_MAX);
     node.run(1);
     assert_eq!(node.last.servers.count as usize, ENTRIES_MAX);
+}
+
+#[test]
+fn replacements_that_keep_exiting_with_0_at_their_start_are_a_crash_loop() {
+    for (names, seconds, count, expected) in [
+        (&["game"][..], 1, 4, true),
+        (&["game", "lobby"], 1, 4, true),
+        (&["game", "lobby"], 5, 4, true),
+        (&["game"], 1, 1, false),
+        (&["game"], 20, 9, false),
+        (&["game", "game"], 1, 9, false),
+        (&["game", "game"], 5, 9, false),
+        (&["match:arena"], 1, 9, false),
+    ] {
+        let mut node = Node::with(names);
+        node.serve(NEW);
+        node.exit_with_0(0);
+        for _ in 0..count {
+            let id = node.start(names[0]);
+            node.run(seconds);
+            node.exit_with_0(id);
+        }
+        node.run(40);
+        let troubles = Vec::from_iter(expected.then_some(Trouble::CrashLoop));
+        assert_eq!(node.troubles(), troubles, "{names:?} {seconds} {count}");
+        assert_eq!(node.streak() >= 2, expected);
+    }
+}
+
+#[test]
+fn a_server_that_a_rollback_has_left_gone_is_reported_for_the_leader_to_judge() {
+    let mut node = Node::with(&["game", "game"]);
+    node.serve(NEW);
+    node.end(0, ServerState::Ended);
+    node.run(5);
+    for (version, lost_earlier) in [(NEW, 1), (FIXED, 0), (NEW, 1)] {
+        node.serve(OLD);
+        node.serve(version);
+        let expected =
+            Presence { is_up: true, is_missed: true, lost_earlier, ..Presence::default() };
+        assert_eq!((node.holds(), node.last.servers.programs["game"]), (vec![], expected));
+    }
+    (0..3).for_each(|_| node.run_and_end("game", 0));
+    assert_eq!(node.streak(), 2, "its replacements count, although none was seen running");
+}
+
+#[test]
+fn a_rerun_that_overtakes_the_rollback_has_no_new_loss() {
+    let mut node = Node::with(&["game", "game"]);
+    node.serve(FIXED);
+    node.end(0, ServerState::Ended);
+    node.run(5);
+    node.salt += 1;
+    node.run(1);
+    assert_eq!((node.holds(), node.last.servers.programs["game"].lost_earlier), (vec![], 1));
 }

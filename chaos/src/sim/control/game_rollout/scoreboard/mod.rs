@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use cairn_control::command::plan;
 use cairn_gossip::Step;
+use cairn_types::channels::lacks_matches;
 
 pub use self::case::Case;
 use self::case::{Harm, Incident, Place};
@@ -186,7 +187,7 @@ impl Pipeline {
         let is_quarantined = end.quarantined.iter().any(|entry| entry.version == self.fleet.target);
         self.reasons.push(end.reason.clone());
         Some(match end.target == self.fleet.target {
-            true if end.reason.contains("no match was played") => Outcome::Untested,
+            true if lacks_matches(&end.writer, &end.reason) => Outcome::Untested,
             true => Outcome::Passed,
             false if is_quarantined => Outcome::Quarantined { step },
             false => Outcome::Inconclusive { step },
