@@ -6,7 +6,9 @@ use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
 use cairn_control::command::Goal;
-use cairn_types::channels::{Channel, History, Node, Progress, Step as Generation};
+use cairn_types::channels::{
+    Channel, History, NO_MATCH_PLAYED, Node, Progress, Step as Generation, lacks_matches,
+};
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -98,6 +100,9 @@ struct Completed {
     /// Nodes of the channel that are down. They catch up when they rejoin.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     down: Vec<String>,
+    /// The channel has matches, and none has tried the version.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    no_match_played: bool,
 }
 
 /// Follows the rollout of `goal` until all nodes serve its version, and prints each change of its state.
@@ -110,17 +115,27 @@ pub(super) async fn follow(
     let (mut last, mut plan) = (String::new(), None);
     let mut healthy_since: Option<Instant> = None;
     loop {
-        let progress = fetch(client, &goal.channel).await?;
-        let current = channel::read(client, &goal.channel).await?;
+        let progress = reconnecting(timeout, || fetch(client, &goal.channel)).await?;
+        let current = reconnecting(timeout, || channel::read(client, &goal.channel)).await?;
         if let Some(completed) = goal.completed(&current)? {
-            let down = Wait::start(client.clone(), timeout, format)
-                .completed(&completed, plan.as_ref())
-                .await?;
+            let wait = || {
+                Wait::start(client.clone(), timeout, format).completed(&completed, plan.as_ref())
+            };
+            let down = reconnecting(timeout, wait).await?;
+            let end = current.chain.iter().take_while(|step| step.step.is_none()).last();
+            let no_match_played = end.is_some_and(|end| lacks_matches(&end.writer, &end.reason));
             match format {
-                Format::Json => output::json(&Completed { channel: current, down })?,
+                Format::Json => {
+                    output::json(&Completed { channel: current, down, no_match_played })?
+                }
                 Format::Table => {
                     let (Goal { version, channel, .. }, down) = (goal, down_suffix(&down));
-                    output::line(&format!("{version} is live on all of {channel}{down}"))
+                    let remark = if no_match_played {
+                        format!("; {NO_MATCH_PLAYED}")
+                    } else {
+                        String::new()
+                    };
+                    output::line(&format!("{version} is live on all of {channel}{remark}{down}"))
                 }
             }
             return Ok(Exit::Ok);
@@ -157,6 +172,29 @@ pub(super) async fn follow(
                     "it continues if the cause goes away; `cairn rollout promote` advances it, `abort` rolls it back",
                 ));
             }
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
+    }
+}
+
+/// Repeats a request for up to `timeout` while the agent is unreachable. A rollout outlasts a controller's restart.
+async fn reconnecting<T, F: Future<Output = Result<T, Failure>>>(
+    timeout: Duration,
+    request: impl Fn() -> F,
+) -> Result<T, Failure> {
+    let mut lost_at = None;
+    loop {
+        let failure = match request().await {
+            Err(failure) if failure.exit == Exit::Unreachable => failure,
+            result => return result,
+        };
+        let since = lost_at.get_or_insert_with(|| {
+            let limit = duration::format_exact(timeout);
+            output::note(&format!("warning: {failure}; reconnecting for up to {limit}"));
+            Instant::now()
+        });
+        if since.elapsed() >= timeout {
+            return Err(failure);
         }
         tokio::time::sleep(POLL_PERIOD).await;
     }

@@ -45,7 +45,7 @@ pub struct StepArgs {
     /// Report a step as stalled after this time, excluding bake time [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = deadline_ms)]
     progress_deadline: Option<u32>,
-    /// Response to a stalled step. A rollback quarantines the version only for a dead or hung server
+    /// Response to a stalled step. A rollback quarantines the version only for crashes or hangs
     /// [default: hold]
     #[arg(long, value_name = "hold|rollback")]
     on_stall: Option<OnStall>,
