@@ -3,9 +3,15 @@
 set -eu
 cd "${1:?usage: serve.sh WORLD}"
 
-# The server inherits the lock, which tells the reload command that the process id is current.
+# The lock tells the reload command that the process id is current.
 exec 9>>server.pid
 flock 9
 echo $$ >server.pid
-exec "${CAIRN_MINETEST:-/usr/lib/minetest/minetestserver}" \
-    --config minetest.conf --world "$PWD" --gameid minetest --logfile ''
+rm -f stopping
+setpriv --pdeathsig KILL "${CAIRN_MINETEST:-/usr/lib/minetest/minetestserver}" \
+    --config minetest.conf --world "$PWD" --gameid minetest --logfile '' &
+server=$!
+
+# The mod cannot tell SIGTERM from a Lua error, so this file asks it for an orderly exit.
+trap 'touch stopping; kill "$server"; wait "$server"; exit $?' TERM INT
+wait "$server"

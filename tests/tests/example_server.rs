@@ -45,7 +45,9 @@ fn serve(node: &Value, agent: Option<String>) -> Result<SocketAddr> {
         bundle: None,
     };
     let (listening, address) = std::sync::mpsc::channel();
-    std::thread::spawn(move || hunt_server::run(&settings, |at| _ = listening.send(at)));
+    std::thread::spawn(move || {
+        hunt_server::run(&settings, |at| _ = listening.send(at), std::future::pending())
+    });
     Ok(address.recv()?)
 }
 

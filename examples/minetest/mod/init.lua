@@ -11,12 +11,10 @@ load_part("bosses.lua", cairn)
 
 minetest.register_globalstep(cairn.tick)
 
--- Shutdown callbacks also run after a Lua error, which health gates must see as a crash. Only the
--- restart that instances.toml announces with this file is an orderly exit.
-local restarting = minetest.get_worldpath() .. "/restarting"
-os.remove(restarting)
+-- Shutdown callbacks also run after a Lua error, which health gates must see as a crash. Only a
+-- stop that serve.sh announces with this file is an orderly exit.
 minetest.register_on_shutdown(function()
-    if os.remove(restarting) then
+    if os.remove(minetest.get_worldpath() .. "/stopping") then
         cairn.close()
     end
 end)

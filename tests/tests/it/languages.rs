@@ -440,6 +440,7 @@ fn python_doc_examples_work() -> Result<()> {
     let environment = [("PIP_TARGET", site.clone()), ("PYTHONPATH", site)];
     project.run_docs("Python", &environment, &[])?;
     project.run_docs("A server without frames", &environment, &[])?;
+    project.run_docs("Stop on SIGTERM", &environment, &[])?;
     project.run_docs_in(events::MANUAL, "Python", &environment, &[])
 }
 

@@ -43,11 +43,15 @@ pub struct Settings {
     pub bundle: Option<PathBuf>,
 }
 
-/// Runs the server, and calls `ready` with the listening address.
+/// Runs the server until `stop` completes, and calls `ready` with the listening address.
 ///
 /// # Errors
 /// If startup fails. Later errors do not stop the server.
-pub fn run(settings: &Settings, ready: impl FnOnce(SocketAddr)) -> Result<()> {
+pub fn run(
+    settings: &Settings,
+    ready: impl FnOnce(SocketAddr),
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> Result<()> {
     let scope = Scope::new(settings.zone.as_deref().or(Some(HOST)), Some(HOST))?;
     let rules = match &settings.bundle {
         None => Reader::open_at(&settings.games, &settings.channel, scope)?,
@@ -62,6 +66,7 @@ pub fn run(settings: &Settings, ready: impl FnOnce(SocketAddr)) -> Result<()> {
         .enable_all()
         .build()
         .context("cannot start the I/O runtime")?;
+    let stop = runtime.spawn(stop);
     let (inputs, inbox) = tokio::sync::mpsc::channel(protocol::INPUTS_MAX);
     let listener = runtime.block_on(tokio::net::TcpListener::bind(settings.listen));
     let listener = listener.with_context(|| format!("cannot listen on {}", settings.listen))?;
@@ -74,5 +79,6 @@ pub fn run(settings: &Settings, ready: impl FnOnce(SocketAddr)) -> Result<()> {
         runtime.spawn(fleet::consume(agent, settings.name.clone(), inputs));
         events
     });
-    world::World::new(rules, &settings.name, events).run(inbox)
+    world::World::new(rules, &settings.name, events).run(inbox, || stop.is_finished());
+    Ok(())
 }

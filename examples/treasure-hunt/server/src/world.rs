@@ -70,10 +70,10 @@ impl World {
         }
     }
 
-    /// Runs the game loop forever. Rule errors never stop it.
-    pub fn run(&mut self, mut inbox: Receiver<Input>) -> ! {
+    /// Runs the game loop until `is_stopping`. Rule errors never stop it.
+    pub fn run(mut self, mut inbox: Receiver<Input>, is_stopping: impl Fn() -> bool) {
         let mut reported = Instant::now();
-        loop {
+        while !is_stopping() {
             let start = Instant::now();
             if self.rules.update() {
                 self.version = self.rules.pin();
@@ -93,6 +93,8 @@ impl World {
             }
             std::thread::sleep(FRAME.saturating_sub(start.elapsed()));
         }
+        // Without this orderly exit, a deploy or a scale-in would look like a crash, and hold rollouts.
+        self.rules.close();
     }
 
     fn handle(&mut self, input: Input, now_ms: i64) {
