@@ -107,6 +107,7 @@ fn step(
     charge_child();
     let seconds = started.elapsed().as_secs_f64();
     if !status.success() {
+        eprintln!("== {title}: FAILED");
         return Err(format!("{title} failed after {seconds:.1} s ({status}): {line}"));
     }
     eprintln!("== {title}: done in {seconds:.1} s");
