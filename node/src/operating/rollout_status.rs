@@ -115,8 +115,10 @@ pub(super) async fn follow(
     let (mut last, mut plan) = (String::new(), None);
     let mut healthy_since: Option<Instant> = None;
     loop {
-        let progress = reconnecting(timeout, || fetch(client, &goal.channel)).await?;
-        let current = reconnecting(timeout, || channel::read(client, &goal.channel)).await?;
+        let read = || async {
+            Ok((fetch(client, &goal.channel).await?, channel::read(client, &goal.channel).await?))
+        };
+        let (progress, current) = reconnecting(timeout, read).await?;
         if let Some(completed) = goal.completed(&current)? {
             let wait = || {
                 Wait::start(client.clone(), timeout, format).completed(&completed, plan.as_ref())
@@ -186,6 +188,10 @@ async fn reconnecting<T, F: Future<Output = Result<T, Failure>>>(
     loop {
         let failure = match request().await {
             Err(failure) if failure.exit == Exit::Unreachable => failure,
+            // A controller that has lost its disk knows no channel until it hears from its fleet.
+            Err(failure) if failure.exit == Exit::Usage && lost_at.is_some() => {
+                Failure { exit: Exit::Unreachable, ..failure }
+            }
             result => return result,
         };
         let since = lost_at.get_or_insert_with(|| {
