@@ -42,12 +42,13 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     game.0.idle();
     assert_contains(&morning.wait().await?.try_exits(exit::OK)?.stdout, &["2.0.0 is live"])?;
     job.ok("next 2.0.0 test").await?;
+    job.exits(exit::CONFLICT, "next 2.0.0-rc.1 test").await?;
 
     let mut harmful = job.spawn("next 3.0.0 test")?;
     game.await_version("3.0.0").await?;
     game.0.signal(false, "chests are empty");
     let output = harmful.wait().await?.try_exits(exit::ROLLED_BACK)?.stdout;
-    ensure!(output.contains("chests are empty") && !output.contains("once more"), "{output}");
+    ensure!(output.contains("result: harmful") && !output.contains("once more"), "{output}");
     job.exits(exit::USAGE, "next 3.0.0 test").await.map(drop)
 }
 
