@@ -31,6 +31,9 @@ pub struct ProgramRuns {
     pub program: String,
     /// The runs that closed their SDK or exited with 0.
     pub clean: u64,
+    /// The part of `clean` that exited with 0 without an orderly exit, except for jobs.
+    #[serde(default)]
+    pub unclosed: u64,
     pub crashed: u64,
     /// Whether most runs end without reporting how, so that only their timing tells a crash.
     pub depends_on_timing: bool,

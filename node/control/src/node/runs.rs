@@ -245,6 +245,7 @@ impl Control {
                     version: version.clone(),
                     program,
                     clean: record.counts.clean,
+                    unclosed: record.counts.exits.unclosed,
                     crashed: record.counts.crashed,
                     depends_on_timing: record.counts.depends_on_timing(),
                 }));

@@ -10,7 +10,7 @@ use tokio::process::Command;
 
 use super::health::await_games;
 use super::{await_progress, cluster_with_baseline, publish};
-use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit, items};
+use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit, find, items};
 
 async fn cluster_with_game() -> Result<Cluster> {
     let cluster = cluster_with_baseline(&[&[]]).await?;
@@ -80,6 +80,10 @@ async fn the_exit_status_decides_and_the_counts_outlast_restarts() -> Result<()>
     cluster.start_all().await?;
     for (how, status, expected) in cases {
         await_counts(&cluster, 0, &format!("{how}-{status}"), expected).await?;
+    }
+    let all = &cluster.status(0).await?["runs"];
+    for (program, unclosed) in [("exit-0", 1), ("close-1", 0)] {
+        ensure!(find(all, "program", program)?["unclosed"] == unclosed, "{all}");
     }
     assert_contains(&cluster.cli(0)?.run("doctor").await?.stdout, &["most runs of stopped end"])?;
     let labels = r#"version="1.0.0",program="stopped",result="crashed""#;
