@@ -158,6 +158,19 @@ async fn an_edited_canary_holds_its_step_unless_the_baseline_was_edited_too() ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_added_file_that_the_server_saves_again_holds_no_step() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    let settings = "reload = 'test ! -e plugin || echo saved > plugin'";
+    cluster.add_instances(&[("lobby", settings)]).await?;
+    cluster.publish_config("1.0.0", &[("motd", "one")]).await?;
+    cluster.publish_config("2.0.0", &[("motd", "one"), ("plugin", "")]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    let notes = cluster.cli(0)?.stderr(0, &format!("rollout 2.0.0 {CANARY} --watch")).await?;
+    assert_contains(&notes, &["warning", "plugin is modified"])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_saves_its_old_settings_on_exit_is_drift_under_files() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;

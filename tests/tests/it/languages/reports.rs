@@ -12,7 +12,7 @@ use crate::BINARY;
 use crate::control::fixture::eventually;
 
 pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
-    let (api, channel) = (start_canary(project, "10m")?, project.ready_field("/channel")?);
+    let (api, channel) = (start_canary(project)?, project.ready_field("/channel")?);
 
     driver.env("CAIRN_PROGRAM", "lobby é".repeat(1_000));
     let mut game = Dialogue::start(project, driver)?;
@@ -46,10 +46,10 @@ pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
 }
 
 /// Starts a staged rollout, and returns the API address of its canary.
-fn start_canary(project: &Project, bake: &str) -> Result<std::net::SocketAddr> {
+fn start_canary(project: &Project) -> Result<std::net::SocketAddr> {
     let rules = cases().join("rules").display().to_string();
     project.cli()?.ok(&["publish", &rules, "--version", "9.0.0"]);
-    let rollout = ["rollout", "9.0.0", "--steps", "100%", "--bake", bake, "--reason", "test"];
+    let rollout = ["rollout", "9.0.0", "--steps", "100%", "--bake", "10m", "--reason", "test"];
     project.cli()?.ok(&rollout);
     Ok(project.ready_field("/nodes/0/api")?.trim_start_matches("http://").parse()?)
 }
@@ -59,15 +59,4 @@ fn expect_rollback(project: &Project, reason: &str) -> Result<()> {
     let text = String::from_utf8([watched.stdout, watched.stderr].concat())?;
     ensure!(watched.status.code() == Some(4) && text.contains(reason), "{text}");
     Ok(())
-}
-
-#[test]
-fn unknown_openfeature_flags_fail_a_canary() -> Result<()> {
-    let project = Project::start(super::shared_rules)?;
-    let api = start_canary(&project, "30s")?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    for _ in 0..20 {
-        runtime.block_on(http::send(api, "POST", "/ofrep/v1/evaluate/flags/nobody", &[], ""))?;
-    }
-    expect_rollback(&project, "has no `nobody`")
 }

@@ -8,11 +8,12 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::{Output, exit, files, slot};
-use cairn_tests::check::{assert_contains, until};
+use cairn_tests::check::{assert_contains, items, until};
 use cairn_tests::fleet::{Fleet, Node, Role};
 
 use self::server::{EXAMPLE, Server, replace};
 use crate::BINARY;
+use crate::control::fixture::eventually;
 use crate::namespace::Namespace;
 
 const CHANNEL: &str = "minetest/prod";
@@ -149,7 +150,13 @@ async fn setting_restarts_each_server_once(worlds: &mut Worlds) -> Result<()> {
         assert_eq!(settings["server_name"], format!("quarry on node-{agent}"));
         assert_eq!(settings["default_password"], "sesame");
     }
-    Ok(())
+    eventually(async || {
+        let runs = &worlds.fleet.status(0).await?["runs"];
+        let total = |field| items(runs).iter().filter_map(|runs| runs[field].as_u64()).sum::<u64>();
+        ensure!(["clean", "unclosed"].map(total) == [3, 0], "SIGTERM was not orderly: {runs}");
+        Ok(())
+    })
+    .await
 }
 
 async fn crashing_version_stops_at_canary(worlds: &mut Worlds) -> Result<()> {
