@@ -1,4 +1,4 @@
-//! What a node knows of its fleet when it observes a rollout.
+//! The fleet state for one observation of a rollout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -12,6 +12,7 @@ use cairn_merkle::Digest;
 use cairn_sdk::report::Read;
 use cairn_types::duration;
 use cairn_types::error_rate::{ErrorCounts, ErrorRates};
+use cairn_types::text::with_sources;
 use cairn_types::traffic::{Counts, add, total};
 
 use super::missing_flags::{Missing, Removed};
@@ -268,10 +269,14 @@ impl Live {
         metrics.errors().removed = Some(Some(known.clone().unwrap_or_default()));
         if known.is_none() {
             tokio::spawn(async move {
-                let staged = stager.stage_when_idle(&baseline).await.ok();
+                let staged = stager.stage_when_idle(&baseline).await;
+                if let Err(error) = &staged {
+                    let reason = with_sources(error);
+                    tracing::warn!(%baseline, reason, "cannot stage the baseline; all reads of missing flags count as errors");
+                }
                 let removed =
                     staged.map(|staged| Removed::between(staged.loaded.version(), &version));
-                metrics.errors().removed = Some(removed);
+                metrics.errors().removed = Some(removed.ok());
             });
         }
     }
