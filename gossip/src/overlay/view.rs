@@ -25,13 +25,15 @@ const DISTANT_PEERS: usize = 2;
 const MEASURED_MAX: usize = 64;
 /// Number of failed redials after which a random peer is replaced, although it was connected before.
 const REDIALS_MAX: u32 = 8;
+/// Number of working links with which a node can wait for the verdict on a ring neighbor.
+const OTHER_LINKS_MIN: usize = 2;
 
 #[derive(Debug)]
 struct Link {
     addr: Address,
     up: bool,
     was_up: bool,
-    /// Time of the latest connect.
+    /// Time of the latest connect, or else of the addition to the view.
     since: Time,
     failures: u32,
     redialling: bool,
@@ -118,10 +120,19 @@ impl View {
     }
 
     /// Returns the state of the links to the ring neighbors.
+    ///
+    /// A neighbor that has probably died is not a missing link: the other links carry this node until the ring
+    /// closes. Otherwise the loss of a tenth of a fleet would attach a fifth of it to the controllers at once.
     pub(crate) fn ring_links(&self, own: NodeId, membership: &Membership) -> Links {
+        let has_other_links = self.peers.values().filter(|link| link.up).count() >= OTHER_LINKS_MIN;
+        let is_gone = |peer: &Peer, link: &Link| {
+            let seems_dead = !membership.answers_indirectly(peer)
+                && (link.was_up || membership.has_failed_before(peer, link.since));
+            membership.has_left(peer) || seems_dead && has_other_links
+        };
         let state = |member: &Member| match self.peers.get(&member.peer) {
             Some(link) if link.up => Links::Complete,
-            Some(link) if link.failures > 0 && !membership.has_left(&member.peer) => Links::Missing,
+            Some(link) if link.failures > 0 && !is_gone(&member.peer, link) => Links::Missing,
             _ => Links::Unknown,
         };
         ring(own, membership.others()).into_iter().map(state).max().unwrap_or(Links::Complete)

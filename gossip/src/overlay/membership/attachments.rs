@@ -1,6 +1,6 @@
 //! Attachments: the links that replace the ring where members cannot dial each other, as behind NAT.
 //!
-//! The ring keeps the overlay connected and every member watched. A node that has no link to a ring neighbor
+//! The ring keeps the overlay connected and every member watched. A node that has no link to a live ring neighbor
 //! becomes the *dependent* of a few *anchors* that it does reach: controllers, or failing those its seeds and other
 //! peers. Both ends keep the link in their views, probe each other, and pass on every membership change. An anchor
 //! attaches itself in turn, so a chain of seeds leads from any node to the controllers.
@@ -31,7 +31,7 @@ pub(super) const DISTANCE_MAX: u8 = 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Links {
     Complete,
-    /// A dial is pending. The node stays attached, if it is.
+    /// A dial or a verdict is pending. The node stays attached, if it is.
     Unknown,
     Missing,
 }

@@ -291,6 +291,15 @@ impl Membership {
         !self.indirect.is_empty()
     }
 
+    pub(crate) fn answers_indirectly(&self, peer: &Peer) -> bool {
+        self.indirect.contains_key(peer)
+    }
+
+    /// Returns whether a member has been declared down, or has not answered a probe from before `time`.
+    pub(crate) fn has_failed_before(&self, peer: &Peer, time: Time) -> bool {
+        self.probes.get(peer).is_some_and(|probe| probe.started < time || !probe.is_refutable())
+    }
+
     /// Returns whether a member has said that it stops.
     pub(crate) fn has_left(&self, peer: &Peer) -> bool {
         self.probes.get(peer).is_some_and(|probe| probe.stage == Stage::Left)
