@@ -42,6 +42,11 @@ pub trait Host {
     /// Returns the first gate that the version being served on a channel fails.
     fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection>;
 
+    /// Returns whether [`Host::failed_gate`] cannot judge some errors yet.
+    fn is_gate_pending(&self, _channel: &str) -> bool {
+        false
+    }
+
     /// Returns the successful evaluations since the version that is being served on a channel went live.
     fn evaluations(&self, channel: &str) -> u64;
 

@@ -82,7 +82,8 @@ impl Gatekeeper {
         let version = host.serving(channel).map(|one| one.digest);
         let is_canary = added_by.is_some() && version == Some(directive.target.digest);
 
-        let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| is_canary);
+        let may_confirm = is_canary && (part.failure.is_some() || !host.is_gate_pending(channel));
+        let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| may_confirm);
         let is_final = part.confirm(challenges, rollout, games, now) || is_leaving;
         let is_due = is_final
             || part.refreshed_at.is_none_or(|at| now.since(at) >= report_interval(core.replica()));

@@ -46,6 +46,8 @@ struct Errors {
     missing: Missing,
     /// Looked up once a flag is missing during a rollout. The inner value is `None` if the baseline is not stored.
     removed: Option<Option<Removed>>,
+    /// Whether `removed` is final, and does not merely stand in while the baseline is staged.
+    is_examined: bool,
     /// This version's latest evaluations, which may become another version's baseline.
     recent: ErrorRates,
     /// The latest rates of earlier versions, newest first. The newest is not a rollout's baseline if it was a
@@ -106,6 +108,7 @@ impl GateMetrics {
             generation: ErrorRates::default(),
             missing: Missing::default(),
             removed: None,
+            is_examined: false,
             ..errors
         });
         GateMetrics {
@@ -166,6 +169,12 @@ impl GateMetrics {
     /// sees the errors that were reported with them.
     pub fn succeeded(&self) -> u64 {
         self.errors().succeeded
+    }
+
+    /// Returns whether reads have missed a flag, and it is still unknown whether the baseline has it.
+    pub fn has_unexamined_reads(&self) -> bool {
+        let errors = self.errors();
+        !errors.is_examined && errors.missing != Missing::default()
     }
 
     fn errors(&self) -> MutexGuard<'_, Errors> {
@@ -267,6 +276,7 @@ impl Live {
         let known =
             stager.open_image(&baseline).map(|baseline| Removed::between(&baseline, &version));
         metrics.errors().removed = Some(Some(known.clone().unwrap_or_default()));
+        metrics.errors().is_examined = known.is_some();
         if known.is_none() {
             tokio::spawn(async move {
                 let staged = stager.stage_when_idle(&baseline).await;
@@ -276,7 +286,9 @@ impl Live {
                 }
                 let removed =
                     staged.map(|staged| Removed::between(staged.loaded.version(), &version));
-                metrics.errors().removed = Some(removed.ok());
+                let errors = &mut *metrics.errors();
+                errors.removed = Some(removed.ok());
+                errors.is_examined = true;
             });
         }
     }

@@ -85,6 +85,10 @@ impl Host for Components {
         Some(Rejection { code: format!("gate.{}", failed.gate), reason: failed.reason })
     }
 
+    fn is_gate_pending(&self, channel: &str) -> bool {
+        self.live.load(channel).is_some_and(|live| live.gate_metrics().has_unexamined_reads())
+    }
+
     fn evaluations(&self, channel: &str) -> u64 {
         self.live.load(channel).map_or(0, |live| live.gate_metrics().succeeded())
     }
