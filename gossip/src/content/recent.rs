@@ -87,21 +87,46 @@ impl DeltaCache {
     /// Prepares the patches for announcing a locally published bundle, if they are small.
     pub(crate) fn on_published(&mut self, bundle: Digest, blobs: &[BlobRef]) {
         let envelope = self.base(&bundle, true).map(|base| (bundle, base));
+        let previous = self.last.iter().flat_map(|(_, blobs)| blobs);
+        let previous = BTreeSet::from_iter(previous.map(|blob| blob.digest));
         self.on_opened(bundle, blobs);
         // Each part costs two digests, so many would not fit anyway.
         if parts_bytes(self.bases.len(), 0) > DELTA_BYTES_MAX {
             return;
         }
         let pairs = envelope.into_iter().chain(self.bases.clone());
-        let parts =
+        let patched =
             pairs.filter_map(|(digest, base)| Some((digest, base, self.patch(&base, &digest)?)));
-        let parts = parts.collect();
+        let mut parts = Vec::from_iter(patched);
+        // A blob without a similar one is based on its envelope, which every receiver has opened by then.
+        let added = blobs.iter().filter(|blob| !previous.contains(&blob.digest));
+        let changed = envelope.into_iter().chain(added.map(|blob| (blob.digest, bundle)));
+        let rest = envelope.and_then(|_| self.remaining_parts(&parts, changed));
+        parts.extend(rest.unwrap_or_default());
         self.insert_delta(bundle, parts);
+    }
+
+    /// Returns the `changed` content that has no good patch, if all of it fits. Some of it would save no round trip.
+    fn remaining_parts(
+        &self,
+        patched: &[Part],
+        changed: impl Iterator<Item = (Digest, Digest)>,
+    ) -> Option<Vec<Part>> {
+        let mut bytes = delta_bytes(patched);
+        let rest = changed.filter(|(digest, _)| patched.iter().all(|(done, ..)| done != digest));
+        rest.map(|(digest, base)| {
+            let content =
+                self.contents.get(&digest).filter(|content| content.len() < DELTA_BYTES_MAX)?;
+            let patch = patch::between(&[], content);
+            bytes += parts_bytes(1, patch.len());
+            (bytes <= DELTA_BYTES_MAX).then(|| (digest, base, patch.into()))
+        })
+        .collect()
     }
 
     /// Keeps the patches of a bundle that is about to be announced.
     pub(crate) fn insert_delta(&mut self, bundle: Digest, parts: Vec<Part>) {
-        let bytes = parts_bytes(parts.len(), parts.iter().map(|(.., patch)| patch.len()).sum());
+        let bytes = delta_bytes(&parts);
         if !parts.is_empty() && bytes <= DELTA_BYTES_MAX && self.delta(&bundle).is_none() {
             self.deltas.truncate(DELTAS_MAX - 1);
             self.deltas.push_front((bundle, parts));
@@ -169,6 +194,10 @@ impl DeltaCache {
         assert_eq!(self.order.len(), self.contents.len(), "entries in the eviction order");
         assert!(bytes <= BYTES_MAX && self.deltas.len() <= DELTAS_MAX);
     }
+}
+
+fn delta_bytes(parts: &[Part]) -> usize {
+    parts_bytes(parts.len(), parts.iter().map(|(.., patch)| patch.len()).sum())
 }
 
 fn parts_bytes(count: usize, patch_bytes: usize) -> usize {
