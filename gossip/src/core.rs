@@ -1,6 +1,7 @@
 //! Dispatches each input of `handle` to the responsible part of the replica.
 
 mod broadcast;
+mod connections;
 mod events;
 mod grounds;
 mod ingress;
@@ -19,14 +20,12 @@ use cairn_merkle::Digest;
 use self::broadcast::Route;
 use self::events::drop_before;
 pub(crate) use self::state::{Core, EpochAge};
-use crate::causality::era;
 use crate::content::diff;
 use crate::interface::effects::{Done, Due, Effects};
 use crate::interface::input::{Input, Token};
 use crate::interface::output::{Class, DuplicateIdentity};
 use crate::records::event::{BATCH_FORMAT, SignedBatch};
 use crate::timing::POD_RETENTION;
-use crate::types::address::Address;
 use crate::types::fault::Fault;
 use crate::types::id::{Dot, Peer};
 use crate::types::member::Member;
@@ -43,6 +42,7 @@ impl Core {
             Input::Start => self.start(fx),
             Input::Timer(token) => self.on_timer(token, fx),
             Input::Connected { peer, addr } => self.connected(peer, addr, fx),
+            Input::Reconnected { peer } => self.reconnected(peer, fx),
             Input::SeedResolved { seed, peer } => {
                 self.overlay.membership.seed_resolved(&seed, peer, fx)
             }
@@ -53,7 +53,10 @@ impl Core {
             Input::Hosts(hosts) => {
                 self.overlay.controllers = hosts;
                 self.update_attachments(fx);
+                self.check_former_members(fx.now);
             }
+            Input::FormerMembers(awaited) => self.set_former_members(awaited, fx),
+            Input::Aggregator(node) => self.statuses.prefer(node, self.overlay.membership.others()),
             Input::Persisted { ticket } => match fx.pending.take_ticket(ticket) {
                 Some(Done::Journal) => self.on_log_persisted(fx),
                 Some(Done::Channel(name)) => self.on_channel_persisted(&name, fx),
@@ -131,56 +134,6 @@ impl Core {
         peers.into_iter().for_each(|peer| fx.send(peer, Body::Leave, Class::Bulk));
     }
 
-    fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Effects<'_>) {
-        if peer.node == self.own.node && peer.boot < self.own.boot {
-            // The peer is alive, so it is not a previous boot of this node: its state directory was copied.
-            return self.on_key_conflict(DuplicateIdentity::Running { addr }, fx);
-        }
-        self.on_contact(peer, false, fx.now);
-        self.reset_link(peer);
-        self.overlay.echoes.insert(peer, fx.now);
-        fx.send(peer, Body::Echo { is_reply: false }, Class::Directive);
-        self.overlay.membership.connected(peer, addr, fx);
-        self.retention.replicated.record_contact(fx.now);
-        self.retention.gaps.connected(fx.now);
-        // Send the epoch first: the peer may be about to publish.
-        if let Some(epoch) = self.records.notices.epoch() {
-            fx.send(peer, Body::Notice(epoch.clone()), Class::Directive);
-        }
-        if era::of(self.events.log.lamport) > 0 {
-            fx.send(peer, Body::Lamport(self.events.log.lamport), Class::Directive);
-        }
-        self.events.receiver.connection_changed(peer);
-        self.sync.anti_entropy.connected(peer, fx.now);
-        self.sync.anti_entropy.send_limits(peer, fx);
-        self.send_initial_notices(peer, fx);
-        if self.overlay.view.connected(peer, fx.now) {
-            self.send_heartbeat(peer, fx);
-            self.statuses.on_connected(peer, fx);
-        } else if !self.events.freshness.has_join_point() {
-            self.send_heartbeat(peer, fx);
-        }
-        self.records.transfer.paths.connected(peer);
-        self.update_attachments(fx);
-    }
-
-    fn disconnected(&mut self, peer: Peer, fx: &mut Effects<'_>) {
-        let was_open = self.overlay.membership.is_open(&peer);
-        self.overlay.membership.disconnected(&peer, fx.now);
-        self.overlay.view.disconnected(peer, &self.overlay.membership, fx);
-        self.overlay.trees.disconnected(&peer);
-        self.statuses.trees.disconnected(&peer);
-        self.overlay.echoes.remove(&peer);
-        self.events.receiver.connection_changed(peer);
-        self.sync.anti_entropy.disconnected(peer, fx.now);
-        self.retention.gaps.disconnected(&peer);
-        self.retention.download.disconnected(peer);
-        self.sync.sessions.disconnected(&peer);
-        self.events.forwarder.disconnected(peer, was_open, fx.now);
-        self.records.transfer.disconnected(peer, &mut self.records.bundles, fx);
-        self.update_attachments(fx);
-    }
-
     /// Schedules the removal of members that have gone down. A pod never returns, and every membership update
     /// scans the list.
     fn schedule_forgetting(&mut self, fx: &mut Effects<'_>) {
@@ -196,12 +149,6 @@ impl Core {
     fn record_rtt(&mut self, peer: Peer, round_trip: Duration) {
         self.overlay.view.record_rtt(peer, round_trip);
         self.records.transfer.paths.record_rtt(peer, round_trip);
-    }
-
-    /// Resets a link's graft and prune state.
-    fn reset_link(&mut self, peer: Peer) {
-        self.overlay.trees.connected(peer);
-        self.statuses.trees.connected(peer);
     }
 
     fn start(&mut self, fx: &mut Effects<'_>) {
@@ -247,6 +194,7 @@ impl Core {
                         self.statuses.send_checksum(peer, fx);
                     }
                 }
+                self.overlay.membership.redial_silent(fx);
                 let view = &self.overlay.view;
                 self.sync.anti_entropy.expire_idle(fx.now, |peer_id| view.contains(peer_id));
                 self.sync.sessions.repairs.expire(fx);
@@ -276,6 +224,7 @@ impl Core {
             }
             Due::Ages => self.checkpoint_ages(fx),
             Due::EpochWait => self.check_joined(fx),
+            Due::FormerMembers => self.ask_former_members(fx),
             Due::Forward => {
                 self.events.forwarder.tick(&self.overlay.membership, fx);
                 self.update_attachments(fx);
@@ -290,6 +239,7 @@ impl Core {
             Due::Fetch(digest, nonce) => {
                 self.records.transfer.on_timer(digest, nonce, &mut self.records.bundles, fx)
             }
+            Due::Drain => self.records.transfer.pump(&mut self.records.bundles, fx),
             Due::Flood(channel) => self.flood_if_missed(&channel, fx),
             Due::Retry => self.records.transfer.retry(&mut self.records.bundles, fx),
             Due::StatusDetails => self.statuses.send_details(self.overlay.membership.others(), fx),
@@ -322,13 +272,18 @@ impl Core {
         }
         match body {
             // The shell handles these frames; a late one is harmless.
-            Body::Hello(_) | Body::Clock { .. } | Body::Query { .. } | Body::Reply { .. } => {}
+            Body::Hello(_)
+            | Body::Clock { .. }
+            | Body::ClockCheck { .. }
+            | Body::Query { .. }
+            | Body::Reply { .. } => {}
             Body::Swim(packet) => {
                 if self.overlay.membership.on_packet(peer, &packet, fx) {
                     self.members_changed(fx);
                 }
             }
             Body::Leave => self.overlay.membership.on_leave(peer, fx),
+            Body::AwaitsMembers => self.events.freshness.defer_to(peer.node, fx.now),
             Body::Attach(request) => {
                 self.overlay.membership.on_attach(peer, request, fx.now);
                 self.update_attachments(fx);

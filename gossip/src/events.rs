@@ -1,6 +1,7 @@
 //! Event replication: publishing, causal delivery, the log, repair and retention.
 
 pub(crate) mod anti_entropy;
+pub(crate) mod former_members;
 pub(crate) mod forward;
 pub(crate) mod freshness;
 pub(crate) mod frontier;

@@ -398,6 +398,11 @@ impl Replica {
         self.core.events.freshness.has_join_point()
     }
 
+    /// Returns whether some of the [`Input::FormerMembers`] have not been compared, and no other controller is current.
+    pub fn awaits_former_members(&self) -> bool {
+        self.core.events.freshness.former.is_some()
+    }
+
     /// Returns whether this node has the events and records that the fleet had when it started. Until then,
     /// data that is absent locally may still exist.
     pub fn is_synchronized(&self) -> bool {

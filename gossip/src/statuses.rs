@@ -59,6 +59,8 @@ pub(crate) struct Statuses {
     own_peer: Peer,
     /// The member that collects all updates and broadcasts them.
     aggregator: NodeId,
+    /// See [`crate::Input::Aggregator`].
+    preferred: Option<NodeId>,
     /// Number of batches that this node has broadcast.
     batch_count: u64,
     /// The boot and sequence number of the last batch from each other aggregator.
@@ -95,6 +97,7 @@ impl Statuses {
             trees: Trees::new(Kind::Statuses, own_peer.node),
             own_peer,
             aggregator: own_peer.node,
+            preferred: None,
             batch_count: 0,
             last_batches: BTreeMap::new(),
             requested: BTreeMap::new(),
@@ -233,6 +236,15 @@ impl Statuses {
         }
     }
 
+    /// Makes `node` the aggregator while it is a member, and otherwise the member with the lowest id.
+    pub(crate) fn prefer(&mut self, node: Option<NodeId>, alive: &BTreeMap<NodeId, Member>) {
+        let own = self.own_peer.node;
+        let lowest = alive.keys().next().map_or(own, |first| own.min(*first));
+        self.preferred = node;
+        self.aggregator =
+            node.filter(|node| *node == own || alive.contains_key(node)).unwrap_or(lowest);
+    }
+
     /// Updates the aggregator and the liveness of the `changed` nodes.
     pub(crate) fn on_members_changed(
         &mut self,
@@ -240,8 +252,7 @@ impl Statuses {
         alive: &BTreeMap<NodeId, Member>,
         now: Time,
     ) {
-        self.aggregator =
-            alive.keys().next().copied().map_or(self.own_peer.node, |n| n.min(self.own_peer.node));
+        self.prefer(self.preferred, alive);
         changed
             .into_iter()
             .for_each(|node| self.table.set_member(node, alive.contains_key(&node), now));

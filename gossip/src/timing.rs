@@ -68,6 +68,9 @@ pub(crate) const INDIRECT_INTERVAL: Duration = Duration::from_secs(20);
 pub(crate) const DUPLICATE_WINDOW: Duration = Duration::from_millis(700);
 /// Minimum interval between replacements of a distant peer.
 pub(crate) const OPTIMIZE_INTERVAL: Duration = Duration::from_secs(5);
+/// The silence after a request from which a connection may be dead, and the interval between dials until it ends.
+pub(crate) const LINK_SILENCE_MIN: Duration = Duration::from_millis(1_500);
+pub(crate) const LINK_REDIAL_INTERVAL: Duration = Duration::from_secs(5);
 /// Factor by which the longest redial backoff grows once some member is known to be alive but not dialable.
 pub(crate) const UNDIALABLE_FACTOR: u32 = 10;
 
@@ -98,6 +101,9 @@ pub(crate) const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const SILENCE_MIN: Duration = Duration::from_secs(8);
 /// Time that former peers get to dial a restarted or returning node.
 pub(crate) const FORMER_PEERS_WAIT: Duration = Duration::from_secs(15);
+/// Interval between a restarted controller's rounds of requests to its former members, and between those to one member.
+pub(crate) const COMPARISON_ROUND_INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const COMPARISON_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Replaces [`SETTLE_TIMEOUT`] while a seed or peer is unresponsive.
 pub(crate) const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Time without progress after which missing events are presumed lost with their hosts.
@@ -127,6 +133,10 @@ pub(crate) const KEY_DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const TREE_GRACE: Duration = Duration::from_millis(100);
 /// The time for which content may queue ahead of other frames.
 pub(crate) const QUEUE_DELAY: Duration = Duration::from_millis(250);
+/// Minimum interval between two measurements of a path's round trip during downloads.
+pub(crate) const PATH_PING_INTERVAL: Duration = Duration::from_secs(5);
+/// A round trip that has grown beyond this, more than a satellite's, is taken for the queue of other hosts.
+pub(crate) const BASE_RTT_MAX: Duration = Duration::from_millis(700);
 /// Measurements older than this say nothing about the path.
 pub(crate) const PATH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Idle time after which a blob's recorded recipients expire, because they may have dropped the content.
@@ -189,6 +199,12 @@ const _: () = {
     // A process notices every pause in which its peers can declare it down.
     assert!(ms(LAG_MIN) < ms(PAUSE_MIN) && ms(PAUSE_MIN) <= ms(FREEZE_MIN));
     assert!(ms(FREEZE_MIN) <= ms(DEFAULT_SUSPECT_TIMEOUT));
+    // A silent connection is noticed in the period after its ping, and dialed twice before the verdict.
+    assert!(
+        ms(DEFAULT_PROBE_RTT) < ms(LINK_SILENCE_MIN)
+            && ms(LINK_SILENCE_MIN) < ms(DEFAULT_PROBE_PERIOD)
+    );
+    assert!(ms(LINK_REDIAL_INTERVAL) < ms(DEFAULT_SUSPECT_TIMEOUT));
     // An attachment survives a lost refresh.
     assert!(2 * ms(ATTACH_REFRESH_INTERVAL) < ms(DEPENDENT_TTL));
 

@@ -9,6 +9,8 @@ use super::world::{SimEvent, World};
 
 /// Delay before an endpoint detects that its connection has gone silent.
 const SILENCE_DELAY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(4));
+/// The silence after which the agent closes a connection.
+const LINK_TIMEOUT: (Duration, Duration) = (Duration::from_secs(48), Duration::from_secs(60));
 const ISOLATION: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(30));
 
 impl World {
@@ -29,6 +31,7 @@ impl World {
         let applied = match fault {
             Fault::CutLinks => self.cut_links(rng),
             Fault::Partition => self.partition(rng),
+            Fault::Isolate if seed.is_multiple_of(3) => self.forget_links(victim),
             Fault::Isolate => self.isolate(victim, rng),
             Fault::HungDisk => self.hang_disk(victim),
             Fault::Crash if self.config.is_elastic => self.crash_controller(rng),
@@ -82,6 +85,16 @@ impl World {
             let (one, other) = (rng.below(count), rng.below(count));
             if let Some(connection) = self.connection(one, other) {
                 self.disconnect(connection, [true; 2], RESET_DELAY);
+            }
+        }
+        true
+    }
+
+    /// A node's connections go silent, and new ones work at once.
+    fn forget_links(&mut self, node: usize) -> bool {
+        for other in 0..self.nodes.len() {
+            if let Some(connection) = self.connection(node, other) {
+                self.disconnect(connection, [true; 2], LINK_TIMEOUT);
             }
         }
         true

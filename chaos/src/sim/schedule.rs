@@ -54,7 +54,8 @@ pub enum Fault {
     Inspect,
     /// A leader signs the next epoch, if it is due.
     AdvanceEpoch,
-    /// One node loses its network, and returns with its verdicts on the others.
+    /// One node loses its network, and returns with its verdicts on the others. Or its router only forgets
+    /// its connections.
     Isolate,
     /// A disk completes no writes for a while, without an error.
     HungDisk,

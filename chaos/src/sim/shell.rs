@@ -179,6 +179,7 @@ impl World {
                     link.keep_alive = true;
                 }
             }
+            Output::Redial { peer, addr } => self.dial(index, &addr, Some(peer)),
             Output::DialSeed { addr } => self.dial(index, &addr, None),
             Output::Disconnect { peer } => {
                 if let Some(link) = self.nodes[index].links.get_mut(&peer) {

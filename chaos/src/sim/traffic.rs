@@ -142,6 +142,8 @@ impl World {
                 let addr = address(other.node);
                 self.nodes[own.node].disk.had_peers |= !self.is_ephemeral(own.node);
                 self.notify(own.node, Input::Connected { peer, addr });
+            } else {
+                self.notify(own.node, Input::Reconnected { peer });
             }
         }
     }

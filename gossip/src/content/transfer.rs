@@ -20,7 +20,7 @@ use cairn_merkle::Digest;
 
 use crate::content::bundles::{Bundle, Bundles, Download};
 use crate::content::fetch::Fetch;
-use crate::content::path::Paths;
+use crate::content::path::{PING, Paths};
 use crate::content::recent::DeltaCache;
 use crate::content::referral::Recipients;
 use crate::content::serve::Uploads;
@@ -79,6 +79,7 @@ impl Transfer {
         self.fetches.retain(|_, fetch| {
             bundles.retained.get(&fetch.bundle).is_some_and(|one| one.wanted && !one.complete)
         });
+        self.paths.poll_drain(self.in_flight() == 0, fx);
         let mut incomplete: Vec<_> =
             bundles.retained.values_mut().filter(|one| one.wanted && !one.complete).collect();
         incomplete.sort_by_key(|one| (one.priority, one.is_large));
@@ -156,7 +157,13 @@ impl Transfer {
 
     /// Requests further chunks of a fetch, up to the limit on requests and its source's window.
     fn request(&mut self, digest: &Digest, fx: &mut Effects<'_>) {
-        let Some(source) = self.fetches.get(digest).map(|fetch| fetch.source) else { return };
+        let Some(fetch) = self.fetches.get(digest).filter(|_| !self.paths.is_draining()) else {
+            return;
+        };
+        let source = fetch.source;
+        if fetch.total > CHUNK_BYTES_MAX && self.in_flight() == 0 {
+            self.paths.ping(source, fx);
+        }
         let count_max = fx.config.content.chunk_requests_max.saturating_sub(self.in_flight());
         let (path, outstanding_bytes) =
             (self.paths.get(&source, fx.now), self.outstanding_bytes(&source));
@@ -279,7 +286,8 @@ impl Transfer {
         };
         let order = |peer: &Peer| {
             let path = self.paths.get(peer, now);
-            let is_full = self.outstanding_bytes(peer) >= path.window_bytes;
+            let is_full =
+                self.paths.is_draining() || self.outstanding_bytes(peer) >= path.window_bytes;
             let busy = self.fetches.values().filter(|fetch| fetch.source == *peer).count();
             ((!self.paths.is_open(peer), Standing::of(peer, &path, bundle, now)), is_full, busy)
         };
@@ -348,7 +356,7 @@ impl Transfer {
             return;
         }
         match fetch.put(from, total, offset, bytes, fx.now) {
-            Ok(sample) => self.paths.on_chunk(from, sample, fx.now),
+            Ok(sample) => self.paths.on_chunk(from, sample, fx),
             Err(fault) => {
                 bundle.ban([from], fx);
                 fx.fault(from, fault);
@@ -498,6 +506,9 @@ impl Transfer {
         bundles: &mut Bundles,
         fx: &mut Effects<'_>,
     ) {
+        if digest == PING {
+            return self.paths.on_pong(&from, fx.now);
+        }
         let is_source = self.fetches.get(&digest).is_some_and(|fetch| fetch.source == from);
         if is_source {
             self.failover(digest, false, bundles, fx);

@@ -1,14 +1,18 @@
 //! Node startup, and the inputs of the log's [freshness](crate::events::freshness).
 
+use std::collections::BTreeSet;
+
 use super::Core;
 use crate::causality::era;
 use crate::causality::vector::VersionVector;
 use crate::events::freshness::Surroundings;
 use crate::interface::effects::{Due, Effects};
-use crate::interface::output::Class;
-use crate::types::id::Peer;
+use crate::interface::output::{Class, Output};
+use crate::timing::COMPARISON_ROUND_INTERVAL;
+use crate::types::id::{NodeId, Peer};
+use crate::types::member::Member;
 use crate::types::time::Time;
-use crate::wire::frame::Body;
+use crate::wire::frame::{Body, Frame};
 use crate::wire::join_state::JoinState;
 
 /// The facts of the start that do not change.
@@ -109,8 +113,62 @@ impl Core {
 
     /// Handles a complete vector comparison with a peer.
     pub(super) fn vectors_compared(&mut self, peer: Peer, state: JoinState, fx: &Effects<'_>) {
+        let is_controller = self.controllers().any(|node| node == peer.node);
+        let state = self.events.freshness.weigh(peer.node, state, is_controller, fx.now);
         let ahead = || self.sync.anti_entropy.entries_ahead(&self.events.log);
         self.events.freshness.on_compared((peer, state), &self.events.log.vector, ahead, fx.now);
+        self.check_former_members(fx.now);
+    }
+
+    fn controllers(&self) -> impl Iterator<Item = NodeId> {
+        self.overlay.controllers.iter().flatten().map(|controller| controller.peer.node)
+    }
+
+    pub(super) fn set_former_members(&mut self, awaited: BTreeSet<NodeId>, fx: &mut Effects<'_>) {
+        if self.events.freshness.set_former_members(awaited, fx.now) {
+            for peer in self.overlay.membership.open_peers() {
+                fx.send(peer, Body::AwaitsMembers, Class::Directive);
+            }
+            fx.arm(COMPARISON_ROUND_INTERVAL, Due::FormerMembers);
+        }
+        self.check_former_members(fx.now);
+    }
+
+    /// Ends the wait once another controller is current, or all former members are back and have been compared.
+    pub(super) fn check_former_members(&mut self, now: Time) {
+        let Some(former) = &self.events.freshness.former else { return };
+        let members = self.overlay.membership.others();
+        let are_all_back = former.uncompared().next().is_none()
+            && former.awaited.iter().all(|node| members.contains_key(node));
+        if are_all_back || self.controllers().any(|node| former.is_current(&node)) {
+            let ahead = self.sync.anti_entropy.entries_ahead(&self.events.log);
+            self.events.freshness.end_wait(ahead, &self.events.log.vector, now);
+        }
+    }
+
+    /// Handles [`Due::FormerMembers`]: asks for comparisons, since few members would connect to this node soon.
+    pub(super) fn ask_former_members(&mut self, fx: &mut Effects<'_>) {
+        self.check_former_members(fx.now);
+        // The request says that this node is catching up, which would delay controllers that join with it.
+        let is_waiting = self.events.freshness.awaits_former_members(fx.now);
+        let mut candidates = Vec::from_iter(self.controllers().filter(|_| is_waiting));
+        let root = self.records.content.root();
+        let vector = self.vector_digest();
+        let Some(former) = &mut self.events.freshness.former else { return };
+        let members = self.overlay.membership.others();
+        candidates.extend(former.uncompared().filter(|node| members.contains_key(node)));
+        let round = former.next_round(candidates, fx.overload(), fx.now);
+        for Member { peer, addr } in round.iter().filter_map(|node| members.get(node)).cloned() {
+            let frame = Frame::new(if self.overlay.membership.is_open(&peer) {
+                // A current peer always answers this state.
+                Body::Heartbeat { root, vector, state: JoinState::CatchingUp }
+            } else {
+                // This only opens the connection, on which the heartbeat must follow the kill switches.
+                Body::AwaitsMembers
+            });
+            fx.out.push(Output::Send { to: peer, at: Some(addr), frame, class: Class::Event });
+        }
+        fx.arm(COMPARISON_ROUND_INTERVAL, Due::FormerMembers);
     }
 
     /// Returns the events that the fleet is known to have, whether or not they have arrived.

@@ -12,14 +12,18 @@
 //!
 //! A joining peer proves nothing about the fleet. Only when all waits have ended do the logs of joining nodes
 //! together count as complete, as after a restart of the whole fleet.
+//!
+//! A current peer proves nothing either while a restarted controller waits for its
+//! [former members](super::former_members). The nodes that join meanwhile trust only controllers.
 
 use std::collections::BTreeSet;
 
 use crate::causality::vector::VersionVector;
+use crate::events::former_members::FormerMembers;
 use crate::timing::{
     FORMER_PEERS_WAIT, SETTLE_TIMEOUT, SILENCE_MIN, STALL_TIMEOUT, UNRESPONSIVE_TIMEOUT,
 };
-use crate::types::id::Peer;
+use crate::types::id::{NodeId, Peer};
 use crate::types::time::Time;
 use crate::wire::join_state::JoinState;
 
@@ -65,6 +69,13 @@ pub(crate) struct Freshness {
     has_caught_up: bool,
     /// Whether a current peer had the same records, and therefore the same epoch.
     pub(crate) has_records: bool,
+    /// Set while this node, a controller, waits for them.
+    pub(crate) former: Option<FormerMembers>,
+    /// The limit of that wait, if it has ever begun.
+    own_wait_until: Option<Time>,
+    /// The controllers that have reported such a wait to this joining node, and its limit.
+    waiting_controllers: BTreeSet<NodeId>,
+    controllers_only_until: Time,
 }
 
 impl Default for Freshness {
@@ -79,6 +90,10 @@ impl Default for Freshness {
             heard_at: None,
             has_caught_up: false,
             has_records: false,
+            former: None,
+            own_wait_until: None,
+            waiting_controllers: BTreeSet::new(),
+            controllers_only_until: Time::ZERO,
         }
     }
 }
@@ -100,6 +115,7 @@ impl Freshness {
     /// a fleet with this one.
     pub(crate) fn state(&self, now: Time) -> JoinState {
         match self.phase {
+            _ if self.awaits_former_members(now) => JoinState::CatchingUp,
             Phase::Joining { former_peers_until, .. } if now >= former_peers_until => {
                 JoinState::Joining
             }
@@ -113,6 +129,62 @@ impl Freshness {
         if let Phase::Joining { former_peers_until, .. } = &mut self.phase {
             *former_peers_until = now.plus(FORMER_PEERS_WAIT);
         }
+    }
+
+    /// Handles [`Input::FormerMembers`](crate::Input::FormerMembers). Returns whether the wait begins.
+    pub(crate) fn set_former_members(&mut self, awaited: BTreeSet<NodeId>, now: Time) -> bool {
+        let begins = self.own_wait_until.is_none() && !awaited.is_empty();
+        if begins {
+            self.own_wait_until = Some(now.plus(FORMER_PEERS_WAIT));
+            self.former = Some(FormerMembers::default());
+        }
+        if let Some(former) = &mut self.former {
+            former.awaited = awaited;
+        }
+        begins
+    }
+
+    /// Ends the wait for the former members. `ahead` has their events beyond `local`.
+    pub(crate) fn end_wait(&mut self, ahead: VersionVector, local: &VersionVector, now: Time) {
+        if self.former.take().is_some_and(|former| former.has_current_peer()) {
+            self.settle(ahead, local, now);
+        }
+    }
+
+    pub(crate) fn awaits_former_members(&self, now: Time) -> bool {
+        self.former.is_some() && self.own_wait_until.is_some_and(|until| now < until)
+    }
+
+    /// Returns whether joining peers must wait for this controller: it lacks former members, or their events.
+    pub(crate) fn holds_peers(&self, now: Time) -> bool {
+        self.own_wait_until.is_some_and(|until| now < until)
+            && self.state(now) != JoinState::Current
+    }
+
+    /// Handles [`Body::AwaitsMembers`](crate::Body::AwaitsMembers). A controller in a crash loop does not extend the wait.
+    pub(crate) fn defer_to(&mut self, controller: NodeId, now: Time) {
+        if !self.has_join_point() && self.waiting_controllers.insert(controller) {
+            self.controllers_only_until = now.plus(FORMER_PEERS_WAIT);
+        }
+    }
+
+    /// Records a comparison, and returns the state with which the peer counts.
+    pub(crate) fn weigh(
+        &mut self,
+        node: NodeId,
+        theirs: JoinState,
+        is_controller: bool,
+        now: Time,
+    ) -> JoinState {
+        if let Some(former) = &mut self.former {
+            former.on_compared(node, theirs);
+        }
+        let is_waiting = self.awaits_former_members(now)
+            || self.own_wait_until.is_none()
+                && !self.has_join_point()
+                && now < self.controllers_only_until;
+        let is_trusted = !is_waiting || is_controller || self.waiting_controllers.contains(&node);
+        if theirs == JoinState::Current && !is_trusted { JoinState::CatchingUp } else { theirs }
     }
 
     /// Follows the time and the local log.
@@ -201,7 +273,7 @@ impl Freshness {
         let is_new_fleet = around.may_found
             && !joining.is_empty()
             && idle_since.is_some_and(|since| now.since(since) >= timeout);
-        now >= *former_peers_until && (is_alone || is_new_fleet)
+        now >= *former_peers_until && !self.awaits_former_members(now) && (is_alone || is_new_fleet)
     }
 
     /// Takes the local log plus `ahead` for the present.
@@ -214,7 +286,7 @@ impl Freshness {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::id::{Incarnation, NodeId, Stream};
+    use crate::types::id::{Incarnation, Stream};
 
     const PEER: Peer = Peer { node: NodeId([1; 16]), boot: 1 };
 

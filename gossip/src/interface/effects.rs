@@ -37,6 +37,8 @@ pub(crate) enum Due {
     Ages,
     /// The epoch or the join point is still unknown.
     EpochWait,
+    /// Ask the former members for comparisons.
+    FormerMembers,
     /// Forwarded publishes are waiting.
     Forward,
     Heartbeat,
@@ -50,6 +52,8 @@ pub(crate) enum Due {
     Diff(Peer, u64),
     /// A chunk request may have timed out.
     Fetch(Digest, u64),
+    /// Resume the downloads, although their requests have not drained.
+    Drain,
     /// Flood this channel's record, which anti-entropy found, unless a tree has delivered it.
     Flood(String),
     /// Retry the bundles that have no available source.

@@ -1,5 +1,6 @@
 //! The inputs of a replica.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::types::member::Member;
@@ -12,7 +13,7 @@ use crate::records::event::Event;
 use crate::records::head::{BlobRef, BundleHead};
 use crate::records::notice::Notice;
 use crate::types::address::Address;
-use crate::types::id::Peer;
+use crate::types::id::{NodeId, Peer};
 use crate::wire::frame::Frame;
 
 /// The unique id of an armed timer.
@@ -61,6 +62,8 @@ pub enum Input {
         /// The peer's advertised address.
         addr: Address,
     },
+    /// A connected peer has a further connection, whichever side dialed. Later frames are sent on that one.
+    Reconnected { peer: Peer },
     /// The result of [`crate::Output::DialSeed`]. The peer is either this node itself or already connected.
     SeedResolved { seed: Address, peer: Peer },
     /// The last connection to a peer ended, or it could not be dialled.
@@ -74,6 +77,11 @@ pub enum Input {
     /// The controllers: a node that lacks links attaches to them, and an ephemeral one forwards its publishes to
     /// them. `None` if every live one runs a release before 0.5, in which case it publishes on its own stream.
     Hosts(Option<Vec<Member>>),
+    /// The long-lived members whose logs a restarted controller must compare before it is current. The first list
+    /// begins that wait, and later ones replace it; an empty one ends it. See [`crate::Replica::awaits_former_members`].
+    FormerMembers(BTreeSet<NodeId>),
+    /// The node that aggregates the statuses while it is a member. Every node must name the same one.
+    Aggregator(Option<NodeId>),
     /// The writes of [`crate::Output::Persist`] are on disk and synced.
     Persisted { ticket: u64 },
     /// A local operator proposes a channel record, which is broadcast along this node's tree.
@@ -128,13 +136,13 @@ pub enum Input {
     SetStatus(Bytes),
     /// Sets a more recent form of the status, which only the `recipients` get, on a best-effort basis. It
     /// lapses when the status changes. Every node must name the same recipients.
-    SetStatusDetails { bytes: Bytes, recipients: Vec<crate::types::id::NodeId> },
+    SetStatusDetails { bytes: Bytes, recipients: Vec<NodeId> },
     /// The status that was just set confirms a change, so a command may be waiting for it.
     ExpediteStatus,
     /// Requests a member's status from that member, and connects to it if necessary.
-    QueryStatus(crate::types::id::NodeId),
+    QueryStatus(NodeId),
     /// Sends this node's status to a member, and connects to it if necessary.
-    SendStatus(crate::types::id::NodeId),
+    SendStatus(NodeId),
     /// Peers learned at run time, for example from a coordinator's registry: announced to like
     /// [`crate::Config::seeds`]. Replaces the peers of an earlier call; beyond
     /// [`crate::config::LEARNED_SEEDS_MAX`] the rest is ignored.

@@ -352,6 +352,11 @@ pub enum Output {
     Disconnect {
         peer: Peer,
     },
+    /// Dials a connected peer again. [`crate::Input::Reconnected`] reports a success; a failure changes nothing.
+    Redial {
+        peer: Peer,
+        addr: Address,
+    },
     /// Dials a seed address. [`crate::Input::SeedResolved`] reports the peer's identity. Failures are not reported;
     /// the replica retries.
     DialSeed {

@@ -15,6 +15,7 @@ mod lists;
 mod probe;
 mod roster;
 mod routed;
+mod silence;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -32,6 +33,7 @@ use self::attachments::Attachments;
 use self::changes::Changes;
 use self::probe::Probe;
 use self::roster::Roster;
+use self::silence::Silence;
 use crate::config::{Config, LEARNED_SEEDS_MAX, SWIM_PACKET_BYTES_MAX};
 use crate::interface::effects::{Due, Effects};
 use crate::interface::output::{Alarm, Class, Output};
@@ -92,6 +94,7 @@ pub(crate) struct Membership {
     disputed: Option<Peer>,
     attachments: Attachments,
     changes: Changes,
+    silence: Silence,
     flooded: routed::Flooded,
     /// The members without a link that have answered through other nodes, and the time of that answer.
     indirect: BTreeMap<Peer, Time>,
@@ -130,6 +133,7 @@ impl Membership {
             disputed: None,
             attachments: Attachments::default(),
             changes: Changes::default(),
+            silence: Silence::default(),
             flooded: BTreeMap::new(),
             indirect: BTreeMap::new(),
             detached: BTreeSet::new(),
@@ -160,6 +164,7 @@ impl Membership {
     /// seeds of its own, it would consider itself alone until that member is declared down.
     pub(crate) fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Effects<'_>) {
         self.open.insert(peer, addr.clone());
+        self.silence.connected(peer, fx.now);
         self.indirect.remove(&peer);
         self.notify_suspect(peer, fx);
         if !self.is_member(&peer) && self.roster.at(&addr).is_some() {
@@ -184,6 +189,7 @@ impl Membership {
 
     pub(crate) fn disconnected(&mut self, peer: &Peer, now: Time) {
         let was_open = self.open.remove(peer).is_some();
+        self.silence.disconnected(peer);
         self.detached.extend((was_open && self.attachments.contains(peer)).then_some(*peer));
         self.attachments.disconnected(peer, was_open, now);
         if !was_open {
@@ -260,7 +266,10 @@ impl Membership {
         for _ in 0..SEED_FANOUT.min(missing.len()) {
             let (seed, responder) = missing.swap_remove(fx.pick(missing.len()));
             match responder.and_then(|peer| Some((peer, self.open.get(&peer)?.clone()))) {
-                Some((peer, addr)) => self.announce_to(peer, addr),
+                Some((peer, addr)) => {
+                    self.announce_to(peer, addr);
+                    self.silence.expect_answer(&peer, fx.now);
+                }
                 None => fx.out.push(Output::DialSeed { addr: seed }),
             }
         }

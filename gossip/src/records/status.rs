@@ -51,7 +51,7 @@ impl Element for Missing {
     const NAME: &'static str = "missing node";
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Down {
     pub(crate) since: Time,
     /// The downtime before `since`, as observed by peers before this node started.

@@ -1,7 +1,7 @@
 //! Status dissemination: updates are aggregated up a tree to one node and broadcast back down.
 //!
 //! During a rollout every node's status changes, and every node needs all the others'. All-to-all gossip
-//! would flood the fleet with small messages. Instead the *aggregator*, the member with the lowest id,
+//! would flood the fleet with small messages. Instead the *aggregator*, a controller or else the lowest id,
 //! collects the updates and broadcasts them in batches along its own tree. Updates travel up the same tree. A
 //! node that has no parent in the tree yet sends to all its peers.
 

@@ -437,12 +437,22 @@ pub enum Body {
         #[serde(with = "crate::types::element")]
         incarnations: Vec<Dropped>,
     },
+    /// The sender is a restarted controller, and its sites may have different events. A joining receiver takes its
+    /// join point only from a controller. Releases before 0.9 skip this kind and the later ones.
+    AwaitsMembers,
+    /// Requests the receiver's wall clock, or answers that request. The shell handles it.
+    ClockCheck {
+        /// The requester's monotonic clock, by which it bounds the delay of the answer.
+        asked_ms: u64,
+        /// In the answer: milliseconds since the Unix epoch.
+        time_ms: Option<u64>,
+    },
 }
 
 /// Maximum number of incarnations in a [`Body::Gaps`], so that it fits a frame. Longer lists are split.
 pub const GAPS_MAX: usize = 512;
 /// Number of frame kinds in this release.
-pub const KINDS: u8 = 53;
+pub const KINDS: u8 = 55;
 /// The metric label of each frame kind, in the order of [`Body`]. The spellings are stable: `pulse` is the
 /// heartbeat, `ask` a request and `tell` a response.
 pub const KIND_NAMES: [&str; KINDS as usize] = [
@@ -499,6 +509,8 @@ pub const KIND_NAMES: [&str; KINDS as usize] = [
     "upstream",
     "small_log",
     "skip_offer",
+    "awaits_members",
+    "clock_check",
 ];
 /// A keepalive for an idle link. Its kind is reserved, so every decoder skips it.
 pub const KEEPALIVE: [u8; 6] = [2, 0, 0, 0, u8::MAX, 0];

@@ -340,3 +340,51 @@ fn idle_cluster_uses_little_bandwidth() {
     let rate = bytes_per_node(&net) / 60;
     assert!(rate <= 200, "{rate} bytes/s: {:?}", net.sent);
 }
+
+#[test]
+fn tiny_parts_without_a_good_patch_travel_with_the_release() {
+    let mut net = Net::new(4, |_| {});
+    net.until(20_000, "all join", Net::joined);
+    for (number, lengths, is_fetched) in [
+        (1, &[30][..], true),
+        (2, &[30], false),
+        (3, &[40, 900], false),
+        (4, &[3_000, 3_001], true),
+    ] {
+        net.sent.clear();
+        let contents = lengths.iter().map(|length| vec![number; *length].into()).collect();
+        let digest = net.add_contents(1, number, contents).bundle.digest;
+        net.until(5_000, "stored", |net| {
+            net.nodes.values().all(|node| node.stored.contains(&digest))
+        });
+        let has_requests =
+            ["content_ask", "patch_ask"].iter().any(|kind| net.sent.contains_key(kind));
+        assert_eq!(has_requests, is_fetched, "version {number}: {:?}", net.sent);
+    }
+}
+
+#[test]
+fn statuses_reach_the_chosen_aggregator_in_one_leg_and_outlive_it() {
+    for aggregator in 1..=3 {
+        let mut net = Net::new(0, |_| {});
+        net.distance = |from, to| if from % 3 == to % 3 { 0 } else { 250_000 };
+        for n in 1..=9 {
+            net.boot(n, crate::net::Disk::default());
+            net.input(n, Input::Aggregator(Some(crate::net::node(aggregator))));
+        }
+        let update = |net: &mut Net, at: u8, number: u8, limit_ms| {
+            net.run(20_000);
+            for n in Vec::from_iter(net.nodes.keys().copied()) {
+                net.input(n, Input::SetStatus(vec![number].into()));
+            }
+            net.until(limit_ms, "every status", |net| {
+                let status = |n: &u8| net.nodes[&at].replica.status(&crate::net::node(*n));
+                net.nodes.keys().all(|n| status(n).is_some_and(|status| status.bytes[0] == number))
+            });
+        };
+        update(&mut net, aggregator, 1, 5_000);
+        update(&mut net, aggregator, 2, 400);
+        net.crash(aggregator);
+        update(&mut net, 9, 3, 1_000);
+    }
+}

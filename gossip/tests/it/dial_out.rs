@@ -1,8 +1,10 @@
 //! Fleets whose members cannot all dial each other.
 
-use cairn_gossip::{Config, Input, Level, Member};
+use std::time::Duration;
 
-use crate::net::{Disk, Net, addr, directive, event};
+use cairn_gossip::{Config, Epoch, Input, Level, Member, Notice};
+
+use crate::net::{Disk, Net, addr, directive, event, node, notice};
 
 /// Node 1 accepts connections from all.
 fn star(_: u8, to: u8) -> bool {
@@ -166,14 +168,121 @@ fn a_fleet_whose_members_reach_each_other_has_no_attachments() {
         "{:?}",
         net.sent
     );
+}
 
-    // A crash breaks the ring for a while.
-    net.crash(23);
-    net.run(30_000);
+#[test]
+fn the_loss_of_a_tenth_of_a_fleet_attaches_no_node() {
+    let mut net = Net::new(80, seed_directly);
+    name_controllers(&mut net, &[1]);
+    net.run(20_000);
     net.sent.clear();
+    (73..=80).for_each(|n| drop(net.crash(n)));
+    net.run(30_000);
+    assert!(is_complete(&net) && !net.sent.contains_key("attach"), "{:?}", net.sent);
+    assert!(net.nodes.values().all(|node| node.replica.view().len() == 8));
+}
+
+fn name_controllers(net: &mut Net, controllers: &[u8]) {
+    for n in Vec::from_iter(net.nodes.keys().copied()) {
+        let others = controllers.iter().filter(|controller| **controller != n);
+        let others = others.map(|other| Member { peer: net.peer(*other), addr: addr(*other) });
+        net.input(n, Input::Hosts(Some(others.collect())));
+    }
+}
+
+#[test]
+fn a_kill_arrives_within_seconds_after_routers_forget_their_connections() {
+    // An outage may come first, also one after which the hosts count as down.
+    for outage_ms in [0, 5_000, 30_000] {
+        for mut net in fleets() {
+            net.forgotten = net.links.iter().filter(|(first, _)| *first == 1).copied().collect();
+            net.blocked = net.nodes.keys().map(|n| (*n, 1)).collect();
+            net.run(outage_ms);
+            net.blocked.clear();
+            net.input(1, Input::Notice(notice(Notice::KILL, Epoch { number: 1, horizon: 0 })));
+            net.until(8_000, &format!("the kill, after {outage_ms} ms"), |net| {
+                net.nodes.values().all(|node| node.replica.notices(Notice::KILL).count() == 1)
+            });
+            assert!(outage_ms > 0 || is_complete(&net));
+            net.until(30_000, "all are members", is_complete);
+        }
+    }
+}
+
+#[test]
+fn a_slow_fleet_redials_nobody_and_a_hung_controller_rarely() {
+    let mut net = fleet(star, seed_directly);
+    net.lag = (900_000, 2_000_000);
     net.run(60_000);
-    assert!(
-        !net.sent.contains_key("attach")
-            && net.nodes.values().all(|node| node.replica.view().len() == 8)
-    );
+    assert_eq!(net.redials, 0);
+    net.lag = (0, 0);
+    net.run(60_000);
+    net.hung = Some(1);
+    net.run(30_000);
+    assert!((1..=6).contains(&(net.redials / net.nodes.len() as u64)), "{}", net.redials);
+}
+
+/// Restarts the controller of two sites, of which the second has published meanwhile and cannot return yet.
+/// Node 2 has stayed up if `has_second_controller` is set. Node 5 is a new pod.
+fn restart_without_a_site(has_second_controller: bool) -> Net {
+    let mut net = Net::new(0, |config| {
+        config.seeds = vec![addr(1)];
+        config.is_ephemeral = config.addr == addr(5);
+        config.publish.epoch_wait = Duration::from_secs(1);
+    });
+    net.is_dialable = |from, to| to < 10 || from / 10 == to / 10;
+    let controllers: &[u8] = if has_second_controller { &[1, 2] } else { &[1] };
+    let hosts = [11, 12, 21, 22];
+    controllers.iter().chain(&hosts).for_each(|n| net.boot(*n, Disk::default()));
+    name_controllers(&mut net, controllers);
+    net.run(20_000);
+    let mut disk = net.crash(1);
+    disk.had_peers = true;
+    net.publish(21, 1, event("t"), Level::Local);
+    net.run(20_000);
+    net.partition(&[21, 22], &[1, 5]);
+    net.boot(1, disk);
+    net.input(1, Input::FormerMembers(hosts.map(node).into()));
+    net.boot(5, Disk::default());
+    name_controllers(&mut net, controllers);
+    net.run(8_000);
+    assert!(net.nodes[&5].replica.member(&node(11)).is_some(), "the first site is back");
+    net
+}
+
+fn have_join_points(net: &Net) -> [bool; 2] {
+    [1, 5].map(|n| net.nodes[&n].replica.has_join_point())
+}
+
+#[test]
+fn the_first_site_back_gives_neither_a_controller_nor_a_new_pod_its_join_point() {
+    let mut net = restart_without_a_site(false);
+    assert_eq!(have_join_points(&net), [false; 2]);
+    net.blocked.clear();
+    net.until(6_900, "the second site is back", |net| {
+        !net.nodes[&1].replica.awaits_former_members()
+    });
+    net.until(2_000, "join points", |net| have_join_points(net) == [true; 2]);
+    assert_eq!(net.nodes[&5].replica.fleet_vector(), *net.nodes[&21].replica.vector());
+}
+
+#[test]
+fn the_wait_for_a_site_ends_with_another_controller_or_at_its_limit() {
+    let net = restart_without_a_site(true);
+    assert_eq!(have_join_points(&net), [true; 2]);
+    assert!(!net.nodes[&1].replica.awaits_former_members());
+
+    let mut net = restart_without_a_site(false);
+    net.until(9_000, "the limit", |net| have_join_points(net) == [true; 2]);
+    assert!(net.nodes[&1].replica.awaits_former_members(), "commands have their own limit");
+}
+
+#[test]
+fn a_restarted_controller_dials_the_members_outside_its_view() {
+    let mut net = Net::new(60, |config| config.seeds = vec![addr(2)]);
+    net.run(10_000);
+    let disk = net.crash(1);
+    net.boot(1, disk);
+    net.input(1, Input::FormerMembers((2..=60).map(node).collect()));
+    net.until(1_000, "compared", |net| !net.nodes[&1].replica.awaits_former_members());
 }

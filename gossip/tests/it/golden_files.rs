@@ -469,6 +469,9 @@ fn frames_of_protocols_2_to_5() {
         Body::Upstream { bundle: digest, rank: 70_000 },
         Body::SmallLog { limits: cairn_gossip::LogLimits::DEFAULT, is_skipping: true },
         Body::SkipOffer { lamport: 70_000, incarnations: vec![dropped] },
+        // Release 0.9.
+        Body::AwaitsMembers,
+        Body::ClockCheck { asked_ms: 300, time_ms: Some(70_000) },
     ];
     let encoded = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let encoded: Vec<String> = encoded.collect();
@@ -477,6 +480,7 @@ fn frames_of_protocols_2_to_5() {
         include_str!("golden/protocol-3.hex"),
         include_str!("golden/protocol-4.hex"),
         include_str!("golden/protocol-5.hex"),
+        include_str!("golden/protocol-5-release-0.9.hex"),
     ];
     let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
     assert_eq!(encoded, samples, "\n{}", encoded.join("\n"));

@@ -149,3 +149,34 @@ fn the_desired_version_comes_first_and_a_quarantined_one_never() {
     net.until(5_000, "converged", Net::roots_agree);
     assert_eq!(net.nodes[&2].stored.len(), 5);
 }
+
+#[test]
+fn a_download_follows_a_round_trip_that_grows_before_or_during_it() {
+    for (before_ms, limit_ms) in [(0, 8_000), (200, 13_000)] {
+        let mut net = Net::new(2, default_config);
+        net.distance = |_, _| 20_000;
+        net.run(10_000);
+        let digest = publish(&mut net, 100);
+        net.run(before_ms);
+        net.distance = |_, _| 200_000;
+        await_stored(&mut net, limit_ms, digest);
+    }
+}
+
+#[test]
+fn a_long_download_does_not_take_its_own_queue_for_the_round_trip() {
+    let mut net = Net::new(2, default_config);
+    net.distance = |_, _| 20_000;
+    net.run(10_000);
+    // 300 kbit/s.
+    net.micros_per_kilobyte = 26_000;
+    let digest = net.add_bundle(1, 1, &[50_000; 250]).bundle.digest;
+    net.run(5_000);
+    for _ in 0..3_000 {
+        net.run(100);
+        // The smallest window has up to three requests of 8 KiB.
+        assert!(net.uplink_backlog(1) < Duration::from_millis(640), "{:?}", net.uplink_backlog(1));
+    }
+    assert!(net.nodes[&2].replica.download(&digest).unwrap().received_bytes > 11_000_000);
+    assert_eq!(net.redials, 0);
+}

@@ -373,6 +373,8 @@ pub fn report(current: &Channel, status: &Status, requested: &str) -> Report {
                     vec![format!("{requested} is live, generation {}", goal.generation)];
                 let down = (!tally.down.is_empty()).then(|| name_list(&tally.down));
                 parts.extend(down.map(|down| format!("down, to catch up later: {down}")));
+                let stopped = (!tally.stopped.is_empty()).then(|| name_list(&tally.stopped));
+                parts.extend(stopped.map(|names| format!("stopped while games ran: {names}")));
                 parts.extend(lockout::warning(status, &current.channel));
                 Report { ready: "True", ..Report::waiting("Live", parts.join("; ")) }
             }

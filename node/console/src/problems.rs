@@ -14,7 +14,9 @@ const NODES_MAX: usize = 50;
 pub fn group(status: &Status) -> (Vec<Problem>, Vec<Problem>) {
     let findings = status.all_findings();
     let all = by_cause(&findings).into_iter().map(|group| problem(&group));
-    all.partition(|one| one.severity != Severity::Warning || one.code == Code::CanaryFailing.name())
+    // With these warnings, players may have a bad version.
+    let urgent = [Code::CanaryFailing, Code::AgentStopped].map(Code::name);
+    all.partition(|one| one.severity != Severity::Warning || urgent.contains(&one.code.as_str()))
 }
 
 fn problem(group: &[&Finding]) -> Problem {

@@ -416,3 +416,13 @@ fn report_with_lost_servers_and_clean_exits() {
     let bytes = golden("report-losses.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
+
+#[test]
+fn report_with_running_games_and_dialable_addresses() {
+    let running_games = [("hunt/prod".into(), 801)].into();
+    let mut report = Report { level: 8, running_games, ..Report::default() };
+    report.controller.may_aggregate = true;
+    report.controller.dialable = vec!["10.0.0.5:7601".into()];
+    let bytes = golden("report-hosts.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}

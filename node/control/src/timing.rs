@@ -117,6 +117,8 @@ pub(crate) const JOIN_TIME: Duration = Duration::from_secs(3);
 pub(crate) const REJOIN_MAX: Duration = Duration::from_secs(20);
 /// Interval between the checks of a silent canary.
 pub(crate) const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between the dials to a member that has a missed host's address.
+pub(crate) const IDENTITY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// After a timeout, refusals count only once they have lasted this long. The agent may have stopped gracefully
 /// during a partition, and that news needs time.
 pub(crate) const NEWS_DELAY: Duration = Duration::from_secs(20);
@@ -136,6 +138,8 @@ pub(crate) const AHEAD_GRACE: Duration = Duration::from_secs(10);
 /// Time for a node to serve a new generation before it counts as lagging. A release to distant hosts, with a
 /// download, takes a few seconds.
 pub(crate) const LAG_GRACE: Duration = Duration::from_secs(10);
+/// Time for a stopped agent to return after it has missed a change, as it does in an upgrade.
+pub(crate) const STOPPED_GRACE: Duration = Duration::from_secs(30);
 /// A change of leader briefly leaves none, or shows two until the former one is declared down.
 pub(crate) const ELECTION_GRACE: Duration = Duration::from_secs(25);
 /// Time for a change to become durable before it is reported as a problem.

@@ -16,6 +16,7 @@ use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::{KILL_PREFIX, KillStatus, Kills};
+use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 use hyper::Method;
 use serde::Serialize;
@@ -225,6 +226,9 @@ struct Report {
     took_ms: f64,
     /// Whether the coordinator has stored the record; absent if the agent is too old to report that.
     durable: Option<bool>,
+    /// The hosts whose agents have stopped while their games ran.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    stopped: Vec<String>,
 }
 
 async fn submit(client: &Client, key_args: &KeyArgs, kill: &Kill) -> Result<(), Failure> {
@@ -267,7 +271,7 @@ async fn wait(
         if progress.confirmed >= progress.nodes {
             let (confirmed, nodes) = (progress.confirmed, progress.nodes);
             let took_ms = took.as_secs_f64() * 1_000.0;
-            super::wait::check_unreachable_nodes(client, &channel).await?;
+            let stopped = super::wait::check_unreachable_nodes(client, &channel).await?;
             let durable = durable::confirm(client, StateKind::Kills).await;
             if let Some(names) = progress.shortfall() {
                 let message = format!("{rule} is disabled, but not on: {}", sanitize(&names));
@@ -285,29 +289,36 @@ async fn wait(
                         nodes,
                         took_ms,
                         durable,
+                        stopped,
                     })?;
                 }
                 Format::Table => output::line(&format!(
-                    "{channel}: {rule} is {state} on {confirmed}/{nodes} nodes in {}{}",
+                    "{channel}: {rule} is {state} on {confirmed}/{} nodes in {}{}{}",
+                    nodes + stopped.len(),
                     duration::show(took),
                     match kill.duration_ms {
                         Some(lasts_ms) => format!(", for {}", format_ttl(lasts_ms)),
                         None => String::new(),
-                    }
+                    },
+                    super::wait::stopped_suffix(&stopped)
                 )),
             }
             return Ok(Exit::Ok);
         }
         stragglers.show(state, (progress.confirmed, progress.nodes), &progress.behind, took);
         if took >= node.timeout {
+            // The timeout is the result, also if the agent has stopped answering.
+            let status = client.read::<Status>("/v1/status").await;
+            let stopped = status.map(|status| status.stopped_on(&channel)).unwrap_or_default();
             return Err(Failure::new(
                 Exit::Timeout,
                 format!(
-                    "{rule} is {state} on {} of {} nodes after {}; behind: {}",
+                    "{rule} is {state} on {} of {} nodes after {}; behind: {}{}",
                     progress.confirmed,
-                    progress.nodes,
+                    progress.nodes + stopped.len(),
                     duration::show(took),
-                    sanitize(&progress.behind.join(", "))
+                    sanitize(&progress.behind.join(", ")),
+                    super::wait::stopped_suffix(&stopped)
                 ),
             )
             .hint("the change continues to propagate; `cairn kill` shows its progress"));

@@ -14,7 +14,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::sanitize;
 
-use super::wait::{Wait, down_suffix};
+use super::wait::Wait;
 
 /// Polling interval of `--watch`.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -100,6 +100,8 @@ struct Completed {
     /// Nodes of the channel that are down. They catch up when they rejoin.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     down: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    stopped: Vec<String>,
     /// The channel has matches, and none has tried the version.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     no_match_played: bool,
@@ -123,21 +125,25 @@ pub(super) async fn follow(
             let wait = || {
                 Wait::start(client.clone(), timeout, format).completed(&completed, plan.as_ref())
             };
-            let down = reconnecting(timeout, wait).await?;
+            let missed = reconnecting(timeout, wait).await?;
             let end = current.chain.iter().take_while(|step| step.step.is_none()).last();
             let no_match_played = end.is_some_and(|end| lacks_matches(&end.writer, &end.reason));
             match format {
-                Format::Json => {
-                    output::json(&Completed { channel: current, down, no_match_played })?
-                }
+                Format::Json => output::json(&Completed {
+                    channel: current,
+                    down: missed.down,
+                    stopped: missed.stopped,
+                    no_match_played,
+                })?,
                 Format::Table => {
-                    let (Goal { version, channel, .. }, down) = (goal, down_suffix(&down));
+                    let Goal { version, channel, .. } = goal;
+                    let missed = missed.suffix();
                     let remark = if no_match_played {
                         format!("; {NO_MATCH_PLAYED}")
                     } else {
                         String::new()
                     };
-                    output::line(&format!("{version} is live on all of {channel}{remark}{down}"))
+                    output::line(&format!("{version} is live on all of {channel}{remark}{missed}"))
                 }
             }
             return Ok(Exit::Ok);

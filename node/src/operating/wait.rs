@@ -51,8 +51,8 @@ struct Report {
     in_step: bool,
     took_ms: f64,
     per_node: Vec<Node>,
-    /// Nodes of the channel that are down. They catch up when they rejoin.
-    down: Vec<String>,
+    #[serde(flatten)]
+    missed: Missed,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pins: Vec<Pins>,
     /// Whether the coordinator has stored the change. Only set for a break-glass rollback.
@@ -68,11 +68,14 @@ struct Node {
 }
 
 /// Warns about nodes of `channel` that missed a change because they are down or locked out. Call it after all
-/// live nodes have confirmed the change.
+/// live nodes have confirmed the change. Returns the hosts whose agents have stopped while their games ran.
 ///
 /// # Errors
 /// As [`lockout::check`], and exit code 5 if every game host is down.
-pub(super) async fn check_unreachable_nodes(client: &Client, channel: &str) -> Result<(), Failure> {
+pub(super) async fn check_unreachable_nodes(
+    client: &Client,
+    channel: &str,
+) -> Result<Vec<String>, Failure> {
     let status: Status = client.read("/v1/status").await?;
     lockout::check(&status, channel)?;
     if let Some(hosts) = unreached(&status, channel) {
@@ -88,14 +91,37 @@ pub(super) async fn check_unreachable_nodes(client: &Client, channel: &str) -> R
     if !down.is_empty() {
         output::note(&format!("warning: DOWN, to catch up later: {}", sanitize(&down.join(", "))));
     }
-    Ok(())
+    Ok(status.stopped_on(channel))
 }
 
-/// Returns the end of a command's result line, which names the nodes that are down.
-pub(super) fn down_suffix(down: &[String]) -> String {
-    match down.is_empty() {
+/// The hosts of a channel that a change has not reached. They catch up when they rejoin.
+#[derive(Debug, Serialize)]
+pub(super) struct Missed {
+    pub(super) down: Vec<String>,
+    /// Those whose agents have stopped while their games ran.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) stopped: Vec<String>,
+}
+
+impl Missed {
+    fn count(&self) -> usize {
+        self.down.len() + self.stopped.len()
+    }
+
+    /// Returns the end of a command's result line, which names them.
+    pub(super) fn suffix(&self) -> String {
+        suffix("DOWN, to catch up later", &self.down) + &stopped_suffix(&self.stopped)
+    }
+}
+
+pub(super) fn stopped_suffix(names: &[String]) -> String {
+    suffix("agent STOPPED while games ran", names)
+}
+
+fn suffix(label: &str, names: &[String]) -> String {
+    match names.is_empty() {
         true => String::new(),
-        false => format!("; DOWN, to catch up later: {}", sanitize(&down.join(", "))),
+        false => format!("; {label}: {}", sanitize(&names.join(", "))),
     }
 }
 
@@ -165,14 +191,14 @@ impl Wait {
         self.report(&Report { durable, ..report })
     }
 
-    /// Waits for the nodes after a staged rollout, and returns those that are down. Rejections within
+    /// Waits for the nodes after a staged rollout, and returns those that it has missed. Rejections within
     /// `--max-failing` only cause a warning.
     pub(super) async fn completed(
         self,
         goal: &Goal,
         plan: Option<&Rollout>,
-    ) -> Result<Vec<String>, Failure> {
-        Ok(self.poll(goal, false, plan).await?.down)
+    ) -> Result<Missed, Failure> {
+        Ok(self.poll(goal, false, plan).await?.missed)
     }
 
     async fn poll(
@@ -238,7 +264,7 @@ impl Wait {
                     in_step: tally.is_partial,
                     took_ms: elapsed_ms,
                     per_node: done.into_values().collect(),
-                    down: tally.down,
+                    missed: Missed { down: tally.down, stopped: tally.stopped },
                     pins: tally.pins,
                     durable: None,
                 });
@@ -248,11 +274,12 @@ impl Wait {
             }
             if elapsed >= self.timeout {
                 let message = format!(
-                    "{version} is active on {} of {} nodes after {}; behind: {}",
+                    "{version} is active on {} of {} nodes after {}; behind: {}{}",
                     tally.active_count(),
-                    tally.nodes.len() + tally.down.len(),
+                    tally.nodes.len() + tally.down.len() + tally.stopped.len(),
                     duration::show(elapsed),
-                    sanitize(&pending.join(", "))
+                    sanitize(&pending.join(", ")),
+                    stopped_suffix(&tally.stopped)
                 );
                 return Err(Failure::new(Exit::Timeout, message)
                     .hint("the change continues to propagate; `cairn status` shows its progress"));
@@ -303,10 +330,10 @@ impl Wait {
                 report.version,
                 report.generation,
                 report.active,
-                report.nodes + report.down.len(),
+                report.nodes + report.missed.count(),
                 if report.in_step { " of this step" } else { "" },
                 duration::show(Duration::from_secs_f64(report.took_ms / 1_000.0)),
-                down_suffix(&report.down)
+                report.missed.suffix()
             )),
         }
         Ok(Exit::Ok)

@@ -142,6 +142,7 @@ impl Node {
         if let Some(controller) = self.controller.take() {
             controller.stop().await;
         }
+        self.agent.prepare_stop().await;
         self.api.stop().await;
         self.agent.shutdown().await;
     }

@@ -89,6 +89,7 @@ codes! {
     }
     Warning {
         CanaryFailing = "canary_failing",
+        AgentStopped = "agent_stopped",
         Diverged = "diverged",
         Overloaded = "overloaded",
         NoLeader = "no_leader",

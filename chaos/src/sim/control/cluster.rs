@@ -87,6 +87,7 @@ pub(super) enum ProcessEvent {
     Restore(Digest),
     /// A connection to a member's port has had time to succeed or fail.
     CheckPort(PortCheck),
+    CheckIdentity(PortCheck),
     /// A metric gate has been measured.
     Measured(Box<Query>, Measurement),
     Staged {
@@ -313,6 +314,7 @@ impl Cluster {
             ProcessEvent::Watch => self.watch(slot),
             ProcessEvent::Pass(pass) => self.run_pass(slot, pass),
             ProcessEvent::Measured(query, result) => self.on_measured(slot, &query, result),
+            ProcessEvent::CheckIdentity(check) => self.check_identity(slot, &check),
             ProcessEvent::CheckPort(check) => self.check_port(slot, &check),
             ProcessEvent::Restore(digest) => self.restore_content(slot, digest),
             ProcessEvent::Staged { channel, generation, digest } => {

@@ -210,17 +210,29 @@ impl Cluster {
     }
 
     /// A machine whose agent is down refuses connections. One that is lost, powered off or partitioned does not answer.
-    pub(super) fn check_port(&mut self, slot: usize, check: &PortCheck) {
+    fn port_state(&self, slot: usize, check: &PortCheck) -> PortState {
         let (to, network) = (index_of(&check.addr), &self.world.network);
         let answers = network.is_dialable(slot, to)
             && !network.is_separated(slot, to)
             && self.machines.get(to).is_some_and(Option::is_some)
             && self.absent != Some(to);
-        let state = match self.processes.get(to) {
+        match self.processes.get(to) {
             _ if !answers => PortState::Unknown,
             Some(Some(_)) => PortState::Open,
             _ => PortState::Refused,
-        };
+        }
+    }
+
+    pub(super) fn check_identity(&mut self, slot: usize, check: &PortCheck) {
+        if self.port_state(slot, check) == PortState::Open
+            && let Some(Node { process, now, .. }) = self.node(slot)
+        {
+            process.control.record_identity(check, now);
+        }
+    }
+
+    pub(super) fn check_port(&mut self, slot: usize, check: &PortCheck) {
+        let state = self.port_state(slot, check);
         if let Some(Node { process, now, .. }) = self.node(slot) {
             process.control.record_port(check, state, now);
         }
@@ -256,6 +268,9 @@ impl Cluster {
                     self.machines[slot]
                         .iter_mut()
                         .for_each(|one| one.host_list = Some(census.clone()));
+                }
+                Effect::CheckIdentity(check) => {
+                    self.schedule_on(CONNECT, slot, ProcessEvent::CheckIdentity(check))
                 }
                 Effect::CheckPort(check) => {
                     self.schedule_on(CONNECT, slot, ProcessEvent::CheckPort(check))

@@ -116,6 +116,7 @@ impl Membership {
             let ping = encode(&header, std::mem::replace(&mut updates, &[0, 0]));
             let Some(ping) = ping.or_else(|| encode(&header, updates)) else { continue };
             send(dst, ping, fx);
+            self.silence.expect_answer(&peer, fx.now);
             if !self.probes.contains_key(&peer) {
                 let stage = if self.is_open(&peer) { Stage::Pinged } else { Stage::Dialed };
                 self.track(peer, Probe::new(stage, fx), fx);
@@ -319,6 +320,15 @@ impl Membership {
         }
     }
 
+    /// Repeats an unanswered probe on a new connection.
+    pub(super) fn repeat_probe(&self, peer: Peer, fx: &mut Effects<'_>) {
+        match self.probes.get(&peer).map(|probe| probe.stage) {
+            Some(Stage::Suspected(..)) => self.notify_suspect(peer, fx),
+            Some(_) => self.send_message(peer, Message::Ping(0), &[0, 0], fx),
+            None => {}
+        }
+    }
+
     /// Handles [`Body::Leave`]. The ring detects about one failure per period, which falls ever further behind
     /// while pods are replaced in a crash loop.
     pub(crate) fn on_leave(&mut self, peer: Peer, fx: &mut Effects<'_>) {
@@ -351,6 +361,7 @@ impl Membership {
     /// too, since the acknowledgment may be queued behind it. Frames that answer no request do not, because a node
     /// with a hung disk still sends but no longer reads.
     pub(crate) fn on_frame(&mut self, peer: &Peer, body: &Body, now: Time) -> Option<Duration> {
+        self.silence.on_frame(peer, body, now);
         if matches!(body, Body::BlobChunk { .. }) {
             self.end_probe(peer);
         }

@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(with(5, 4), Ok(None), "an unknown flag");
         assert_eq!(decoded(&KEEPALIVE), Ok(None));
         // `KINDS` matches the last variant.
-        let last = Body::SkipOffer { lamport: 0, incarnations: Vec::new() };
+        let last = Body::ClockCheck { asked_ms: 0, time_ms: None };
         let last = Frame::new(last).encode().unwrap();
         assert_eq!(last[4], KINDS - 1);
     }

@@ -19,6 +19,9 @@ use cairn_merkle::Digest;
 pub(crate) use disk::Disk;
 pub(crate) use keys::{Keys, notice, sign};
 
+/// The digest whose request measures a path.
+const PING: Digest = Digest([0; 32]);
+
 enum SimEvent {
     Input(Box<Input>),
     /// Applies the writes to the disk, and then notifies the replica.
@@ -62,6 +65,9 @@ pub(crate) struct Net {
     pub(crate) hung_disk: Option<u8>,
     pub(crate) full_disk: Option<u8>,
     pub(crate) links: BTreeSet<(u8, u8)>,
+    /// The links that lose every frame until they are dialed again, and the number of such dials.
+    pub(crate) forgotten: BTreeSet<(u8, u8)>,
+    pub(crate) redials: u64,
     /// Drops one in this many frames; 0 disables loss.
     pub(crate) lose_one_in: u64,
     rng: u64,
@@ -114,6 +120,8 @@ impl Net {
             order: 0,
             blocked: BTreeSet::new(),
             links: BTreeSet::new(),
+            forgotten: BTreeSet::new(),
+            redials: 0,
             lose_one_in: 0,
             lag: (0, 0),
             hung: None,
@@ -330,6 +338,7 @@ impl Net {
                 }
             }
             Output::Connect { peer, addr } => self.connect(n, node_index(&addr), Some(peer)),
+            Output::Redial { addr, .. } => self.redial(n, node_index(&addr)),
             Output::DialSeed { addr } => {
                 let found = node_index(&addr);
                 self.connect(n, found, None);
@@ -419,6 +428,9 @@ impl Net {
 
     /// Dials a node. The `expected` peer may have stopped or changed its address.
     fn connect(&mut self, n: u8, to: u8, expected: Option<Peer>) {
+        if self.forgotten.contains(&(n.min(to), n.max(to))) {
+            return;
+        }
         if !self.has_path(n, to) {
             return expected
                 .into_iter()
@@ -437,6 +449,19 @@ impl Net {
         }
     }
 
+    fn redial(&mut self, n: u8, to: u8) {
+        self.redials += 1;
+        if (self.is_dialable)(n, to)
+            && !self.blocked.contains(&(n, to))
+            && self.forgotten.remove(&(n.min(to), n.max(to)))
+        {
+            for (n, other) in [(n, to), (to, n)] {
+                let input = Input::Reconnected { peer: self.peer(other) };
+                self.schedule(n, 1, SimEvent::Input(Box::new(input)));
+            }
+        }
+    }
+
     fn send(&mut self, n: u8, to: u8, frame: Frame) {
         self.frames += 1;
         let is_older = self.on_protocol_3.contains(&n) || self.on_protocol_3.contains(&to);
@@ -451,7 +476,11 @@ impl Net {
             node.uplink_free = node.uplink_free.max(self.now).plus(transmit_time);
             queued = u64::try_from(node.uplink_free.since(self.now).as_micros()).unwrap();
         }
-        if matches!(frame.body, Body::BlobRequest { .. }) {
+        // The answer to a path's ping queues like content.
+        if matches!(frame.body, Body::BlobNotFound { digest } if digest == PING) {
+            queued = u64::try_from(self.uplink_backlog(n).as_micros()).unwrap();
+        }
+        if matches!(frame.body, Body::BlobRequest { digest, .. } if digest != PING) {
             self.nodes.get_mut(&n).unwrap().chunk_requests += 1;
         }
         // Encode and decode, to check that every frame fits and round-trips.
@@ -464,14 +493,21 @@ impl Net {
         let frame = Frame::decode(&mut bytes[4..].to_vec()).unwrap().unwrap();
         let lost =
             !self.has_path(n, to) || self.lose_one_in > 0 && self.random(self.lose_one_in) == 0;
-        if lost || self.blocked.contains(&(n, to)) {
+        if lost
+            || self.blocked.contains(&(n, to))
+            || self.forgotten.contains(&(n.min(to), n.max(to)))
+        {
             return;
         }
         if !self.links.contains(&(n.min(to), n.max(to))) {
             self.connect(n, to, None);
         }
-        // As on a real link, nothing overtakes a notice: it has the highest priority.
-        let jitter = self.random(if matches!(frame.body, Body::Notice(_)) { 1 } else { 500 });
+        // As on a real link, nothing overtakes a notice or a delta, which have the highest priority, or a ping.
+        let is_first = matches!(
+            frame.body,
+            Body::Notice(_) | Body::Delta { .. } | Body::BlobRequest { digest: PING, .. }
+        );
+        let jitter = self.random(if is_first { 1 } else { 500 });
         let delay = 1_000 + jitter + self.lag.1 + queued + (self.distance)(n, to);
         let received = Input::Received { from: self.peer(n), frame };
         self.schedule(to, delay, SimEvent::Input(Box::new(received)));
@@ -628,6 +664,11 @@ impl Net {
         let mut changed = contents[0].to_vec();
         (changed[3_000], changed[3_001]) = (number, 255);
         contents[0] = Bytes::from(changed);
+        self.add_contents(n, number, contents)
+    }
+
+    /// Publishes a bundle as the agent does, with its content in memory.
+    pub(crate) fn add_contents(&mut self, n: u8, number: u8, contents: Vec<Bytes>) -> BundleHead {
         let (head, blobs, envelope) = seal(number, &contents);
         for content in &contents {
             let (digest, bytes) = (Digest::of(content), content.clone());

@@ -57,6 +57,7 @@ pub use interface::request::{
 };
 pub(crate) use interface::timer_channels::{TimerChannel, TimerChannels};
 pub use read::games::Listener;
+pub use state::census_file::FILE as CENSUS_FILE;
 pub use state::fleet_file::{FLEET_FILE, NEW_FLEET_FILE};
 pub use state::last_peers::PEERS_FILE;
 

@@ -10,8 +10,8 @@
 //! | `queue`, `inbox` | the send queue of one peer, and the receive queue of all |
 //! | `refusals` | counting and rate-limited logging of refused connections |
 //!
-//! Two nodes may dial each other simultaneously. Both connections are then read. The node with the smaller
-//! id writes on the newer connection, and the other node writes on the connection where it last received a
+//! Two nodes may dial each other simultaneously, or one may redial a silent peer. Both connections are then read.
+//! The node with the smaller id writes on the newer connection, and the other node writes on the connection where it last received a
 //! frame. Once the smaller node gets a reply on the newer connection, it closes the older one.
 //!
 //! No timer delays writes: a frame from the core is written as soon as the socket accepts it, together with
@@ -46,7 +46,7 @@ use std::time::{Duration, SystemTime};
 
 use cairn_control::archive::identity::Pin;
 use cairn_gossip::frame::PROTOCOL_MIN;
-use cairn_gossip::{Address, Body, Class, Frame, Hello, Input, Peer};
+use cairn_gossip::{Address, Body, Class, Frame, Hello, Input, NodeId, Peer};
 use cairn_trust::identity::Identity;
 use cairn_trust::tls::{Credentials, Proof};
 use handshake::Handshaker;
@@ -222,6 +222,24 @@ impl Links {
     /// Applies [`cairn_gossip::Replica::overload`] to handshakes.
     pub fn set_overload(&self, score: u32) {
         self.handshaker.budget.set_overload(score);
+    }
+
+    /// Dials a peer although it has a link, whose connection may be dead.
+    pub fn redial(&mut self, peer: Peer, addr: Address) {
+        let target = Target::Peer(peer);
+        if !self.dials.contains_key(&target) {
+            self.dial(target, addr);
+        }
+    }
+
+    /// Returns whether `node` answers a handshake at `addr`. No link results.
+    pub(crate) fn is_at(&self, node: NodeId, addr: Address) -> impl Future<Output = bool> + use<> {
+        let handshaker = self.handshaker.clone();
+        async move {
+            let Handshaker { credentials, hello, timeout, .. } = &*handshaker;
+            let answer = probe(&addr, credentials, hello.cluster, *timeout).await;
+            answer.is_ok_and(|hello| NodeId::of_key(&hello.key) == node)
+        }
     }
 
     pub fn dial_seed(&mut self, addr: Address) {
@@ -437,9 +455,11 @@ impl Links {
             link.connections.remove(0).stop.notify_one();
         }
         queue.set_writer(id);
-        if first {
-            inputs.push(Input::Connected { peer, addr });
-        }
+        inputs.push(if first {
+            Input::Connected { peer, addr }
+        } else {
+            Input::Reconnected { peer }
+        });
         if own_fleet != self.fleet() {
             self.announce(peer, inputs);
         }

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cairn_gossip::NodeId;
-use serde::{Deserialize, Serialize};
+use cairn_merkle::Digest;
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// The census's key in the archive. Releases before 0.6 do not read it.
 pub const KEY: &str = "census";
@@ -16,6 +17,8 @@ pub const KEY: &str = "census";
 const NAMED_BYTES_MAX: usize = 8 * 1024;
 /// Maximum number of channels of unnamed members. Further ones are omitted.
 const UNNAMED_MAX: usize = 64;
+/// Maximum total size of the stopped hosts (about 300). A restarted controller learns of further ones from its peers.
+const STOPPED_BYTES_MAX: usize = 32 * 1024;
 const VALUE_BYTES_MAX: usize = 64 * 1024;
 
 /// A persisted summary of the fleet's membership.
@@ -25,6 +28,27 @@ pub(crate) struct Census {
     pub(crate) named: Vec<CensusEntry>,
     /// The channels of all other members.
     pub(crate) unnamed: BTreeSet<String>,
+    /// They are not waited for. Releases before 0.9 skip this field.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "Vec::is_empty")]
+    pub(crate) stopped: Vec<StoppedAgent>,
+}
+
+fn appended<'de, D: Deserializer<'de>>(fields: D) -> Result<Vec<StoppedAgent>, D::Error> {
+    Ok(Vec::deserialize(fields).unwrap_or_default())
+}
+
+/// An agent that has stopped while the games of a channel ran.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoppedAgent {
+    pub(crate) node: NodeId,
+    pub(crate) name: String,
+    pub(crate) addr: String,
+    pub(crate) channel: String,
+    /// The version that the games had, and the digest of the kill switches.
+    pub(crate) version: Option<Digest>,
+    pub(crate) kills: u64,
+    /// The time of the stop since the Unix epoch. It is coarse, so that the census stays the same.
+    pub(crate) minute: u64,
 }
 
 /// A long-lived member.
@@ -42,16 +66,21 @@ impl Census {
     /// Returns a census within the size limits.
     pub(crate) fn new(mut named: Vec<CensusEntry>, mut unnamed: BTreeSet<String>) -> Census {
         named.sort_by_key(|one| one.node);
-        let mut bytes = 0;
-        let fitting = named.iter().take_while(|one| {
-            bytes += super::encode(one).len();
-            bytes <= NAMED_BYTES_MAX
-        });
-        let count = fitting.count();
+        let count = fitting_count(&named, NAMED_BYTES_MAX);
         unnamed.extend(named.drain(count..).flat_map(|one| one.channels));
-        Census { named, unnamed: unnamed.into_iter().take(UNNAMED_MAX).collect() }
+        Census {
+            named,
+            unnamed: unnamed.into_iter().take(UNNAMED_MAX).collect(),
+            stopped: Vec::new(),
+        }
     }
 
+    pub(crate) fn with_stopped(self, mut stopped: Vec<StoppedAgent>) -> Census {
+        stopped.truncate(fitting_count(&stopped, STOPPED_BYTES_MAX));
+        Census { stopped, ..self }
+    }
+
+    /// Returns whether there is no member to wait for.
     pub(crate) fn is_empty(&self) -> bool {
         self.named.is_empty() && self.unnamed.is_empty()
     }
@@ -64,6 +93,15 @@ impl Census {
     pub(crate) fn decode(value: &[u8]) -> Census {
         super::decode(value, VALUE_BYTES_MAX).unwrap_or_default()
     }
+}
+
+fn fitting_count(entries: &[impl Serialize], bytes_max: usize) -> usize {
+    let mut bytes = 0;
+    let fitting = entries.iter().take_while(|entry| {
+        bytes += super::encode(entry).len();
+        bytes <= bytes_max
+    });
+    fitting.count()
 }
 
 #[cfg(test)]
@@ -86,6 +124,26 @@ mod tests {
         let census = Census::new(vec![entry(1)], ["hunt/beta".into()].into());
         assert_eq!(Census::decode(&crate::golden::golden("census.bin", &census.encode())), census);
         assert!(Census::decode(b"junk").is_empty());
+    }
+
+    #[test]
+    fn stopped_agents_follow_the_fields_of_earlier_releases() {
+        let CensusEntry { node, name, addr, .. } = entry(2);
+        let version = Some(Digest([3; 32]));
+        let stopped = StoppedAgent {
+            node,
+            name,
+            addr,
+            channel: "hunt/prod".into(),
+            version,
+            kills: 300,
+            minute: 301,
+        };
+        let earlier = Census::new(vec![entry(1)], BTreeSet::new());
+        let census = earlier.clone().with_stopped(vec![stopped]);
+        let bytes = crate::golden::golden("census-stopped.bin", &census.encode());
+        assert!(bytes.starts_with(&earlier.encode()));
+        assert_eq!(Census::decode(&bytes), census);
     }
 
     #[test]

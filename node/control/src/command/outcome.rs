@@ -59,6 +59,8 @@ pub struct Tally {
     pub is_partial: bool,
     /// The nodes of the channel that are down, without those that stopped gracefully.
     pub down: Vec<String>,
+    /// The hosts of the channel whose agents have stopped while their games ran.
+    pub stopped: Vec<String>,
     /// See [`unreached`].
     unreached: Option<String>,
     /// The games that stay on other versions until their matches end. They are not waited for.
@@ -278,7 +280,13 @@ impl Goal {
             .filter(|member| member.state == MemberState::Down && serves(member, &self.channel));
         let pins = status.pins.iter().filter(|pins| pins.channel == self.channel);
         let unreached = unreached(status, &self.channel);
-        Tally { down: down.map(name).collect(), unreached, pins: pins.cloned().collect(), ..tally }
+        Tally {
+            down: down.map(name).collect(),
+            stopped: status.stopped_on(&self.channel),
+            unreached,
+            pins: pins.cloned().collect(),
+            ..tally
+        }
     }
 
     fn is_excluded(&self, rollout: &NodeRollout) -> bool {

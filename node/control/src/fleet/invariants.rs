@@ -20,6 +20,8 @@ impl Fleet {
             priority.map(|member| &member.node).eq(&self.priority),
             "the priority members are stale"
         );
+        let missed = self.members.values().filter(|member| member.is_missed());
+        assert!(missed.map(|member| &member.node).eq(&self.missed), "the missed members are stale");
         let mut counts = BTreeMap::<&str, BTreeMap<u64, usize>>::new();
         for (channel, generation) in self.members.values().flat_map(Member::used_generations) {
             *counts.entry(channel).or_default().entry(generation).or_default() += 1;

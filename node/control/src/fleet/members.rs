@@ -1,16 +1,14 @@
 //! The member list of a status: each other node once, with its health.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::{NodeId, Replica, Time};
 use cairn_types::duration::show;
 use cairn_types::status::{Download, MemberChannel, MemberState, MemberStatus, is_transient};
 
-use super::{Fleet, Lag, Member};
+use super::{Fleet, Lag, LiveNodes, Member};
 use crate::host::channel::{directive, version_name};
 use crate::report::{ChannelReport, Report};
-use crate::timing::OVERLAP_MAX;
 
 /// The status detail of a node with a full disk.
 const DISK_FULL: &str = "it rejects events and versions until disk space is freed";
@@ -115,61 +113,6 @@ pub(crate) fn disk_detail(is_hung: bool) -> &'static str {
     if is_hung { DISK_HUNG } else { DISK_FULL }
 }
 
-/// The names and addresses of the live nodes.
-#[derive(Debug, Default)]
-pub(crate) struct LiveNodes {
-    names: BTreeSet<String>,
-    /// For each address, the time since which its node is known; `None` if several have it, as behind NAT.
-    addrs: BTreeMap<String, Option<Time>>,
-    has_embedded: bool,
-}
-
-impl LiveNodes {
-    pub(crate) fn of(fleet: &Fleet, own: &Report) -> LiveNodes {
-        let mut others = fleet.priority_reports();
-        let has_embedded =
-            own.controller.is_embedded || others.any(|(_, report)| report.controller.is_embedded);
-        let mut live_nodes = LiveNodes { has_embedded, ..LiveNodes::default() };
-        live_nodes.add(&own.name, own.addr.clone(), fleet.clock.unwrap_or_default().0);
-        for member in fleet.active() {
-            let addr = member.live.as_ref().map(|(_, addr)| addr.to_string()).unwrap_or_default();
-            live_nodes.add(
-                member.report.as_ref().map_or("", |report| &report.name),
-                addr,
-                member.known_since,
-            );
-        }
-        live_nodes
-    }
-
-    /// Returns whether a member is gone and a live node has replaced it.
-    pub(crate) fn replaces(&self, member: &Member) -> bool {
-        let down_at = member.down.map_or(Time::ZERO, |down| down.failed_at());
-        (member.down.is_some() || member.is_leaving())
-            && member.report.as_ref().is_some_and(|report| self.has_successor(report, down_at))
-    }
-
-    fn add(&mut self, name: &str, addr: String, since: Time) {
-        self.names.insert(name.to_owned());
-        self.addrs.entry(addr).and_modify(|shared| *shared = None).or_insert(Some(since));
-    }
-
-    /// Returns whether a live node with a new state directory has taken over the address of `gone`. One that had it
-    /// at the same time is at another site. Hosts from one image share their name, so a matching name counts only if
-    /// `gone` was stopped gracefully. A fleet has one embedded controller, wherever it runs.
-    fn has_successor(&self, gone: &Report, down_at: Time) -> bool {
-        self.addrs
-            .get(&gone.addr)
-            .copied()
-            .flatten()
-            .is_some_and(|since| down_at.since(since) <= OVERLAP_MAX)
-            || match gone.is_leaving {
-                true => self.names.contains(&gone.name),
-                false => gone.controller.is_embedded && self.has_embedded,
-            }
-    }
-}
-
 /// Returns a node's health from its report. `due` returns a channel's expected generation.
 fn node_health(
     report: &Report,
@@ -236,49 +179,9 @@ mod tests {
     use cairn_types::status::{FETCH_CODE, RELOAD_PENDING_CODE, Rejection};
 
     use super::*;
-    use crate::report::ControllerReport;
 
     fn report_of(name: &str, addr: &str) -> Report {
         Report { name: name.to_owned(), addr: addr.to_owned(), ..Report::default() }
-    }
-
-    #[test]
-    fn lost_node_is_replaced_by_address_and_stopped_node_also_by_name() {
-        let mut live_nodes = LiveNodes::default();
-        live_nodes.add("vm", "vm:1".to_owned(), Time::ZERO);
-        live_nodes.add("vm", "vm:2".to_owned(), Time::ZERO);
-        let is_replaced = |gone: &Report| live_nodes.has_successor(gone, Time::ZERO);
-        let lost = report_of("vm", "vm:3");
-        assert!(!is_replaced(&lost), "three agents of one host");
-        assert!(is_replaced(&Report { is_leaving: true, ..lost }));
-        assert!(is_replaced(&report_of("vm", "vm:2")));
-        assert!(is_replaced(&report_of("before", "vm:2")), "renamed");
-        assert!(!is_replaced(&report_of("vm", "")), "older releases report no address");
-        assert!(!is_replaced(&Report { is_leaving: true, ..report_of("other", "vm:3") }));
-    }
-
-    #[test]
-    fn a_host_with_the_same_private_address_at_another_site_replaces_nothing() {
-        let (mut live_nodes, lost) = (LiveNodes::default(), report_of("b", "nat:1"));
-        live_nodes.add("a", "nat:1".to_owned(), Time::from_millis(100_000));
-        let down_at = [115_000, 200_000].map(Time::from_millis);
-        assert_eq!(down_at.map(|at| live_nodes.has_successor(&lost, at)), [true, false]);
-        live_nodes.add("c", "nat:1".to_owned(), Time::from_millis(100_000));
-        assert!(!live_nodes.has_successor(&lost, down_at[0]));
-    }
-
-    #[test]
-    fn lost_embedded_controller_is_replaced_by_one_at_any_address() {
-        let embedded = |addr| Report {
-            controller: ControllerReport { is_embedded: true, ..Default::default() },
-            ..report_of("ctl", addr)
-        };
-        let is_replaced = |gone: &Report, own: &Report| {
-            LiveNodes::of(&Fleet::default(), own).has_successor(gone, Time::ZERO)
-        };
-        assert!(is_replaced(&embedded("a:1"), &embedded("b:1")));
-        assert!(!is_replaced(&embedded("a:1"), &report_of("ctl", "b:1")));
-        assert!(!is_replaced(&report_of("ctl", "a:1"), &embedded("b:1")));
     }
 
     #[test]

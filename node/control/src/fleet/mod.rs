@@ -7,6 +7,7 @@ mod lag;
 pub(crate) mod members;
 mod ports;
 mod queries;
+mod successors;
 pub(crate) mod supply;
 pub mod survey;
 mod vanished;
@@ -23,6 +24,7 @@ pub(crate) use self::lag::Lag;
 pub(crate) use self::ports::Ports;
 pub use self::ports::{PortCheck, PortState};
 pub(crate) use self::queries::Queries;
+pub(crate) use self::successors::{Dialable, LiveNodes};
 use self::vanished::Vanished;
 use crate::report::{LEVEL, LEVEL_CONTENT, LEVEL_EXTENDED, Report};
 
@@ -124,6 +126,15 @@ impl Member {
     pub(crate) fn is_leaving(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.is_leaving)
     }
+
+    /// Returns whether the member is long-lived, and is lost or has stopped while its games ran.
+    pub(crate) fn is_missed(&self) -> bool {
+        let is_missed = |report: &Report| match report.is_leaving {
+            true => report.games_left_running().next().is_some(),
+            false => self.live.is_none(),
+        };
+        !self.is_ephemeral && self.report.as_deref().is_some_and(is_missed)
+    }
 }
 
 /// A node's counts of runs, by channel.
@@ -145,6 +156,8 @@ impl ReportedRuns {
 pub(crate) struct Fleet {
     members: BTreeMap<NodeId, Member>,
     priority: BTreeSet<NodeId>,
+    /// See [`Member::is_missed`].
+    missed: BTreeSet<NodeId>,
     /// The feature level of each member that has reported one below [`LEVEL`].
     older: BTreeSet<(u8, NodeId)>,
     /// For each channel, the number of members at each generation.
@@ -187,7 +200,14 @@ impl Fleet {
                 },
             )
         });
-        Fleet { members: members.collect(), ..Fleet::default() }
+        Fleet { members: members.collect(), changes_count: 1, ..Fleet::default() }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn with_down(mut self, node: NodeId) -> Fleet {
+        let member = self.members.get_mut(&node).unwrap();
+        (member.live, member.down) = (None, Some(Down::default()));
+        self
     }
 
     /// Returns a fleet that omits the ephemeral members until the first [`Fleet::refresh`]. Steady-state
@@ -283,6 +303,7 @@ impl Fleet {
         self.vanished.update(&member, was_active, down_at, |name| replica.channel(name).is_some());
         self.failure_changes += u64::from(member.has_failure());
         self.priority.extend(member.is_priority().then_some(node));
+        self.missed.extend(member.is_missed().then_some(node));
         self.older.extend(member.older_level().map(|level| (level, node)));
         for (channel, generation) in member.used_generations() {
             *self
@@ -339,6 +360,7 @@ impl Fleet {
         let member = self.members.remove(node)?;
         self.failure_changes += u64::from(member.has_failure());
         self.priority.remove(node);
+        self.missed.remove(node);
         if let Some(level) = member.older_level() {
             self.older.remove(&(level, *node));
         }
@@ -372,6 +394,10 @@ impl Fleet {
 
     pub(crate) fn live(&self) -> impl Iterator<Item = &Member> {
         self.members.values().filter(|member| member.live.is_some())
+    }
+
+    pub(crate) fn missed(&self) -> impl Iterator<Item = &Member> {
+        self.missed.iter().filter_map(|node| self.members.get(node))
     }
 
     /// Returns the few live members that are controllers, have not reported, or run a release before 0.2.

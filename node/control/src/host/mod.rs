@@ -70,6 +70,11 @@ pub trait Host {
         Vec::new()
     }
 
+    /// Returns whether a server of a channel has been given files, and [`Host::liveness`] cannot show whether it runs.
+    fn has_unobserved_server(&self, _channel: &str) -> bool {
+        false
+    }
+
     /// Returns the progress and the exits of a channel's games.
     fn liveness(&self, _channel: &str) -> Liveness {
         Liveness::default()

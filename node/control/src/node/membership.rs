@@ -1,6 +1,6 @@
 //! A node's handling of absent members: former members, and hosts that are locked out as another fleet.
 
-use cairn_gossip::{Replica, Time};
+use cairn_gossip::{Input, Replica, Time};
 use cairn_types::blocker::Blocker;
 use cairn_types::startup::Phase;
 use cairn_types::status::LockedOut;
@@ -8,10 +8,12 @@ use cairn_types::status::LockedOut;
 use super::{Control, Effect, NodeRole};
 use crate::archive::census::Census;
 use crate::command::lockout;
+use crate::fleet::PortCheck;
 use crate::health::blockers;
 use crate::host::Host;
 use crate::report::{Report, report_interval};
 use crate::startup::Contact;
+use crate::startup::contacts::Contacts;
 use crate::startup::recovery::Start;
 use crate::timing::CENSUS_INTERVAL_MAX;
 
@@ -31,7 +33,11 @@ impl Control {
         let value = if self.profile.defects.members_forgotten.is_on() { &[] } else { value };
         self.startup.discovery.may_be_lost =
             self.profile.start == Start::Rebuilt && value.is_empty();
-        self.startup.load_census(Census::decode(value), now);
+        let census = Census::decode(value);
+        if self.startup.load_census(census.clone(), now) {
+            self.stopped.load(census);
+            self.next_poll = now;
+        }
     }
 
     /// Returns whether the waits of this node's [start-up](crate::startup) have ended.
@@ -93,8 +99,59 @@ impl Control {
         if !self.startup.discovery.knows_members() && !self.startup.is_joining() {
             let own = (self.profile.node, &self.own);
             let waited = self.startup.waited(now);
-            self.startup.discovery.check(&self.fleet, own, replica.has_unlisted(), waited);
+            // The next report gives the replica the members of a census that has just arrived.
+            let has_unsent = self.former_members.is_empty()
+                && !self
+                    .startup
+                    .discovery
+                    .former_members(&self.fleet, own.0, own.1, waited)
+                    .is_empty();
+            let expects_more =
+                replica.has_unlisted() || replica.awaits_former_members() || has_unsent;
+            self.startup.discovery.check(&self.fleet, own, expects_more, waited);
         }
+    }
+
+    /// Tells the replica which former members it must hear from, if they have changed.
+    pub(super) fn update_former_members(&mut self, now: Time) -> Option<Effect> {
+        let waited = self.startup.waited(now);
+        let former = self.startup.discovery.former_members(
+            &self.fleet,
+            self.profile.node,
+            &self.own,
+            waited,
+        );
+        (former != self.former_members).then(|| {
+            self.former_members.clone_from(&former);
+            Effect::Gossip(Input::FormerMembers(former))
+        })
+    }
+
+    /// Returns a controller's dials to the members that may have replaced a host.
+    pub(super) fn check_successors(&mut self, now: Time) -> Vec<PortCheck> {
+        let listed =
+            self.fleet.missed().flat_map(|member| &member.report).map(|report| &report.addr);
+        let absent = self.startup.discovery.absent_hosts().map(|entry| &entry.addr);
+        let stopped = self.stopped.remembered.iter().map(|agent| &agent.addr);
+        let vacated = listed.chain(absent).chain(stopped).map(String::as_str).collect();
+        self.dialable.update(&vacated, &self.fleet, now)
+    }
+
+    /// Completes an [`Effect::CheckIdentity`] that has succeeded.
+    pub fn record_identity(&mut self, check: &PortCheck, now: Time) {
+        self.dialable.on_answer(check.peer);
+        self.next_poll = now;
+    }
+
+    /// Updates the nodes to dial after a restart.
+    pub fn update_contacts(&mut self, contacts: &mut Contacts, replica: &Replica) {
+        self.fleet.apply_changes(replica);
+        let controllers =
+            self.fleet.priority_reports().filter(|(member, _)| member.is_controller());
+        let live = controllers.filter_map(|(member, _)| member.live.clone());
+        let live = live.map(|(peer, addr)| (peer.node, addr)).collect();
+        contacts.update_controllers(live, |node| self.fleet.contains(node));
+        contacts.update_peers(replica);
     }
 
     /// Updates the census if the members have changed.
@@ -104,8 +161,8 @@ impl Control {
         }
         self.fleet.refresh(replica);
         self.update_discovery(replica, now);
-        let changes_count =
-            self.startup.discovery.knows_members().then(|| self.fleet.changes_count());
+        let is_final = self.startup.discovery.knows_members() && self.stopped.remembered.is_empty();
+        let changes_count = is_final.then(|| self.fleet.changes_count());
         let last = self.census.as_ref();
         if changes_count.is_some() && last.is_some_and(|last| last.changes_count == changes_count) {
             return;
@@ -114,6 +171,7 @@ impl Control {
         let waited = self.startup.waited(now);
         self.census =
             self.startup.discovery.census(&self.fleet, own, known, waited).map(|census| {
+                let census = census.with_stopped(self.stopped.all(&self.fleet, &self.own));
                 let is_saved = last.is_some_and(|last| last.is_saved && last.census == census);
                 CachedCensus { census, changes_count, at: now, is_saved }
             });

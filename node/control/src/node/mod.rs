@@ -8,9 +8,10 @@ mod rollouts;
 mod runs;
 mod scans;
 mod status;
+mod stopped;
 mod storage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_core::Agent;
@@ -25,7 +26,7 @@ use crate::defects::Defects;
 use crate::fleet::election::{self, Candidacy, Election};
 use crate::fleet::supply::Supply;
 use crate::fleet::survey::{Respondents, SurveyRequest, Topic};
-use crate::fleet::{Fleet, Lag, PortCheck, PortState, Ports, Queries};
+use crate::fleet::{Dialable, Fleet, Lag, PortCheck, PortState, Ports, Queries};
 use crate::health::disagreement::{self, Fingerprints};
 use crate::health::durability;
 use crate::health::findings::{Leaders, Onsets};
@@ -101,6 +102,8 @@ pub enum Effect {
     SaveFloor(u64),
     /// Open and close a TCP connection, and pass the result to [`Control::record_port`].
     CheckPort(PortCheck),
+    /// Begin a handshake, and call [`Control::record_identity`] if that peer answers.
+    CheckIdentity(PortCheck),
 }
 
 /// The control plane of one node. It reads the node's core and [`Host`], and changes neither.
@@ -127,6 +130,10 @@ pub struct Control {
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
     ports: Ports,
+    dialable: Dialable,
+    stopped: stopped::StoppedAgents,
+    /// The channels whose games ran when this node began to stop.
+    running_games: Option<Vec<String>>,
     last_scan: scans::Scan,
     leader: Leader,
     election: Election,
@@ -151,8 +158,10 @@ pub struct Control {
     /// A controller's last findings, and their time.
     findings: Vec<Finding>,
     findings_at: Time,
-    /// The last [`Input::Hosts`].
+    /// The last [`Input::Hosts`], [`Input::FormerMembers`] and [`Input::Aggregator`].
     event_hosts: Option<Vec<Member>>,
+    former_members: BTreeSet<NodeId>,
+    aggregator: Option<NodeId>,
     next_poll: Time,
     rest: Option<Rest>,
 }
@@ -186,6 +195,9 @@ impl Control {
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
             ports: Ports::default(),
+            dialable: Dialable::default(),
+            stopped: stopped::StoppedAgents::default(),
+            running_games: None,
             last_scan: scans::Scan::default(),
             leader: Leader::default(),
             candidacy: Candidacy::Follower(None),
@@ -207,6 +219,8 @@ impl Control {
             findings: Vec::new(),
             findings_at: Time::ZERO,
             event_hosts: Some(Vec::new()),
+            former_members: BTreeSet::new(),
+            aggregator: None,
             next_poll: now,
             rest: None,
         }
@@ -264,7 +278,11 @@ impl Control {
             self.candidacy = candidacy;
             effects.push(Effect::Candidacy(candidacy));
         }
+        if self.profile.role != NodeRole::Agent {
+            effects.extend(self.check_successors(now).into_iter().map(Effect::CheckIdentity));
+        }
         self.update_discovery(replica, now);
+        self.observe_stopped(replica, facts.time_ms, now);
         self.observe_pods(replica, now);
         self.phase(replica, false, now);
         effects.extend(self.report(core, host, now));
@@ -273,6 +291,7 @@ impl Control {
             self.event_hosts.clone_from(&hosts);
             effects.push(Effect::Gossip(Input::Hosts(hosts)));
         }
+        effects.extend(self.update_aggregator());
         if !self.fleet.is_partial() {
             self.observe_if_due(core, now);
         }
@@ -332,6 +351,16 @@ impl Control {
         ];
         self.next_poll = deadlines.into_iter().flatten().fold(replica.next_tick(now), Time::min);
         effects
+    }
+
+    /// Chooses the first controller that may aggregate the statuses, so that confirmations take no detour.
+    fn update_aggregator(&mut self) -> Option<Effect> {
+        let others = self.fleet.priority_reports().map(|(member, report)| (member.node, report));
+        let all = others.chain([(self.profile.node, &self.own)]);
+        let chosen =
+            all.filter(|(_, report)| report.controller.may_aggregate).map(|(node, _)| node).min();
+        let is_new = std::mem::replace(&mut self.aggregator, chosen) != chosen;
+        is_new.then_some(Effect::Gossip(Input::Aggregator(chosen)))
     }
 
     /// Completes an [`Effect::CheckPort`].

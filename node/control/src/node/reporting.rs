@@ -16,8 +16,8 @@ use crate::host::Host;
 use crate::host::channel;
 use crate::host::deviation::Deviation;
 use crate::report::{
-    Challenge, ChannelReport, ControllerReport, LEVEL, LEVEL_EXTENDED, LEVEL_SERVERS, LeaderReport,
-    Report, SidecarReport, report_interval,
+    Challenge, ChannelReport, ControllerReport, LEVEL, LEVEL_EXTENDED, LEVEL_LOSSES, LEVEL_SERVERS,
+    LeaderReport, Report, SidecarReport, report_interval,
 };
 use crate::timing::{DETECTION_TIME, DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
 
@@ -78,6 +78,9 @@ impl Control {
         let downloads = self.downloads(replica, &channels, now);
         let usage = self.usage(core, host, now);
         let is_overloaded = self.is_overloaded(replica, now);
+        let running_games =
+            if facts.leaving { self.games_left_running(replica, host) } else { BTreeMap::new() };
+        let former_members = self.update_former_members(now);
         let census = self.save_census(replica, facts.leaving, now);
         let deviations = self.profile.channels.iter().filter_map(|name| {
             let is_canary = rollouts.iter().any(|part| part.included && part.channel == *name);
@@ -109,6 +112,7 @@ impl Control {
             downloads,
             loading: self.loading(host),
             game_zones: host.game_zones(),
+            running_games,
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
             keyless: !facts.has_controller_key,
@@ -142,6 +146,10 @@ impl Control {
                 verdicts,
                 fingerprints: self.fingerprints.clone(),
                 disagreements: self.disagreements.lasting.clone(),
+                may_aggregate: self.profile.role != NodeRole::Agent
+                    && !facts.cannot_store()
+                    && self.fleet.supports(LEVEL_LOSSES),
+                dialable: self.dialable.report(),
             },
             leader: LeaderReport {
                 challenges: self
@@ -173,6 +181,7 @@ impl Control {
         let is_awaited = !self.startup.is_joining() && confirms_change(&self.own, &report);
         let mut effects = self.set_report(report, replica, now);
         effects.extend(is_awaited.then_some(Effect::Gossip(Input::ExpediteStatus)));
+        effects.extend(former_members);
         effects.extend(census);
         effects.extend(self.save_runs(facts.leaving, now));
         // Sent before the activation: if the version crashes this node, others must know that it was a canary.

@@ -60,6 +60,7 @@ impl Control {
                 && startup != Phase::Complete
                 && !self.startup.is_overdue(now),
             locked_out: self.locked_out(host),
+            stopped: self.stopped_hosts(now),
             secrets: host.secrets(),
             members: members::statuses(core.replica(), &self.fleet, &self.own, &self.lag, now),
             channels: self.channels(core, host),

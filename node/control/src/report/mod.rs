@@ -123,6 +123,9 @@ pub(crate) struct Report {
     /// By channel. It is not rate-limited, so the report that confirms a change also shows the games that lack it.
     pub(crate) loading: BTreeMap<String, Loading>,
     pub(crate) game_zones: Vec<String>,
+    /// Set while a long-lived node stops: the channels whose games still run, each with the digest of its kill
+    /// switches. Not reported before 0.9.
+    pub(crate) running_games: BTreeMap<String, u64>,
 
     // Empty on nodes without the role.
     pub(crate) controller: ControllerReport,
@@ -275,6 +278,15 @@ impl Report {
 
     pub(crate) fn channel(&self, channel: &str) -> Option<&ChannelReport> {
         self.channels.iter().find(|served| served.channel == channel)
+    }
+
+    /// Returns the channels whose games a stopped node has left running, each with a digest of the kill switches.
+    /// Before 0.9 that digest covers all channels, and only games with an SDK are known.
+    pub(crate) fn games_left_running(&self) -> impl Iterator<Item = (&String, u64)> {
+        let is_older = self.is_leaving && self.level < LEVEL_LOSSES;
+        let connected = self.usage.iter().filter(move |usage| is_older && !usage.games.is_empty());
+        let reported = self.running_games.iter().map(|(channel, kills)| (channel, *kills));
+        reported.chain(connected.map(|usage| (&usage.channel, self.kills)))
     }
 
     /// Describes the games of a channel that lack the node's kill switches.

@@ -28,6 +28,10 @@ pub(crate) struct ControllerReport {
     pub(crate) verdicts: BTreeMap<String, Verdict>,
     pub(crate) fingerprints: Option<Fingerprints>,
     pub(crate) disagreements: Disagreements,
+    /// Whether every member can send its statuses through this controller. Not reported before 0.9, like `dialable`.
+    pub(crate) may_aggregate: bool,
+    /// The addresses of lost hosts at which this controller can dial a live one.
+    pub(crate) dialable: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

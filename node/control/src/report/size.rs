@@ -59,6 +59,7 @@ impl Report {
             let bytes = self.encode_whole();
             if bytes.len() > bytes_max
                 && (self.game_zones.pop().is_some()
+                    || self.controller.dialable.pop().is_some()
                     || self.diverged.pop().is_some()
                     || self.controller.disagreements.pop_last().is_some()
                     || self.overrides.pop().is_some()
@@ -88,6 +89,7 @@ impl Report {
             };
             self.rollouts.retain(|rollout| rollout.channel != omitted.channel);
             self.deviations.retain(|one| one.channel != omitted.channel);
+            self.running_games.remove(&omitted.channel);
             self.truncated = true;
         }
     }

@@ -24,6 +24,9 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.sparse_column(7, &mut report.rollouts, |part| &mut part.servers.programs);
     let mut exits = Vec::from_iter(report.runs.values_mut().flat_map(Runs::clean_exits));
     visitor.sparse_column(8, &mut exits, |exits| &mut **exits);
+    visitor.field(9, &mut report.running_games);
+    visitor.field(10, &mut report.controller.may_aggregate);
+    visitor.field(11, &mut report.controller.dialable);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

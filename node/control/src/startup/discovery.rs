@@ -2,21 +2,22 @@
 //!
 //! Agents dial controllers, so a new controller is alone at first. It compares its members with the last
 //! [`Census`], and waits until all are back, a peer that knows the membership has supplied it, or
-//! [`FLEET_WAIT`] ends. A timeout alone does not count as knowing the membership.
+//! [`FLEET_WAIT`] ends. A timeout alone does not count as knowing the membership. An agent may know only its own
+//! site, so the replica must also have heard from the [former members](Discovery::former_members) or a current controller.
 //!
 //! A controller that has lost its census, or whose hosts have all stayed away, waits for [`ANY_HOST`] without a limit.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_gossip::NodeId;
 use cairn_gossip::status::DOWN_RETENTION;
+use cairn_gossip::{NodeId, Time};
 use cairn_types::status::{MemberChannel, MemberState, MemberStatus};
 
 use super::FLEET_WAIT;
 use crate::archive::census::{Census, CensusEntry};
-use crate::fleet::members::{LiveNodes, unnamed};
-use crate::fleet::{Fleet, Member};
+use crate::fleet::members::unnamed;
+use crate::fleet::{Fleet, LiveNodes, Member};
 use crate::report::Report;
 use crate::timing::REPORTS_GRACE;
 
@@ -31,6 +32,8 @@ pub(crate) struct Discovery {
     shared_addrs: BTreeSet<String>,
     /// Whether the last census had any members.
     had_members: bool,
+    /// The long-lived ones.
+    former: BTreeSet<NodeId>,
     /// Whether the census may have been lost, so that an empty one proves nothing.
     pub(crate) may_be_lost: bool,
     /// The time into the wait at which a peer that knows the membership appeared.
@@ -46,6 +49,7 @@ impl Discovery {
             absent: None,
             shared_addrs: BTreeSet::new(),
             had_members: false,
+            former: BTreeSet::new(),
             may_be_lost: false,
             supplied_after: None,
             knows_members: false,
@@ -60,6 +64,7 @@ impl Discovery {
             return false;
         }
         self.had_members = !census.is_empty();
+        self.former = census.named.iter().map(|entry| entry.node).collect();
         let mut seen = BTreeSet::new();
         self.shared_addrs = census
             .named
@@ -98,18 +103,52 @@ impl Discovery {
         self.had_members && self.is_waiting(waited)
     }
 
+    /// Returns the long-lived members of the census that have not appeared.
+    pub(crate) fn absent_hosts(&self) -> impl Iterator<Item = &CensusEntry> {
+        self.absent.iter().flat_map(|absent| &absent.named)
+    }
+
+    /// Returns the long-lived members whose logs this controller must compare, unless it knew none. Those that peers
+    /// list count too, because the census of a large fleet names only some.
+    pub(crate) fn former_members(
+        &self,
+        fleet: &Fleet,
+        node: NodeId,
+        own: &Report,
+        waited: Duration,
+    ) -> BTreeSet<NodeId> {
+        if !self.is_waiting(waited) || self.former.iter().all(|former| *former == node) {
+            return BTreeSet::new();
+        }
+        let live_nodes = LiveNodes::of(fleet, own);
+        let listed = fleet.all().filter(|member| match member.report.as_deref() {
+            None => self.former.contains(&member.node),
+            Some(report) => {
+                let is_expected =
+                    member.live.is_some() || census_entry(member.node, report).is_some();
+                // To a controller that has just started, a host at another site looks like a newcomer.
+                let is_replaced =
+                    live_nodes.replaces(member) && !self.shared_addrs.contains(&report.addr);
+                is_expected && !member.is_ephemeral && !report.is_leaving && !is_replaced
+            }
+        });
+        let absent = self.absent_hosts().map(|entry| entry.node).filter(|absent| *absent != node);
+        listed.map(|member| member.node).chain(absent).collect()
+    }
+
     /// Updates an agent's state. An agent receives the member list when it joins.
     pub(crate) fn follow_controllers(&mut self, fleet: &Fleet) {
         self.knows_members =
             self.knows_members || fleet.priority_members().any(Member::knows_members);
     }
 
-    /// Updates a controller's state. `has_unlisted` means that peers report nodes that are not members yet.
+    /// Updates a controller's state. `expects_more` means that peers report nodes that are not members yet, or that
+    /// the replica waits for former members.
     pub(crate) fn check(
         &mut self,
         fleet: &Fleet,
         own: (NodeId, &Report),
-        has_unlisted: bool,
+        expects_more: bool,
         waited: Duration,
     ) {
         let is_overdue = waited >= FLEET_WAIT;
@@ -138,7 +177,7 @@ impl Discovery {
         let is_complete = self.absent.as_ref().is_some_and(Census::is_empty)
             && (self.had_members || !self.may_be_lost || is_overdue);
         let is_settled =
-            !has_unlisted && fleet.priority_members().all(|member| member.report.is_some());
+            !expects_more && fleet.priority_members().all(|member| member.report.is_some());
         if (is_supplied || is_complete) && (is_settled || is_overdue) {
             (self.knows_members, self.absent) = (true, Some(Census::default()));
         }
@@ -183,7 +222,7 @@ impl Discovery {
         last: Option<&Census>,
         waited: Duration,
     ) -> Option<Census> {
-        let Census { mut named, unnamed } =
+        let Census { mut named, unnamed, .. } =
             self.absent.clone().filter(|_| !self.is_waiting(waited))?;
         let mut unnamed: BTreeSet<&str> = unnamed.iter().map(String::as_str).collect();
         let (live_nodes, mut has_others) = (LiveNodes::of(fleet, own), !named.is_empty());
@@ -228,17 +267,17 @@ fn has_games(report: &Report) -> bool {
     !report.no_games && !report.channels.is_empty()
 }
 
-/// Removes the entries that are members, or whose address a live node has taken over.
+/// Removes the entries that are members, or that a live node has replaced.
 fn remove_present(
     absent: &mut Vec<CensusEntry>,
     shared_addrs: &BTreeSet<String>,
     fleet: &Fleet,
     (node, own): (NodeId, &Report),
 ) {
-    let others = fleet.active().filter_map(|member| member.report.as_deref());
-    let taken: BTreeSet<&str> = others.chain([own]).map(|report| report.addr.as_str()).collect();
+    let live_nodes = LiveNodes::of(fleet, own);
     absent.retain(|one| {
-        let is_replaced = taken.contains(one.addr.as_str()) && !shared_addrs.contains(&one.addr);
+        let is_replaced = live_nodes.has_taken_over(&one.name, &one.addr, Time::ZERO)
+            && !shared_addrs.contains(&one.addr);
         one.node != node && !fleet.contains(&one.node) && !is_replaced
     });
 }
@@ -246,7 +285,7 @@ fn remove_present(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{ChannelReport, ControllerReport, Reachability};
+    use crate::report::{ChannelReport, ControllerReport, LEVEL, Reachability};
 
     const OWN: NodeId = NodeId([0; 16]);
 
@@ -256,7 +295,13 @@ mod tests {
 
     fn agent(number: u8) -> Report {
         let (name, addr) = (format!("n{number}"), format!("n{number}:1"));
-        Report { name, addr, channels: vec![ChannelReport::idle("h/p")], ..Report::default() }
+        Report {
+            name,
+            addr,
+            level: LEVEL,
+            channels: vec![ChannelReport::idle("h/p")],
+            ..Report::default()
+        }
     }
 
     fn controller(number: u8) -> Report {
@@ -304,7 +349,39 @@ mod tests {
     fn the_wait_ends_when_all_are_back_or_replaced() {
         let mut new = successor(&[agent(1), agent(2), controller(3)]);
         assert!(waits(&mut new, &[agent(1)], 1));
-        assert!(!waits(&mut new, &[agent(1), Report { addr: agent(2).addr, ..agent(4) }], 2));
+        let newcomer = Report { addr: agent(2).addr, ..agent(4) };
+        assert!(waits(&mut new, &[agent(1), newcomer.clone()], 2), "it may be at another site");
+        let mut dialer = controller(3);
+        dialer.controller.dialable = vec![agent(2).addr];
+        assert!(!waits(&mut new, &[agent(1), newcomer, dialer], 3));
+    }
+
+    #[test]
+    fn a_site_with_the_same_names_and_addresses_does_not_stand_in_for_another() {
+        let twins = || [1, 2].map(|number| (NodeId([number; 16]), agent(1), false)).into_iter();
+        let (mut first, own) = (Discovery::new(true), controller(0));
+        first.load(Census::default());
+        let mut restarted = Discovery::new(true);
+        restarted.load(first.census(&Fleet::of_live(twins()), (OWN, &own), None, at(0)).unwrap());
+        let fleet = Fleet::of_live(twins()).with_down(NodeId([2; 16]));
+        restarted.check(&fleet, (OWN, &own), true, at(1));
+        assert_eq!(restarted.former_members(&fleet, OWN, &own, at(1)).len(), 2);
+    }
+
+    #[test]
+    fn former_members_are_the_long_lived_ones_until_the_limit() {
+        let former = |discovery: &mut Discovery, members: &[Report], second| {
+            let fleet = fleet(members);
+            discovery.check(&fleet, (OWN, &controller(0)), true, at(second));
+            let all = discovery.former_members(&fleet, OWN, &controller(0), at(second));
+            Vec::from_iter(all.iter().map(|node| node.0[0]))
+        };
+        let mut new = successor(&[agent(1), agent(2), agent(3), agent(100)]);
+        assert_eq!(former(&mut new, &[], 0), [1, 2, 3]);
+        let site = [agent(1), Report { is_leaving: true, ..agent(2) }, agent(4), agent(100)];
+        assert_eq!(former(&mut new, &site, 1), [1, 3, 4]);
+        assert!(former(&mut new, &site, 20).is_empty());
+        assert!(former(&mut successor(&[agent(100)]), &site, 1).is_empty(), "it knew none");
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //!
 //! The end of a wait lets the node work, but is no answer: only contact with the fleet completes the start-up.
 
+pub mod contacts;
 mod discovery;
 pub mod recovery;
 
@@ -84,10 +85,13 @@ impl Startup {
         self.is_controller && self.discovery.is_waiting(self.waited(now))
     }
 
-    pub(crate) fn load_census(&mut self, census: Census, now: Time) {
-        if self.discovery.load(census) {
+    /// Returns whether this census is used.
+    pub(crate) fn load_census(&mut self, census: Census, now: Time) -> bool {
+        let is_used = self.discovery.load(census);
+        if is_used {
             self.since = now;
         }
+        is_used
     }
 
     /// Merges the floors of live members. A presumed restore becomes definite if no survivor appears in time.

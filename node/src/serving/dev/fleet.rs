@@ -66,8 +66,10 @@ impl Fleet {
             let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
             let listen = first_api.filter(|_| is_first).unwrap_or(any);
             let state = home.join("state");
-            // No node outlives `dev`, so none needs to wait for its former peers. The file may not exist.
-            let _ = std::fs::remove_file(state.join(cairn_agent::agent::PEERS_FILE));
+            // No node outlives `dev`, so none needs to wait for its former peers. The files may not exist.
+            for file in [cairn_agent::agent::PEERS_FILE, cairn_agent::agent::CENSUS_FILE] {
+                let _ = std::fs::remove_file(state.join(file));
+            }
             let received = directory::read(&state.join(KEYS_LIST)).ok();
             let trust = directory::open_with(&self.keys, received.as_deref())
                 .map_err(|error| keys::to_failure(&error))?;

@@ -3,7 +3,7 @@
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::{ChannelStatus, NodeRollout, Rejection, yes};
+use super::{ChannelStatus, NodeRollout, Rejection, Status, yes};
 use crate::traffic::Usage;
 
 /// A node's health, in order of increasing severity.
@@ -126,6 +126,26 @@ pub struct MemberStatus {
     /// The zones that games have named since the agent started, or [`ANY_ZONE`](crate::traffic::ANY_ZONE).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub game_zones: Vec<String>,
+}
+
+/// A host whose agent has stopped while the games of a channel ran.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoppedHost {
+    pub node: String,
+    pub name: String,
+    pub channel: String,
+    /// Whether the games have lacked the channel's version or kill switches for 30 s.
+    pub behind: bool,
+}
+
+impl Status {
+    /// Returns the sorted names of a channel's [stopped hosts](Status::stopped).
+    pub fn stopped_on(&self, channel: &str) -> Vec<String> {
+        let hosts = self.stopped.iter().filter(|host| host.channel == channel);
+        let mut names = Vec::from_iter(hosts.map(|host| host.name.clone()));
+        names.sort();
+        names
+    }
 }
 
 /// A node's download of a channel's desired version.

@@ -6,7 +6,7 @@ mod members;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-pub use self::members::{Download, MemberChannel, MemberState, MemberStatus};
+pub use self::members::{Download, MemberChannel, MemberState, MemberStatus, StoppedHost};
 use crate::blocker::Blocker;
 use crate::durability::Durability;
 use crate::health::Finding;
@@ -87,6 +87,9 @@ pub struct Status {
     /// Peers, each once, this node not included.
     #[serde(default)]
     pub members: Vec<MemberStatus>,
+    /// The long-lived agents that have stopped while their games ran, with one entry for each channel.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stopped: Vec<StoppedHost>,
     /// Configured seeds through which this node cannot join the cluster.
     #[serde(default)]
     pub seeds: Vec<SeedStatus>,

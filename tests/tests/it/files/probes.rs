@@ -105,3 +105,28 @@ async fn a_server_whose_reload_is_pending_is_still_probed() -> Result<()> {
     fs::remove_file(&dead)?;
     await_codes(json!(["reload_pending"])).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_probed_server_that_ends_just_before_its_agent_is_not_named() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    for host in [1, 2] {
+        let log = cluster.host_path(host, "probes").display().to_string();
+        let probe = format!("CAIRN_HEALTH_COMMAND=! test -e '{log}.ended' && echo up >> '{log}'");
+        cluster.add_agent(&[PROD], &[&probe, "CAIRN_HEALTH_INTERVAL=2s"]).await?;
+    }
+    let files = format!("CAIRN_FILES={}", cluster.host_path(3, "files").display());
+    cluster.add_agent(&[PROD], &[&files]).await?;
+    cluster.publish_motds(&["one", "two"]).await?;
+    cluster.release(PROD, "1.0.0").await?;
+    // The second probe starts only once the agent has the result of the first.
+    let log = cluster.host_path(2, "probes");
+    eventually(async || assert_contains(&fs::read_to_string(&log)?, &["up\nup\n"])).await?;
+    fs::write(cluster.host_path(2, "probes.ended"), "")?;
+    for host in [2, 1, 3] {
+        cluster.stop(host).await?;
+    }
+    let rollout = cluster.cli(0)?.json("rollout 2.0.0 --reason test").await?;
+    ensure!(rollout["stopped"] == json!(["node-1", "node-3"]), "{rollout}");
+    Ok(())
+}

@@ -9,6 +9,7 @@ mod reports;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod runs;
 mod scope;
+mod stopped;
 mod unattended;
 
 use std::path::Path;

@@ -9,6 +9,7 @@ use cairn_control::Control;
 use cairn_control::admission::{Order, order, verified_order};
 use cairn_control::fleet::election::{self, Election};
 use cairn_control::health::durability;
+use cairn_control::startup::contacts::Contacts;
 use cairn_coordinator::{
     Coordinator, CoordinatorError, NodeRecord, Revision, VersionRecord, WatchEvent,
 };
@@ -27,7 +28,7 @@ use crate::agent::interface::completion::Completion;
 use crate::agent::interface::effects::Effects;
 use crate::agent::interface::event::Event;
 use crate::agent::state::disk::Disk;
-use crate::agent::state::last_peers::LastPeers;
+use crate::agent::state::last_peers::{self, PEERS_FILE};
 use crate::telemetry::{release_context, set_remote_parent, traceparent};
 
 /// Maximum number of watched version records that are stored in one batch, or that wait for disk space. Further
@@ -55,11 +56,11 @@ pub(crate) struct Coordination {
     writing_back: BTreeSet<String>,
     /// Versions from the watch that are not stored yet.
     versions: Vec<BundleHead>,
-    /// The other nodes in the registry. For an agent, its last peers.
+    /// The other nodes in the registry. For an agent, its contacts.
     seeds: BTreeMap<NodeId, Address>,
     /// The names of the other nodes in the registry, as the running watch has delivered them.
     registered: BTreeMap<NodeId, String>,
-    last_peers: LastPeers,
+    contacts: Contacts,
 }
 
 impl Coordination {
@@ -77,7 +78,7 @@ impl Coordination {
             records: BTreeMap::new(),
             own_record,
             events,
-            last_peers: LastPeers::new(store.clone()),
+            contacts: last_peers::read(&store),
             store,
             verifier,
             watch_id: 0,
@@ -97,7 +98,11 @@ impl Coordination {
 
     /// Dials the last known peers and reads the registry once, to join the cluster without configured seeds.
     pub(crate) fn read_registry(&mut self, fx: &mut Effects) {
-        self.last_peers.read().iter().for_each(|peer| self.add_seed(peer, fx));
+        let others = self.contacts.seeds().filter(|(node, _)| *node != self.own_record.id);
+        self.seeds.extend(others.cloned());
+        if self.has_seeds() {
+            self.announce_seeds(fx);
+        }
         let (Some(coordinator), archiver) = (self.coordinator.clone(), self.archiver.clone())
         else {
             return;
@@ -134,15 +139,26 @@ impl Coordination {
         fx.input(Input::Seeds(self.seeds.values().cloned().collect()));
     }
 
-    /// Saves a few peers for the next start. They replace an agent's earlier ones as its seeds, so that it does
+    /// Saves the contacts for the next start. They replace an agent's earlier ones as its seeds, so that it does
     /// not dial a retired host for ever.
-    pub(crate) fn save_peers(&mut self, replica: &Replica, disk: &mut Disk, fx: &mut Effects) {
-        if !replica.config().is_ephemeral
-            && let Some(peers) = self.last_peers.update(replica, disk)
-            && self.coordinator.is_none()
-        {
-            self.seeds = peers.iter().map(|one| (one.peer.node, one.addr.clone())).collect();
-            self.announce_seeds(fx);
+    pub(crate) fn save_contacts(
+        &mut self,
+        replica: &Replica,
+        control: &mut Control,
+        disk: &mut Disk,
+        fx: &mut Effects,
+    ) {
+        if replica.config().is_ephemeral {
+            return;
+        }
+        let earlier = self.contacts.clone();
+        control.update_contacts(&mut self.contacts, replica);
+        if self.contacts != earlier {
+            disk.save(PEERS_FILE, self.contacts.encode().into());
+            if self.coordinator.is_none() {
+                self.seeds = self.contacts.seeds().cloned().collect();
+                self.announce_seeds(fx);
+            }
         }
     }
 

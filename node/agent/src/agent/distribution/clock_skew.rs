@@ -1,9 +1,12 @@
 //! Clock skew between this host and its peers, for status reports and to detect a wrong clock.
+//!
+//! A delayed frame looks like a peer whose clock is behind. Such a reading is therefore checked by a round trip, as in
+//! NTP, and only the part that no delay explains counts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_gossip::{NodeId, Replica, Time};
+use cairn_gossip::{Body, NodeId, Replica, Time};
 use cairn_types::clock::wall_ms;
 
 /// Interval at which the time is resent to peers, since clocks can be adjusted or drift.
@@ -14,6 +17,9 @@ const SETTLING_TIME: Duration = Duration::from_secs(60);
 /// A larger difference indicates a wrong clock rather than latency or drift.
 const SKEW_MS_MAX: u64 = 3_600_000;
 
+/// A reading that is behind by less is used as it is.
+const USUAL_DELAY_MS: u64 = 1_000;
+
 /// The latest clock readings from peers.
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
@@ -23,6 +29,8 @@ pub(crate) struct Clocks {
     /// This agent's start time by each peer's clock. Unlike offsets, these reveal a local clock change at
     /// once.
     started_ms: BTreeMap<NodeId, i64>,
+    /// The same by each peer's last unsolicited reading, with its arrival.
+    readings: BTreeMap<NodeId, (i64, Time)>,
 }
 
 /// Returns this agent's start time by a clock that currently reads `time_ms`.
@@ -49,8 +57,40 @@ impl Clocks {
         differ * 2 <= self.started_ms.len()
     }
 
-    pub(crate) fn record_peer_time(&mut self, node: NodeId, time_ms: u64, now: Time) {
-        self.started_ms.insert(node, started_ms(time_ms, now));
+    /// Handles a peer's [`Body::Clock`] or [`Body::ClockCheck`], and returns the answer. `own_ms` is the wall clock.
+    pub(crate) fn on_frame(
+        &mut self,
+        node: NodeId,
+        body: &Body,
+        own_ms: u64,
+        now: Time,
+    ) -> Option<Body> {
+        match *body {
+            Body::Clock { time_ms } => {
+                let behind_ms = own_ms.saturating_sub(time_ms);
+                let reading = started_ms(time_ms, now);
+                // Releases before 0.9 answer no check. But no delay lasts an hour, or repeats itself exactly.
+                let is_repeated =
+                    self.readings.insert(node, (reading, now)).is_some_and(|(last, at)| {
+                        last.abs_diff(reading) <= USUAL_DELAY_MS
+                            && now.since(at) >= SETTLING_TIME / 2
+                    });
+                if behind_ms <= USUAL_DELAY_MS || behind_ms > SKEW_MS_MAX || is_repeated {
+                    self.started_ms.insert(node, reading);
+                }
+                (behind_ms > USUAL_DELAY_MS)
+                    .then(|| Body::ClockCheck { asked_ms: now.as_millis(), time_ms: None })
+            }
+            Body::ClockCheck { asked_ms, time_ms: None } => {
+                Some(Body::ClockCheck { asked_ms, time_ms: Some(own_ms) })
+            }
+            Body::ClockCheck { asked_ms, time_ms: Some(time_ms) } => {
+                let latest_ms = time_ms.saturating_add(now.as_millis().saturating_sub(asked_ms));
+                self.started_ms.insert(node, started_ms(own_ms.clamp(time_ms, latest_ms), now));
+                None
+            }
+            _ => None,
+        }
     }
 
     pub(crate) fn record_new_link(&mut self, now: Time) {
@@ -73,6 +113,7 @@ impl Clocks {
         }
         self.sent_at = now;
         self.started_ms.retain(|node, _| replica.member(node).is_some());
+        self.readings.retain(|node, _| replica.member(node).is_some());
         true
     }
 }
@@ -91,6 +132,48 @@ mod tests {
             clocks.sent_at = Time::from_millis(sent_ms);
             assert_eq!(clocks.interval(), expected, "sent at {sent_ms} ms");
         }
+    }
+
+    #[test]
+    fn a_delay_is_no_skew_and_hides_none_that_exceeds_the_round_trip() {
+        const START_MS: u64 = 1 << 40;
+        // The delays of the reading, of the check and of its answer.
+        for (ahead_ms, delays, expected) in [
+            (0, [22_000, 10, 10], 0),
+            (0, [22_000, 9_000, 30_000], 0),
+            (-22_000, [10, 10, 10], -21_990),
+            (-22_000, [40_000, 10, 10], -21_990),
+            (22_000, [10, 10, 10], 21_990),
+        ] {
+            let node = NodeId([1; 16]);
+            let starts = [START_MS, START_MS.saturating_add_signed(ahead_ms)];
+            let mut ends = [Clocks::default(), Clocks::default()];
+            let mut frame = Some(Body::Clock { time_ms: starts[1] });
+            let mut now_ms = 0;
+            let seen =
+                |clocks: &Clocks| Some(clocks.started_ms.get(&node)? - START_MS.cast_signed());
+            for (end, delay_ms) in [0, 1, 0].into_iter().zip(delays) {
+                now_ms += delay_ms;
+                let now = Time::from_millis(now_ms);
+                frame = frame
+                    .and_then(|body| ends[end].on_frame(node, &body, starts[end] + now_ms, now));
+                assert!(seen(&ends[0]).is_none_or(|seen| seen == expected), "{delays:?}");
+            }
+            assert_eq!((seen(&ends[0]), frame), (Some(expected), None));
+        }
+    }
+
+    #[test]
+    fn a_peer_that_answers_no_check_is_behind_once_two_distant_readings_agree() {
+        let node = NodeId([1; 16]);
+        let mut clocks = Clocks::default();
+        let readings = [(100, 22), (101, 22), (160, 9), (220, 9)];
+        let seen = readings.map(|(second, behind)| {
+            let body = Body::Clock { time_ms: (second - behind) * 1_000 };
+            clocks.on_frame(node, &body, second * 1_000, Time::from_millis(second * 1_000));
+            clocks.started_ms.get(&node).copied()
+        });
+        assert_eq!(seen, [None, None, None, Some(-9_000)]);
     }
 
     #[test]

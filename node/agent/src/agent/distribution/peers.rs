@@ -187,8 +187,10 @@ impl Peers {
         self.send(to, None, Class::Member, &Frame::new(Body::Clock { time_ms: wall_ms() }), fx);
     }
 
-    pub(crate) fn on_peer_time(&mut self, from: &Peer, time_ms: u64, now: Time) {
-        self.clocks.record_peer_time(from.node, time_ms, now);
+    pub(crate) fn on_clock_frame(&mut self, from: Peer, body: &Body, fx: &mut Effects) {
+        if let Some(answer) = self.clocks.on_frame(from.node, body, wall_ms(), fx.now()) {
+            self.send(from, None, Class::Member, &Frame::new(answer), fx);
+        }
     }
 
     pub(crate) fn poll(&mut self, replica: &Replica, fx: &mut Effects) {

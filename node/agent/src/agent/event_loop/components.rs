@@ -103,6 +103,10 @@ impl Host for Components {
         games
     }
 
+    fn has_unobserved_server(&self, channel: &str) -> bool {
+        self.probes.has_unobserved(channel, &self.activator.files)
+    }
+
     fn error_rates(&self, channel: &str) -> ErrorCounts {
         self.live.error_rates(channel)
     }

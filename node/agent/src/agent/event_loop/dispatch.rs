@@ -265,6 +265,16 @@ impl EventLoop {
                 fx.input(Input::EnvelopeOpened { digest, result })
             }
             Completion::PortChecked(check, state) => control.record_port(&check, state, fx.now()),
+            Completion::Identified(check) => control.record_identity(&check, fx.now()),
+            Completion::PrepareStop(reply) => {
+                let probes = io.probes.last_round(&io.live, &io.activator.files, fx.now());
+                fx.spawn(async { Some(Completion::LastProbed { failed: probes.await, reply }) });
+            }
+            Completion::LastProbed { failed, reply } => {
+                io.probes.end(&failed);
+                control.prepare_stop(io);
+                _ = reply.send(());
+            }
             Completion::Registry(nodes) => {
                 if let Some(nodes) = nodes {
                     nodes.iter().for_each(|node| io.coordination.add_seed(node, fx));

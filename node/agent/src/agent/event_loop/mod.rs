@@ -130,6 +130,7 @@ impl EventLoop {
         let all_others_leave = || self.control.are_all_peers_leaving(&self.core);
         if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
             self.io.probes.stop(self.control.has_controller_before_0_7());
+            self.save_contacts();
             self.io.is_leaving = true;
             self.fx.schedule_report();
             self.drive();
@@ -170,13 +171,13 @@ impl EventLoop {
                 io.peers.links().end_etcd_wait();
             }
             io.keys.poll(fx);
-            io.coordination.save_peers(self.core.replica(), &mut io.disk, fx);
             io.coordination.store_versions(fx);
             io.disk.retry_saves();
             io.disk.check_space(fx);
             io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
             let effects = self.control.poll(&self.core, &self.io, now);
             effects.into_iter().for_each(|effect| self.apply(effect));
+            self.save_contacts();
             self.compare_settings();
             if self.control.are_findings_due(now) {
                 self.status();
@@ -185,6 +186,11 @@ impl EventLoop {
             self.update_agenda();
         }
         self.drive();
+    }
+
+    fn save_contacts(&mut self) {
+        let EventLoop { core, control, io, fx, .. } = self;
+        io.coordination.save_contacts(core.replica(), control, &mut io.disk, fx);
     }
 
     /// Wakes the rollout driver if it has work, and lets it sleep otherwise.
@@ -319,7 +325,10 @@ impl EventLoop {
         }
         let (io, fx) = (&mut self.io, &mut self.fx);
         match &frame.body {
-            Body::Clock { time_ms } => return io.peers.on_peer_time(&from, *time_ms, fx.now()),
+            Body::Clock { .. } | Body::ClockCheck { .. } => {
+                io.peers.on_clock_frame(from, &frame.body, fx);
+                return self.drive();
+            }
             Body::Reply { id, body } => return io.surveys.on_reply(from, *id, Reply::decode(body)),
             Body::Query { id, body } => {
                 let (requester, question) =

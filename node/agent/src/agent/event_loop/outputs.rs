@@ -49,6 +49,10 @@ impl EventLoop {
                 let state = crate::link::check_port(&check.addr).await;
                 Some(Completion::PortChecked(check, state))
             }),
+            Effect::CheckIdentity(check) => {
+                let answers = io.peers.links().is_at(check.peer.node, check.addr.clone());
+                fx.spawn(async { answers.await.then_some(Completion::Identified(check)) });
+            }
             Effect::SaveRuns(runs) => io.disk.save(runs_file::FILE, runs),
             Effect::SaveCensus(census) => io.disk.save(census_file::FILE, census),
             Effect::CreateFleetId => {
@@ -110,6 +114,7 @@ impl EventLoop {
             }
             Output::Connect { peer, addr } => io.peers.links().connect(peer, &addr),
             Output::Disconnect { peer } => io.peers.links().release(&peer),
+            Output::Redial { peer, addr } => io.peers.links().redial(peer, addr),
             Output::DialSeed { addr } => io.peers.links().dial_seed(addr),
             Output::Arm { token, at } => self.timers.arm(token, at),
             Output::Persist { ticket, writes } => {

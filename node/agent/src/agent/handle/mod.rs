@@ -51,6 +51,9 @@ use super::interface::request::{Consumer, PublishEvent, Published};
 use super::interface::timer_channels::TimerChannels;
 use crate::telemetry::Metrics;
 
+/// Time for the event loop to note the running games, including a last round of health probes.
+const PREPARE_STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Timeout for reading history from etcd, after which only the local history is used.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -439,6 +442,17 @@ impl AgentHandle {
     pub fn reload(&self) {
         // Sending fails only after the agent has stopped.
         let _ = self.shared.completions.send(Completion::Reload);
+    }
+
+    /// Notes which games run, for the last report. Call it before the API closes their connections.
+    pub async fn prepare_stop(&self) {
+        let (reply, noted) = oneshot::channel();
+        let _ = self.shared.completions.send(Completion::PrepareStop(reply));
+        if tokio::time::timeout(PREPARE_STOP_TIMEOUT, noted).await.is_err() {
+            tracing::warn!(
+                "the agent is too busy to note its games, so commands may not name this host"
+            );
+        }
     }
 
     /// Shuts down gracefully: replicates this node's events, closes the links, flushes pending writes and

@@ -12,6 +12,7 @@ use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
 use cairn_servers::Scan;
 use cairn_store::CommitResult;
+use tokio::sync::oneshot;
 
 /// The result of background work. Completions are exempt from disk backpressure; their number is bounded by
 /// the work that the loop started.
@@ -47,6 +48,15 @@ pub(crate) enum Completion {
         result: Result<Vec<BlobRef>, String>,
     },
     PortChecked(PortCheck, PortState),
+    /// A member has answered a handshake at its address.
+    Identified(PortCheck),
+    /// A graceful stop begins. It is no request, because a stalled disk keeps the loop from reading those.
+    PrepareStop(oneshot::Sender<()>),
+    /// The health probes for that stop have ended.
+    LastProbed {
+        failed: Vec<usize>,
+        reply: oneshot::Sender<()>,
+    },
     /// The nodes in the coordinator's registry at startup.
     Registry(Option<Vec<NodeRecord>>),
     /// Writing a record back to the coordinator has ended.

@@ -113,6 +113,11 @@ impl Files {
         (!all.is_empty()).then_some(Reloaders(all))
     }
 
+    /// Returns the servers of a channel that have been given files.
+    pub(crate) fn supplied(&self, channel: &str) -> impl Iterator<Item = usize> {
+        self.on_channel(channel).filter(|one| one.reloader.has_swapped()).map(|one| one.index)
+    }
+
     /// Returns the reloaders that a server's probe waits for. A probe without files covers its whole channel.
     pub(crate) fn reloaders_of(&self, server: usize, channel: &str) -> Option<Reloaders<'_>> {
         let own = self.servers.get(&server).map(|one| Reloaders(vec![&one.reloader]));

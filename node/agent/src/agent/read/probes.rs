@@ -8,11 +8,14 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_runtime::live::LiveTable;
 use cairn_servers::{Identity, Layout, Server};
-use cairn_types::liveness;
+use cairn_types::liveness::{self, ServerState};
 use cairn_types::status::RELOAD_PENDING_CODE;
 use tokio::task::JoinSet;
 
 use super::files::Files;
+
+/// The time that the last probes may add to a graceful stop. A slower one leaves its server's state as it is.
+const LAST_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Probes {
     node: Arc<Identity>,
@@ -84,6 +87,44 @@ impl Probes {
     pub(crate) fn busy_error(&self, channel: &str, files: &Files) -> Option<String> {
         let all = self.servers.iter().filter(|one| one.server.channel == channel);
         all.filter(|one| one.is_busy(files)).find_map(|one| one.probe.error()).map(str::to_owned)
+    }
+
+    /// Returns whether a server has been given files, and has no probe or is busy.
+    pub(crate) fn has_unobserved(&self, channel: &str, files: &Files) -> bool {
+        let all = || self.servers.iter().filter(|one| one.server.channel == channel);
+        let is_probed = |index| {
+            all().any(|one| one.index == index || matches!(one.server.layout, Layout::None))
+        };
+        all().any(|one| one.is_busy(files) && one.probe.error().is_none())
+            || !files.supplied(channel).all(is_probed)
+    }
+
+    /// Probes the running servers once more, and returns those that fail. A machine that shuts down stops a server
+    /// and then its agent within one interval.
+    pub(crate) fn last_round(
+        &self,
+        live: &LiveTable,
+        files: &Files,
+        now: Time,
+    ) -> impl Future<Output = Vec<usize>> + use<> {
+        let probes = self.servers.iter().enumerate().filter_map(|(position, one)| {
+            let live = live.load(&one.server.channel).filter(|_| !one.is_busy(files))?;
+            let state = one.probe.server(live.digest(), now).state;
+            let (server, node) = (one.server.clone(), self.node.clone());
+            let version = live.version().to_owned();
+            matches!(state, ServerState::Up | ServerState::Stalled).then_some(async move {
+                let probe = server.run_probe(&node, &version);
+                let result = tokio::time::timeout(LAST_PROBE_TIMEOUT, probe).await;
+                matches!(result, Ok(Err(_))).then_some(position)
+            })
+        });
+        let all = futures::future::join_all(probes);
+        async { all.await.into_iter().flatten().collect() }
+    }
+
+    /// Records the result of [`Probes::last_round`].
+    pub(crate) fn end(&mut self, failed: &[usize]) {
+        failed.iter().for_each(|position| self.servers[*position].probe.stop(false));
     }
 
     pub(crate) fn next_poll(&self) -> Option<Time> {

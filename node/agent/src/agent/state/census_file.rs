@@ -2,7 +2,8 @@
 
 use cairn_store::Store;
 
-pub(crate) const FILE: &str = "census";
+/// The file's name in the state directory.
+pub const FILE: &str = "census";
 
 pub(crate) fn read(store: &Store) -> Option<Vec<u8>> {
     std::fs::read(store.dir().path(FILE)).ok()

@@ -9,7 +9,6 @@ use cairn_store::node_key::{self, IdentityError};
 use cairn_store::{StateDir, Store};
 use cairn_trust::identity::{Identity, Verifier, blobs_of};
 
-use super::last_peers::LastPeers;
 use crate::agent::interface::error::StartError;
 
 /// The state recovered at startup.
@@ -41,7 +40,7 @@ pub(crate) fn open(
             }
         };
     super::restore::check_cursors(&store, &mut recovered)?;
-    recovered.replica.had_peers = !LastPeers::new(store.clone()).read().is_empty();
+    recovered.replica.had_peers = super::last_peers::read(&store).seeds().next().is_some();
     for channel in channels {
         if recovered.activations.get(channel).is_none_or(Vec::is_empty)
             && let Some(record) = last_live(dir, channel)

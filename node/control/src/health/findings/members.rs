@@ -22,6 +22,7 @@ const COMPARE_KEYS: &str = "compare `cairn keys show` on the trust directories o
 pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     let mut all = own(inputs);
     all.extend(others(inputs));
+    all.extend(stopped(inputs.status));
     all.extend(too_old(inputs));
     all.extend(unreleased(inputs));
     let reinstated = inputs.reports.iter().flat_map(|(_, report)| &report.reinstated_keys);
@@ -105,6 +106,21 @@ fn others(Inputs { status, time_ms, .. }: &Inputs<'_>) -> Vec<Finding> {
         Some(Finding { since_ms, ..finding })
     };
     status.members.iter().filter_map(finding).collect()
+}
+
+/// Returns one finding for all stopped agents whose games have missed a change, since a scale-in can leave many.
+fn stopped(status: &Status) -> Option<Finding> {
+    let behind = status.stopped.iter().filter(|host| host.behind);
+    let hosts = BTreeSet::from_iter(behind.clone().map(|host| (&host.name, &host.node)));
+    let names = Vec::from_iter(hosts.into_iter().map(|(name, _)| name.clone()));
+    let channels = BTreeSet::from_iter(behind.map(|host| host.channel.clone()));
+    let cause = format!(
+        "games may still run without the last change of {}: the agent is STOPPED on {}",
+        name_list(&Vec::from_iter(channels)),
+        name_list(&names)
+    );
+    let fix = "start the agent there, or stop the games; a retired host expires after an hour";
+    (!names.is_empty()).then(|| Finding::new(Code::AgentStopped, cause, fix))
 }
 
 /// Returns the finding for a node's state, if that is a fault.

@@ -116,6 +116,15 @@ impl Kills {
         digest.0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
     }
 
+    /// Returns a digest of the names that are disabled on a channel.
+    pub(crate) fn channel_digest(&self, channel: &str) -> u64 {
+        let kills = self.registers().map(Register::effective);
+        let disabled = kills.filter(|kill| kill.off && kill.channel == channel);
+        let names = Vec::from_iter(disabled.map(|kill| kill.rule.as_bytes()));
+        let digest = Digest::derive("cairn 2027 disabled names v1", &names);
+        digest.0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    }
+
     /// Returns the kills whose duration is over, each once.
     pub(crate) fn take_expired(&mut self, now: Time) -> Vec<Record> {
         let is_due = |entry: &&mut Entry| {
