@@ -23,11 +23,14 @@ use crate::game::Version;
 use crate::game::rules::{self, RULE};
 use crate::host::Host;
 use crate::network::relay;
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, World};
 use crate::testbed::KEYS;
 
 /// The round trip between the controller and the farthest region.
-const RTT: Duration = Duration::from_millis(250);
+const RTT: Duration = Duration::from_millis(500);
+/// A host of each region, which gets the lowest node id in turn.
+const LOWEST_IDS: [(u8, &str); 3] = [(0, "controller"), (4, "middle region"), (8, "far region")];
+const FAR_HOSTS: [u8; 4] = [8, 9, 10, 11];
 const REMOTE_REGIONS_COUNT: f64 = 2.0;
 const ROUNDS: u32 = 7;
 /// The time in which nodes choose their neighbors and measure round trips.
@@ -36,14 +39,36 @@ const LARGE_BYTES: u64 = 8 << 20;
 /// More than the lossy path carries while the kills are measured.
 const LOSSY_BYTES: u64 = 4 << 20;
 
-/// The results for one binary. Latencies are medians.
-struct Figures {
-    release: Duration,
-    rollback: Duration,
-    kill: Duration,
-    event: Duration,
-    copies: f64,
-    slowest_kill_in_download: Duration,
+/// One result of one binary. Lower is better.
+struct Figure {
+    name: String,
+    value: f64,
+    text: String,
+    budget: &'static str,
+}
+
+impl Figure {
+    fn of_time(name: &str, time: Duration, budget: &'static str) -> Figure {
+        let value = time.as_secs_f64();
+        Figure { name: name.to_owned(), value, text: format!("{value:.1} s"), budget }
+    }
+
+    fn of_median(
+        name: String,
+        mut times: Vec<Duration>,
+        limit: Duration,
+        budget: &'static str,
+    ) -> Figure {
+        times.sort();
+        let time = times[times.len() / 2];
+        let value = time.div_duration_f64(limit);
+        Figure {
+            name,
+            value,
+            text: format!("{} ms, {value:.2}× the limit", time.as_millis()),
+            budget,
+        }
+    }
 }
 
 struct Regions {
@@ -71,81 +96,124 @@ async fn compare(binary: &Path) -> Result<()> {
         Some(rival) => Some((Cli::new(&rival).ok("--version").await?, measure(&rival).await?)),
         None => None,
     };
-    let against = |figure: &dyn Fn(&Figures) -> f64| {
-        rival.as_ref().map_or(String::new(), |(version, theirs)| {
+    for (index, Figure { name, value, text, budget }) in ours.iter().enumerate() {
+        let against = rival.as_ref().map(|(version, theirs)| {
             let version = version.split_whitespace().nth(1).unwrap_or_default();
-            format!(" | {version} = {:.2}×", figure(theirs) / figure(&ours))
-        })
-    };
-    let latency = |name: &str, limit: Duration, figure: fn(&Figures) -> Duration, budget: &str| {
-        let (time, rival) = (figure(&ours), against(&|figures| figure(figures).as_secs_f64()));
-        let ratio = time.div_duration_f64(limit);
-        println!("figure: {name} | {} ms, {ratio:.1}× the limit{rival}{budget}", time.as_millis());
-    };
-    latency("publish and release", RTT, |figures| figures.release, "");
-    latency("rollback", RTT, |figures| figures.rollback, " | 1.5× the limit");
-    latency("kill", RTT, |figures| figures.kill, "");
-    latency("event, at the last host", RTT / 2, |figures| figures.event, "");
-    latency(
-        "slowest kill during a download at 3 % loss",
-        RTT,
-        |figures| figures.slowest_kill_in_download,
-        " | 2 s",
-    );
-    let rival = against(&|figures| figures.copies);
-    println!(
-        "figure: copies of a version of 8 MiB for each remote region | {:.2}{rival} | 1.5",
-        ours.copies
-    );
+            format!(" | {version} = {:.2}×", theirs[index].value / value)
+        });
+        let separator = if budget.is_empty() { "" } else { " | " };
+        println!("figure: {name} | {text}{}{separator}{budget}", against.unwrap_or_default());
+    }
     Ok(())
 }
 
-async fn measure(binary: &Path) -> Result<Figures> {
-    let regions = Regions::start(binary, 0).await?;
-    let mut times = [(); 4].map(|()| Vec::new());
-    for round in 1..=ROUNDS {
-        let started = Instant::now();
-        let version = regions.publish(round, 0).await?;
-        regions.time(&format!("rollout {version}")).await?;
-        times[0].push(started.elapsed());
-        times[1].push(regions.time(&format!("rollback --from {version}")).await?);
-        times[2].push(regions.time_kill().await?);
-        times[3].push(regions.time_event(round).await?);
+async fn measure(binary: &Path) -> Result<Vec<Figure>> {
+    let mut figures = Vec::new();
+    for (host, place) in LOWEST_IDS {
+        figures.extend(latencies(binary, host, place).await?);
     }
-    let [release, rollback, kill, event] = times.map(|mut times| {
-        times.sort();
-        times[times.len() / 2]
-    });
+    figures.push(lossy_download(binary).await?);
+    figures.push(forgotten_connections(binary).await?);
+    figures.push(longer_route(binary).await?);
+    Ok(figures)
+}
+
+/// Returns four hosts in each of three regions. The farthest has this round trip and these further `options`.
+fn three_regions(rtt: Duration, options: &str) -> String {
+    format!(
+        "hosts = 12\nsite = [{{ hosts = ['4', '5', '6', '7'], delay = '{}ms' }},\
+         {{ hosts = {:?}, delay = '{}ms'{options} }}]",
+        rtt.as_millis() / 6,
+        FAR_HOSTS.map(|host| host.to_string()),
+        rtt.as_millis() / 2
+    )
+}
+
+async fn latencies(binary: &Path, lowest_id: u8, place: &str) -> Result<Vec<Figure>> {
+    let regions = Regions::start(binary, &three_regions(RTT, ""), Some(lowest_id)).await?;
+    let [mut release, mut rollback, mut kill, mut event] = [(); 4].map(|()| Vec::new());
+    for round in 1..=ROUNDS {
+        let version = regions.publish(round, 0).await?;
+        release.push(regions.time(&format!("rollout {version}")).await?);
+        rollback.push(regions.time(&format!("rollback --from {version}")).await?);
+        kill.push(regions.time_kill().await?);
+        event.push(regions.time_event(round).await?);
+    }
+    let commands = [("release", release), ("rollback", rollback), ("kill", kill)];
+    let mut figures = Vec::from(commands.map(|(name, times)| {
+        Figure::of_median(format!("{name}, lowest id: {place}"), times, RTT, "1.2× the limit")
+    }));
+    if lowest_id == FAR_HOSTS[0] {
+        figures.push(Figure::of_median("event, at the last host".to_owned(), event, RTT / 2, ""));
+        figures.push(copies(&regions).await?);
+    }
+    Ok(figures)
+}
+
+async fn copies(regions: &Regions) -> Result<Figure> {
     let before = regions.distant_bytes().await?;
     let version = regions.publish(ROUNDS + 1, LARGE_BYTES).await?;
     regions.time(&format!("rollout {version}")).await?;
-    let copies = (regions.distant_bytes().await? - before) as f64
+    let value = (regions.distant_bytes().await? - before) as f64
         / LARGE_BYTES as f64
         / REMOTE_REGIONS_COUNT;
-    drop(regions);
+    let name = "copies of a version of 8 MiB for each remote region".to_owned();
+    Ok(Figure { name, value, text: format!("{value:.2}"), budget: "1.5" })
+}
 
-    let regions = Regions::start(binary, 3).await?;
+async fn lossy_download(binary: &Path) -> Result<Figure> {
+    let regions = Regions::start(binary, &three_regions(RTT / 2, ", loss = 3"), None).await?;
     let version = regions.publish(1, LOSSY_BYTES).await?;
     regions.operator.run(&format!("rollout {version} --reason benchmark --timeout 3s")).await?;
-    let mut slowest_kill_in_download = Duration::ZERO;
+    let mut slowest = Duration::ZERO;
     for _ in 0..ROUNDS {
-        slowest_kill_in_download = slowest_kill_in_download.max(regions.time_kill().await?);
+        slowest = slowest.max(regions.time_kill().await?);
     }
-    Ok(Figures { release, rollback, kill, event, copies, slowest_kill_in_download })
+    Ok(Figure::of_time("slowest kill during a download at 3 % loss", slowest, "2 s"))
+}
+
+/// Times the arrival of a kill at the hosts, since the command may stop counting them.
+async fn forgotten_connections(binary: &Path) -> Result<Figure> {
+    let regions = Regions::start(binary, &three_regions(RTT, ", nat = true"), None).await?;
+    let mut slowest = Duration::ZERO;
+    for (count, command) in (1..).zip(["kill", "unkill", "kill"]) {
+        regions.fleet.testbed.journal.lock().topology.forgotten =
+            FAR_HOSTS.map(|host| (host, count)).into();
+        regions.fleet.apply_network_faults()?;
+        let started = Instant::now();
+        regions.operator.run(&format!("{command} {RULE} --reason benchmark --timeout 1s")).await?;
+        for host in FAR_HOSTS.map(|host| regions.fleet.host(host)) {
+            until("the kill switch has arrived", async || {
+                Ok(items(&host.status().await?["kills"]).len() == usize::from(command == "kill"))
+            })
+            .await?;
+        }
+        slowest = slowest.max(started.elapsed());
+        sleep(SETTLING / 2).await;
+    }
+    Ok(Figure::of_time("slowest kill after a site's address has changed", slowest, "10 s"))
+}
+
+async fn longer_route(binary: &Path) -> Result<Figure> {
+    let regions =
+        Regions::start(binary, "hosts = 2\nsite = [{ hosts = '1', delay = '20ms' }]", None).await?;
+    regions.fleet.testbed.journal.lock().topology.uplinks[0].delay *= 10;
+    regions.fleet.apply_network_faults()?;
+    let started = Instant::now();
+    let version = regions.publish(1, 4 << 20).await?;
+    regions.time(&format!("rollout {version}")).await?;
+    Ok(Figure::of_time("4 MiB after the round trip rose from 40 to 400 ms", started.elapsed(), ""))
 }
 
 impl Regions {
-    /// Starts four hosts in each region, of which the farthest loses this percentage of its packets.
-    async fn start(binary: &Path, loss_percent: u8) -> Result<Regions> {
+    /// `network` has the hosts and the sites of a scenario.
+    async fn start(binary: &Path, network: &str, lowest_id: Option<u8>) -> Result<Regions> {
         let text = format!(
-            "about = 'three regions'\ndeployment = 'embedded'\nhosts = 12\n\
-             site = [{{ hosts = ['4', '5', '6', '7'], delay = '40ms' }},\
-             {{ hosts = ['8', '9', '10', '11'], delay = '{}ms', loss = {loss_percent} }}]\n\
-             load = {{ events = 1, publishers = 1, for = '1s' }}\ngame = [{{ reads = 'sdk' }}]",
-            RTT.as_millis() / 2
+            "about = 'regions'\ndeployment = 'embedded'\n{network}\n\
+             load = {{ events = 1, publishers = 1, for = '1s' }}\ngame = [{{ reads = 'sdk' }}]"
         );
         let scenario = Scenario::parse("edge".to_owned(), &text)?;
-        let world = scenario.world(&mut StdRng::seed_from_u64(0))?;
+        let world = World { lowest_id, ..scenario.world(&mut StdRng::seed_from_u64(0))? };
         // Games and load start only when a run supervises the fleet.
         let fleet = Fleet::start(&scenario, world, 0, binary, binary, &BTreeSet::new()).await?;
         let operator =
@@ -177,11 +245,12 @@ impl Regions {
         Ok(version)
     }
 
-    /// Times a command, which returns once every host has confirmed it.
+    /// Returns the time from a command's request until every host has confirmed it.
     async fn time(&self, command: &str) -> Result<Duration> {
-        let started = Instant::now();
-        self.operator.ok(&format!("{command} --reason benchmark --timeout 5m")).await?;
-        Ok(started.elapsed())
+        let report =
+            self.operator.json(&format!("{command} --reason benchmark --timeout 5m")).await?;
+        let took_ms = report["took_ms"].as_f64().with_context(|| format!("no time in {report}"))?;
+        Ok(Duration::from_secs_f64(took_ms / 1_000.0))
     }
 
     async fn time_kill(&self) -> Result<Duration> {

@@ -64,7 +64,10 @@ impl Fault {
     fn stops_relaying(&self, host: u8) -> bool {
         let is_off = matches!(
             self.action,
-            Action::Reboot { .. } | Action::ScaleIn { .. } | Action::HangDisk { .. }
+            Action::Stop { .. }
+                | Action::Reboot { .. }
+                | Action::ScaleIn { .. }
+                | Action::HangDisk { .. }
         );
         self.disables(host) || is_off && self.hosts.contains(&host)
     }

@@ -14,6 +14,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::host::{Host, POLL_INTERVAL};
+use crate::network::Uplink;
 use crate::network::relay::Relay;
 use crate::record::Journal;
 use crate::scenario::{Action, Scenario, World};
@@ -36,7 +37,7 @@ impl Fleet {
     /// Starts the hosts with `first_binary`. Those in `small_disks` get a disk that can fill or hang.
     pub(crate) async fn start(
         scenario: &Scenario,
-        World { topology, clones }: World,
+        World { topology, clones, lowest_id }: World,
         seed: u64,
         binary: &Path,
         first_binary: &Path,
@@ -55,6 +56,7 @@ impl Fleet {
             binary: binary.to_owned(),
             etcd_endpoint: etcd_endpoint.unwrap_or_default(),
             seed_port: Cell::new(GOSSIP_PORT),
+            has_single_seed: scenario.single_seed,
             network,
             directory,
         });
@@ -76,6 +78,9 @@ impl Fleet {
                 && clones.contains(&number)
             {
                 host.clone_state_of(fleet.host(*original)).await?;
+            }
+            if lowest_id == Some(number) {
+                host.install_low_id().await?;
             }
             host.power_on().await?;
             if clones.first() == Some(&number) {
@@ -148,10 +153,19 @@ impl Fleet {
         let Testbed { layout, journal, network, .. } = &*self.testbed;
         let mut topology = journal.lock().topology.clone();
         let mut faults = journal.lock().faults.clone();
+        for fault in faults.iter().filter(|fault| matches!(fault.action, Action::Forget { .. })) {
+            fault.hosts.iter().for_each(|host| *topology.forgotten.entry(*host).or_default() += 1);
+        }
         faults.retain(|fault| fault.to == Duration::MAX);
         for fault in &faults {
             if let Action::Mute { loss: loss @ ..100, .. } = fault.action {
                 topology.outgoing_loss.extend(fault.hosts.iter().map(|host| (*host, loss)));
+            } else if let Action::Reroute { delay, .. } = fault.action {
+                topology.uplinks.push(Uplink {
+                    hosts: fault.hosts.clone(),
+                    delay,
+                    ..Uplink::default()
+                });
             }
         }
         let hosts = || 0..=layout.hosts;

@@ -9,9 +9,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_harness::Cli;
+use cairn_bundle::key::SecretKey;
+use cairn_fixtures::fleet::CHANNEL;
+use cairn_gossip::NodeId;
 use cairn_harness::http::{self, Endpoint};
 use cairn_harness::signal::{self, Signal};
+use cairn_harness::{Cli, Process};
 use serde_json::Value;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
@@ -57,6 +60,8 @@ pub(crate) struct Host {
 /// The parts that only one operation at a time may change.
 struct Machine {
     agent: Agent,
+    /// Another agent that has this address until the own one starts.
+    newcomer: Option<Process>,
     disk: Option<Disk>,
     port: u16,
     is_on: bool,
@@ -100,7 +105,14 @@ impl Host {
         let agent = Agent::configured(binary, enter, &directory, inherited_settings());
         let disk = has_small_disk.then(|| Disk::mount(agent.state())).transpose()?;
         let (node, api) = (Arc::new(AtomicU32::new(number.into())), agent.api_watch());
-        let machine = Machine { agent, disk, port: GOSSIP_PORT, is_on: false, crashes: Vec::new() };
+        let machine = Machine {
+            agent,
+            newcomer: None,
+            disk,
+            port: GOSSIP_PORT,
+            is_on: false,
+            crashes: Vec::new(),
+        };
         let host = Host { number, node, api, units, machine: Mutex::new(machine), testbed };
         host.configure(&mut *host.machine.lock().await).await?;
         Ok(host)
@@ -197,6 +209,36 @@ impl Host {
 
     pub(crate) async fn kill_agent(&self) -> Result<()> {
         self.machine.lock().await.stop(Signal::KILL).await
+    }
+
+    pub(crate) async fn stop_agent(&self) -> Result<()> {
+        self.machine.lock().await.stop(Signal::TERM).await
+    }
+
+    /// Kills the agent, and starts one with another name and state directory at its address.
+    pub(crate) async fn yield_address(&self) -> Result<()> {
+        let machine = &mut *self.machine.lock().await;
+        machine.stop(Signal::KILL).await?;
+        let cairn = self.testbed.enter(self.number).dir(self.path("")).arg(&self.testbed.binary);
+        let agent = format!(
+            "agent --state newcomer --trust trust --name newcomer-{} --channel {CHANNEL} --no-games \
+             --api 127.0.0.1:0 --gossip 0.0.0.0:{} --seed {}",
+            self.number,
+            machine.port,
+            self.testbed.seeds(self.number)
+        );
+        machine.newcomer = Some(cairn.serve(&agent).await?);
+        Ok(())
+    }
+
+    /// Gives a host that has never started the lowest of many node ids.
+    pub(crate) async fn install_low_id(&self) -> Result<()> {
+        let keys = (0..20_000).map(|_| SecretKey::from_seed(rand::random()));
+        let key =
+            keys.min_by_key(|key| NodeId::of_key(&key.public().to_bytes())).context("no key")?;
+        let machine = self.machine.lock().await;
+        fs::create_dir_all(machine.agent.state())?;
+        Ok(fs::write(machine.agent.state().join("origin.key"), key.to_file())?)
     }
 
     /// Restarts the agent gracefully with the current seeds, and with `binary` if that is set.
@@ -327,6 +369,9 @@ impl Machine {
     async fn start(&mut self) -> Result<()> {
         if !self.is_on || self.agent.process().is_some() {
             return Ok(());
+        }
+        if let Some(mut newcomer) = self.newcomer.take() {
+            newcomer.stop(Signal::TERM).await?;
         }
         self.end_hang()?;
         self.agent.start().await.with_context(|| format!("start {}", self.agent.name()))

@@ -131,7 +131,7 @@ impl<'a> Monitor<'a> {
                 .iter()
                 .any(|shown| problem.is_shown_by(shown, observer.number, &record, now));
             status.has_failed && (is_shown || is_down)
-                || is_shown && problem.kind == Kind::Postponed
+                || is_shown && matches!(problem.kind, Kind::Postponed | Kind::Stopped)
         };
         if !is_reported {
             self.report_missing(problem.kind.code(), problem, status).await;

@@ -401,6 +401,7 @@ impl<'a> Operator<'a> {
             command.step = command.step.max(line["rollout"]["step"].as_u64().unwrap_or(0));
             command.named = line["version"].as_str().and_then(Version::value_of);
             command.exceptions.extend(words(&line["down"].to_string()));
+            command.exceptions.extend(words(&line["stopped"].to_string()));
         }
         output
     }

@@ -160,9 +160,7 @@ impl<'a> Steps<'a> {
             faults.push(Fault::new(step.action.clone(), groups, testbed.journal.now()));
         }
         match step.action {
-            Action::Partition { .. } | Action::Mute { .. } | Action::Isolate { .. } => {
-                self.fleet.apply_network_faults()
-            }
+            _ if step.action.changes_routes() => self.fleet.apply_network_faults(),
             Action::Cut { .. } => self.cut(number),
             Action::Lose { .. } => self.destroy(number).await,
             Action::Upgrade { .. } => {
@@ -181,6 +179,8 @@ impl<'a> Steps<'a> {
     async fn begin_at(&self, host: &Host, action: &Action) -> Result<()> {
         match action {
             Action::Pause { .. } => host.set_suspended(true).await,
+            Action::Stop { .. } => host.stop_agent().await,
+            Action::Kill { newcomer: true, .. } => host.yield_address().await,
             Action::Kill { .. } => host.kill_agent().await,
             Action::Replace { .. } => host.power_off(Shutdown::PowerCut).await,
             Action::Fill { .. } => host.with_disk(|disk| disk.set_full(true)).await,
@@ -208,8 +208,7 @@ impl<'a> Steps<'a> {
     async fn end(&mut self, number: usize, step: &Step) -> Result<()> {
         let Some(fault) = self.faults[number] else { return Ok(()) };
         let testbed = &self.fleet.testbed;
-        if let Action::Partition { .. } | Action::Mute { .. } | Action::Isolate { .. } = step.action
-        {
+        if step.action.changes_routes() {
             testbed.journal.lock().faults[fault].to = testbed.journal.now();
             self.fleet.apply_network_faults()?;
         } else if matches!(step.action, Action::Move) {
@@ -271,7 +270,7 @@ impl<'a> Steps<'a> {
 async fn end_at(host: &Host, action: &Action) -> Result<()> {
     match action {
         Action::Pause { .. } => host.set_suspended(false).await,
-        Action::Kill { .. } => host.start_agent().await,
+        Action::Kill { .. } | Action::Stop { .. } => host.start_agent().await,
         Action::Replace { .. }
         | Action::Lose { .. }
         | Action::ScaleIn { .. }

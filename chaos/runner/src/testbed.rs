@@ -29,6 +29,7 @@ pub(crate) struct Testbed {
     pub(crate) etcd_endpoint: String,
     /// The gossip port in the agents' seeds.
     pub(crate) seed_port: Cell<u16>,
+    pub(crate) has_single_seed: bool,
     pub(crate) network: Network,
     pub(crate) directory: TempDir,
 }
@@ -48,6 +49,15 @@ impl Testbed {
         self.network.enter(Some(host + 1)).dir(&self.directory)
     }
 
+    /// Returns a host's seeds, separated by commas.
+    pub(crate) fn seeds(&self, host: u8) -> String {
+        let count_max =
+            if self.has_single_seed && !self.layout.is_controller(host) { 1 } else { SEEDS_MAX };
+        let seeds = (0..self.layout.controllers().min(count_max))
+            .map(|seed| format!("{}:{}", self.network.address(seed + 1), self.seed_port.get()));
+        Vec::from_iter(seeds).join(",")
+    }
+
     /// Writes a host's settings and trust directory with `binary`. The first call creates the keys.
     pub(crate) async fn configure(
         &self,
@@ -61,9 +71,7 @@ impl Testbed {
         let config = directory.join("cairn.toml");
         // Both commands keep existing settings.
         std::fs::write(&config, "")?;
-        let seeds = (0..layout.controllers().min(SEEDS_MAX))
-            .map(|seed| format!("{}:{}", self.network.address(seed + 1), self.seed_port.get()));
-        let seeds = Vec::from_iter(seeds).join(",");
+        let seeds = self.seeds(host);
         let mut settings = game_settings;
         settings.push(format!("name={name}"));
         settings.push(format!("socket={}", directory.join("state.sock").display()));

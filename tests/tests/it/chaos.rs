@@ -220,11 +220,13 @@ async fn fleets_behind_nat_and_with_lost_canaries_pass() -> Result<()> {
     };
     tokio::try_join!(
         check(include_str!("../../../chaos/scenarios/clones-behind-nat.toml")),
+        check(include_str!("../../../chaos/scenarios/restarted-site.toml")),
         async {
             check(include_str!("../../../chaos/scenarios/drained-canary.toml")).await?;
             check(include_str!("../../../chaos/scenarios/drained-at-start.toml")).await
         },
         check(include_str!("../../../chaos/scenarios/site-outage.toml")),
+        check(include_str!("../../../chaos/scenarios/hidden-hosts.toml")),
     )?;
     check(include_str!("../../../chaos/scenarios/many-behind-nat.toml")).await
 }

@@ -31,6 +31,8 @@ pub(crate) enum Kind {
     WrongVersion,
     /// A busy server that keeps an earlier version. It needs only a warning.
     Postponed,
+    /// A game on an earlier version whose agent has stopped. It also needs only a warning.
+    Stopped,
     Host,
     Disk,
     Timer,
@@ -95,6 +97,7 @@ impl Problem {
         // Pods come and go, a share of crashes is the fleet's, and a host that is cut off sees the others as down.
         let is_named = layout.is_pod(host)
             || shown.code.as_deref() == Some("crash_rate")
+            || self.kind == Kind::Stopped && shown.words.contains("more")
             || shown.words.contains(&format!("host-{host}"))
             || self.kind == Kind::Host
                 && faults()
@@ -121,6 +124,7 @@ impl Kind {
                 &["member_lagging", "game_stuck", "drift", "version_rejected", "disk_full"]
             }
             Kind::Postponed => &["reload_pending"],
+            Kind::Stopped => &["agent_stopped"],
             Kind::Host => &["member_down"],
             Kind::Disk => &["disk_full"],
             Kind::Timer => &["no_leader", "disk_full"],
@@ -131,7 +135,7 @@ impl Kind {
     pub(crate) fn code(self) -> &'static str {
         match self {
             Kind::GameDown => "C11.game_down",
-            Kind::WrongVersion | Kind::Postponed => "C11.wrong_version",
+            Kind::WrongVersion | Kind::Postponed | Kind::Stopped => "C11.wrong_version",
             Kind::Crashes => "C11.crashes",
             Kind::Host | Kind::Disk => "C11.host",
             Kind::Timer => "C11.timer",
@@ -208,7 +212,17 @@ pub(crate) fn due(record: &Record, now: Duration) -> Vec<Problem> {
                     matches!(fault.action, Action::Busy { .. })
                         && fault.hosts.contains(&run.place.host)
                 });
-                let kind = if is_busy { Kind::Postponed } else { Kind::WrongVersion };
+                let is_stopped = record.faults_in(now, now).any(|fault| {
+                    matches!(fault.action, Action::Stop { .. })
+                        && fault.hosts.contains(&run.place.host)
+                });
+                let kind = if is_stopped {
+                    Kind::Stopped
+                } else if is_busy {
+                    Kind::Postponed
+                } else {
+                    Kind::WrongVersion
+                };
                 let text = format!("{} uses the wrong version {}", run.place, what.version);
                 add(
                     kind,
@@ -283,6 +297,7 @@ pub(super) fn last_absence(record: &Record, host: u8) -> Duration {
         Action::Move => true,
         Action::Deploy { .. } => record.layout.is_pod(host) && fault.hosts.contains(&host),
         Action::Kill { .. }
+        | Action::Stop { .. }
         | Action::Replace { .. }
         | Action::Reboot { .. }
         | Action::ScaleIn { .. }

@@ -92,7 +92,7 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
         Limit::new(
             "stopped-agent",
             SUCCESS,
-            "A command does not count an agent that has stopped gracefully",
+            "Commands do not name a stopped agent that knew of no running game",
         ),
         is_stopped_agent,
     ),
@@ -193,15 +193,26 @@ fn is_small_sample(record: &Record, case: Case<'_>) -> bool {
 }
 
 fn is_stopped_agent(record: &Record, case: Case<'_>) -> bool {
-    let Case::PassedOver(command, host) = case else { return false };
-    let from = command.ended.saturating_sub(REJOIN);
-    let to = command.ended + SLACK;
+    let (host, at) = match case {
+        Case::PassedOver(command, host) => (host, command.ended),
+        Case::Behind(_, host, at) => (host, at),
+        _ => return false,
+    };
+    let from = at.saturating_sub(REJOIN);
+    let to = at + SLACK;
+    let had_no_game = |stopped: Duration| {
+        let mut runs = record.games.iter().filter(|run| run.place.host == host);
+        !runs.any(|run| run.started + SLACK <= stopped && stopped + SLACK < run.played_until())
+    };
     record.faults.iter().filter(|fault| fault.hosts.contains(&host)).any(|fault| {
         match fault.action {
+            Action::Stop { .. } => fault.overlaps(from, to) && had_no_game(fault.from),
+            _ if matches!(case, Case::Behind(..)) => false,
             // The agent runs normally between the backup and the restore.
-            Action::Restore { .. } => {
-                [fault.from, fault.to].iter().any(|at| (from..=to + SLACK).contains(at))
-            }
+            Action::Restore { .. } => [fault.from, fault.to]
+                .iter()
+                .any(|at| (from..=to + SLACK).contains(at) && had_no_game(*at)),
+            // The games have ended first, or the agent is too old to report all of them.
             Action::Reboot { .. } | Action::ScaleIn { .. } | Action::Upgrade { .. } => {
                 fault.overlaps(from, to)
             }

@@ -103,14 +103,20 @@ fn false_success(record: &Record, command: &Command) -> Vec<Finding> {
     // A command must not pass over a healthy host, even if it names it.
     let is_rightly_listed = |run: &GameRun| {
         let host = run.place.host;
-        let hangs = |fault: &Fault| {
-            matches!(fault.action, Action::HangDisk { .. }) && fault.hosts.contains(&host)
+        let halts = |fault: &Fault| {
+            matches!(
+                fault.action,
+                Action::HangDisk { .. }
+                    | Action::Stop { .. }
+                    | Action::Restore { .. }
+                    | Action::Upgrade { .. }
+            ) && fault.hosts.contains(&host)
         };
         // `agents of CHANNEL` stands for all pods.
         let is_listed = command.exceptions.contains(&run.node)
             || record.layout.is_pod(host) && command.exceptions.contains("agents");
         is_listed
-            && (faults().any(|fault| fault.disables(host) || hangs(fault))
+            && (faults().any(|fault| fault.disables(host) || halts(fault))
                 || !record.paths(faults()).connect(command.host, host))
     };
     // An edit as the command ends changes the game after the command's effect.
@@ -131,7 +137,13 @@ fn false_success(record: &Record, command: &Command) -> Vec<Finding> {
         }
     }
     let layout = record.layout;
-    let is_listed = |host| command.exceptions.contains(&format!("host-{host}"));
+    // A graceful stop may be a scale to zero.
+    let is_stopped = |host| {
+        faults()
+            .any(|fault| matches!(fault.action, Action::Stop { .. }) && fault.hosts.contains(&host))
+    };
+    let is_listed =
+        |host| command.exceptions.contains(&format!("host-{host}")) && !is_stopped(host);
     if wrong.next().is_some() && (layout.controllers()..layout.hosts).all(is_listed) {
         let message = format!("{command} exited with 0, although it reached no game host");
         found.push(Finding::new("C1.no_game_host", message));

@@ -32,10 +32,16 @@ enum Target {
     Controllers,
     Etcd,
     Site,
+    /// One host that no controller can dial.
+    Private,
 }
 
 /// Each disturbance: its weight, its action, its targets and its possible durations.
-const DISTURBANCES: [(u32, &str, Target, &[Seconds]); 22] = [
+const DISTURBANCES: [(u32, &str, Target, &[Seconds]); 26] = [
+    (4, "stop", Target::Agents, &[BRIEF, MEDIUM, LONG]),
+    (4, "forget", Target::Agents, &[BRIEF]),
+    (3, "reroute", Target::Agents, &[LONG]),
+    (4, "kill", Target::Private, &[MEDIUM, LONG]),
     (6, "deploy", Target::Agents, &[BRIEF, BRIEF, MEDIUM, MEDIUM, LONG]),
     (4, "reboot", Target::AnyHost, &[BRIEF, MEDIUM]),
     (3, "scale_in", Target::Agents, &[BRIEF, MEDIUM]),
@@ -86,7 +92,11 @@ pub(super) fn draw(seed: u64, has_previous: bool) -> String {
     let start =
         if world.has_many_matches { rng.pick(&[2, BASELINE_S, BASELINE_S, BASELINE_S]) } else { 2 };
     let mut draw = Draw { rng, world, has_previous, has_revoked: false, steps: Vec::new() };
-    draw.episode(start);
+    if draw.world.has_nat_sites && draw.rng.chance(50) {
+        draw.lose_seed(start);
+    } else {
+        draw.episode(start);
+    }
     if draw.end() < SHORT_S {
         draw.episode(draw.end() + 5);
     }
@@ -113,6 +123,8 @@ impl Draw {
             let drawn = (0..20).find_map(|_| self.disturbance(bake, &disturbances));
             disturbances.extend(drawn);
         }
+        let is_alone = disturbances.len() == 1;
+        self.world.has_slow_site |= disturbances.iter().any(|one| one.action == "reroute");
         let lead = disturbances.iter().map(|one| -one.offset).max().unwrap_or(0).max(0);
         // Controllers that are down when the command is due leave only break-glass and kills.
         let is_headless = disturbances.iter().any(|one| {
@@ -164,9 +176,39 @@ impl Draw {
                 let _ = writeln!(text, "hosts = {selectors}");
             }
             text += if action == "mute" && self.rng.chance(50) { "loss = 20\n" } else { "" };
+            text += if action == "reroute" { "delay = \"180ms\"\n" } else { "" };
+            let is_private =
+                |host: &u8| self.world.private.contains(host) && !self.world.layout.is_pod(*host);
+            // A newcomer needs its seed, and a controller that hears of its stop.
+            let has_newcomer = action == "kill" && is_alone && hosts.iter().all(is_private);
+            text += if has_newcomer { "newcomer = true\n" } else { "" };
             text += if action == "cut" { "every = \"500ms\"\n" } else { "" };
             let text = format!("for = \"{duration}s\"\n{text}");
             self.step(at.saturating_add_signed(offset), duration, text);
+        }
+    }
+
+    /// Adds an episode in which sites behind NAT lose their seed. With other controllers, a site restarts meanwhile.
+    /// Otherwise the seed returns, one site finds it late, and a command runs at once.
+    fn lose_seed(&mut self, start: u32) {
+        let site = self.rng.pick(&self.world.sites[1..]);
+        let site = self.world.selectors(&site);
+        let down_s = self.rng.random_range(MEDIUM);
+        let late_s = self.rng.random_range(5..=10);
+        self.command(start, 4, "disable", "");
+        let mut fault = |at, duration, action, hosts: &str| {
+            let text = format!("for = \"{duration}s\"\ndo = \"{action}\"\nhosts = {hosts}\n");
+            self.steps.push((at, at + duration, text));
+        };
+        let back = start + 5 + down_s;
+        if self.world.layout.has_etcd() {
+            fault(start + 5, down_s + 50, "reboot", "\"0\"");
+            fault(back, 1, "stop", &site);
+            self.step(back + 40, 5, "do = \"enable\"\nhost = 1\n".to_owned());
+        } else {
+            fault(start + 5, down_s, "reboot", "\"0\"");
+            fault(back - 1, late_s, "isolate", &site);
+            self.command(back + 1, 20, "enable", "");
         }
     }
 
@@ -187,6 +229,7 @@ impl Draw {
             Target::Agents => vec![self.rng.random_range(agents)],
             Target::Controllers => Vec::from_iter(0..layout.controllers()),
             Target::Site => self.rng.pick(&self.world.sites),
+            Target::Private => Vec::from_iter(self.world.private.first().copied()),
             Target::Etcd => vec![layout.hosts],
         };
         let loses_disk =
@@ -202,13 +245,18 @@ impl Draw {
         }
         let is_supported = match action {
             "busy" | "edit" => self.world.has_files,
+            "stop" => layout.deployment != Deployment::Sidecars,
             "move" => layout.deployment == Deployment::Embedded,
             "upgrade" => self.has_previous && self.steps.is_empty() && others.is_empty(),
             _ => target != Target::Etcd || layout.has_etcd(),
         };
         // A host that is cut off may have the only copy of a decision or an event.
-        let cuts_off =
-            |action| matches!(action, "isolate" | "partition" | "mute" | "kill" | "pause" | "move");
+        let cuts_off = |action| {
+            matches!(
+                action,
+                "isolate" | "partition" | "mute" | "kill" | "stop" | "forget" | "pause" | "move"
+            )
+        };
         let conflicts = |other: &Disturbance| {
             other.hosts.iter().any(|host| hosts.contains(host))
                 || [(action, other.action), (other.action, action)].into_iter().any(|(one, two)| {
@@ -321,13 +369,15 @@ mod tests {
             labels.extend(scenario.steps.iter().map(|step| step.action.label()));
         }
         // All but lose and roam.
-        assert_eq!(labels.len(), 27, "{labels:?}");
-        let all = String::from_iter((0..200).map(|seed| draw(seed, false)));
+        assert_eq!(labels.len(), 30, "{labels:?}");
+        let all = String::from_iter((0..500).map(|seed| draw(seed, false)));
         for key in [
             "[[site]]",
             "[past]",
             "dial_out",
             "clones",
+            "nat = true",
+            "newcomer",
             "hosts = 25",
             "size",
             "warm",

@@ -24,6 +24,10 @@ pub(super) struct World {
     /// Groups of hosts that can be cut off together. The first has the controllers and etcd.
     pub(super) sites: Vec<Vec<u8>>,
     pub(super) has_slow_site: bool,
+    /// The hosts that no controller can dial.
+    pub(super) private: Vec<u8>,
+    /// Whether each site of agents is behind its own NAT, and has the first controller as its only seed.
+    pub(super) has_nat_sites: bool,
     /// The scenario's keys and tables, apart from `about`, the load and the steps.
     pub(super) text: String,
 }
@@ -45,6 +49,8 @@ impl World {
             has_many_matches: false,
             sites: Vec::new(),
             has_slow_site: false,
+            private: Vec::new(),
+            has_nat_sites: false,
             text: format!(
                 "deployment = \"{deployment}\"\nhosts = {hosts}\ncanaries = {canaries}\n"
             ),
@@ -84,14 +90,23 @@ impl World {
         self.sites = vec![central.collect(), first.to_vec(), second.to_vec()];
         let has_firewalls = rng.chance(if layout.hosts == LARGE_FLEET { 60 } else { 25 });
         if has_firewalls {
-            let hosts = self.selectors(rng.pick(&[&agents, &agents, first, second]));
+            self.private = rng.pick(&[&agents, &agents, first, second]).to_vec();
+            let hosts = self.selectors(&self.private);
             let _ = writeln!(self.text, "dial_out = {hosts}");
+        } else if rng.chance(25) {
+            self.private.clone_from(&agents);
+            self.has_nat_sites = true;
+            self.text += "single_seed = true\n";
         }
         if layout.deployment != Deployment::Sidecars
             && rng.chance(if has_firewalls { 30 } else { 8 })
         {
             let hosts = self.selectors(&agents[..2]);
             let _ = writeln!(self.text, "clones = {hosts}");
+        }
+        for site in [first, second].into_iter().filter(|_| self.has_nat_sites) {
+            let hosts = self.selectors(site);
+            let _ = write!(self.text, "\n[[site]]\nhosts = {hosts}\nnat = true\n");
         }
         for site in [first, second].into_iter().take(rng.pick(&[0, 0, 0, 1, 2])) {
             let hosts = self.selectors(site);

@@ -126,12 +126,15 @@ fn readdress(frame: &mut [u8]) -> Option<Packet> {
     // The last byte of an address is the host's number in `Network`, which counts from 1.
     let source = *ip.get(15)?;
     let destination = *ip.get(19)?;
-    let tcp_flags = ip.get(usize::from(ip[0] & 0x0f) * 4 + 13);
+    let segment = ip.get(usize::from(ip[0] & 0x0f) * 4..)?;
+    let port = |at: usize| Some(u16::from_be_bytes(*segment.get(at..)?.first_chunk()?));
+    let tcp_flags = segment.get(13);
     ethernet[..6].copy_from_slice(&mac_address(destination));
     ethernet[6..12].copy_from_slice(&mac_address(RELAY));
     Some(Packet {
         from: source.checked_sub(1)?,
         to: destination.checked_sub(1)?,
+        ports: [port(0)?, port(2)?],
         bytes: ip.len() as u64,
         opens_connection: ip[9] == TCP && tcp_flags.is_some_and(|flags| flags & (SYN | ACK) == SYN),
     })

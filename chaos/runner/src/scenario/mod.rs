@@ -64,6 +64,9 @@ pub struct Scenario {
     pub dial_out: Option<Hosts>,
     /// The agents that start from one machine image, in which an agent has run.
     pub clones: Option<Hosts>,
+    /// Whether the first controller is the only seed of the agents.
+    #[serde(default)]
+    pub single_seed: bool,
     #[serde(default)]
     pub past: Past,
     /// The codes of the violations that a known bug causes. The first must occur, and no unlisted one may.

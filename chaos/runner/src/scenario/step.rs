@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use serde::Deserialize;
 
 use super::selector::{Hosts, Role};
+use super::world::DELAY_MAX;
 use super::{DURATION_MAX, Scenario, length, size};
 use crate::deployment::Deployment;
 use crate::game::{Harm, Source};
@@ -55,6 +56,16 @@ pub enum Action {
         #[serde(default, deserialize_with = "length")]
         every: Duration,
     },
+    /// The hosts' connections go silent, as when a router forgets them. New ones work.
+    Forget { hosts: Hosts },
+    /// Adds a delay, in each direction, between the hosts and all others.
+    Reroute {
+        hosts: Hosts,
+        #[serde(deserialize_with = "length")]
+        delay: Duration,
+    },
+    /// Stops the agents gracefully while their games run, and starts them when the step ends.
+    Stop { hosts: Hosts },
     /// Suspends the agents (SIGSTOP).
     Pause { hosts: Hosts },
     /// Kills the agents (SIGKILL), and restarts them when the step ends.
@@ -63,6 +74,9 @@ pub enum Action {
         /// Delays the restart until all running hosts have declared the killed hosts down.
         #[serde(default)]
         until_detected: bool,
+        /// Meanwhile a new agent has each one's private address, like a host at another site.
+        #[serde(default)]
+        newcomer: bool,
     },
     /// Replaces the hosts with new ones that have empty disks.
     Replace { hosts: Hosts },
@@ -214,6 +228,9 @@ impl Step {
         if let Action::Mute { loss, .. } = self.action {
             ensure!((1..=100).contains(&loss), "loss = {loss}: 1 to 100 percent");
         }
+        if let Action::Reroute { delay, .. } = self.action {
+            ensure!(delay <= DELAY_MAX, "delay = {delay:?}: at most {DELAY_MAX:?}");
+        }
         self.check_order(scenario)?;
         self.check_deployment(scenario)?;
         self.check_rollout()?;
@@ -224,6 +241,7 @@ impl Step {
                 | Action::Mute { .. }
                 | Action::Isolate { .. }
                 | Action::Pause { .. }
+                | Action::Reroute { .. }
                 | Action::Fill { .. }
                 | Action::HangDisk { .. }
                 | Action::Busy { .. }
@@ -236,6 +254,21 @@ impl Step {
         // Any seed works, because the seed does not affect the number of hosts selected.
         let (layout, groups) =
             (scenario.layout(), self.choose(scenario, &mut StdRng::seed_from_u64(0))?);
+        if let Action::Stop { .. } = self.action {
+            let is_agent = |host: &u8| !layout.is_controller(*host) && !layout.is_pod(*host);
+            ensure!(
+                groups[0].iter().all(is_agent),
+                "stop takes only long-lived agents; use reboot for other hosts"
+            );
+        }
+        if let Action::Kill { newcomer: true, .. } = self.action {
+            let topology = scenario.world(&mut StdRng::seed_from_u64(0))?.topology;
+            let is_private = |host: &u8| !topology.accepts(0, *host) && !layout.is_pod(*host);
+            ensure!(
+                groups[0].iter().all(is_private),
+                "newcomer needs long-lived hosts in dial_out, or at a site with nat"
+            );
+        }
         let is_on_games = matches!(
             self.action,
             Action::Deploy { .. } | Action::Busy { .. } | Action::Edit { .. }
@@ -466,6 +499,9 @@ impl Action {
             Action::Drain { .. } => "drain",
             Action::Isolate { .. } => "isolation",
             Action::Cut { .. } => "cut connections",
+            Action::Forget { .. } => "forgotten connections",
+            Action::Reroute { .. } => "longer route",
+            Action::Stop { .. } => "stopped agent",
             Action::Pause { .. } => "pause",
             Action::Kill { .. } => "kill",
             Action::Replace { .. } => "replace",
@@ -490,6 +526,18 @@ impl Action {
             Action::Revoke { .. } => "revocation",
             Action::AddKeys { .. } => "key list from an old copy",
         }
+    }
+
+    /// Whether the action changes the routes of packets.
+    pub(crate) fn changes_routes(&self) -> bool {
+        matches!(
+            self,
+            Action::Partition { .. }
+                | Action::Mute { .. }
+                | Action::Isolate { .. }
+                | Action::Forget { .. }
+                | Action::Reroute { .. }
+        )
     }
 
     /// Whether this is an operator's command.
@@ -533,6 +581,9 @@ impl Action {
             | Action::Drain { hosts }
             | Action::Isolate { hosts }
             | Action::Cut { hosts, .. }
+            | Action::Forget { hosts }
+            | Action::Reroute { hosts, .. }
+            | Action::Stop { hosts }
             | Action::Pause { hosts }
             | Action::Kill { hosts, .. }
             | Action::Replace { hosts }

@@ -12,7 +12,7 @@ use super::{Hosts, Scenario, length};
 use crate::network::{Topology, Uplink};
 
 /// More than any route on land has.
-const DELAY_MAX: Duration = Duration::from_millis(250);
+pub(super) const DELAY_MAX: Duration = Duration::from_millis(250);
 /// TCP hardly works beyond this.
 const LOSS_PERCENT_MAX: u8 = 20;
 const KBIT_MIN: u32 = 64;
@@ -33,6 +33,9 @@ pub struct Site {
     loss: u8,
     /// The bandwidth in kbit/s, in each direction.
     kbit: Option<u32>,
+    /// Whether the hosts accept connections only from each other.
+    #[serde(default)]
+    nat: bool,
 }
 
 /// The `[past]` table: what the fleet has done before the load begins.
@@ -47,6 +50,8 @@ pub struct Past {
 pub(crate) struct World {
     pub(crate) topology: Topology,
     pub(crate) clones: BTreeSet<u8>,
+    /// The host that gets a lower node id than the others.
+    pub(crate) lowest_id: Option<u8>,
 }
 
 impl Site {
@@ -57,7 +62,13 @@ impl Site {
         if let Some(kbit) = kbit {
             ensure!(kbit >= KBIT_MIN, "kbit = {kbit}: at least {KBIT_MIN}; omit it for no limit");
         }
-        Ok(Uplink { hosts: scenario.select(&self.hosts, 0, rng)?, delay, loss_percent: loss, kbit })
+        let hosts = scenario.select(&self.hosts, 0, rng)?;
+        let agents = scenario.layout().controllers()..scenario.hosts;
+        ensure!(
+            !self.nat || hosts.iter().all(|host| agents.contains(host)),
+            "nat takes only agents"
+        );
+        Ok(Uplink { hosts, delay, loss_percent: loss, kbit, has_nat: self.nat })
     }
 }
 
@@ -96,7 +107,11 @@ impl Scenario {
             Ok(chosen)
         };
         topology.dial_out = agents(&self.dial_out).context("dial_out takes only agents")?;
-        Ok(World { topology, clones: agents(&self.clones).context("clones takes only agents")? })
+        Ok(World {
+            topology,
+            clones: agents(&self.clones).context("clones takes only agents")?,
+            lowest_id: None,
+        })
     }
 
     /// Resolves selectors among the hosts from `first` on.
