@@ -144,4 +144,10 @@ impl Server {
             None => format!("--health-{kind} {error}"),
         })
     }
+
+    /// Returns whether the probe's address is closed, or its command fails. The caller limits the time.
+    pub async fn is_gone(&self, node: &Identity, version: &str) -> bool {
+        let Some(probe) = &self.probe else { return false };
+        probe.target.is_gone(&self.environment(node, version).in_folder(self.folder())).await
+    }
 }

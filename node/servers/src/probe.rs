@@ -31,6 +31,14 @@ pub enum ProbeTarget {
 }
 
 impl ProbeTarget {
+    /// Returns whether the server seems to have ended. The caller limits the time.
+    pub(crate) async fn is_gone(&self, environment: &Environment) -> bool {
+        match self {
+            ProbeTarget::Url(url) => url.is_closed().await,
+            ProbeTarget::Command(_) => self.run(environment).await.is_err(),
+        }
+    }
+
     /// Probes once. An error has the kind of the probe, and the reason.
     pub(crate) async fn run(
         &self,

@@ -18,6 +18,8 @@ use crate::wire::frame::Body;
 
 /// Maximum number of doublings, which keeps the timeout below that of the connection.
 const BACKOFFS_MAX: u32 = 4;
+/// Maximum number of dials for each heartbeat, as when a controller loses a large site. The rest wait for the next.
+const DIALS_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
@@ -91,16 +93,14 @@ impl Membership {
         let has_waited = |since: Time, timeout| {
             fx.now.since(since.max(fx.pending.health.resumed_at)) >= fx.stretch(timeout)
         };
-        // A dependent dials for itself, and its address may be private.
-        let links = self.silence.links.iter().filter(|(peer, _)| !self.is_dependent(peer));
-        let silent = links.filter(|(_, link)| {
+        let silent = self.silence.links.iter().filter(|(_, link)| {
             link.asked_at
                 .is_some_and(|at| has_waited(at, LINK_SILENCE_MIN * (1 << link.backoffs_count)))
                 && link.dialed_at.is_none_or(|at| has_waited(at, LINK_REDIAL_INTERVAL))
         });
         let mut silent = Vec::from_iter(silent.map(|(peer, link)| (link.dialed_at, *peer)));
         silent.sort_unstable();
-        for (_, peer) in silent {
+        for (_, peer) in silent.into_iter().take(DIALS_MAX) {
             if !self.may_dial(fx) {
                 return;
             }

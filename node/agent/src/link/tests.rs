@@ -223,7 +223,7 @@ async fn simultaneous_dials_lose_no_frames_and_keep_one_connection() {
             one.links.send(two.own, None, Class::Event, &frame(byte)).unwrap();
             two.links.send(first, None, Class::Event, &frame(byte)).unwrap();
             for input in
-                [next_input(&mut two, &mut one).await, next_input(&mut one, &mut two).await]
+                [next_frame(&mut two, &mut one).await, next_frame(&mut one, &mut two).await]
             {
                 assert!(matches!(input, Input::Received { frame: got, .. } if got == frame(byte)));
             }
@@ -240,7 +240,22 @@ async fn simultaneous_dials_lose_no_frames_and_keep_one_connection() {
             }
         };
         tokio::time::timeout(TIMEOUT, settled).await.unwrap();
-        assert!(one.inputs.is_empty() && two.inputs.is_empty(), "the link stays up");
+        let mut inputs = one.inputs.iter().chain(&two.inputs);
+        assert!(inputs.all(is_reconnection), "the link stays up");
+    }
+}
+
+/// The second of two simultaneous connections may be reported at any time.
+fn is_reconnection(input: &Input) -> bool {
+    matches!(input, Input::Reconnected { .. })
+}
+
+async fn next_frame(end: &mut Endpoint, other: &mut Endpoint) -> Input {
+    loop {
+        let input = next_input(end, other).await;
+        if !is_reconnection(&input) {
+            return input;
+        }
     }
 }
 

@@ -70,7 +70,7 @@ pub trait Host {
         Vec::new()
     }
 
-    /// Returns whether a server of a channel has been given files, and [`Host::liveness`] cannot show whether it runs.
+    /// Returns whether a server of a channel may run although [`Host::liveness`] does not show that.
     fn has_unobserved_server(&self, _channel: &str) -> bool {
         false
     }

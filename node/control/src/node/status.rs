@@ -35,6 +35,7 @@ impl Control {
         self.observe(core, now);
         self.observe_durability(core.replica(), host, now);
         self.update_discovery(core.replica(), now);
+        self.stopped.note_replaced(&self.fleet, &self.own);
         let startup = self.phase(core.replica(), base.storing_records, now);
         let waited = self.startup.waited(now);
         let durability = self.durability();

@@ -24,6 +24,8 @@ pub(super) struct StoppedAgents {
     pub(super) remembered: Vec<StoppedAgent>,
     /// The addresses of that census's running hosts, which replace none of them.
     other_addrs: BTreeSet<String>,
+    /// The listed ones that a live node has replaced. They stay replaced when that node stops too.
+    replaced: BTreeSet<NodeId>,
     /// The monotonic and the wall clock at the last poll.
     now: Time,
     time_ms: u64,
@@ -39,9 +41,23 @@ impl StoppedAgents {
         self.remembered.extend(census.stopped);
     }
 
+    fn listed<'a>(&self, fleet: &'a Fleet) -> impl Iterator<Item = &'a Member> {
+        fleet.missed().filter(|member| member.is_leaving() && !self.replaced.contains(&member.node))
+    }
+
+    pub(super) fn note_replaced(&mut self, fleet: &Fleet, own: &Report) {
+        let stopped = Vec::from_iter(fleet.missed().filter(|member| member.is_leaving()));
+        let live_nodes = (!stopped.is_empty()).then(|| LiveNodes::of(fleet, own));
+        let replaced = stopped.into_iter().filter(|member| {
+            self.replaced.contains(&member.node)
+                || live_nodes.as_ref().is_some_and(|nodes| nodes.replaces(member))
+        });
+        self.replaced = replaced.map(|member| member.node).collect();
+    }
+
     /// Returns those that no live node has replaced.
     pub(super) fn all(&self, fleet: &Fleet, own: &Report) -> Vec<StoppedAgent> {
-        let mut listed = fleet.missed().filter(|member| member.is_leaving()).peekable();
+        let mut listed = self.listed(fleet).peekable();
         let mut all = self.remembered.clone();
         all.retain(|agent| !fleet.contains(&agent.node));
         if listed.peek().is_some() {
@@ -103,6 +119,7 @@ impl Control {
     pub(super) fn observe_stopped(&mut self, replica: &Replica, time_ms: u64, now: Time) {
         self.stopped.now = now;
         self.stopped.time_ms = time_ms;
+        self.stopped.note_replaced(&self.fleet, &self.own);
         if !self.stopped.remembered.is_empty() {
             let live_nodes = LiveNodes::of(&self.fleet, &self.own);
             self.stopped.remembered.retain(|agent| {

@@ -49,6 +49,11 @@ impl ProbeUrl {
         }
     }
 
+    /// Returns whether no connection can be made. A server that hangs or reports errors still accepts one.
+    pub(super) async fn is_closed(&self) -> bool {
+        TcpStream::connect(&self.address).await.is_err()
+    }
+
     /// Like a kubelet, accepts the statuses 200 to 399. It reads no body and follows no redirect.
     async fn request(&self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let Some(path) = &self.path else {

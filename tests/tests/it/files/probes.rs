@@ -107,12 +107,13 @@ async fn a_server_whose_reload_is_pending_is_still_probed() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_probed_server_that_ends_just_before_its_agent_is_not_named() -> Result<()> {
+async fn a_stopped_host_is_named_once_unless_its_server_ended_just_before() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;
     for host in [1, 2] {
         let log = cluster.host_path(host, "probes").display().to_string();
-        let probe = format!("CAIRN_HEALTH_COMMAND=! test -e '{log}.ended' && echo up >> '{log}'");
+        let probe = format!("CAIRN_HEALTH_COMMAND=sh '{log}.sh' && echo up >> '{log}'");
+        fs::write(cluster.host_path(host, "probes.sh"), "")?;
         cluster.add_agent(&[PROD], &[&probe, "CAIRN_HEALTH_INTERVAL=2s"]).await?;
     }
     let files = format!("CAIRN_FILES={}", cluster.host_path(3, "files").display());
@@ -122,10 +123,16 @@ async fn a_probed_server_that_ends_just_before_its_agent_is_not_named() -> Resul
     // The second probe starts only once the agent has the result of the first.
     let log = cluster.host_path(2, "probes");
     eventually(async || assert_contains(&fs::read_to_string(&log)?, &["up\nup\n"])).await?;
-    fs::write(cluster.host_path(2, "probes.ended"), "")?;
-    for host in [2, 1, 3] {
+    for (host, probe) in [(2, "exit 1"), (1, "exec sleep 600")] {
+        fs::write(cluster.host_path(host, "probes.sh"), probe)?;
         cluster.stop(host).await?;
     }
+    // The host without a probe loses its disk, returns, and stops again.
+    cluster.stop(3).await?;
+    fs::remove_dir_all(cluster.state(3))?;
+    cluster.start(3).await?;
+    cluster.await_version(3, PROD, "1.0.0").await?;
+    cluster.stop(3).await?;
     let rollout = cluster.cli(0)?.json("rollout 2.0.0 --reason test").await?;
     ensure!(rollout["stopped"] == json!(["node-1", "node-3"]), "{rollout}");
     Ok(())

@@ -268,10 +268,10 @@ impl EventLoop {
             Completion::Identified(check) => control.record_identity(&check, fx.now()),
             Completion::PrepareStop(reply) => {
                 let probes = io.probes.last_round(&io.live, &io.activator.files, fx.now());
-                fx.spawn(async { Some(Completion::LastProbed { failed: probes.await, reply }) });
+                fx.spawn(async { Some(Completion::LastProbed { results: probes.await, reply }) });
             }
-            Completion::LastProbed { failed, reply } => {
-                io.probes.end(&failed);
+            Completion::LastProbed { results, reply } => {
+                io.probes.record_last_round(results);
                 control.prepare_stop(io);
                 _ = reply.send(());
             }

@@ -54,7 +54,7 @@ pub(crate) enum Completion {
     PrepareStop(oneshot::Sender<()>),
     /// The health probes for that stop have ended.
     LastProbed {
-        failed: Vec<usize>,
+        results: Vec<(usize, bool)>,
         reply: oneshot::Sender<()>,
     },
     /// The nodes in the coordinator's registry at startup.

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use super::files::Files;
 
-/// The time that the last probes may add to a graceful stop. A slower one leaves its server's state as it is.
+/// The time that the last probes may add to a graceful stop. The server of a slower one counts as running.
 const LAST_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Probes {
@@ -31,6 +31,8 @@ struct Probed {
     probe: Probe,
     /// `None` while a probe runs.
     due: Option<Time>,
+    /// Whether [`Probes::last_round`] has found the server, healthy or not.
+    is_present: bool,
 }
 
 impl Probed {
@@ -66,7 +68,14 @@ impl Probes {
             };
             let probe = Probe::new(name, config.tolerance, may_restart);
             let (server, interval) = (Arc::new(server.clone()), config.interval);
-            Some(Probed { index, server, interval, probe, due: Some(Time::ZERO) })
+            Some(Probed {
+                index,
+                server,
+                interval,
+                probe,
+                due: Some(Time::ZERO),
+                is_present: false,
+            })
         });
         Probes { node, servers: probed.collect(), running: JoinSet::new() }
     }
@@ -89,42 +98,46 @@ impl Probes {
         all.filter(|one| one.is_busy(files)).find_map(|one| one.probe.error()).map(str::to_owned)
     }
 
-    /// Returns whether a server has been given files, and has no probe or is busy.
+    /// Returns whether a server may run without passing a probe: it has files and no probe, is busy, or hangs.
     pub(crate) fn has_unobserved(&self, channel: &str, files: &Files) -> bool {
         let all = || self.servers.iter().filter(|one| one.server.channel == channel);
         let is_probed = |index| {
             all().any(|one| one.index == index || matches!(one.server.layout, Layout::None))
         };
-        all().any(|one| one.is_busy(files) && one.probe.error().is_none())
+        all().any(|one| one.is_present || one.is_busy(files) && one.probe.error().is_none())
             || !files.supplied(channel).all(is_probed)
     }
 
-    /// Probes the running servers once more, and returns those that fail. A machine that shuts down stops a server
-    /// and then its agent within one interval.
+    /// Looks for the servers once more, and returns each one's position and whether it is gone. A machine that shuts
+    /// down stops a server and then its agent within one interval.
     pub(crate) fn last_round(
         &self,
         live: &LiveTable,
         files: &Files,
         now: Time,
-    ) -> impl Future<Output = Vec<usize>> + use<> {
+    ) -> impl Future<Output = Vec<(usize, bool)>> + use<> {
         let probes = self.servers.iter().enumerate().filter_map(|(position, one)| {
             let live = live.load(&one.server.channel).filter(|_| !one.is_busy(files))?;
-            let state = one.probe.server(live.digest(), now).state;
+            let is_starting = one.probe.server(live.digest(), now).state == ServerState::Starting;
             let (server, node) = (one.server.clone(), self.node.clone());
             let version = live.version().to_owned();
-            matches!(state, ServerState::Up | ServerState::Stalled).then_some(async move {
-                let probe = server.run_probe(&node, &version);
-                let result = tokio::time::timeout(LAST_PROBE_TIMEOUT, probe).await;
-                matches!(result, Ok(Err(_))).then_some(position)
+            (!is_starting).then_some(async move {
+                let is_gone = server.is_gone(&node, &version);
+                (position, tokio::time::timeout(LAST_PROBE_TIMEOUT, is_gone).await == Ok(true))
             })
         });
-        let all = futures::future::join_all(probes);
-        async { all.await.into_iter().flatten().collect() }
+        futures::future::join_all(probes)
     }
 
     /// Records the result of [`Probes::last_round`].
-    pub(crate) fn end(&mut self, failed: &[usize]) {
-        failed.iter().for_each(|position| self.servers[*position].probe.stop(false));
+    pub(crate) fn record_last_round(&mut self, results: Vec<(usize, bool)>) {
+        for (position, is_gone) in results {
+            let one = &mut self.servers[position];
+            one.is_present = !is_gone;
+            if is_gone {
+                one.probe.stop(false);
+            }
+        }
     }
 
     pub(crate) fn next_poll(&self) -> Option<Time> {

@@ -119,7 +119,8 @@ fn stopped(status: &Status) -> Option<Finding> {
         name_list(&Vec::from_iter(channels)),
         name_list(&names)
     );
-    let fix = "start the agent there, or stop the games; a retired host expires after an hour";
+    let fix =
+        "start the agent there; if you stop the games instead, this ends an hour after the stop";
     (!names.is_empty()).then(|| Finding::new(Code::AgentStopped, cause, fix))
 }
 
