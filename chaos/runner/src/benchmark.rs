@@ -219,11 +219,10 @@ impl Regions {
         let operator =
             fleet.host(0).cli().keys(KEYS).channel(CHANNEL).env("CAIRN_ACTOR", "benchmark");
         let regions = Regions { fleet, operator };
-        let members_count = async || {
-            Ok::<_, anyhow::Error>(items(&regions.fleet.host(0).status().await?["members"]).len())
-        };
-        until("every host has joined", async || {
-            Ok(members_count().await? + 1 >= regions.fleet.hosts().len())
+        until("every host has reported", async || {
+            let status = regions.fleet.host(0).status().await?;
+            let reported = items(&status["members"]).iter().filter(|one| one["name"].is_string());
+            Ok(reported.count() + 1 >= regions.fleet.hosts().len())
         })
         .await?;
         let version = regions.publish(0, 0).await?;

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -238,7 +239,9 @@ impl Host {
             keys.min_by_key(|key| NodeId::of_key(&key.public().to_bytes())).context("no key")?;
         let machine = self.machine.lock().await;
         fs::create_dir_all(machine.agent.state())?;
-        Ok(fs::write(machine.agent.state().join("origin.key"), key.to_file())?)
+        let path = machine.agent.state().join("origin.key");
+        fs::write(&path, key.to_file())?;
+        Ok(fs::set_permissions(path, fs::Permissions::from_mode(0o600))?)
     }
 
     /// Restarts the agent gracefully with the current seeds, and with `binary` if that is set.

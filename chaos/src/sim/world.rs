@@ -440,6 +440,11 @@ impl World {
             SimEvent::NewKey { node, boot } => {
                 if self.nodes[node].is_running(boot) {
                     self.rotate_key(node);
+                    // The restart may have interrupted the final release, and no node here reads the coordinator.
+                    if self.faults_ended {
+                        self.roll_out(true);
+                        self.last_progress = self.now;
+                    }
                 }
             }
             SimEvent::Restart { node } => self.start(node),
