@@ -21,6 +21,10 @@ use crate::report::{
 };
 use crate::timing::{DETECTION_TIME, DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
 
+/// The largest fleet whose statuses a controller aggregates. In a larger one, batching delays the confirmations by
+/// more than a detour does, and the work would compete with the controller's commands.
+const AGGREGATED_MEMBERS_MAX: usize = 250;
+
 /// Maximum length of a node's name in its report.
 const NAME_CHARS_MAX: usize = 64;
 
@@ -148,7 +152,8 @@ impl Control {
                 disagreements: self.disagreements.lasting.clone(),
                 may_aggregate: self.profile.role != NodeRole::Agent
                     && !facts.cannot_store()
-                    && self.fleet.supports(LEVEL_LOSSES),
+                    && self.fleet.supports(LEVEL_LOSSES)
+                    && replica.others_count() < AGGREGATED_MEMBERS_MAX,
                 dialable: self.dialable.report(),
             },
             leader: LeaderReport {
