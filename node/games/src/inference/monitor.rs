@@ -451,7 +451,8 @@ impl Monitor {
         let with = |status| processes.clone().filter(move |slot| slot.status == status);
         for slot in with(Status::Missing).chain(with(Status::Up)) {
             if programs.len() < PROGRAMS_MAX || programs.contains_key(&slot.server.name) {
-                let presence = slot.presence(target, began, self.step.is_some());
+                let job_at = self.jobs.get(&slot.server.name).map(|(_, at)| *at);
+                let presence = slot.presence(target, began, self.step.is_some(), job_at);
                 programs.entry(slot.server.name.clone()).or_default().add(presence);
             }
         }

@@ -161,17 +161,29 @@ impl Slot {
         }
     }
 
-    /// Returns the slot's part in a rollout of `target`, which began at `began`.
-    pub(crate) fn presence(&self, target: Digest, began: Time, is_canary: bool) -> Presence {
+    /// Returns the slot's part in a rollout of `target`, which began at `began`. `job_at` is the latest ending of a
+    /// job of its program.
+    pub(crate) fn presence(
+        &self,
+        target: Digest,
+        began: Time,
+        is_canary: bool,
+        job_at: Option<Time>,
+    ) -> Presence {
         if !self.is_vacant() {
             return Presence { is_up: self.is_up(), ..Presence::default() };
         }
         let earlier = self.rollback.filter(|rollback| rollback.from == Some(target));
         let is_baseline_loss = self.lost_beside == Some(target);
+        // A job that a version has slowed down gets a slot, to which no later job returns.
+        let was_job = |rollback: Rollback| {
+            (!rollback.was_steady || self.match_length().is_some()) && job_at > Some(self.since)
+        };
         Presence {
             is_up: false,
             has_failed: is_canary && self.is_judged() && self.server.has_exit_status,
-            is_missed: is_canary && self.rollback.is_some_and(|rollback| rollback.is_missed),
+            is_missed: is_canary
+                && self.rollback.is_some_and(|rollback| rollback.is_missed && !was_job(rollback)),
             lost_earlier: earlier.is_some().into(),
             may_be_match: earlier.is_some_and(|rollback| !rollback.was_steady),
             lost_on_baseline: (is_baseline_loss && self.since < began).into(),

@@ -588,6 +588,24 @@ fn a_server_that_a_rollback_has_left_gone_is_reported_for_the_leader_to_judge() 
 }
 
 #[test]
+fn a_job_stands_in_for_one_that_a_version_slowed_down_but_not_for_a_server() {
+    for (name, is_missed) in [("export", false), ("world", true)] {
+        let mut node = Node::with(&["lobby", "world"]);
+        node.run_and_end(name, 1);
+        node.serve(NEW);
+        let id = if name == "world" { 1 } else { node.start(name) };
+        node.run(70);
+        node.serve(OLD);
+        node.end(id, ServerState::Ended);
+        node.run(1);
+        node.serve(FIXED);
+        assert!(node.last.servers.programs[name].is_missed);
+        node.run_and_end(name, 1);
+        assert_eq!(node.last.servers.programs[name].is_missed, is_missed, "{name}");
+    }
+}
+
+#[test]
 fn a_rerun_that_overtakes_the_rollback_has_no_new_loss() {
     let mut node = Node::with(&["game", "game"]);
     node.serve(FIXED);
