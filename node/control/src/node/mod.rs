@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use cairn_core::Agent;
 use cairn_games::{Monitor, Pods};
-use cairn_gossip::{ChannelRecord, Epoch, Input, Member, NodeId, Time};
+use cairn_gossip::{ChannelRecord, Epoch, Input, Member, NodeId, Replica, Time};
 use cairn_merkle::Digest;
 use cairn_types::health::{Finding, Refusal};
 
@@ -323,26 +323,28 @@ impl Control {
             let replacement = revoked_by.map(|serial| epoch::replacement(current, serial));
             effects.extend(replacement.or(due).map(Effect::SignEpoch));
         }
+        let pace = self.pace(replica, now);
         let period = match () {
-            () if self.startup.is_joining() => JOINING_PERIOD,
-            () if self.gatekeeper.is_confirming(now) => CONFIRMING_PERIOD,
-            () if self.own.awaited_channels().next().is_some() => CONFIRMING_PERIOD,
-            () if !self.rollouts.is_empty()
-                || !self.own.rollouts.is_empty()
-                || self.awaits_members(now)
-                || self.supply.is_fetching() =>
-            {
-                ROLLOUT_PERIOD
+            () if self.startup.is_joining() => Some(pace.stretch(JOINING_PERIOD)),
+            () if self.gatekeeper.is_confirming(now) || self.own.awaited_channels().count() > 0 => {
+                Some(pace.stretch(CONFIRMING_PERIOD))
             }
-            () => IDLE_PERIOD,
+            () if self.awaits_members(now) || self.supply.is_fetching() => {
+                Some(pace.stretch(ROLLOUT_PERIOD))
+            }
+            () if !self.rollouts.is_empty() || !self.own.rollouts.is_empty() => {
+                Some(pace.in_rollout(self.is_canary()))
+            }
+            () => None,
         };
-        let is_at_rest = period == IDLE_PERIOD
+        let is_at_rest = period.is_none()
             && self.profile.role == NodeRole::Agent
             && !facts.kills_unwritten
             && !facts.cannot_store()
             && self.own.usage.is_empty()
             && self.monitors.values().all(Monitor::is_absent);
-        let (periodic, changes_count) = (now.plus(period), self.fleet.changes_count());
+        let periodic = now.plus(period.unwrap_or(IDLE_PERIOD));
+        let changes_count = self.fleet.changes_count();
         self.rest = is_at_rest.then_some(Rest { skipped: periodic, changes_count });
         let deadlines = [
             self.kills.next_expiry(now),
@@ -351,6 +353,11 @@ impl Control {
         ];
         self.next_poll = deadlines.into_iter().flatten().fold(replica.next_tick(now), Time::min);
         effects
+    }
+
+    fn pace(&self, replica: &Replica, now: Time) -> scans::Pace {
+        let (members, overload) = (replica.others_count(), replica.overload(now));
+        scans::Pace { role: self.profile.role, members, overload }
     }
 
     /// Chooses the first controller that may aggregate the statuses, so that confirmations take no detour.

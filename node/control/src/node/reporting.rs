@@ -9,9 +9,7 @@ use cairn_gossip::{Input, NodeId, Replica, Time};
 use cairn_types::status::{ChannelStatus, Download};
 use cairn_types::traffic::Usage;
 
-use super::{
-    CONFIRMING_PERIOD, Control, Effect, JOINING_PERIOD, NodeRole, ROLLOUT_PERIOD, findings,
-};
+use super::{CONFIRMING_PERIOD, Control, Effect, JOINING_PERIOD, NodeRole, findings};
 use crate::host::Host;
 use crate::host::channel;
 use crate::host::deviation::Deviation;
@@ -177,11 +175,13 @@ impl Control {
             let target = replica.directive(&part.channel).map(|one| one.target.digest);
             known != Some(part.generation) && active != target
         });
+        let pace = self.pace(replica, now);
         if !report.rollouts.is_empty() {
-            self.next_poll = self.next_poll.min(now.plus(ROLLOUT_PERIOD));
+            let is_canary = report.rollouts.iter().any(|part| part.included);
+            self.next_poll = self.next_poll.min(now.plus(pace.in_rollout(is_canary)));
         }
         if report.awaited_channels().next().is_some() {
-            self.next_poll = self.next_poll.min(now.plus(CONFIRMING_PERIOD));
+            self.next_poll = self.next_poll.min(now.plus(pace.stretch(CONFIRMING_PERIOD)));
         }
         let is_awaited = !self.startup.is_joining() && confirms_change(&self.own, &report);
         let mut effects = self.set_report(report, replica, now);

@@ -1,4 +1,4 @@
-//! Limits how often an agent scans all reports during a staged rollout.
+//! Limits how often an agent of a large fleet polls, and scans all reports, during a staged rollout.
 //!
 //! A scan costs O(members), so scanning on every poll of every node costs a fleet O(members²). An agent never
 //! leads: it scans only to relay failures and to show progress, and a request for the progress scans anyway.
@@ -8,16 +8,48 @@ use std::time::Duration;
 use cairn_gossip::Time;
 
 use super::NodeRole;
-use crate::timing::SCAN_PERIOD_PER_MEMBER;
+use crate::timing::{IDLE_PERIOD, ROLLOUT_PERIOD, SCAN_PERIOD_PER_MEMBER};
 
-/// Up to this many members, every poll scans.
+/// Up to this many members, every poll scans, and none is postponed.
 const SMALL_FLEET: usize = 64;
+
+fn is_limited(role: NodeRole, members: usize) -> bool {
+    role == NodeRole::Agent && members > SMALL_FLEET
+}
 
 /// Returns the time for which a node may skip scans.
 pub(super) fn period(role: NodeRole, members: usize) -> Duration {
-    match role {
-        NodeRole::Agent if members > SMALL_FLEET => SCAN_PERIOD_PER_MEMBER * members as u32,
-        _ => Duration::ZERO,
+    match is_limited(role, members) {
+        true => SCAN_PERIOD_PER_MEMBER * members as u32,
+        false => Duration::ZERO,
+    }
+}
+
+/// What decides a node's polling periods.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pace {
+    pub(super) role: NodeRole,
+    pub(super) members: usize,
+    /// See [`cairn_gossip::Replica::overload`].
+    pub(super) overload: u32,
+}
+
+impl Pace {
+    /// Doubles a period for each point of the overload score. Polls are driven by time, so on a saturated machine
+    /// they would otherwise starve the work that they wait for.
+    pub(super) fn stretch(self, period: Duration) -> Duration {
+        match is_limited(self.role, self.members) {
+            true => period.saturating_mul(2u32.saturating_pow(self.overload)).min(IDLE_PERIOD),
+            false => period,
+        }
+    }
+
+    /// Returns the period during a rollout. No gate waits for a node on the baseline.
+    pub(super) fn in_rollout(self, is_canary: bool) -> Duration {
+        match !is_canary && is_limited(self.role, self.members) {
+            true => IDLE_PERIOD,
+            false => self.stretch(ROLLOUT_PERIOD),
+        }
     }
 }
 
@@ -42,6 +74,21 @@ impl Scan {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_agents_of_large_fleets_postpone_polls_and_canaries_only_under_overload() {
+        for (role, members, overload, canary_ms, baseline_ms) in [
+            (NodeRole::Agent, 50, 3, 200, 200),
+            (NodeRole::Controller, 500, 3, 200, 200),
+            (NodeRole::Agent, 500, 0, 200, 1_000),
+            (NodeRole::Agent, 500, 1, 400, 1_000),
+            (NodeRole::Agent, 500, 7, 1_000, 1_000),
+        ] {
+            let pace = Pace { role, members, overload };
+            let periods = [true, false].map(|is_canary| pace.in_rollout(is_canary).as_millis());
+            assert_eq!(periods, [canary_ms, baseline_ms], "{pace:?}");
+        }
+    }
 
     #[test]
     fn only_agents_of_large_fleets_skip_scans_and_never_after_a_failure_or_directive() {
