@@ -15,6 +15,10 @@ data:
       return {status = "Progressing", message = "Waiting for a bridge to observe this generation"}
     end
 
+    if holds("VersionHidden") then
+      return {status = "Suspended", message = "VersionHidden: " .. conditions["VersionHidden"].message}
+    end
+
     local health = "Progressing"
     if holds("Ready") then
       health = "Healthy"

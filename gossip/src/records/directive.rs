@@ -6,6 +6,7 @@ mod extension;
 mod kind;
 mod lineage;
 pub mod policy;
+mod reason;
 pub mod rollout;
 
 use std::borrow::Borrow;
@@ -15,9 +16,10 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use self::extension::{Extensions, Fields};
-pub use self::kind::{BRIDGE, Intent, Kind, ROLLBACK, Target, WITHDRAWN};
+pub use self::kind::{BRIDGE, Intent, Kind, ROLLBACK, Target};
 pub use self::lineage::{LINE_MAX, Lineage, Unreported};
 use self::policy::{DelegationProof, POLICY_FORMAT};
+pub use self::reason::{Cause, NO_MATCH_PLAYED, Origin, Reason, WITHDRAWN, lacks_matches};
 use self::rollout::{Limits, Rollout};
 use crate::records::head::BundleRef;
 use crate::types::element::Element;

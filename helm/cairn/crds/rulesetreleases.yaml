@@ -153,6 +153,19 @@ spec:
                       version:
                         description: Absent if the spec had an override.
                         type: string
+                      override:
+                        type: object
+                        properties:
+                          version: {type: string}
+                          id:
+                            description: A digest of the override's version and reason.
+                            type: string
+                          heldBack:
+                            description: The value of spec.version.
+                            type: string
+                          outdated:
+                            description: Whether spec.version has changed since this override was set.
+                            type: boolean
                       seenAt:
                         description: The channel's generation when a bridge first compared it with the spec.
                         type: integer
@@ -184,6 +197,9 @@ spec:
                   description: The highest value that the annotation has had.
                   type: integer
                   format: int64
+                firstHelmVersion:
+                  description: The version that Helm's revision 1 named. Argo CD renders that revision for every version.
+                  type: string
                 idleHelmRollback:
                   description: Whether Helm's last command was a rollback between two revisions of one version.
                   type: boolean

@@ -230,6 +230,7 @@ fn to_problem(error: ProposeError) -> Problem {
     };
     let mut problem = Problem::of(status, code, "the channel was not changed");
     problem.hint = error.hint().map(str::to_owned);
+    problem.needs_approval = matches!(error, ProposeError::Unapproved(_));
     problem.detail(error.to_string())
 }
 

@@ -1,37 +1,60 @@
-//! The command with which a second operator releases what a bridge may not.
+//! The command with which an operator releases what a bridge may not, or will not.
 
 use std::time::Duration;
 
-use cairn_gossip::Rollout;
 use cairn_gossip::rollout::Share;
+use cairn_gossip::{Rollout, RolloutStrategy};
 use cairn_types::channels::Channel;
 use cairn_types::duration::format_exact;
 use cairn_types::failure::Failure;
 use cairn_types::text::shell_command;
 
-use super::Report;
+use super::{Report, Request};
 use cairn_control::command::Change;
 
 /// Returns the report for a change that the agent did not accept. If it lacks approval, the report
 /// gives the whole command, so that the approval keeps the chart's steps and gates.
 pub fn refusal(failure: Failure, current: &Channel, change: &Change, may_break: bool) -> Report {
-    if !failure.message.contains(cairn_control::admission::approval::REQUIRED) {
+    if !failure.needs_approval {
         return failure.into();
     }
-    let mut args = vec![
-        "rollout".to_owned(),
-        change.target.version.clone(),
-        format!("--channel={}", current.channel),
-    ];
-    args.extend(change.rollout.iter().flat_map(flags));
-    args.extend(may_break.then(|| "--allow-breaking".to_owned()));
-    let (cause, command) = (failure.message, shell_command(&args));
+    let strategy = change.rollout.clone().map(|rollout| {
+        let Rollout { steps, bake_ms, gates, paused, limits, .. } = rollout;
+        RolloutStrategy { steps, bake_ms, gates, paused, limits }
+    });
+    let switch = may_break.then_some("--allow-breaking");
+    let command = command(&change.target.version, current, strategy.as_ref(), switch);
     let fix = format!("a second operator approves it with `{command} --reason TEXT`");
-    Report::stalled("Refused", format!("{cause}; {fix}"))
+    Report::stalled("Refused", format!("{}; {fix}", failure.message))
+}
+
+/// Returns the command that releases the version of `request`, with its steps and gates.
+pub(super) fn release_command(
+    request: &Request,
+    current: &Channel,
+    is_quarantined: bool,
+) -> String {
+    let strategy = request.strategy.as_ref().and_then(|strategy| strategy.as_ref().ok());
+    command(&request.version, current, strategy, is_quarantined.then_some("--override"))
+}
+
+fn command(
+    version: &str,
+    current: &Channel,
+    strategy: Option<&RolloutStrategy>,
+    switch: Option<&str>,
+) -> String {
+    let mut args =
+        vec!["rollout".to_owned(), version.to_owned(), format!("--channel={}", current.channel)];
+    args.extend(strategy.into_iter().flat_map(flags));
+    args.extend(switch.map(str::to_owned));
+    shell_command(&args)
 }
 
 /// Returns the flags of `cairn rollout` that give a rollout's steps and gates.
-fn flags(Rollout { steps, bake_ms, gates, paused, limits, .. }: &Rollout) -> Vec<String> {
+fn flags(
+    RolloutStrategy { steps, bake_ms, gates, paused, limits }: &RolloutStrategy,
+) -> Vec<String> {
     let millis = |ms: u32| format_exact(Duration::from_millis(ms.into()));
     let percent = |share: u16| format!("{}%", Share(share));
     let count = (gates.failing_max > 0).then(|| gates.failing_max.to_string());

@@ -4,7 +4,7 @@ use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::{KEEP_VERSION, Report, Request, Site, is_automated};
+use super::{Report, Request, Site, is_manual};
 
 /// The uptime from which an agent is assumed to have caught up with the fleet. It is a guess, several times the
 /// join timeout. Until then, [`Attempt`] compares clocks instead of generations.
@@ -112,10 +112,6 @@ impl Attempt {
         let is_later = |step: &Step| match self.baseline {
             Some((generation, digest)) => step.generation > generation && current.digest != digest,
             None => self.queued_ms < step.time_ms && step.time_ms <= time_ms,
-        };
-        let is_manual = |step: &Step| {
-            step.break_glass
-                || !(is_automated(&step.writer) || KEEP_VERSION.contains(&step.writer.as_str()))
         };
         current.chain.iter().any(|step| is_later(step) && is_manual(step))
     }

@@ -226,8 +226,8 @@ fn live_after(script: &str) -> u8 {
                 };
                 let mut site = site();
                 site.observe(&request.origin);
-                let (mut next, named) = (ledger.clone(), Some(&*request.version));
-                next.record(generation.into(), "h/p", named.filter(|_| prefix != 'o'), None);
+                let mut next = ledger.clone();
+                next.record(&request, "h/p", None);
                 next.learn(&request.origin, &current, &incident.history);
                 let change = match next.action(&current, &incident.history).unwrap() {
                     Action::Apply => request
@@ -300,7 +300,7 @@ fn a_return_from_another_channel_keeps_a_hotfix() {
     incident.run_command(|_| Ok(Change::to(version(2), ROLLOUT)));
     let mut ledger = Ledger::default();
     for (generation, channel) in [(1, "h/p"), (2, "h/typo"), (3, "h/p")] {
-        ledger.record(generation, channel, Some("1.0.0"), None);
+        ledger.record(&request("1.0.0", generation), channel, None);
     }
     assert_eq!(ledger.action(&incident.current(), &incident.history), Ok(Action::Stay));
 }
@@ -309,7 +309,7 @@ fn a_return_from_another_channel_keeps_a_hotfix() {
 fn ledger_of(specs: [(u8, Option<u32>); 3]) -> Ledger {
     let mut ledger = Ledger::default();
     for (generation, (major, revision)) in (2..).zip(specs) {
-        ledger.record(generation, "h/p", Some(&version(major).version), revision);
+        ledger.record(&request(&version(major).version, generation), "h/p", revision);
     }
     ledger
 }
@@ -338,7 +338,7 @@ fn an_approval_is_the_release_of_the_spec_that_waited_for_it() {
         let current = Channel { needs_approval, ..incident.current() };
         ledger.import(3, "h/p", &["3.0.0".to_owned(), "2.0.0".to_owned()]);
         ledger.learn(&staged(3).origin, if has_waited { &before } else { &current }, &[]);
-        ledger.record(4, "h/p", Some("2.0.0"), None);
+        ledger.record(&request("2.0.0", 4), "h/p", None);
         assert!(ledger.action(&current, &[]).unwrap_err().is_tentative);
         ledger.learn(&staged(4).origin, &current, &incident.history);
         let action = ledger.action(&current, &incident.history).unwrap();
@@ -362,14 +362,14 @@ fn the_status_says_that_the_hosts_are_back_only_when_they_are() {
     let (back, undo) = (request("9.0.0", 5), Change::to(version(2), WRITER));
     incident.write(&undo, &site().author(&undo, "helm", &back, 0));
     let (current, mut ledger) = (incident.current(), ledger_of([(9, None), (3, None), (3, None)]));
-    ledger.record(5, "h/p", Some("9.0.0"), None);
+    ledger.record(&back, "h/p", None);
     ledger.learn(&back.origin, &current, &incident.history);
     let mut fleet = Status { members: Vec::new(), ..status("") };
     for (serves, reason) in [(3, "Converging"), (2, "Superseded")] {
         let node = &mut fleet.channels[0];
         (node.generation, node.active_generation) = (3, 3);
         node.active_digest = Some(version(serves).digest);
-        let report = ledger.explain(report(&current, &fleet, "9.0.0"), &current, &fleet);
+        let report = ledger.explain(report(&current, &fleet, "9.0.0"), &back, &current, &fleet);
         assert_eq!((report.reason, report.message.contains("are back")), (reason, serves == 2));
     }
 }
@@ -400,11 +400,49 @@ fn the_command_that_approves_a_release_has_its_steps_and_gates() {
     let rollout = change.rollout.as_mut().unwrap();
     rollout.steps[0] = "label=a;b".parse().unwrap();
     (rollout.paused, rollout.limits.failing_share) = (true, Some(550));
-    let report = refusal(Failure::usage("h/p requires a second person"), &current, &change, false);
+    let failure = Failure { needs_approval: true, ..Failure::usage("refused") };
+    let report = refusal(failure, &current, &change, false);
     let command = "`cairn rollout 2.0.0 --channel=h/p --steps='label=a;b,";
     assert!(report.is_stalled && report.message.contains(command), "{report:?}");
     assert!(
         report.message.ends_with("--max-failing=5.5% --max-refused=1% --manual --reason TEXT`")
     );
     assert!(!refusal(Failure::usage("unknown key"), &current, &change, false).is_stalled);
+}
+
+#[test]
+fn the_ledger_keeps_its_stored_form_and_continues_that_of_0_8() {
+    let mut stored: serde_json::Value =
+        serde_json::from_str(include_str!("golden/ledger.json")).unwrap();
+    let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
+    assert_eq!(serde_json::to_value(&ledger).unwrap(), stored);
+
+    // An override already hides a version when the bridge is upgraded.
+    stored["specs"][0]["override"].take();
+    let mut older: Ledger = serde_json::from_value(stored).unwrap();
+    assert_eq!(older.hidden_version(), None);
+    let origin = request("3.0.0", 4).origin;
+    older.record(&Request::new(origin, "3.0.0", Some(("1.0.0", "drops twice"))), "h/p", Some(3));
+    assert!(older.hidden_version().is_some());
+    assert_eq!(older, ledger);
+}
+
+#[test]
+fn a_move_to_argo_cd_is_no_helm_rollback() {
+    let mut incident = Incident::after([1, 2]);
+    let mut ledger = Ledger::default();
+    for (generation, revision) in [(1, 1), (2, 2), (2, 1)] {
+        ledger.record(
+            &request(&version(generation).version, generation.into()),
+            "h/p",
+            Some(revision),
+        );
+    }
+    assert_eq!(ledger.warning(&incident.current(), &incident.history, 0), None);
+    incident.apply(&staged(3), 3);
+    for (generation, major, revision) in [(3, 3, 3), (4, 4, 1)] {
+        ledger.record(&request(&version(major).version, generation), "h/p", Some(revision));
+    }
+    ledger.learn(&staged(4).origin, &incident.current(), &incident.history);
+    assert_eq!(ledger.action(&incident.current(), &incident.history), Ok(Action::Apply));
 }

@@ -3,16 +3,19 @@
 //! A bridge can stop between a directive and the status that records it, and an outdated CRD stores no ledger. So
 //! the changes are copied from the channel's history, whose directives name the generation that caused them.
 
-use cairn_gossip::directive::Kind;
+use cairn_gossip::directive::{Cause, Kind, Reason};
+use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Step};
 use serde::{Deserialize, Serialize};
 
-use super::{ASKED_FOR, Origin, WRITER};
+use super::{Origin, Request, WRITER};
 
 /// The number of specs that are kept, which is Helm's default for revisions. The oldest is dropped first.
 const SPECS_MAX: usize = 10;
 /// Stands for a spec with an override in `recentVersions`.
 const OVERRIDDEN: &str = "(override)";
+/// The length of [`Pin::id`].
+const ID_CHARS: usize = 12;
 
 /// A part of the status, which is sent as a merge patch: `None` removes a field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +26,8 @@ pub struct Ledger {
     /// The Helm revision that rendered the object, as last seen.
     helm_revision: Option<u32>,
     highest_helm_revision: Option<u32>,
+    /// The version that revision 1 named.
+    first_helm_version: Option<String>,
     /// Whether Helm's last command was a rollback between two revisions of one version.
     pub(super) idle_helm_rollback: bool,
 }
@@ -36,9 +41,12 @@ pub(super) struct Entry {
     /// `None` for a spec with an override.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) version: Option<String>,
+    /// Absent if a bridge or a CRD before 0.9 has recorded the override.
+    #[serde(rename = "override", skip_serializing_if = "Option::is_none")]
+    pub(super) pin: Option<Pin>,
     /// The channel's generation when a bridge first compared it with the spec.
     #[serde(skip_serializing_if = "Option::is_none")]
-    seen_at: Option<u64>,
+    pub(super) seen_at: Option<u64>,
     /// Whether `helm rollback` is known to have applied the spec.
     pub(super) helm_rollback: bool,
     /// Whether the spec's own version was fully rolled out.
@@ -46,6 +54,19 @@ pub(super) struct Entry {
     /// The spec's latest change of the channel's version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) change: Option<Effect>,
+}
+
+/// A spec's override.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Pin {
+    pub(super) version: String,
+    /// A digest of its version and reason.
+    id: String,
+    /// `spec.version`.
+    pub(super) held_back: String,
+    /// Whether `spec.version` has changed since this override was set.
+    pub(super) outdated: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +77,29 @@ pub(super) struct Effect {
     pub(super) before: Option<String>,
     /// Whether the channel's version has changed again since.
     pub(super) replaced: bool,
+}
+
+impl Entry {
+    /// Returns `spec.version`.
+    pub(super) fn named(&self) -> Option<&str> {
+        self.version.as_deref().or(self.pin.as_ref().map(|pin| pin.held_back.as_str()))
+    }
+
+    /// Returns the override's version if there is one, and otherwise `spec.version`.
+    pub(super) fn requested(&self) -> Option<&str> {
+        self.version.as_deref().or(self.pin.as_ref().map(|pin| pin.version.as_str()))
+    }
+
+    /// Returns whether both specs have the same override, or have none and name the same version.
+    pub(super) fn repeats(&self, other: &Entry) -> bool {
+        let [own, theirs] = [self, other]
+            .map(|one| (&one.channel, &one.version, one.pin.as_ref().map(|pin| &pin.id)));
+        own == theirs && self.requested().is_some()
+    }
+
+    pub(super) fn has_made_live(&self, version: &str) -> bool {
+        self.went_live && self.version.as_deref() == Some(version)
+    }
 }
 
 impl Ledger {
@@ -80,13 +124,9 @@ impl Ledger {
     }
 
     /// Records the object's current spec, and the Helm revision in its annotation.
-    pub fn record(
-        &mut self,
-        generation: i64,
-        channel: &str,
-        version: Option<&str>,
-        revision: Option<u32>,
-    ) {
+    pub fn record(&mut self, request: &Request, channel: &str, revision: Option<u32>) {
+        let generation = request.origin.generation;
+        let version = (!request.is_override).then_some(request.version.as_str());
         // A status from a backup describes another object.
         if self.specs.first().is_some_and(|one| one.generation > generation) {
             self.specs.clear();
@@ -96,17 +136,47 @@ impl Ledger {
         // An upgrade renders a new highest number, while a rollback applies a stored manifest.
         let is_rollback =
             has_helm_run && revision.is_some() && revision <= self.highest_helm_revision;
+        if revision == Some(1) && self.highest_helm_revision.is_none() {
+            self.first_helm_version = version.map(str::to_owned);
+        }
+        self.helm_revision = revision;
+        self.highest_helm_revision = self.highest_helm_revision.max(revision);
         if is_new || has_helm_run {
             let last = self.specs.first().filter(|one| one.channel == channel);
-            self.idle_helm_rollback =
-                is_rollback && last.is_some_and(|one| one.version.as_deref() == version);
+            self.idle_helm_rollback = is_rollback
+                && last.is_some_and(|one| one.version.as_deref() == version)
+                && !self.is_rendered_anew(&request.version);
         }
         if is_new {
             self.add(generation, channel, version);
             self.specs[0].helm_rollback = is_rollback;
         }
-        self.helm_revision = revision;
-        self.highest_helm_revision = self.highest_helm_revision.max(revision);
+        if request.is_override && self.specs[0].pin.is_none() {
+            self.specs[0].pin = Some(self.pin(request));
+        }
+    }
+
+    fn pin(&self, request: &Request) -> Pin {
+        let version = request.version.clone();
+        let text = match Reason::decode(&request.reason) {
+            Some(Reason { cause: Cause::Text(text), .. }) => text,
+            _ => "",
+        };
+        let mut id = Digest::of(format!("{version} {text}").as_bytes()).to_string();
+        id.truncate(ID_CHARS);
+        let held_back = request.held_back.clone().unwrap_or_else(|| version.clone());
+        let last = self.specs.iter().skip(1).find(|one| one.named().is_some());
+        let outdated = last.is_some_and(|last| {
+            last.named() != Some(&held_back)
+                || last.pin.as_ref().is_some_and(|pin| pin.id == id && pin.outdated)
+        });
+        Pin { version, id, held_back, outdated }
+    }
+
+    /// Returns whether the annotation says 1, although Helm's first revision is not known to have named `version`.
+    /// Argo CD renders that number every time.
+    pub(super) fn is_rendered_anew(&self, version: &str) -> bool {
+        self.helm_revision == Some(1) && self.first_helm_version.as_deref() != Some(version)
     }
 
     /// Records what the specs of `object` have changed. `history` is newest first, and may be incomplete.
@@ -121,9 +191,9 @@ impl Ledger {
             let is_approval =
                 current.needs_approval && kind == Kind::Release && latest == Some(step);
             let names_step = |one: &Entry| one.version.as_ref() == Some(&step.version);
-            let entry = match generation_of(object, step) {
-                Some(generation) => {
-                    let named = step.reason.split_once(ASKED_FOR).map(|(version, _)| version);
+            let entry = match reason_of(object, step) {
+                Some(Reason { cause, origin: Origin { generation, .. } }) => {
+                    let named = cause.named();
                     self.add(generation, &current.channel, named);
                     let mut entry = self.specs.iter_mut().find(|one| one.generation == generation);
                     // `import` can only estimate generations.
@@ -149,9 +219,11 @@ impl Ledger {
                 replaced: since().any(|one| one.digest != step.digest),
             });
         }
-        if let Some(newest) = self.specs.first_mut().filter(|one| one.version.is_some()) {
+        if let Some(newest) = self.specs.first_mut() {
             newest.seen_at.get_or_insert(current.generation);
-            newest.went_live |= newest.version == current.version && current.rollout.is_none();
+            newest.went_live |= newest.version.is_some()
+                && newest.version == current.version
+                && current.rollout.is_none();
         }
     }
 
@@ -178,10 +250,11 @@ pub(super) fn latest_change<'a>(current: &Channel, history: &'a [Step]) -> Optio
     since.find(|step| step.kind != Some(Kind::Continuation)).filter(|step| step.kind.is_some())
 }
 
-/// Returns the generation of `object`, up to its current one, for which a bridge wrote `step`.
-fn generation_of(object: &Origin, step: &Step) -> Option<i64> {
-    let origin = Origin::of(&step.reason).filter(|_| step.writer == WRITER)?;
-    let generation = origin.generation;
-    let is_same = Origin { generation: object.generation, ..origin } == *object;
-    (is_same && generation <= object.generation).then_some(generation)
+/// Returns the reason of `step`, if a bridge wrote it for a generation of `object`, up to its current one.
+fn reason_of<'a>(object: &Origin, step: &'a Step) -> Option<Reason<'a>> {
+    Reason::decode(&step.reason).filter(|Reason { origin, .. }| {
+        step.writer == WRITER
+            && origin.generation <= object.generation
+            && Origin { generation: object.generation, ..origin.clone() } == *object
+    })
 }

@@ -4,17 +4,20 @@
 
 mod approval;
 mod attempt;
+mod explain;
+mod guards;
 #[cfg(test)]
 mod incidents;
 mod ledger;
-mod origin;
 mod site;
 mod undo;
 mod writer;
 
+pub use cairn_gossip::directive::Origin;
+use cairn_gossip::directive::{Cause, Reason};
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, RolloutStrategy};
-use cairn_types::channels::Channel;
+use cairn_types::channels::{Channel, Step};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
@@ -27,15 +30,12 @@ use cairn_control::name_list;
 pub use self::approval::refusal;
 pub use self::attempt::Attempt;
 pub use self::ledger::Ledger;
-pub use self::origin::Origin;
 pub use self::site::Site;
 pub use self::undo::Action;
 pub use self::writer::{Stored, Update, Writer};
 
 /// The writer of a bridge's directives.
 pub const WRITER: &str = cairn_control::command::BRIDGE;
-/// Follows the named version in the reason of a spec without an override.
-const ASKED_FOR: &str = " is asked for";
 /// The writers of the commands that keep the channel's version.
 const KEEP_VERSION: [&str; 5] =
     ["cli freeze", "cli unfreeze", "cli pause", "cli resume", "cli promote"];
@@ -147,12 +147,11 @@ impl From<Failure> for Report {
 impl Request {
     /// Returns a request without steps for `spec.version`, or for the version and reason of `spec.override`.
     pub fn new(origin: Origin, version: &str, overriding: Option<(&str, &str)>) -> Request {
-        let default_reason = format!("{version}{ASKED_FOR}");
-        let (requested, cause) = overriding.unwrap_or((version, default_reason.as_str()));
+        let (requested, cause) = overriding
+            .map_or((version, Cause::Asked(version)), |(other, text)| (other, Cause::Text(text)));
         Request {
             version: requested.to_owned(),
-            // Directives store this text, and bridges of every release compare it.
-            reason: format!("{cause} {origin}"),
+            reason: Reason { cause, origin: origin.clone() }.to_string(),
             origin,
             is_override: overriding.is_some(),
             held_back: (requested != version).then(|| version.to_owned()),
@@ -307,6 +306,12 @@ fn is_automated(writer: &str) -> bool {
     [WRITER, CONTROLLER].contains(&writer)
 }
 
+/// Returns whether a person has chosen the version of `step`.
+fn is_manual(step: &Step) -> bool {
+    step.break_glass
+        || !(is_automated(&step.writer) || KEEP_VERSION.contains(&step.writer.as_str()))
+}
+
 fn quarantine_report(current: &Channel, requested: &str) -> Option<Report> {
     let one = current.quarantined.iter().find(|one| one.version == requested)?;
     let message = format!(
@@ -458,7 +463,7 @@ mod tests {
 
     #[test]
     fn missing_content_blocks_only_a_request_for_that_version() {
-        let reason = |missing: &str| {
+        let reason = |missing: &str, has_version: bool| {
             let mut status = status("");
             status.members[0].name = None;
             status.blockers.push(Blocker {
@@ -466,10 +471,14 @@ mod tests {
                 channel: Some("h/p".to_owned()),
                 cause: format!("h/p: the content of {missing}, its role, is missing"),
                 fix: String::new(),
+                version: has_version.then(|| missing.to_owned()),
             });
             report(&channel(WRITER, "x"), &status, "1.1.0").reason
         };
-        assert_eq!((reason("1.0.0"), reason("1.1.0")), ("Converging", "Blocked"));
+        for has_version in [false, true] {
+            let reasons = ["1.0.0", "1.1.0"].map(|missing| reason(missing, has_version));
+            assert_eq!(reasons, ["Converging", "Blocked"]);
+        }
     }
 
     #[test]

@@ -5,10 +5,11 @@
 
 use std::collections::VecDeque;
 
+use cairn_gossip::directive::{Cause, Reason};
 use cairn_types::channels::{Channel, Step};
 
 use super::{KEEP_VERSION, Origin, Request, WRITER};
-use cairn_control::command::{Author, Change, WITHDRAWN};
+use cairn_control::command::{Author, Change};
 
 /// Maximum number of uids that a bridge tracks. The least recently seen is evicted first.
 const UIDS_MAX: usize = 1_024;
@@ -91,7 +92,8 @@ impl Site {
         let is_quarantined = current.quarantined.iter().any(|one| one.digest == baseline.digest);
         let target = if is_quarantined { current.previous()? } else { baseline };
         // The tag lets an object that requests the version again meanwhile detect this write and retry.
-        let reason = format!("{version} {WITHDRAWN} {initiator}");
+        let reason = Reason { cause: Cause::Withdrawn(version), origin: initiator.clone() };
+        let reason = reason.to_string();
         let author = Author { actor: format!("bridge{}", self.suffix), reason, time_ms };
         Some((Change::to(target.clone(), WRITER), author))
     }

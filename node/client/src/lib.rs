@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
+use cairn_control::admission;
 use cairn_trust::key_auth::KeyClient;
 use cairn_trust::tls::HttpsClient;
 use cairn_types::exit::Exit;
@@ -276,11 +277,14 @@ impl ApiResponse {
             (_, status) if status.is_client_error() => Exit::Usage,
             _ => Exit::Internal,
         };
+        // An agent before 0.9 says so only in words.
+        let needs_approval =
+            problem.needs_approval || problem.detail.contains(admission::approval::REQUIRED);
         let message = match problem.detail.is_empty() {
             true => problem.title,
             false => format!("{}: {}", problem.title, sanitize(&problem.detail)),
         };
-        Err(Failure { hint: problem.hint, ..Failure::new(exit, message) })
+        Err(Failure { hint: problem.hint, needs_approval, ..Failure::new(exit, message) })
     }
 }
 

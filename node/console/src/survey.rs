@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_gossip::rollout::{CONTROLLER, Share};
-use cairn_types::channels::{Progress, Rollout, Step};
+use cairn_types::channels::{Progress, Rollout, Step, StepState};
 use cairn_types::duration;
 use cairn_types::kills::KillStatus;
 
@@ -30,7 +30,8 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
     });
     tracker.observe(channel.generation, &members, now_ms, description);
     let release = channel.rollout.as_ref().map(|rollout| {
-        let is_healthy = progress.as_ref().is_some_and(|progress| progress.state == "holds");
+        let is_healthy =
+            progress.as_ref().is_some_and(|progress| progress.state == StepState::Baking);
         let healthy_ms = tracker.healthy_for(is_healthy, now_ms);
         let version = channel.version.clone().unwrap_or_default();
         let automatic = status.coordinator.moves_releases;
@@ -100,7 +101,7 @@ fn staged_rollout(rollout: &Rollout, progress: Option<&Progress>, members: &[Nod
         canaries: canaries.count(),
         bake_ms: rollout.bake_ms.into(),
         paused: rollout.paused,
-        fails: progress.is_some_and(|progress| progress.state == "fails"),
+        fails: progress.is_some_and(|progress| progress.state == StepState::Failed),
         detail: progress.map(|progress| progress.detail.clone()).unwrap_or_default(),
         gates: [may_fail, error_rate].into_iter().chain(optional).collect(),
         ..Release::default()

@@ -167,7 +167,7 @@ fn start_rollout(responses: &mut Responses, state: &str, detail: &str) {
         generation: 8,
         version: Some("1.4.3".to_owned()),
         rollout: None,
-        state: state.to_owned(),
+        state: serde_json::from_value(state.into()).unwrap(),
         detail: detail.to_owned(),
         nodes: Vec::new(),
     });

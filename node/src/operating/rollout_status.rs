@@ -7,7 +7,7 @@ use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
 use cairn_control::command::Goal;
 use cairn_types::channels::{
-    Channel, History, NO_MATCH_PLAYED, Node, Progress, Step as Generation, lacks_matches,
+    Channel, History, NO_MATCH_PLAYED, Node, Progress, Step as Generation, StepState, lacks_matches,
 };
 use cairn_types::duration;
 use cairn_types::exit::Exit;
@@ -164,8 +164,8 @@ pub(super) async fn follow(
                 last = state;
             }
             // A step that has recovered after its deadline gets its bake time.
-            healthy_since =
-                (progress.state == "holds").then(|| healthy_since.unwrap_or_else(Instant::now));
+            healthy_since = (progress.state == StepState::Baking)
+                .then(|| healthy_since.unwrap_or_else(Instant::now));
             let bake = Duration::from_millis(rollout.bake_ms.into());
             let is_baking =
                 healthy_since.is_some_and(|since| since.elapsed() < bake + LEADER_DELAY);
@@ -220,14 +220,14 @@ fn describe(progress: &Progress) -> String {
     let takes_part =
         |node: &&Node| node.reason.is_some() || !matches!(&*node.stage, "outside" | "silent");
     let included = progress.nodes.iter().filter(takes_part).count();
-    let next = match progress.state.as_str() {
+    let next = match progress.state {
         _ if progress.stalled => "; it is stalled".to_owned(),
-        "holds" => {
+        StepState::Baking => {
             let bake = Duration::from_millis(rollout.bake_ms.into());
             format!("; it advances after {} of healthy bake time", duration::format_exact(bake))
         }
-        "fails" => "; rolling back".to_owned(),
-        _ => String::new(),
+        StepState::Failed => "; rolling back".to_owned(),
+        StepState::Blocked | StepState::Idle => String::new(),
     };
     format!(
         "{channel}: {version} is at {} with {included} of {} nodes: {}{next}",

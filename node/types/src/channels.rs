@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use cairn_gossip::directive::{Kind, Target};
+pub use cairn_gossip::directive::{NO_MATCH_PLAYED, lacks_matches};
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -465,16 +466,6 @@ pub struct History {
     pub generations: Vec<Step>,
 }
 
-/// The leader's remark on a version that no match has tried. It is stored in the reason of the directive that
-/// completes the rollout, so it cannot change.
-pub const NO_MATCH_PLAYED: &str = "no match was played";
-
-/// Returns whether a directive with this writer and reason passed a step with the remark [`NO_MATCH_PLAYED`].
-pub fn lacks_matches(writer: &str, reason: &str) -> bool {
-    writer == cairn_gossip::rollout::CONTROLLER
-        && reason.split("; ").any(|part| part == NO_MATCH_PLAYED)
-}
-
 /// The status of a staged rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
@@ -485,8 +476,7 @@ pub struct Progress {
     pub version: Option<String>,
     /// `None` if no staged rollout is running.
     pub rollout: Option<Rollout>,
-    /// `holds` (healthy and baking), `waits` (blocked), `fails` (to be rolled back) or `none`.
-    pub state: String,
+    pub state: StepState,
     /// An explanation of `state`.
     pub detail: String,
     /// Whether the step has exceeded its progress deadline.
@@ -494,6 +484,23 @@ pub struct Progress {
     pub stalled: bool,
     /// Every live node of the channel.
     pub nodes: Vec<Node>,
+}
+
+/// The state of a rollout's current step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StepState {
+    /// The canaries are healthy.
+    #[serde(rename = "holds")]
+    Baking,
+    /// The step is to be rolled back.
+    #[serde(rename = "fails")]
+    Failed,
+    /// No staged rollout is running.
+    #[serde(rename = "none")]
+    Idle,
+    /// Also stands for a value from a newer agent.
+    #[serde(rename = "waits", other)]
+    Blocked,
 }
 
 /// A node in a staged rollout.

@@ -20,6 +20,8 @@ pub struct Failure {
     pub rendered: Option<String>,
     /// Set if the leader has rolled a staged rollout back.
     pub result: Option<StepResult>,
+    /// Whether a second operator could make the refused change.
+    pub needs_approval: bool,
 }
 
 /// The result of a step that has not passed.
@@ -60,6 +62,7 @@ impl Failure {
             findings: Vec::new(),
             rendered: None,
             result: None,
+            needs_approval: false,
         }
     }
 

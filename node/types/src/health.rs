@@ -101,6 +101,7 @@ codes! {
         NeverReleased = "never_released",
         ObjectRefused = "object_refused",
         HelmRollback = "helm_rollback",
+        VersionHidden = "version_hidden",
         BridgeBroken = "bridge_broken",
         ApprovalRule = "approval_rule",
         KeyRetention = "key_retention",
@@ -130,6 +131,9 @@ pub struct Finding {
     /// One sentence, which may end with `next_step`.
     pub message: String,
     pub next_step: String,
+    /// The webhook whose deliveries fail. Only the reporting agent knows it.
+    #[serde(skip)]
+    pub webhook: Option<String>,
 }
 
 impl Finding {
@@ -142,6 +146,7 @@ impl Finding {
             since_ms: 0,
             message: message.into(),
             next_step: next_step.into(),
+            webhook: None,
         }
     }
 

@@ -19,6 +19,9 @@ pub struct Problem {
     pub code: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
+    /// Whether a second operator could make the refused change. Agents before 0.9 say so only in `detail`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_approval: bool,
     /// The error's location in the request. Boxed to keep `Result`s small.
     #[serde(flatten)]
     pub location: Box<Location>,
@@ -54,6 +57,7 @@ impl Problem {
             detail: String::new(),
             code: code.to_owned(),
             hint: None,
+            needs_approval: false,
             location: Box::default(),
         }
     }

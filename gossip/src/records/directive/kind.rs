@@ -4,14 +4,12 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use super::rollout::CONTROLLER;
-use super::{ChannelRecord, Directive};
+use super::{Cause, ChannelRecord, Directive};
 
 /// The [`Directive::writer`] of `cairn rollback`.
 pub const ROLLBACK: &str = "cli rollback";
 /// The writer of a bridge.
 pub const BRIDGE: &str = "kubernetes";
-/// The text after the version in a bridge's reason for withdrawing a rollout. It is part of the format.
-pub const WITHDRAWN: &str = "is no longer requested";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -60,10 +58,9 @@ impl Intent {
         }
     }
 
-    /// Decodes the intent of a recorded change. Every format marks a withdrawal only by [`WITHDRAWN`] in the
-    /// reason, which nothing else may parse.
+    /// Decodes the intent of a recorded change. Every format marks a withdrawal only in the reason.
     pub fn decode(writer: &str, reason: &str) -> Intent {
-        let is_marked = reason.split_once(' ').is_some_and(|(_, rest)| rest.starts_with(WITHDRAWN));
+        let is_marked = matches!(Cause::decode(reason), Cause::Withdrawn(_));
         if writer == BRIDGE && is_marked { Intent::Withdraw } else { Intent::of(writer) }
     }
 }

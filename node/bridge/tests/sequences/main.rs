@@ -1,12 +1,15 @@
-//! Checks the bridge's core against a model, on every sequence of up to five steps.
+//! Runs the bridge's core on every short sequence of steps. It must have the [properties], and may differ from the
+//! rules of release 0.8 only where those violate one.
 
 mod model;
+mod properties;
 mod system;
+mod world;
 
-use model::Model;
-use system::System;
+use std::collections::BTreeSet;
 
-const STEPS_MAX: usize = 5;
+use properties::Property;
+use world::World;
 
 /// The result of a version's release.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -14,7 +17,7 @@ enum Fate {
     Good,
     FailsCanary,
     Unfinished,
-    /// Its steps are invalid.
+    /// Its steps are invalid, until they are edited.
     Refused,
     Unpublished,
 }
@@ -34,28 +37,70 @@ enum Step {
     GitRevert,
     /// The bridge stops, misses the next spec, and starts again after the one that follows.
     Restart,
+    /// An upgrade with `--rollback-on-failure`.
+    Guarded(Fate),
+    /// Sets an override of the preceding live version, or removes it.
+    Override,
+    /// Changes a value of the chart.
+    Edit,
+    Recreate,
+    /// Argo CD applies the charts from now on.
+    MoveToArgo,
+    /// A hotfix that stays on its canaries.
+    StagedHotfix,
+    /// An upgrade to the hotfix, without steps.
+    Adopt,
+    /// `cairn rollback`.
+    Rollback,
 }
 
-const STEPS: [Step; 11] = [
-    Step::Upgrade(Fate::Good),
-    Step::Upgrade(Fate::FailsCanary),
-    Step::Upgrade(Fate::Unfinished),
-    Step::Upgrade(Fate::Refused),
-    Step::Upgrade(Fate::Unpublished),
-    Step::Rerun,
-    Step::Hotfix,
-    Step::Freeze,
-    Step::HelmRollback,
-    Step::GitRevert,
-    Step::Restart,
+use Fate::*;
+use Step::*;
+
+/// The steps that the [model] knows.
+const MODELLED: [Step; 11] = [
+    Upgrade(Good),
+    Upgrade(FailsCanary),
+    Upgrade(Unfinished),
+    Upgrade(Refused),
+    Upgrade(Unpublished),
+    Rerun,
+    Hotfix,
+    Freeze,
+    HelmRollback,
+    GitRevert,
+    Restart,
+];
+
+const OTHERS: [Step; 10] = [
+    Guarded(FailsCanary),
+    Guarded(Unfinished),
+    Guarded(Refused),
+    Override,
+    Edit,
+    Recreate,
+    MoveToArgo,
+    StagedHotfix,
+    Adopt,
+    Rollback,
 ];
 
 /// The object in the API server.
 #[derive(Clone, Copy, Debug)]
 struct Object {
-    version: Version,
+    uid: u8,
     generation: i64,
     revision: u32,
+    version: Version,
+    values: Values,
+    overriding: Option<u8>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Values {
+    /// With steps, and this many edits.
+    Staged(u8),
+    Immediate,
 }
 
 /// The state that an operator can observe.
@@ -68,92 +113,61 @@ struct Outcome {
     has_warning: bool,
 }
 
-#[derive(Clone)]
-struct World {
-    steps: Vec<Step>,
-    /// Helm's stored manifests.
-    revisions: Vec<Object>,
-    /// The versions in Git, without repeats.
-    commits: Vec<Version>,
-    /// The number of Helm commands until the bridge runs again.
-    downtime: u8,
-    model: Model,
-    system: System,
+/// Checks every continuation of up to `length` steps, and returns their number. Adds what 0.8's rules violate.
+fn explore(world: &World, length: usize, violated: &mut BTreeSet<Property>) -> usize {
+    violated.extend(world.violated_by_0_8);
+    let steps = MODELLED.iter().chain(&OTHERS).filter(|_| length > 0);
+    let worlds = steps.filter_map(|step| world.after(*step));
+    worlds.map(|next| 1 + explore(&next, length - 1, violated)).sum()
 }
 
-impl World {
-    /// Returns `None` if the step is not possible.
-    fn after(&self, step: Step) -> Option<World> {
-        let (mut next, number) = (self.clone(), self.steps.len() as u8 + 2);
-        next.steps.push(step);
-        match step {
-            Step::Upgrade(fate) => next.commit(Version(number, fate)),
-            Step::GitRevert => next.commit(*self.commits.iter().nth_back(1)?),
-            Step::Rerun => next.apply(*self.commits.last()?, None),
-            Step::HelmRollback => {
-                let stored = self.revisions.iter().nth_back(1)?;
-                next.apply(stored.version, Some(stored.revision));
-            }
-            Step::Hotfix if self.model.outcome().is_frozen => return None,
-            Step::Hotfix => {
-                next.model.hotfix(number);
-                next.system.hotfix(number);
-            }
-            Step::Freeze => {
-                next.model.toggle_freeze();
-                next.system.toggle_freeze();
-            }
-            Step::Restart => {
-                next.downtime = 2;
-                next.system.stop_bridge();
-            }
-        }
-        next.reconcile();
-        Some(next)
-    }
-
-    fn commit(&mut self, version: Version) {
-        self.commits.push(version);
-        self.apply(version, None);
-    }
-
-    fn apply(&mut self, version: Version, stored: Option<u32>) {
-        let last = self.revisions.last();
-        let generation =
-            last.map_or(1, |last| last.generation + i64::from(last.version != version));
-        let revision = stored.unwrap_or(self.revisions.len() as u32 + 1);
-        self.revisions.push(Object { version, generation, revision });
-        self.downtime = self.downtime.saturating_sub(1);
-    }
-
-    fn reconcile(&mut self) {
-        if let (0, Some(object)) = (self.downtime, self.revisions.last()) {
-            self.model.reconcile(*object);
-            self.system.reconcile(*object);
-            assert_eq!(self.system.outcome(), self.model.outcome(), "after {:?}", self.steps);
-        }
-    }
-
-    /// Checks every continuation, and returns their number.
-    fn explore(&self) -> usize {
-        let steps = STEPS.iter().filter(|_| self.steps.len() < STEPS_MAX);
-        steps.filter_map(|step| self.after(*step)).map(|next| 1 + next.explore()).sum()
-    }
+fn check_all(length: usize, count_min: usize) {
+    let mut violated = BTreeSet::new();
+    let count = explore(&World::new(), length, &mut violated);
+    eprintln!("{count} sequences");
+    assert!(count > count_min, "{count}");
+    assert_eq!(violated, Property::ALL.into());
 }
 
 #[test]
-fn the_bridge_follows_the_model_on_every_sequence() {
-    let mut world = World {
-        steps: Vec::new(),
-        revisions: Vec::new(),
-        commits: Vec::new(),
-        downtime: 0,
-        model: Model::default(),
-        system: System::new(),
-    };
-    world.commit(Version(1, Fate::Good));
-    world.reconcile();
-    let count = world.explore();
-    eprintln!("{count} sequences");
-    assert!(count > 100_000, "{count}");
+fn every_sequence_of_four_steps_has_the_properties() {
+    check_all(4, 90_000);
+}
+
+#[test]
+#[ignore = "long: two million sequences"]
+fn every_sequence_of_five_steps_has_the_properties() {
+    check_all(5, 1_500_000);
+}
+
+#[test]
+fn the_rules_of_0_8_fail_in_these_incidents_and_no_later_step_repeats_that() {
+    let incidents: [(&[Step], Property, u8); 9] = [
+        (
+            &[Upgrade(FailsCanary), Upgrade(Good), HelmRollback, Guarded(FailsCanary)],
+            Property::ReleasesNothing,
+            1,
+        ),
+        (
+            &[Upgrade(Good), Override, Upgrade(FailsCanary), Override, HelmRollback],
+            Property::ReleasesNothing,
+            1,
+        ),
+        (
+            &[Upgrade(Good), Override, Upgrade(Unfinished), Override, HelmRollback],
+            Property::ReleasesNothing,
+            1,
+        ),
+        (&[Hotfix, Freeze, Edit], Property::KeepsHotfix, 2),
+        (&[Hotfix, Upgrade(Refused), Guarded(Refused)], Property::KeepsHotfix, 2),
+        (&[Upgrade(Good), Override, Hotfix, Edit], Property::KeepsHotfix, 4),
+        (&[Upgrade(Good), Override, Upgrade(Good)], Property::ShowsHiddenVersion, 1),
+        (&[Hotfix, Freeze, Recreate], Property::KeepsHotfix, 2),
+        (&[StagedHotfix, Adopt], Property::KeepsSteps, 1),
+    ];
+    for (steps, property, live) in incidents {
+        let world = steps.iter().fold(World::new(), |world, step| world.after(*step).unwrap());
+        assert_eq!((world.violated_by_0_8, world.live()), (Some(property), live), "{steps:?}");
+        explore(&world, 2, &mut BTreeSet::new());
+    }
 }

@@ -1,4 +1,5 @@
-//! The rules of "What a rollback undoes" in `docs/kubernetes-reference.md`. This uses no code of Cairn.
+//! The rules of release 0.8, for the steps in [`MODELLED`](super::MODELLED). This uses no code of Cairn, so it shows
+//! that the bridge's copy of those rules has not drifted.
 
 use super::{Fate, Object, Outcome, Version};
 

@@ -3,59 +3,132 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, Request, Site};
-use cairn_control::command::{self, Author, Change, ROLLOUT, fixture, plan};
+use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, Request, Site, WRITER};
+use cairn_control::command::{self, Author, Change, ROLLBACK, ROLLOUT, fixture, plan};
 use cairn_gossip::ChannelRecord;
 use cairn_gossip::directive::Kind;
 use cairn_gossip::rollout::RolloutAction;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::{Fate, Object, Outcome, Version};
+use super::{Fate, Object, Outcome, Values, Version};
 
 #[derive(Clone)]
 pub(crate) struct System {
+    /// Without them, this is a bridge of release 0.8.
+    has_guards: bool,
     record: Option<ChannelRecord>,
     current: Rc<Channel>,
     history: Vec<Step>,
     fleet: Rc<Status>,
     time_ms: u64,
-    /// The object's status: its ledger, its generation, and the time since which that is queued.
+    /// The object's status: its ledger, its uid and generation, and the time since which that is queued.
     ledger: Ledger,
-    observed: (i64, Option<u64>),
+    observed: ((u8, i64), Option<u64>),
     /// The bridge's memory.
     attempt: Option<Attempt>,
 }
 
 impl System {
-    pub(crate) fn new() -> System {
+    pub(crate) fn new(has_guards: bool) -> System {
         let fleet = r#"{"node":"a","name":"one","uptime_ms":60000,"members":[],
             "channels":[{"channel":"hunt/prod","generation":0,"active_generation":0,"progress":"active"}],
             "coordinator":{"reachable":true}}"#;
         System {
+            has_guards,
             record: None,
             current: Rc::new(fixture::History::default().current()),
             history: Vec::new(),
             fleet: Rc::new(serde_json::from_str(fleet).unwrap()),
             time_ms: 0,
             ledger: Ledger::default(),
-            observed: (0, None),
+            observed: ((0, 0), None),
             attempt: None,
         }
     }
 
     pub(crate) fn outcome(&self) -> Outcome {
-        let changes = self.history.iter().rev().filter(|one| one.kind != Some(Kind::Continuation));
         Outcome {
-            changes: changes.map(|one| (one.digest.0[0], one.step.is_some())).collect(),
-            live: self.current.stable_versions()[0].digest.0[0],
+            changes: self.changes().map(|one| (one.digest.0[0], one.step.is_some())).collect(),
+            live: self.current.stable_versions().first().map_or(0, |one| one.digest.0[0]),
             is_frozen: self.current.frozen,
-            has_warning: self.ledger.warning(&self.current, &self.history, self.time_ms).is_some(),
+            has_warning: self.warning().is_some(),
         }
     }
 
-    pub(crate) fn hotfix(&mut self, number: u8) {
-        self.run_command(&Change::to(fixture::version(number), ROLLOUT));
+    fn changes(&self) -> impl DoubleEndedIterator<Item = &Step> {
+        self.history.iter().rev().filter(|one| one.kind != Some(Kind::Continuation))
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.ledger.warning(&self.current, &self.history, self.time_ms)
+    }
+
+    pub(crate) fn reports_hidden_version(&self) -> bool {
+        self.warning().is_some_and(|warning| warning.starts_with("VersionHidden"))
+    }
+
+    pub(crate) fn changes_count(&self) -> usize {
+        self.changes().count()
+    }
+
+    /// Returns the position of the bridge's last release of `version`, among the changes from `start` on.
+    pub(crate) fn release_since(&self, start: usize, version: u8) -> Option<usize> {
+        let is_release = |one: &Step| {
+            (one.kind, one.digest.0[0], &*one.writer) == (Some(Kind::Release), version, WRITER)
+        };
+        let releases = self.changes().enumerate().skip(start).filter(|(_, one)| is_release(one));
+        releases.last().map(|(index, _)| index)
+    }
+
+    pub(crate) fn desired(&self) -> u8 {
+        self.current.digest.map_or(0, |digest| digest.0[0])
+    }
+
+    pub(crate) fn previous(&self) -> Option<u8> {
+        self.current.previous().map(|one| one.digest.0[0])
+    }
+
+    pub(crate) fn is_frozen(&self) -> bool {
+        self.current.frozen
+    }
+
+    pub(crate) fn is_ready(&self, version: u8) -> bool {
+        self.desired() == version && self.current.rollout.is_none()
+    }
+
+    /// Returns whether `version` is fully rolled out, or a rollback can return to it.
+    pub(crate) fn is_on_line(&self, version: u8) -> bool {
+        let is_quarantined = self.current.quarantined.iter().any(|one| one.digest.0[0] == version);
+        let is_earlier = self.current.line().iter().any(|one| one.digest.0[0] == version);
+        self.is_ready(version) || is_earlier && !is_quarantined
+    }
+
+    /// Returns the versions that a rollback to `version` removes.
+    pub(crate) fn after(&self, version: u8) -> impl Iterator<Item = u8> {
+        let line = self.current.line().into_iter().map(|one| one.digest.0[0]);
+        [self.desired()].into_iter().chain(line).take_while(move |one| *one != version)
+    }
+
+    /// Returns the version of a running rollout that a person has started.
+    pub(crate) fn manual_canary(&self) -> Option<u8> {
+        let latest = self.changes().next_back().filter(|_| self.current.rollout.is_some())?;
+        (latest.writer == ROLLOUT).then_some(latest.digest.0[0])
+    }
+
+    pub(crate) fn hotfix(&mut self, number: u8, is_staged: bool) {
+        let channel = fixture::History { record: self.record.clone(), receipt: None };
+        let rollout = is_staged.then(|| channel.steps());
+        self.run_command(&Change { rollout, ..Change::to(fixture::version(number), ROLLOUT) });
+    }
+
+    pub(crate) fn roll_back(&mut self) {
+        let change = Change::to(self.current.previous().unwrap().clone(), ROLLBACK);
+        self.run_command(&Change { freeze: Some(self.current.frozen), ..change });
+    }
+
+    pub(crate) fn delete_object(&mut self) {
+        self.withdraw(&Site::new("east", "games"), None);
     }
 
     pub(crate) fn toggle_freeze(&mut self) {
@@ -67,24 +140,30 @@ impl System {
     }
 
     /// Runs the bridge and the leader until neither has anything to write.
-    pub(crate) fn reconcile(&mut self, Object { version, generation, revision }: Object) {
-        let strategy = match version.1 {
-            Fate::Refused => Err(Report::stalled("Refused", "")),
-            _ => Ok(plan::strategy(vec!["100%".parse().unwrap()], Duration::ZERO).unwrap()),
+    pub(crate) fn reconcile(&mut self, object: Object) {
+        let Object { uid, generation, revision, version, values, overriding } = object;
+        let strategy = match (values, version.1) {
+            (Values::Immediate, _) => None,
+            (Values::Staged(0), Fate::Refused) => Some(Err(Report::stalled("Refused", ""))),
+            _ => Some(Ok(plan::strategy(vec!["100%".parse().unwrap()], Duration::ZERO).unwrap())),
         };
-        let origin = Origin::new("games", "rules", generation, "uid");
-        let request = Request {
-            strategy: Some(strategy),
-            ..Request::new(origin, &version.0.to_string(), None)
-        };
-        self.ledger.record(
-            generation,
-            &self.current.channel,
-            Some(&request.version),
-            Some(revision),
-        );
-        if self.observed.0 != generation {
-            (self.observed, self.attempt) = ((generation, Some(self.time_ms)), None);
+        let origin = Origin::new("games", "rules", generation, &uid.to_string());
+        let pinned = overriding.map(|number| number.to_string());
+        let pinned = pinned.as_deref().map(|pinned| (pinned, "incident"));
+        let request = Request { strategy, ..Request::new(origin, &version.0.to_string(), pinned) };
+        let version = overriding.map_or(version, |number| Version(number, Fate::Good));
+        if self.observed.0.0 != uid {
+            self.ledger = Ledger::default();
+        }
+        self.ledger.record(&request, &self.current.channel, Some(revision));
+        if overriding.is_some() && !self.has_guards {
+            // Release 0.8 records nothing about an override.
+            let mut status = serde_json::to_value(&self.ledger).unwrap();
+            status["specs"][0]["override"].take();
+            self.ledger = serde_json::from_value(status).unwrap();
+        }
+        if self.observed.0 != (uid, generation) {
+            (self.observed, self.attempt) = (((uid, generation), Some(self.time_ms)), None);
         }
         let mut attempt = self.attempt.take().unwrap_or(Attempt::new(self.observed.1.unwrap_or(0)));
         if self.observed.1.is_none() {
@@ -94,7 +173,7 @@ impl System {
         site.observe(&request.origin);
         let is_settled = (0..5).any(|_| {
             let written = self.poll(&mut attempt, &site, &request, version);
-            written.or_else(|| self.withdraw(&site, &request)).is_none()
+            written.or_else(|| self.withdraw(&site, Some(&request))).is_none()
         });
         assert!(is_settled, "the bridge keeps writing");
         (self.observed.1, self.attempt) = (attempt.queued_ms(), Some(attempt));
@@ -111,7 +190,8 @@ impl System {
         let (current, fleet) = (self.current.clone(), self.fleet.clone());
         self.ledger.learn(&request.origin, &current, &self.history);
         attempt.is_due(request, site, &current, &fleet, self.time_ms).unwrap().then_some(())?;
-        let action = self.ledger.action(&current, &self.history).unwrap();
+        let decide = if self.has_guards { Ledger::action } else { Ledger::pattern_action };
+        let action = decide(&self.ledger, &current, &self.history).unwrap();
         let request = &request.for_action(&action);
         let change = match action {
             Action::Undo { change, .. } => {
@@ -129,17 +209,17 @@ impl System {
         };
         self.write(&change, &site.author(&change, "helm", request, self.time_ms));
         attempt.on_released(self.current.generation);
-        let verdict =
-            if fate == Fate::Good { RolloutAction::Advance } else { RolloutAction::RollBack };
+        let fails = fate == Fate::FailsCanary;
+        let verdict = if fails { RolloutAction::RollBack } else { RolloutAction::Advance };
         while fate != Fate::Unfinished && self.current.rollout.is_some() {
             self.extend(|channel| channel.leader_step(verdict));
         }
         Some(())
     }
 
-    fn withdraw(&mut self, site: &Site, request: &Request) -> Option<()> {
+    fn withdraw(&mut self, site: &Site, request: Option<&Request>) -> Option<()> {
         let initiator = site.initiator(&self.current, &self.history)?;
-        let requested = [(&*self.current.channel, &*request.version)];
+        let requested = request.map(|request| (&*self.current.channel, &*request.version));
         let (change, author) =
             site.withdrawal(&self.current, &initiator, requested, self.time_ms)?;
         self.write(&change, &author);

@@ -3,7 +3,7 @@
 use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_merkle::Digest;
-use cairn_types::channels::{Channel, Progress};
+use cairn_types::channels::{Channel, Progress, StepState};
 use cairn_types::exit::Exit;
 use cairn_types::failure::{Failure, StepResult};
 use cairn_types::status::{
@@ -200,7 +200,7 @@ impl Goal {
     /// # Errors
     /// Exit code 4 if the rollout has failed.
     pub fn check_progress(&self, progress: &Progress) -> Result<(), Failure> {
-        if progress.state != "fails" {
+        if progress.state != StepState::Failed {
             return Ok(());
         }
         let (version, detail) = (&self.version, sanitize(&progress.detail));

@@ -12,7 +12,7 @@ use crate::report::{ChannelReport, Report};
 
 /// The status detail of a node with a full disk.
 const DISK_FULL: &str = "it rejects events and versions until disk space is freed";
-pub(crate) const DISK_HUNG: &str = "it rejects events and versions until its writes complete";
+const DISK_HUNG: &str = "it rejects events and versions until its writes complete";
 
 /// Returns all other nodes: the live ones, then those that are down. `own` is this node's report.
 pub(crate) fn statuses(

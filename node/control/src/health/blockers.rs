@@ -22,7 +22,7 @@ const EXPIRY_WARNING_DIVISOR: u64 = 5;
 const BREAK_GLASS: &str = "`cairn rollback --break-glass --reason TEXT` still works";
 
 fn blocker(kind: BlockerKind, cause: String, fix: impl Into<String>) -> Blocker {
-    Blocker { kind, channel: None, cause, fix: fix.into() }
+    Blocker { kind, channel: None, cause, fix: fix.into(), version: None }
 }
 
 fn on_channel(channel: &str, kind: BlockerKind, cause: &str, fix: &str) -> Blocker {
@@ -115,7 +115,8 @@ pub(crate) fn content(replica: &Replica, supply: &Supply, channel: &str) -> Opti
     let fix = format!(
         "publish it again from the same source: `cairn publish DIR --version {version}`, with any --revision that `cairn history` shows"
     );
-    Some(on_channel(channel, BlockerKind::ContentMissing, &cause, &fix))
+    let blocker = on_channel(channel, BlockerKind::ContentMissing, &cause, &fix);
+    Some(Blocker { version: Some(version.clone()), ..blocker })
 }
 
 fn content_of(version: &str) -> String {
@@ -124,9 +125,12 @@ fn content_of(version: &str) -> String {
 
 /// Returns whether `blocker` prevents `version` from going live on `channel`.
 pub fn blocks_version(blocker: &Blocker, channel: &str, version: &str) -> bool {
-    blocker.channel.as_deref() == Some(channel)
-        && (blocker.kind != BlockerKind::ContentMissing
-            || blocker.cause.contains(&content_of(version)))
+    let is_affected = match (&blocker.version, blocker.kind) {
+        (Some(missing), _) => missing == version,
+        (None, BlockerKind::ContentMissing) => blocker.cause.contains(&content_of(version)),
+        (None, _) => true,
+    };
+    blocker.channel.as_deref() == Some(channel) && is_affected
 }
 
 /// Returns the blocker for nodes that ignore a record because they have used a higher generation.

@@ -8,7 +8,7 @@ use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleProgress, Input, Time};
 use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
-use cairn_types::channels::{Channel, NO_MATCH_PLAYED, Progress, lacks_matches};
+use cairn_types::channels::{Channel, NO_MATCH_PLAYED, Progress, StepState, lacks_matches};
 use cairn_types::kills::KillStatus;
 use cairn_types::startup::Phase;
 use cairn_types::status::{ChannelStatus, Status};
@@ -296,7 +296,7 @@ impl Control {
                 generation: directive.map_or(0, |directive| directive.generation),
                 version: directive.map(|directive| directive.target.version.clone()),
                 rollout: None,
-                state: "none".to_owned(),
+                state: StepState::Idle,
                 detail: format!(
                     "no staged rollout is running{}",
                     rolled_back().or(untested).unwrap_or_default()

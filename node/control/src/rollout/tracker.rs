@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_gossip::rollout::RolloutAction;
 use cairn_gossip::{Directive, NodeId, Replica, Time};
-use cairn_types::channels::Progress;
+use cairn_types::channels::{Progress, StepState};
 use cairn_types::duration::format_exact;
 
 use super::assessment::{Stage, at_stage, is_served, replacement};
@@ -227,9 +227,9 @@ impl Rollouts {
         let (tracked, rollout) =
             (self.running.get(&directive.channel)?, directive.rollout.as_ref()?);
         let state = match tracked.verdict.outcome {
-            Outcome::Pass | Outcome::Hold(Wait::Evidence) => "holds",
-            Outcome::Hold(Wait::Health) => "waits",
-            Outcome::Fail(_) => "fails",
+            Outcome::Pass | Outcome::Hold(Wait::Evidence) => StepState::Baking,
+            Outcome::Hold(Wait::Health) => StepState::Blocked,
+            Outcome::Fail(_) => StepState::Failed,
         };
         let may_fail = !directive.freeze
             && tracked.roster.silence.silent().next().is_some()
@@ -239,7 +239,7 @@ impl Rollouts {
             generation: directive.generation,
             version: Some(directive.target.version.clone()),
             rollout: Some(rollout.into()),
-            state: state.to_owned(),
+            state,
             detail: tracked.verdict.reason.clone(),
             stalled: self.stall_reason(directive).is_some() && !may_fail,
             nodes: tracked.roster.nodes.iter().map(Into::into).collect(),

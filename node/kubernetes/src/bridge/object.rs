@@ -161,15 +161,14 @@ impl RulesetRelease {
 
     /// Returns the stored ledger, with the current spec added.
     pub(super) fn ledger(&self) -> Ledger {
-        let (status, generation) = (&self.status, self.metadata.generation);
+        let status = &self.status;
         let mut ledger = status.ledger.clone();
         let Ok(spec) = &self.spec else { return ledger };
-        let version = spec.overriding.is_none().then_some(spec.version.as_str());
         // A bridge before 0.7 has recorded only the latest version.
         let recent = &status.recent_versions;
         let recent = if recent.is_empty() { status.desired.as_slice() } else { recent };
         ledger.import(status.observed_generation.unwrap_or(0), &spec.channel, recent);
-        ledger.record(generation, &spec.channel, version, self.helm_revision());
+        ledger.record(&self.request(spec, None), &spec.channel, self.helm_revision());
         ledger
     }
 

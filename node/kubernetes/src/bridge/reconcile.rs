@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, refusal, report};
+use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, Request, refusal, report};
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
 use cairn_control::command::Change;
@@ -144,7 +144,9 @@ impl Reconciliation {
         self.read_history(&current).await;
         ledger.learn(&request.origin, &current, &self.history);
         self.warning = ledger.warning(&current, &self.history, wall_ms());
-        let explain = |report| request.explain(ledger.explain(report, &current, &status), &current);
+        let request = self.with_policy(request, &current);
+        let explain =
+            |report| request.explain(ledger.explain(report, &request, &current, &status), &current);
         let progress = explain(report(&current, &status, spec.desired_version()));
         if !is_due {
             return Ok(progress);
@@ -170,6 +172,14 @@ impl Reconciliation {
                 Ok(Report { nodes: progress.nodes.filter(|_| refusal.is_stalled), ..refusal })
             }
         }
+    }
+
+    /// Gives a request the steps of the bridge's policy, for the command that would release its version.
+    fn with_policy(&self, request: Request, current: &Channel) -> Request {
+        let is_live = current.version.as_ref() == Some(&request.version);
+        let signer = (!is_live).then(|| Signer::open(&self.shared.bridge.keys).ok()).flatten();
+        let policy = signer.and_then(|signer| signer.strategy());
+        Request { strategy: policy.map(Ok).or(request.strategy), ..request }
     }
 
     /// Reads the channel's history after each directive. A failure must not hold back a rollback.

@@ -54,8 +54,7 @@ impl StatusWriter {
         let version = &watched.metadata.resource_version;
         self.written.take_if(|(known, _)| known != version);
         let object = self.written.as_ref().map_or(watched, |(_, written)| written);
-        let recent_versions = ledger.recent_versions();
-        let status = Status { ledger, recent_versions, ..status(object, report, queued_ms) };
+        let status = status(object, report, ledger, queued_ms);
         let is_handled = status.observed_uid.is_some();
         let update = Update { stored: stored_state(object), report, is_handled, is_leader };
         let update = (status != object.status).then_some(update);
@@ -107,8 +106,12 @@ fn stored_state(object: &RulesetRelease) -> Stored {
     }
 }
 
-/// Returns the status without its ledger.
-fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> Status {
+fn status(
+    object: &RulesetRelease,
+    report: &Report,
+    ledger: Ledger,
+    queued_ms: Option<u64>,
+) -> Status {
     let (known, (uid, generation)) = (&object.status, object.change_id());
     let queued_ms = queued_ms.filter(|_| !object.is_handled());
     let condition = |kind: &str, status: &str, since: Option<&Condition>, time_ms: u64| Condition {
@@ -132,6 +135,11 @@ fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> S
         report.is_stalled.then(|| keep_time("Stalled", "True")),
         report.is_paused.then(|| keep_time("Paused", "True")),
         held_back.map(|_| keep_time("Overridden", "True")),
+        ledger.hidden_version().map(|message| Condition {
+            reason: "Overridden".to_owned(),
+            message,
+            ..keep_time("VersionHidden", "True")
+        }),
         queued_ms.map(|time_ms| condition(QUEUED, "True", true_condition(object, QUEUED), time_ms)),
     ];
     let desired = object.spec.as_ref().ok().map(|spec| spec.desired_version().to_owned());
@@ -147,7 +155,8 @@ fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> S
         nodes: count(report.nodes.map(|nodes| nodes.all), known.nodes),
         desired,
         conditions: conditions.into_iter().flatten().collect(),
-        ..Status::default()
+        recent_versions: ledger.recent_versions(),
+        ledger,
     }
 }
 
@@ -155,6 +164,10 @@ fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> S
 mod tests {
     use super::super::object::tests::object;
     use super::*;
+
+    fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> Status {
+        super::status(object, report, Ledger::default(), queued_ms)
+    }
 
     #[test]
     fn condition_keeps_transition_time_until_status_changes() {

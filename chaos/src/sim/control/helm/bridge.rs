@@ -121,8 +121,7 @@ impl Cluster {
         let (agent, Bridge { site, task }) = (process.id(), process.bridge.as_mut()?);
         site.observe(&object.request.origin);
         let (request, rendered) = (&object.request, release.revisions.first()?.rendered);
-        let version = (!request.is_override).then_some(request.version.as_str());
-        release.ledger.record(request.origin.generation, CHANNEL, version, rendered);
+        release.ledger.record(request, CHANNEL, rendered);
         if object.queued_ms.is_none() {
             self.observer.timeline.revisions.last_mut()?.is_seen = true;
         }

@@ -42,6 +42,11 @@ fn refused_object(object: &str, reason: &str) -> Finding {
     match reason.split_once(": ") {
         Some(("NothingToUndo", detail)) => rollback("moved nothing", detail),
         Some(("Restored", detail)) => rollback("undoes an earlier rollback", detail),
+        Some(("VersionHidden", detail)) => Finding::new(
+            Code::VersionHidden,
+            format!("the version of the RulesetRelease {object} is not applied: {detail}"),
+            "remove the override to release it; `kubectl get rulesetreleases --all-namespaces --output wide` gives the command",
+        ),
         _ => Finding::new(
             Code::ObjectRefused,
             format!("the RulesetRelease {object} is refused: {reason}"),

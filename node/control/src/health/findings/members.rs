@@ -14,7 +14,7 @@ use cairn_types::text::name_list;
 
 use super::Inputs;
 use crate::archive::identity;
-use crate::fleet::members::{DISK_HUNG, channel_health, disk_detail};
+use crate::fleet::members::{channel_health, disk_detail};
 use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, release_of};
 
 const COMPARE_KEYS: &str = "compare `cairn keys show` on the trust directories of two hosts";
@@ -78,19 +78,21 @@ fn own(Inputs { status, reports, due, .. }: &Inputs<'_>) -> Vec<Finding> {
         )
     });
     let disk = reports.first().filter(|(_, own)| own.disk_full).and_then(|(_, own)| {
-        of_state("this node", MemberState::DiskFull, disk_detail(own.disk_hung), &[])
+        of_state("this node", MemberState::DiskFull, disk_detail(own.disk_hung), own.disk_hung, &[])
     });
     let channels = status.channels.iter().filter_map(|own| {
         let (own, channel) = (MemberChannel::from(own), &own.channel);
         let (state, detail) =
             channel_health(&own, *due.get(channel.as_str()).unwrap_or(&0), &status.downloads)?;
-        of_state("this node", state, &detail, &[own])
+        of_state("this node", state, &detail, false, &[own])
     });
     let local = disk.into_iter().chain(channels).map(|one| one.on_node(&status.name));
     refused.chain(foreign).chain(seeds).chain(local).collect()
 }
 
-fn others(Inputs { status, time_ms, .. }: &Inputs<'_>) -> Vec<Finding> {
+fn others(Inputs { status, reports, time_ms, .. }: &Inputs<'_>) -> Vec<Finding> {
+    let hung = reports.iter().filter(|(_, report)| report.disk_hung);
+    let hung = BTreeSet::from_iter(hung.map(|(node, _)| node.to_string()));
     let mut counts = BTreeMap::from([(status.name.as_str(), 1)]);
     for name in status.members.iter().filter_map(|member| member.name.as_deref()) {
         *counts.entry(name).or_insert(0) += 1;
@@ -101,7 +103,9 @@ fn others(Inputs { status, time_ms, .. }: &Inputs<'_>) -> Vec<Finding> {
             _ => member.label(),
         };
         let detail = member.detail.as_deref().unwrap_or_default();
-        let finding = of_state(&name, member.state, detail, &member.channels)?.on_node(&name);
+        let is_hung = hung.contains(&member.node);
+        let finding =
+            of_state(&name, member.state, detail, is_hung, &member.channels)?.on_node(&name);
         let since_ms = member.down_ms.map_or(0, |down_ms| time_ms.saturating_sub(down_ms));
         Some(Finding { since_ms, ..finding })
     };
@@ -129,6 +133,7 @@ fn of_state(
     name: &str,
     state: MemberState,
     detail: &str,
+    has_hung_disk: bool,
     channels: &[MemberChannel],
 ) -> Option<Finding> {
     let faults = || channels.iter().filter_map(|one| one.rejected.as_ref());
@@ -145,7 +150,7 @@ fn of_state(
             "restart the agent, or run `cairn doctor` on its host; a retired host expires after an hour",
         ),
         MemberState::OtherRoot => (Code::OtherRoot, label, COMPARE_KEYS),
-        MemberState::DiskFull if detail.starts_with(DISK_HUNG) => {
+        MemberState::DiskFull if has_hung_disk => {
             (Code::DiskFull, "has a HUNG DISK", "repair the disk; the agent resumes by itself")
         }
         MemberState::DiskFull => {

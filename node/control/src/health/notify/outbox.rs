@@ -109,7 +109,8 @@ impl Outbox {
             }))
             .map(|message| {
                 let fix = "check the receiver, and the webhook's URL, `ca_file` and `proxy`";
-                Finding::new(Code::WebhookFailing, message, fix)
+                let webhook = Some(name.clone());
+                Finding { webhook, ..Finding::new(Code::WebhookFailing, message, fix) }
             })
             .collect()
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_gossip::Time;
-use cairn_types::health::{Code, Finding, Severity, by_cause};
+use cairn_types::health::{Finding, Severity, by_cause};
 use cairn_types::text::plural;
 
 use super::message::{Event, Message};
@@ -30,10 +30,7 @@ impl Watch {
         time_ms: u64,
     ) {
         // The receiver could learn of its own failure only once that is over.
-        let own = format!("webhook {} ", outbox.webhook);
-        let is_own = |one: &Finding| {
-            one.known_code() == Some(Code::WebhookFailing) && one.message.starts_with(&own)
-        };
+        let is_own = |one: &Finding| one.webhook.as_ref() == Some(&outbox.webhook);
         let wanted = findings.iter().filter(|one| one.severity <= least && !is_own(one));
         let wanted: Vec<Finding> = wanted.cloned().collect();
         let cause = |one: &Finding| (one.code.clone(), one.channel.clone().unwrap_or_default());
@@ -75,6 +72,8 @@ fn describe(group: &[&Finding]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use cairn_types::health::Code;
+
     use super::*;
 
     /// Observes `findings` once a second, and returns the queue's events.

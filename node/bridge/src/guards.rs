@@ -1,0 +1,145 @@
+//! What a person has done outranks the [pattern](super::undo) of an object's specs.
+//!
+//! - A known Helm rollback that follows a release, or an attempt at one, releases nothing.
+//! - An edit of settings, or upgrades that never went live and their rollback, never remove a hotfix.
+//! - A recreated object does not remove a hotfix from a frozen channel.
+//! - Naming a version whose staged rollout a person has started does not skip its steps.
+//!
+//! `tests/sequences` asserts these properties, and that every other history follows the pattern.
+
+use cairn_gossip::directive::Kind;
+use cairn_types::channels::{Channel, Step};
+
+use super::ledger::{Entry, Ledger, latest_change};
+use super::undo::{Action, Return, is_on_line};
+use super::{Report, is_manual};
+
+impl Ledger {
+    /// Decides the next step, after [`Ledger::learn`].
+    ///
+    /// # Errors
+    /// A tentative report while the agent lacks the history that shows whether there is a release to undo.
+    pub fn action(&self, current: &Channel, history: &[Step]) -> Result<Action, Report> {
+        if let Some(back) = self.rollback_of_attempt(current) {
+            back.check_history(current, history)?;
+            return Ok(back.undo(current, true).unwrap_or(Action::Stay));
+        }
+        let action = self.pattern_action(current, history)?;
+        let remaining = match &action {
+            Action::Undo { change, .. } => Some(change.target.version.as_str()),
+            // An unfinished rollout of the object's own is withdrawn in any case.
+            _ => match &current.rollout {
+                Some(rollout) if self.has_released_desired(current) => {
+                    Some(rollout.from.version.as_str())
+                }
+                _ => current.version.as_deref(),
+            },
+        };
+        let is_held = remaining.is_some_and(|version| self.is_outdated(version, current, history))
+            || self.is_recreated_over_hotfix(current, history)
+            || self.would_skip_steps(current, history);
+        Ok(match action {
+            Action::Undo { change, .. } if is_held => Action::Undo { change, is_final: true },
+            _ if is_held => Action::Stay,
+            action => action,
+        })
+    }
+
+    /// Returns the current spec as a return, if Helm is known to have restored it after an attempt at a release, and
+    /// applying it would be a release. Helm restores its last successful revision, which may be any earlier one.
+    pub(super) fn rollback_of_attempt(&self, current: &Channel) -> Option<Return<'_>> {
+        let [now, earlier @ ..] = &self.specs[..] else { return None };
+        let (named, last) = (now.version.as_deref()?, earlier.first()?);
+        let is_known = now.helm_rollback
+            && !self.is_rendered_anew(named)
+            && last.generation + 1 == now.generation
+            && earlier.iter().any(|one| one.channel == now.channel && one.named() == Some(named));
+        if !is_known || last.channel != now.channel || is_settled(current, named) {
+            return None;
+        }
+        let attempted = last.version.as_deref()?;
+        // Between two specs of one version, only the last one's own release is undone.
+        let length = if attempted == named { 1 } else { usize::MAX };
+        let left = earlier.iter().take(length).take_while(|one| one.repeats(last)).collect();
+        let back = Return { now, named, left, earlier: Vec::new() };
+        let has_released = back.last_change().is_some_and(|(_, one)| one.kind == Kind::Release);
+        let has_failed = !last.helm_rollback && !last.went_live && !is_settled(current, attempted);
+        (has_released || has_failed).then_some(back)
+    }
+
+    /// Returns whether the current spec only repeats an earlier one, and a person has chosen `remaining` since.
+    fn is_outdated(&self, remaining: &str, current: &Channel, history: &[Step]) -> bool {
+        let Some(now) = self.specs.first() else { return false };
+        let Some(requested) = now.requested() else { return false };
+        let never_went_live = |one: &Entry| {
+            now.version.is_some()
+                && one.version.is_some()
+                && (!one.went_live || one.channel != now.channel)
+        };
+        let span = self.specs.iter().take_while(|one| one.repeats(now) || never_went_live(one));
+        let repeats = Vec::from_iter(span.filter(|one| one.repeats(now)));
+        let is_desired = current.version.as_deref() == Some(requested);
+        if repeats.len() < 2 || is_desired || remaining == requested {
+            return false;
+        }
+        let steps = if history.is_empty() { &current.chain } else { history };
+        // A person's release of the requested version is an approval.
+        let changes_since = |specs: &[&Entry]| {
+            let seen_at = specs.iter().filter_map(|one| one.seen_at).min();
+            steps.iter().filter(move |step| {
+                seen_at.is_some_and(|seen_at| seen_at < step.generation)
+                    && is_manual(step)
+                    && step.kind != Some(Kind::Continuation)
+                    && step.version != requested
+            })
+        };
+        let edits = Vec::from_iter(self.specs.iter().take_while(|one| one.repeats(now)));
+        let is_hotfix = |step: &Step| step.kind == Some(Kind::Release) && step.version == remaining;
+        // A hotfix from before those specs: one of them may have returned to it.
+        let is_foreign = || !self.specs.iter().any(|one| one.has_made_live(remaining));
+        (edits.len() > 1 && changes_since(&edits).next().is_some())
+            || changes_since(&repeats).any(is_hotfix)
+            || (is_on_line(current, requested) && is_foreign() && is_by_hand(remaining, history))
+    }
+
+    /// A new object has no record of its predecessor's version. But if only people have released versions after the
+    /// named one, then the chart has not moved on.
+    fn is_recreated_over_hotfix(&self, current: &Channel, history: &[Step]) -> bool {
+        let [Entry { version: Some(named), .. }] = &self.specs[..] else { return false };
+        let line = current.versions.first().into_iter().chain(current.line());
+        let mut removed = line.take_while(|one| one.version != *named).peekable();
+        current.frozen
+            && is_on_line(current, named)
+            && removed.peek().is_some()
+            && removed.all(|one| is_by_hand(&one.version, history))
+    }
+
+    /// A spec without steps would complete the running rollout of its version at once.
+    fn would_skip_steps(&self, current: &Channel, history: &[Step]) -> bool {
+        let Some(now) = self.specs.first().filter(|one| one.version.is_some()) else {
+            return false;
+        };
+        current.rollout.is_some()
+            && now.version == current.version
+            && !current.needs_signing()
+            && (now.helm_rollback || latest_change(current, history).is_none_or(is_manual))
+    }
+
+    /// Returns whether the channel's latest change is a release by this object.
+    fn has_released_desired(&self, current: &Channel) -> bool {
+        let specs = self.specs.iter().filter(|one| one.requested() == current.version.as_deref());
+        specs.flat_map(|one| &one.change).any(|one| one.kind == Kind::Release && !one.replaced)
+    }
+}
+
+/// Returns whether `version` is on the line, and not merely on its canaries.
+fn is_settled(current: &Channel, version: &str) -> bool {
+    let is_canary = current.rollout.is_some() && current.version.as_deref() == Some(version);
+    is_on_line(current, version) && !is_canary
+}
+
+/// Returns whether a person has last released `version`, or the history does not show who has.
+fn is_by_hand(version: &str, history: &[Step]) -> bool {
+    let is_release = |step: &&Step| step.kind == Some(Kind::Release) && step.version == version;
+    history.iter().find(is_release).is_none_or(is_manual)
+}
