@@ -37,6 +37,14 @@ pub(crate) fn helm() -> Result<PathBuf, String> {
     find(HELM_4)
 }
 
+/// Returns the prefix that has Argo CD, and the Helm and Redis that it needs.
+pub(crate) fn argocd() -> Result<PathBuf, String> {
+    match std::env::var_os("CAIRN_ARGOCD") {
+        Some(prefix) => Ok(prefix.into()),
+        None => conda("argocd", &["argocd-cli=3.4", "kubernetes-helm=3.19", "redis-server"]),
+    }
+}
+
 /// Finds a program through its variable, or fetches it. `PATH` is not searched, because versions matter.
 fn find((variable, directory, name, packages): Program) -> Result<PathBuf, String> {
     let program = match std::env::var_os(variable) {

@@ -42,7 +42,7 @@ impl TestEnv {
     }
 
     pub(super) async fn without_bridge(helm: Helm, has_policy: bool) -> Result<TestEnv> {
-        let gates = r#"CAIRN_GATES={"crashes":{"command":"echo 0","max":0}}"#;
+        let gates = r#"CAIRN_GATES={"crashes":{"command":"echo 0","max":0},"breached":{"command":"echo 1","max":0}}"#;
         let fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).settings(&[gates]);
         let (cluster, fleet) = tokio::try_join!(Cluster::start(), fleet.start(3))?;
         let rules = small_rules().display().to_string();
@@ -99,6 +99,17 @@ impl TestEnv {
         let token = [&["create", "token", "cairn-bridge"], &NAMESPACE[..]].concat();
         std::fs::write(cluster.path("token"), cluster.kubectl_ok(&token).await?)?;
         Ok(TestEnv { helm, cluster, fleet, keys: keys.0, bridges: Vec::new() })
+    }
+
+    /// Publishes further versions, and packages their charts.
+    pub(super) async fn publish(&self, versions: &[&str]) -> Result<()> {
+        let [rules, out] =
+            [small_rules(), self.cluster.path("charts")].map(|one| one.display().to_string());
+        for version in versions {
+            self.fleet.cli(0)?.ok(&["publish", &rules, "--version", version]).await?;
+            self.fleet.cli(0)?.ok(&["chart", "package", version, "--out", &out]).await?;
+        }
+        Ok(())
     }
 
     /// Starts a bridge beside the agent with this index.
@@ -234,6 +245,14 @@ impl TestEnv {
         let history = self.fleet.cli(1)?.json("history").await?;
         let steps = history["generations"].as_array().context("no generations")?;
         Ok(steps.iter().map(|step| step[name].as_str().unwrap_or_default().to_owned()).collect())
+    }
+
+    /// Returns the versions that the channel has named, oldest first.
+    pub(super) async fn versions(&self) -> Result<Vec<String>> {
+        let mut versions = self.history("version").await?;
+        versions.reverse();
+        versions.dedup();
+        Ok(versions)
     }
 
     pub(super) async fn status(&self, path: &str) -> Result<String> {

@@ -42,7 +42,7 @@ fn to_lua(value: &Value) -> String {
 }
 
 /// Installs the health check as documented, and returns the script that Argo CD would read.
-async fn health_check(env: &TestEnv) -> Result<String> {
+pub(super) async fn health_check(env: &TestEnv) -> Result<String> {
     let file = charts().join("gitops/argocd-cm.yaml").display().to_string();
     env.kubectl(&["create", "configmap", "argocd-cm"]).await?;
     let patch = ["patch", "configmap", "argocd-cm", "--type", "merge", "--patch-file", &file];
@@ -53,7 +53,7 @@ async fn health_check(env: &TestEnv) -> Result<String> {
 }
 
 /// Runs the script without the libraries that Argo CD disables. Returns `STATUS MESSAGE`.
-async fn health(script: &str, object: &Value) -> Result<String> {
+pub(super) async fn health(script: &str, object: &Value) -> Result<String> {
     let text = format!(
         "string, math, io, os = nil\ngetmetatable('').__index = nil\nobj = {}\n\
          local health = (function()\n{script}\nend)()\nprint(health.status .. ' ' .. health.message)",

@@ -2,6 +2,7 @@
 //!
 //! `cargo xtask tools` fetches the programs; `cargo xtask verify` runs these tests with them.
 
+mod argocd;
 mod bridges;
 mod charts;
 mod cluster;

@@ -2,12 +2,14 @@
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::slot;
-use cairn_tests::fleet::small_rules;
 
 use super::Helm;
 use super::fixture::{OBJECT, TestEnv, condition};
+use super::gitops::{health, health_check};
 
 const WAIT: [&str; 2] = ["--wait", "--timeout=2m"];
+const BAKES: &str = "--set=steps={50%,100%},bake=1h";
+const FAILS: &str = "--set=steps={50%,100%},bake=1h,gates={breached}";
 
 impl TestEnv {
     async fn upgrade(&self, version: &str, flags: &[&str]) -> Result<String> {
@@ -27,6 +29,14 @@ impl TestEnv {
         self.await_warning(text).await
     }
 
+    /// Waits until the bridge has applied or dropped the current spec.
+    async fn await_handled(&self) -> Result<()> {
+        let path = "{.metadata.uid} {.metadata.generation}={.status.observedUid} {.status.observedGeneration}";
+        let is_handled =
+            async || Ok(self.status(path).await?.split_once('=').is_some_and(|(a, b)| a == b));
+        self.until("the spec is handled", is_handled).await
+    }
+
     async fn await_warning(&self, text: &str) -> Result<()> {
         let is_listed = async || {
             Ok(self.fleet.cli(1)?.json("status").await?["findings"].to_string().contains(text))
@@ -42,12 +52,7 @@ async fn a_helm_rollback_undoes_exactly_what_the_upgrade_did() -> Result<()> {
     let env = TestEnv::start(Helm::Four, true).await?;
     let [first, hotfix, untried, fix, second_fix] = ["1.0.0", "1.1.0", "2.0.0", "3.0.0", "4.0.0"];
     let cli = env.fleet.cli(0)?;
-    let [rules, out] =
-        [small_rules(), env.cluster.path("charts")].map(|one| one.display().to_string());
-    for version in [untried, fix, second_fix] {
-        cli.ok(&["publish", &rules, "--version", version]).await?;
-        cli.ok(&["chart", "package", version, "--out", &out]).await?;
-    }
+    env.publish(&[untried, fix, second_fix]).await?;
     env.upgrade(first, &WAIT).await?;
 
     // The freeze refuses an upgrade, and Helm restores a spec from before the hotfix.
@@ -89,11 +94,66 @@ async fn a_helm_rollback_undoes_exactly_what_the_upgrade_did() -> Result<()> {
     env.roll_back().await?;
     env.await_warning("both revisions name 4.0.0").await?;
 
-    let mut versions = env.history("version").await?;
-    versions.reverse();
-    versions.dedup();
+    let versions = env.versions().await?;
     let expected = [[first, hotfix], [untried, fix], [hotfix, second_fix]];
     let expected = [expected.concat(), [hotfix, second_fix].repeat(2)].concat();
     ensure!(versions == expected, "{versions:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs helm, kubectl, kube-apiserver, etcd and lua"]
+async fn helm_never_brings_back_what_on_call_removed() -> Result<()> {
+    let _slot = slot::take();
+    let env = TestEnv::start(Helm::Four, true).await?;
+    let [first, failing, bad, failing_fix] = ["1.0.0", "1.1.0", "2.0.0", "3.0.0"];
+    let [pinned_away, fix, hotfix] = ["4.0.0", "5.0.0", "6.0.0"];
+    env.publish(&[bad, failing_fix, pinned_away, fix, hotfix]).await?;
+    let (cli, guarded) = (env.fleet.cli(0)?, ["--wait", "--rollback-on-failure"]);
+    env.upgrade(first, &WAIT).await?;
+
+    // Helm's last successful revision names the version that a rollback has removed.
+    ensure!(env.upgrade(failing, &[FAILS, "--wait"]).await.is_err());
+    env.upgrade(bad, &[&WAIT[..], &["--set=steps={100%},bake=1s"]].concat()).await?;
+    ensure!(env.roll_back().await.is_err(), "the named version is quarantined");
+    env.expect_stalled("WentBack", "are back on 1.0.0").await?;
+    ensure!(env.upgrade(failing_fix, &[&guarded[..], &[FAILS]].concat()).await.is_err());
+    env.expect_stalled("Superseded", "stays on 1.0.0").await?;
+    let message = env.status("{.status.conditions[0].message}").await?;
+    let command = "`cairn rollout 2.0.0 --channel=treasure_hunt/prod --steps=100% --bake=1s";
+    ensure!(message.contains(command), "{message}");
+
+    // An override hides the fix, whose release begins when the override is removed.
+    env.upgrade(pinned_away, &WAIT).await?;
+    let pin = r#"{"spec":{"override":{"version":"1.0.0","reason":"drops twice"}}}"#;
+    env.apply("override", env.patch(pin), first).await?;
+    let check = health_check(&env).await?;
+    ensure!(health(&check, &env.await_reason(OBJECT, "Live").await?).await?.starts_with("Healthy"));
+    env.upgrade(fix, &[&WAIT[..], &[BAKES]].concat()).await?;
+    env.await_warning("version_hidden").await?;
+    let shown = health(&check, &env.await_reason(OBJECT, "Live").await?).await?;
+    ensure!(shown.starts_with("Suspended VersionHidden: it names 5.0.0"), "{shown}");
+    env.patch(r#"{"spec":{"override":null}}"#).await?;
+    env.await_reason(OBJECT, "InSteps").await?;
+    ensure!(env.roll_back().await.is_err(), "the named version is not live");
+    env.expect_stalled("Superseded", "have left 5.0.0 and are back on 1.0.0").await?;
+
+    // Nothing that the pipeline does without a new release removes a hotfix.
+    env.upgrade(first, &WAIT).await?;
+    cli.ok(&["rollout", hotfix, "--reason", "incident"]).await?;
+    cli.ok(&["rollout", "freeze", "--reason", "incident"]).await?;
+    env.upgrade(first, &[BAKES]).await?;
+    env.await_handled().await?;
+    ensure!(env.upgrade(bad, &WAIT).await.is_err());
+    ensure!(env.upgrade(fix, &guarded).await.is_err());
+    env.await_handled().await?;
+    ensure!(env.status("{.spec.version}").await? == first);
+    env.kubectl(&["delete", OBJECT]).await?;
+    env.upgrade(first, &[]).await?;
+    env.await_handled().await?;
+
+    let expected = [failing, bad, failing_fix, pinned_away, fix].map(|version| [first, version]);
+    let versions = env.versions().await?;
+    ensure!(versions == [expected.as_flattened(), &[first, hotfix]].concat(), "{versions:?}");
     Ok(())
 }
