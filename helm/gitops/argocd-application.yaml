@@ -1,4 +1,4 @@
-# A rule set's chart as an Argo CD Application; see docs/gitops.md. It has not been run against Argo CD itself.
+# A rule set's chart as an Argo CD Application; see docs/gitops.md.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
