@@ -15,10 +15,6 @@ data:
       return {status = "Progressing", message = "Waiting for a bridge to observe this generation"}
     end
 
-    if holds("VersionHidden") then
-      return {status = "Suspended", message = "VersionHidden: " .. conditions["VersionHidden"].message}
-    end
-
     local health = "Progressing"
     if holds("Ready") then
       health = "Healthy"
@@ -26,5 +22,8 @@ data:
       health = "Suspended"
     elseif holds("Stalled") then
       health = "Degraded"
+    end
+    if holds("VersionHidden") and health ~= "Degraded" then
+      return {status = "Suspended", message = "VersionHidden: " .. conditions["VersionHidden"].message}
     end
     return {status = health, message = ready.reason .. ": " .. ready.message}

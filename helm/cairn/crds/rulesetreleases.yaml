@@ -197,9 +197,10 @@ spec:
                   description: The highest value that the annotation has had.
                   type: integer
                   format: int64
-                firstHelmVersion:
-                  description: The version that Helm's revision 1 named. Argo CD renders that revision for every version.
-                  type: string
+                firstHelmRevision:
+                  description: The annotation's value when the object was created, unless that is 1.
+                  type: integer
+                  format: int64
                 idleHelmRollback:
                   description: Whether Helm's last command was a rollback between two revisions of one version.
                   type: boolean

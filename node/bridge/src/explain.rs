@@ -5,32 +5,36 @@ use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
 use super::ledger::{Effect, Ledger, latest_change};
-use super::undo::{Action, Return};
+use super::undo::Action;
 use super::{Report, Request, approval, report};
 
 /// The time for which a version that a Helm rollback has brought back is a finding. It may be intended.
 const RESTORED_MS: u64 = 60 * 60_000;
 
 impl Ledger {
-    /// Adds to a report what a return has done, if it did not make the named version live.
+    /// Adds to a report what the current spec has done, if that was not to make the requested version live.
     pub fn explain(
         &self,
         plain: Report,
         request: &Request,
-        current: &Channel,
+        (current, history): (&Channel, &[Step]),
         status: &Status,
     ) -> Report {
-        let back = self.any_return(current).filter(|back| !back.now.went_live);
+        let now = self.specs.first().filter(|now| !now.went_live);
         let is_final = ["Superseded", "WentBack"].contains(&plain.reason);
-        let (Some(Return { now, named, .. }), Some(live), true) =
-            (back, &current.version, is_final)
-        else {
-            return plain;
-        };
-        let channel = &current.channel;
+        let (Some(now), Some(live), true) = (now, &current.version, is_final) else { return plain };
+        let (named, channel) = (&request.version, &current.channel);
+        let is_return = self.as_return(current).or(self.rollback_of_attempt(current)).is_some();
         let outcome = match &now.change {
-            None => format!("the return to {named} moved nothing, and {channel} stays on {live}"),
-            Some(Effect { kind: Kind::Rollback, before: Some(left), replaced: false }) => {
+            None if is_return => {
+                format!("the return to {named} moved nothing, and {channel} stays on {live}")
+            }
+            None if self.action(current, history) == Ok(Action::Stay) => {
+                format!("this spec moved nothing, and {channel} stays on {live}, a person's choice")
+            }
+            Some(Effect { kind: Kind::Rollback, before: Some(left), replaced: false })
+                if is_return =>
+            {
                 let hosts = report(current, status, live);
                 if hosts.ready != "True" {
                     let message = format!("rolling back from {left} to {live}: {}", hosts.message);
@@ -40,9 +44,9 @@ impl Ledger {
                     "the hosts have left {left} and are back on {live}, so do not repeat the rollback"
                 )
             }
-            Some(_) => return plain,
+            _ => return plain,
         };
-        let quarantine = current.quarantined.iter().find(|one| one.version == named);
+        let quarantine = current.quarantined.iter().find(|one| one.version == *named);
         let cause = quarantine.map(|one| format!("; {named} was rolled back: {}", one.reason));
         let command = approval::release_command(request, current, quarantine.is_some());
         let message = format!(
@@ -55,9 +59,8 @@ impl Ledger {
     /// Returns a sentence if the override hides a version that was named after it was set.
     pub fn hidden_version(&self) -> Option<String> {
         let pin = self.specs.first()?.pin.as_ref()?;
-        (pin.outdated && pin.held_back != pin.version).then(|| {
-            format!("it names {}, but spec.override keeps {} live", pin.held_back, pin.version)
-        })
+        (pin.outdated && pin.held_back != pin.version)
+            .then(|| format!("it names {}, but spec.override pins {}", pin.held_back, pin.version))
     }
 
     /// Returns a finding, as `REASON: TEXT`, if an override hides a version, if a return has moved nothing although
@@ -70,13 +73,14 @@ impl Ledger {
         if self.idle_helm_rollback && self.specs.first()?.version == current.version {
             return Some(format!("NothingToUndo: both revisions name {desired}, as after a rerun"));
         }
-        let back = self.any_return(current)?;
-        let Return { now, named, .. } = &back;
+        let now = self.specs.first()?;
+        let named = now.version.as_ref()?;
         let Some(change) = &now.change else {
+            // Guards hold other specs too, but those are no rollbacks.
+            let decide = if now.helm_rollback { Ledger::action } else { Ledger::pattern_action };
             let is_idle = !now.went_live
                 && named != desired
-                && (self.rollback_of_attempt(current).is_some()
-                    || self.pattern_action(current, history) == Ok(Action::Stay));
+                && decide(self, current, history) == Ok(Action::Stay);
             return is_idle.then(|| {
                 format!(
                     "NothingToUndo: it names {named}, and {} stays on {desired}",
@@ -86,11 +90,7 @@ impl Ledger {
         };
         let age_ms = time_ms.saturating_sub(latest_change(current, history)?.time_ms);
         let is_recent = change.kind == Kind::Release && !change.replaced && age_ms < RESTORED_MS;
-        (is_recent && now.helm_rollback && back.undoes_rollback())
+        (is_recent && now.helm_rollback && self.as_return(current)?.undoes_rollback())
             .then(|| format!("Restored: it has brought back {named}"))
-    }
-
-    fn any_return(&self, current: &Channel) -> Option<Return<'_>> {
-        self.as_return(current).or_else(|| self.rollback_of_attempt(current))
     }
 }

@@ -11,7 +11,7 @@ use cairn_gossip::directive::Kind;
 use cairn_types::channels::{Channel, Step};
 
 use super::ledger::{Entry, Ledger, latest_change};
-use super::undo::{Action, Return, is_on_line};
+use super::undo::{Action, NO_HISTORY, Return, is_on_line};
 use super::{Report, is_manual};
 
 impl Ledger {
@@ -36,7 +36,7 @@ impl Ledger {
             },
         };
         let is_held = remaining.is_some_and(|version| self.is_outdated(version, current, history))
-            || self.is_recreated_over_hotfix(current, history)
+            || self.is_recreated_over_hotfix(current, history)?
             || self.would_skip_steps(current, history);
         Ok(match action {
             Action::Undo { change, .. } if is_held => Action::Undo { change, is_final: true },
@@ -104,14 +104,21 @@ impl Ledger {
 
     /// A new object has no record of its predecessor's version. But if only people have released versions after the
     /// named one, then the chart has not moved on.
-    fn is_recreated_over_hotfix(&self, current: &Channel, history: &[Step]) -> bool {
-        let [Entry { version: Some(named), .. }] = &self.specs[..] else { return false };
+    fn is_recreated_over_hotfix(
+        &self,
+        current: &Channel,
+        history: &[Step],
+    ) -> Result<bool, Report> {
+        let [Entry { version: Some(named), .. }] = &self.specs[..] else { return Ok(false) };
         let line = current.versions.first().into_iter().chain(current.line());
         let mut removed = line.take_while(|one| one.version != *named).peekable();
-        current.frozen
-            && is_on_line(current, named)
-            && removed.peek().is_some()
-            && removed.all(|one| is_by_hand(&one.version, history))
+        if !current.frozen || !is_on_line(current, named) || removed.peek().is_none() {
+            return Ok(false);
+        }
+        if history.is_empty() {
+            return Err(Report::tentative("Converging", NO_HISTORY));
+        }
+        Ok(removed.all(|one| is_by_hand(&one.version, history)))
     }
 
     /// A spec without steps would complete the running rollout of its version at once.

@@ -369,7 +369,12 @@ fn the_status_says_that_the_hosts_are_back_only_when_they_are() {
         let node = &mut fleet.channels[0];
         (node.generation, node.active_generation) = (3, 3);
         node.active_digest = Some(version(serves).digest);
-        let report = ledger.explain(report(&current, &fleet, "9.0.0"), &back, &current, &fleet);
+        let report = ledger.explain(
+            report(&current, &fleet, "9.0.0"),
+            &back,
+            (&current, &incident.history),
+            &fleet,
+        );
         assert_eq!((report.reason, report.message.contains("are back")), (reason, serves == 2));
     }
 }
@@ -428,21 +433,36 @@ fn the_ledger_keeps_its_stored_form_and_continues_that_of_0_8() {
 }
 
 #[test]
-fn a_move_to_argo_cd_is_no_helm_rollback() {
-    let mut incident = Incident::after([1, 2]);
+fn a_move_to_argo_cd_is_no_idle_helm_rollback() {
+    let incident = Incident::after([1, 2]);
     let mut ledger = Ledger::default();
-    for (generation, revision) in [(1, 1), (2, 2), (2, 1)] {
-        ledger.record(
-            &request(&version(generation).version, generation.into()),
-            "h/p",
-            Some(revision),
-        );
+    for (major, revision) in [(1, 1), (2, 2), (2, 1)] {
+        ledger.record(&request(&version(major).version, major.into()), "h/p", Some(revision));
     }
     assert_eq!(ledger.warning(&incident.current(), &incident.history, 0), None);
-    incident.apply(&staged(3), 3);
-    for (generation, major, revision) in [(3, 3, 3), (4, 4, 1)] {
-        ledger.record(&request(&version(major).version, generation), "h/p", Some(revision));
+}
+
+#[test]
+fn a_spec_that_would_remove_a_hotfix_gives_the_command_and_warns_if_it_is_a_helm_rollback() {
+    let mut incident = Incident::after([1]);
+    let before = incident.current();
+    incident.run_command(|_| Ok(Change::to(version(9), ROLLOUT)));
+    let (current, history) = (incident.current(), &incident.history[..]);
+    for (specs, warns) in [(&[(1, 2)][..], false), (&[(2, 2), (3, 3), (1, 1)], true)] {
+        let (mut ledger, mut last) = (Ledger::default(), request("1.0.0", 1));
+        ledger.record(&last, "h/p", Some(1));
+        ledger.learn(&last.origin, &before, history);
+        for (generation, (major, revision)) in (2..).zip(specs) {
+            last = request(&version(*major).version, generation);
+            ledger.record(&last, "h/p", Some(*revision));
+            ledger.learn(&last.origin, &current, history);
+        }
+        let plain = report(&current, &status(""), "1.0.0");
+        let message = ledger.explain(plain, &last, (&current, history), &status("")).message;
+        assert!(
+            message.ends_with("`cairn rollout 1.0.0 --channel=h/p --reason TEXT`"),
+            "{message}"
+        );
+        assert_eq!(ledger.warning(&current, history, 0).is_some(), warns);
     }
-    ledger.learn(&staged(4).origin, &incident.current(), &incident.history);
-    assert_eq!(ledger.action(&incident.current(), &incident.history), Ok(Action::Apply));
 }

@@ -26,8 +26,8 @@ pub struct Ledger {
     /// The Helm revision that rendered the object, as last seen.
     helm_revision: Option<u32>,
     highest_helm_revision: Option<u32>,
-    /// The version that revision 1 named.
-    first_helm_version: Option<String>,
+    /// The Helm revision that created the object, unless that is 1.
+    first_helm_revision: Option<u32>,
     /// Whether Helm's last command was a rollback between two revisions of one version.
     pub(super) idle_helm_rollback: bool,
 }
@@ -136,16 +136,18 @@ impl Ledger {
         // An upgrade renders a new highest number, while a rollback applies a stored manifest.
         let is_rollback =
             has_helm_run && revision.is_some() && revision <= self.highest_helm_revision;
-        if revision == Some(1) && self.highest_helm_revision.is_none() {
-            self.first_helm_version = version.map(str::to_owned);
+        if self.specs.is_empty() && generation == 1 {
+            self.first_helm_revision = revision.filter(|revision| *revision > 1);
         }
         self.helm_revision = revision;
         self.highest_helm_revision = self.highest_helm_revision.max(revision);
+        let last = self.specs.first().filter(|one| one.channel == channel);
+        let is_same = last.is_some_and(|one| one.version.as_deref() == version);
+        // The first sync of Argo CD is an upgrade or an edit. If it names an earlier version, it may be outdated.
+        let is_earlier = !is_same && self.specs.iter().any(|one| one.named() == version);
+        let is_rollback = is_rollback && (is_earlier || !self.is_rendered_anew(&request.version));
         if is_new || has_helm_run {
-            let last = self.specs.first().filter(|one| one.channel == channel);
-            self.idle_helm_rollback = is_rollback
-                && last.is_some_and(|one| one.version.as_deref() == version)
-                && !self.is_rendered_anew(&request.version);
+            self.idle_helm_rollback = is_rollback && is_same;
         }
         if is_new {
             self.add(generation, channel, version);
@@ -168,15 +170,20 @@ impl Ledger {
         let last = self.specs.iter().skip(1).find(|one| one.named().is_some());
         let outdated = last.is_some_and(|last| {
             last.named() != Some(&held_back)
-                || last.pin.as_ref().is_some_and(|pin| pin.id == id && pin.outdated)
+                || last.pin.as_ref().is_some_and(|pin| pin.version == version && pin.outdated)
         });
         Pin { version, id, held_back, outdated }
     }
 
-    /// Returns whether the annotation says 1, although Helm's first revision is not known to have named `version`.
-    /// Argo CD renders that number every time.
+    /// Returns whether the annotation says 1, although this object's revision 1 did not name `version`. Argo CD
+    /// renders that number every time.
     pub(super) fn is_rendered_anew(&self, version: &str) -> bool {
-        self.helm_revision == Some(1) && self.first_helm_version.as_deref() != Some(version)
+        let is_different = match self.specs.last() {
+            Some(first) if first.generation == 1 => first.named() != Some(version),
+            // Helm has dropped that revision too.
+            _ => self.specs.len() == SPECS_MAX,
+        };
+        self.helm_revision == Some(1) && (is_different || self.first_helm_revision.is_some())
     }
 
     /// Records what the specs of `object` have changed. `history` is newest first, and may be incomplete.

@@ -10,6 +10,8 @@ use cairn_types::channels::{Channel, Step};
 use super::ledger::{Effect, Entry, Ledger, latest_change};
 use super::{Report, Request, WRITER};
 
+pub(super) const NO_HISTORY: &str = "the bridge's agent lacks the channel's history";
+
 /// The next step for an object's current spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -95,8 +97,7 @@ impl Return<'_> {
             && latest_change(current, history).is_none();
         // A rollback to a version of the line never waits.
         if is_unknown && !is_on_line(current, self.named) {
-            let message = "the bridge's agent lacks the channel's history";
-            return Err(Report::tentative("Converging", message));
+            return Err(Report::tentative("Converging", NO_HISTORY));
         }
         Ok(())
     }

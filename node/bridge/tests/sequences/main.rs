@@ -171,3 +171,16 @@ fn the_rules_of_0_8_fail_in_these_incidents_and_no_later_step_repeats_that() {
         explore(&world, 2, &mut BTreeSet::new());
     }
 }
+
+#[test]
+fn the_first_sync_of_argo_cd_is_an_upgrade_or_an_edit_unless_it_names_the_preceding_version() {
+    for (steps, live) in [
+        (&[Upgrade(Good), MoveToArgo, Upgrade(Good)][..], 4),
+        (&[Restart, Upgrade(Good), Upgrade(Good), MoveToArgo, Upgrade(Good)], 6),
+        (&[Upgrade(Refused), MoveToArgo, Edit], 2),
+        (&[Upgrade(FailsCanary), Upgrade(Good), HelmRollback, MoveToArgo, Rerun], 1),
+    ] {
+        let world = steps.iter().fold(World::new(), |world, step| world.after(*step).unwrap());
+        assert_eq!(world.live(), live, "{steps:?}");
+    }
+}

@@ -145,9 +145,11 @@ impl Reconciliation {
         ledger.learn(&request.origin, &current, &self.history);
         self.warning = ledger.warning(&current, &self.history, wall_ms());
         let request = self.with_policy(request, &current);
-        let explain =
-            |report| request.explain(ledger.explain(report, &request, &current, &status), &current);
-        let progress = explain(report(&current, &status, spec.desired_version()));
+        let explain = |report, history: &[Step]| {
+            request
+                .explain(ledger.explain(report, &request, (&current, history), &status), &current)
+        };
+        let progress = explain(report(&current, &status, spec.desired_version()), &self.history);
         if !is_due {
             return Ok(progress);
         }
@@ -168,7 +170,7 @@ impl Reconciliation {
             }
             Err(refusal) => {
                 self.attempt.on_not_released(Some(&refusal), &status);
-                let refusal = explain(refusal);
+                let refusal = explain(refusal, &self.history);
                 Ok(Report { nodes: progress.nodes.filter(|_| refusal.is_stalled), ..refusal })
             }
         }
