@@ -25,7 +25,13 @@ impl Ledger {
         let (Some(now), Some(live), true) = (now, &current.version, is_final) else { return plain };
         let (named, channel) = (&request.version, &current.channel);
         let is_return = self.as_return(current).or(self.rollback_of_attempt(current)).is_some();
+        let baseline = current.rollout.as_ref().map(|one| &one.from.version);
         let outcome = match &now.change {
+            // A person's rollout continues, and its baseline is still live.
+            None if is_return && baseline == Some(named) => {
+                let message = format!("this spec does not stop a person's rollout of {live}");
+                return Report { message, ..plain };
+            }
             None if is_return => {
                 format!("the return to {named} moved nothing, and {channel} stays on {live}")
             }

@@ -1,6 +1,7 @@
 //! What a person has done outranks the [pattern](super::undo) of an object's specs.
 //!
-//! - A known Helm rollback that follows a release, or an attempt at one, releases nothing.
+//! - A known Helm rollback that follows a release, or an attempt at one, releases nothing. Nor does a later edit
+//!   bring back the removed version that it names.
 //! - An edit of settings, or upgrades that never went live and their rollback, never remove a hotfix.
 //! - A recreated object does not remove a hotfix from a frozen channel.
 //! - Naming a version whose staged rollout a person has started does not skip its steps.
@@ -36,6 +37,7 @@ impl Ledger {
             },
         };
         let is_held = remaining.is_some_and(|version| self.is_outdated(version, current, history))
+            || self.is_edit_of_held_rollback(current)
             || self.is_recreated_over_hotfix(current, history)?
             || self.would_skip_steps(current, history);
         Ok(match action {
@@ -48,10 +50,22 @@ impl Ledger {
     /// Returns the current spec as a return, if Helm is known to have restored it after an attempt at a release, and
     /// applying it would be a release. Helm restores its last successful revision, which may be any earlier one.
     pub(super) fn rollback_of_attempt(&self, current: &Channel) -> Option<Return<'_>> {
-        let [now, earlier @ ..] = &self.specs[..] else { return None };
+        self.rollback_at(0, current).filter(|back| !self.is_rendered_anew(back.named))
+    }
+
+    /// Returns whether the current spec edits a rollback that released nothing, and whose version was live until it
+    /// was removed. That is no refused or failed release, so there is nothing to retry.
+    fn is_edit_of_held_rollback(&self, current: &Channel) -> bool {
+        let Some(now) = self.specs.first() else { return false };
+        let edits_count = self.specs.iter().skip(1).take_while(|one| one.repeats(now)).count();
+        let back = self.rollback_at(edits_count, current).filter(|_| edits_count > 0);
+        back.is_some_and(|back| self.specs.iter().any(|one| one.has_made_live(back.named)))
+    }
+
+    fn rollback_at(&self, index: usize, current: &Channel) -> Option<Return<'_>> {
+        let [now, earlier @ ..] = self.specs.get(index..)? else { return None };
         let (named, last) = (now.version.as_deref()?, earlier.first()?);
         let is_known = now.helm_rollback
-            && !self.is_rendered_anew(named)
             && last.generation + 1 == now.generation
             && earlier.iter().any(|one| one.channel == now.channel && one.named() == Some(named));
         if !is_known || last.channel != now.channel || is_settled(current, named) {

@@ -250,7 +250,8 @@ impl Request {
         let Origin { namespace, name, .. } = &self.origin;
         let held_back = self.held_back.as_ref().map(|version| {
             format!(
-                "spec.override holds back {version}; remove it with `kubectl patch rulesetrelease/{name} \
+                "spec.override holds back {version}. If that is bad, apply another chart first: it is released \
+                 when you remove the override with `kubectl patch rulesetrelease/{name} \
                  --namespace {namespace} --type merge --patch '{{\"spec\":{{\"override\":null}}}}'`"
             )
         });
@@ -338,10 +339,13 @@ pub fn report(current: &Channel, status: &Status, requested: &str) -> Report {
     tally.down.sort();
     let all = tally.nodes.len();
     if goal.version != requested {
+        let Step { generation, reason, actor, writer, .. } =
+            current.latest_change().unwrap_or(newest);
+        let first = if current.frozen { "unfreeze the channel, then " } else { "" };
         let message = format!(
-            "generation {} changed the channel to {}: {} ({}, {}); to release {requested} again, delete \
-             and recreate this object",
-            goal.generation, goal.version, newest.reason, newest.actor, newest.writer
+            "generation {generation} changed the channel to {}: {reason} ({actor}, {writer}); to release \
+             {requested} again, {first}delete and recreate this object",
+            goal.version
         );
         let is_stalled = newest.writer == CONTROLLER
             && current.withdrawn.as_ref().is_some_and(|one| one.version == requested);

@@ -173,6 +173,13 @@ fn the_rules_of_0_8_fail_in_these_incidents_and_no_later_step_repeats_that() {
 }
 
 #[test]
+fn an_edit_does_not_bring_back_the_removed_version_that_helm_has_restored() {
+    let incident = [Upgrade(FailsCanary), Upgrade(Good), HelmRollback, Guarded(FailsCanary)];
+    let steps = incident.iter().chain(&[Edit, Edit]);
+    assert_eq!(steps.fold(World::new(), |world, step| world.after(*step).unwrap()).live(), 1);
+}
+
+#[test]
 fn the_first_sync_of_argo_cd_is_an_upgrade_or_an_edit_unless_it_names_the_preceding_version() {
     for (steps, live) in [
         (&[Upgrade(Good), MoveToArgo, Upgrade(Good)][..], 4),

@@ -6,6 +6,7 @@ use super::system::System;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Property {
     /// A known Helm rollback that follows a release, or an attempt at one, undoes that and releases nothing.
+    /// Nor does a later edit, if the version was live and has been removed.
     ReleasesNothing,
     /// An edit, upgrades that never went live and their rollback, and recreating the object during a freeze never
     /// remove a hotfix. An edit retries nothing once a person has changed the version.
@@ -116,8 +117,14 @@ impl Witness {
             went_live: false,
         };
         let is_known = origin == Origin::HelmRollback && has_helm_run;
+        let was_live = |one: &Seen| one.went_live && one.object.version == object.version;
+        let edits_held_rollback = self.expected.releases_nothing.is_some_and(|one| one.is_some())
+            && self.seen.last().is_some_and(|last| last.repeats(&now))
+            && self.seen.iter().any(was_live);
+        let after_attempt = is_known.then(|| self.after_attempt(&now, system)).flatten();
         self.expected = Expected {
-            releases_nothing: is_known.then(|| self.after_attempt(&now, system)).flatten(),
+            releases_nothing: after_attempt
+                .or(edits_held_rollback.then_some(Some(system.desired()))),
             kept: self.kept(&now, system),
             keeps_steps: object.overriding.is_none() && system.manual_canary() == Some(requested),
         };

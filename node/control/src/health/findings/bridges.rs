@@ -45,7 +45,7 @@ fn refused_object(object: &str, reason: &str) -> Finding {
         Some(("VersionHidden", detail)) => Finding::new(
             Code::VersionHidden,
             format!("the version of the RulesetRelease {object} is not applied: {detail}"),
-            "remove the override to release it; `kubectl get rulesetreleases --all-namespaces --output wide` gives the command",
+            "if that version is bad, name the override's version in the chart; otherwise remove the override, with the command in `kubectl get rulesetreleases --all-namespaces --output wide`",
         ),
         _ => Finding::new(
             Code::ObjectRefused,
