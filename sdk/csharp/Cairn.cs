@@ -429,9 +429,14 @@ namespace Cairn
                 return new Rules(this, draft);
             }
         }
-        /// <summary>Sets a field to a raw value: a decimal times 1,000,000, milliseconds or an enum
-        /// index.</summary>
+        /// <summary>Sets a field to a raw value: an integer, milliseconds or an enum index. For a decimal, 2 means
+        /// 0.000002: use SetDecimal.</summary>
         public Rules Set(string field, long raw) { return Put(InputKind.Field, field, raw); }
+        /// <summary>Sets a field of the type decimal to this number, which has at most six fractional digits.</summary>
+        public Rules SetDecimal(string field, decimal value)
+        {
+            return Set(field, value.ToString("0.############################", CultureInfo.InvariantCulture));
+        }
         /// <summary>Sets a field from a string: 12, 1.25, true, 1m30s, crypt.</summary>
         public Rules Set(string field, string text) { return Put(InputKind.Field, field, 0, Bytes(text ?? "")); }
         /// <summary>Sets a counter: how often its trigger occurred for the player within its
@@ -487,7 +492,7 @@ namespace Cairn
         private Draft Begun()
         {
             if (handle.IsClosed) throw new ObjectDisposedException(nameof(Rules));
-            return bound ?? drafts.Find();
+            return bound ?? drafts.Find(handle);
         }
 
         internal static void Check(int status)
@@ -628,6 +633,9 @@ namespace Cairn
             internal bool IsSuperseded;
             // Another flow has continued it. Otherwise its own flow may still come back to it.
             internal bool IsHandedOver;
+            internal System.Threading.Thread BegunOn;
+            // The handle's count of calls when it began, and at its last call.
+            internal long BegunAt, CalledAt;
         }
 
         // The evaluations by name of one handle. The library has one context for each handle, so a draft is
@@ -640,6 +648,16 @@ namespace Cairn
             // would grow with every pin.
             private static readonly System.Threading.AsyncLocal<Draft[]> Flow = new System.Threading.AsyncLocal<Draft[]>();
 
+            // The longest wait for a call that shows that the handle has several callers.
+            private const int RivalWaitMs = 1000;
+
+            // Older undecided drafts are forgotten.
+            private const int UndecidedMax = 256;
+
+            private long calls;
+            private int waiting;
+            // The drafts that were neither decided nor replaced by their flow's next one, oldest first.
+            private readonly List<Draft> undecided = new List<Draft>();
             private Draft latest = new Draft();
             // Whether the previous draft was open when the latest began, and whether Find has failed since then.
             private bool overlaps, hasRefused;
@@ -651,6 +669,12 @@ namespace Cairn
 
             internal void Begin(Handle handle, Draft draft)
             {
+                undecided.Remove(Own());
+                CountCall(handle, draft);
+                draft.BegunAt = calls;
+                if (undecided.Count == UndecidedMax) undecided.RemoveAt(0);
+                undecided.Add(draft);
+                draft.BegunOn = System.Threading.Thread.CurrentThread;
                 overlaps = latest.IsOpen && !hasRefused;
                 hasRefused = false;
                 latest = draft;
@@ -661,10 +685,14 @@ namespace Cairn
             }
 
             // The calling flow's draft, or the one that a sole caller has handed to it.
-            internal Draft Find()
+            internal Draft Find(Handle handle)
             {
                 Draft own = Own();
-                if (own != null && (own.IsOpen || own == latest)) return own;
+                if (own != null && (own.IsOpen || own == latest))
+                {
+                    if (own == latest || AwaitRivals(handle, own)) return own;
+                    throw Refusal();
+                }
                 bool mayBeHandedOver = !isShared && !overlaps && (own == null || latest.IsOpen);
                 bool mayBeOwn = own != null && !own.IsSuperseded;
                 if (mayBeHandedOver && (!mayBeOwn || own.IsHandedOver))
@@ -674,9 +702,51 @@ namespace Cairn
                     return latest;
                 }
                 if (mayBeOwn && !mayBeHandedOver) return own;
+                throw Refusal();
+            }
+
+            // Whether the flow that began this draft may have begun a later one too, which has had no call since
+            // then: in an async method, whose draft its caller does not see, or through a thread that inherits
+            // nothing. Tasks on the pool are callers of their own.
+            private bool MayBeAbandoned(Draft own, long since)
+            {
+                var thread = System.Threading.Thread.CurrentThread;
+                bool mayDelegate = own.BegunOn == thread && !thread.IsThreadPoolThread;
+                foreach (Draft rival in undecided)
+                {
+                    bool isSilent = rival.BegunAt > own.BegunAt && rival.CalledAt <= since;
+                    if (isSilent && (own.IsSuperseded || mayDelegate && rival.BegunOn != thread)) return true;
+                }
+                return false;
+            }
+
+            // Whether each such draft gets a call during this one. Only two callers can overlap.
+            private bool AwaitRivals(Handle handle, Draft own)
+            {
+                long before = calls;
+                for (int began = Environment.TickCount; MayBeAbandoned(own, before);)
+                {
+                    int left = RivalWaitMs - unchecked(Environment.TickCount - began);
+                    if (left <= 0) return false;
+                    waiting++;
+                    try { System.Threading.Monitor.Wait(handle, left); }
+                    finally { waiting--; }
+                    if (handle.IsClosed) throw new ObjectDisposedException(nameof(Rules));
+                }
+                return true;
+            }
+
+            private void CountCall(Handle handle, Draft draft)
+            {
+                draft.CalledAt = ++calls;
+                if (waiting > 0) System.Threading.Monitor.PulseAll(handle);
+            }
+
+            private CairnException Refusal()
+            {
                 isShared |= hasRefused;
                 hasRefused = true;
-                throw new CairnException(Status.Refused, "this call could belong to several evaluations: make it on the Rules that Begin returned");
+                return new CairnException(Status.Refused, "this call could belong to several evaluations: make it on the Rules that Begin returned");
             }
 
             internal void Set(Handle handle, Draft draft, Input input)
@@ -695,6 +765,7 @@ namespace Cairn
             // Puts a draft into the library's context, to decide or roll.
             internal void Load(Handle handle, Draft draft)
             {
+                undecided.Remove(draft);
                 Resume(handle, draft);
                 if (loaded == draft) return;
                 foreach (Input input in draft.Inputs) Check(input.Apply(handle));
@@ -706,6 +777,7 @@ namespace Cairn
             private void Resume(Handle handle, Draft draft)
             {
                 if (!draft.IsBegun) throw new CairnException(Status.Refused, "no evaluation was begun: call Begin");
+                CountCall(handle, draft);
                 isShared |= draft != latest;
                 draft.IsOpen = false;
                 if (loaded != draft || loadedBy != System.Threading.Thread.CurrentThread) Restart(handle, draft);

@@ -58,8 +58,32 @@ var errCut = errors.New("the agent's response is truncated")
 
 // body reads an answer; after the first mistake everything is zero.
 type body struct {
-	rest []byte
-	err  error
+	rest  []byte
+	err   error
+	items items
+}
+
+// items are the names of the items that have dropped, so that another drop allocates none. It may be nil.
+type items map[string]string
+
+func (items items) name(bytes []byte) string {
+	name, isKnown := items[string(bytes)]
+	if !isKnown {
+		if name = string(bytes); items != nil {
+			items[name] = name
+		}
+	}
+	return name
+}
+
+// resize returns a slice of that length, which is never nil. It keeps the elements, whose slices are reused too.
+func resize[T any](slice []T, length int) []T {
+	if slice != nil && length <= cap(slice) {
+		return slice[:length]
+	}
+	larger := make([]T, length)
+	copy(larger, slice[:cap(slice)])
+	return larger
 }
 
 func (body *body) take(count int) []byte {
@@ -86,44 +110,34 @@ func (body *body) count(each int) int {
 	return count
 }
 
-func (body *body) drops() []Drop {
-	drops := make([]Drop, body.count(6))
+func (body *body) drops(drops []Drop) []Drop {
+	drops = resize(drops, body.count(6))
 	for at := range drops {
 		drops[at].Count = body.uint32()
 		length := body.uint16()
 		if item := body.take(length); body.err == nil {
-			drops[at].Item = string(item)
+			drops[at].Item = body.items.name(item)
 		}
 	}
 	return drops
 }
 
-// misses are those that were given, as this version has them now, and the others that are not 0.
-func (body *body) misses(version *Version, given Misses) Misses {
-	now := make(map[int]uint32)
+// misses updates a player's counters in place. Those that this version does not know stay as they are.
+func (body *body) misses(version *Version, misses Misses) Misses {
+	pities := version.about.Pity
+	if len(misses) > 0 {
+		for _, names := range pities {
+			if _, isKnown := misses[names[0]][names[1]]; isKnown {
+				misses[names[0]][names[1]] = 0
+			}
+		}
+	}
 	for count := body.count(8); count > 0; count-- {
-		slot := int(body.uint32())
-		now[slot] = body.uint32()
-	}
-	kept := make(Misses)
-	keep := func(table, entry string, count uint32) {
-		if kept[table] == nil {
-			kept[table] = make(map[string]uint32)
-		}
-		kept[table][entry] = count
-	}
-	for table, entries := range given {
-		for entry, count := range entries {
-			keep(table, entry, count)
+		if slot, value := body.uint32(), body.uint32(); uint64(slot) < uint64(len(pities)) {
+			misses = misses.set(pities[slot][0], pities[slot][1], value)
 		}
 	}
-	// What this version does not know stays as it was given.
-	for slot, names := range version.about.Pity {
-		if _, was := given[names[0]][names[1]]; was || now[slot] > 0 {
-			keep(names[0], names[1], now[slot])
-		}
-	}
-	return kept
+	return misses
 }
 
 func decodeAnswers(reply reply, contexts []Context) ([]Answer, error) {
@@ -135,7 +149,7 @@ func decodeAnswers(reply reply, contexts []Context) ([]Answer, error) {
 	answers := make([]Answer, len(contexts))
 	for at := range answers {
 		one := &body{rest: read.take(int(read.uint32()))}
-		answers[at] = one.answer(reply.version, missesOf(contexts[at]))
+		one.answer(&answers[at], reply.version, Misses{}.merge(missesOf(contexts[at])))
 		if one.err != nil {
 			return nil, one.err
 		}
@@ -143,23 +157,39 @@ func decodeAnswers(reply reply, contexts []Context) ([]Answer, error) {
 	return answers, read.err
 }
 
-func (body *body) answer(version *Version, given Misses) Answer {
-	if body.uint16() != 0 {
-		problem := &Problem{}
-		body.err = json.Unmarshal(body.rest, problem)
-		return Answer{Version: version, Err: problem}
+// decodeInto decodes the answer to one context, and returns its error.
+func decodeInto(answer *Answer, reply reply, misses Misses, items items) error {
+	if reply.err != nil {
+		return reply.err
 	}
-	answer := Answer{Version: version, Fired: body.rules(version), Off: body.rules(version)}
-	answer.Outcomes = make([]Outcome, body.count(14))
-	for at := range answer.Outcomes {
-		answer.Outcomes[at] = body.outcome(version)
+	read := body{rest: reply.body, items: items}
+	// Skips the staleness and the answer's length.
+	read.take(8)
+	if read.answer(answer, reply.version, misses); read.err != nil {
+		return read.err
 	}
-	answer.Misses = body.misses(version, given)
-	return answer
+	return answer.Err
 }
 
-func (body *body) rules(version *Version) []string {
-	names := make([]string, body.count(4))
+// answer overwrites answer, and reuses its slices.
+func (body *body) answer(answer *Answer, version *Version, misses Misses) {
+	answer.Version, answer.Err = version, nil
+	if body.uint16() != 0 {
+		problem := &Problem{}
+		body.err, answer.Err = json.Unmarshal(body.rest, problem), problem
+		return
+	}
+	answer.Fired = body.rules(answer.Fired, version)
+	answer.Off = body.rules(answer.Off, version)
+	answer.Outcomes = resize(answer.Outcomes, body.count(14))
+	for at := range answer.Outcomes {
+		body.outcome(&answer.Outcomes[at], version)
+	}
+	answer.Misses = body.misses(version, misses)
+}
+
+func (body *body) rules(names []string, version *Version) []string {
+	names = resize(names, body.count(4))
 	for at := range names {
 		fragment, rule := body.uint16(), body.uint16()
 		if fragment >= len(version.about.Fragments) || rule >= len(version.about.Fragments[fragment].Rules) {
@@ -171,28 +201,27 @@ func (body *body) rules(version *Version) []string {
 	return names
 }
 
-func (body *body) outcome(version *Version) Outcome {
+func (body *body) outcome(outcome *Outcome, version *Version) {
 	fragment, rule, index := body.uint16(), body.uint16(), body.uint16()
 	fragments := version.about.Fragments
 	if fragment >= len(fragments) || rule >= len(fragments[fragment].Rules) ||
 		index >= len(fragments[fragment].Rules[rule].Outcomes) {
 		body.err = errCut
-		return Outcome{}
+		return
 	}
-	known := fragments[fragment].Rules[rule]
-	about := known.Outcomes[index]
-	outcome := Outcome{Rule: known.Name, Label: about.Name, Broadcast: about.Audience == "cluster"}
+	known := &fragments[fragment].Rules[rule]
+	about := &known.Outcomes[index]
+	outcome.Rule, outcome.Label, outcome.Broadcast = known.Name, about.Name, about.Audience == "cluster"
 	count := body.count(8)
 	if count != len(about.Payload) {
 		body.err = errCut
-		return Outcome{}
+		return
 	}
-	outcome.Values = make([]Value, count)
+	outcome.Values = resize(outcome.Values, count)
 	for at, slot := range about.Payload {
 		outcome.Values[at] = version.value(slot, int64(binary.LittleEndian.Uint64(body.take(8))))
 	}
-	outcome.Drops = body.drops()
-	return outcome
+	outcome.Drops = body.drops(outcome.Drops)
 }
 
 func decodeRolled(reply reply, context Context) (Rolled, error) {
@@ -201,8 +230,8 @@ func decodeRolled(reply reply, context Context) (Rolled, error) {
 	}
 	read := &body{rest: reply.body}
 	_ = read.uint32()
-	rolled := Rolled{Version: reply.version, Drops: read.drops()}
-	rolled.Misses = read.misses(reply.version, missesOf(context))
+	rolled := Rolled{Version: reply.version, Drops: read.drops(nil)}
+	rolled.Misses = read.misses(reply.version, Misses{}.merge(missesOf(context)))
 	return rolled, read.err
 }
 

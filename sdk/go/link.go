@@ -70,6 +70,17 @@ type reply struct {
 	err     error
 }
 
+func newReply(kind uint32, body []byte, version *Version) reply {
+	answer := reply{kind: kind, body: body, version: version}
+	if kind == kindRefused {
+		problem := &Problem{}
+		if answer.err = json.Unmarshal(body, problem); answer.err == nil {
+			answer.err = problem
+		}
+	}
+	return answer
+}
+
 // link is one connection. Answers come in the order of the questions.
 type link struct {
 	conn    net.Conn
@@ -250,13 +261,7 @@ func (link *link) read(tell func(*Version)) {
 			tell(link.version)
 			continue
 		}
-		answer := reply{kind: kind, body: body, version: link.version}
-		if kind == kindRefused {
-			problem := &Problem{}
-			if answer.err = json.Unmarshal(body, problem); answer.err == nil {
-				answer.err = problem
-			}
-		}
+		answer := newReply(kind, body, link.version)
 		link.mutex.Lock()
 		if len(link.waiting) == 0 {
 			link.mutex.Unlock()

@@ -23,9 +23,14 @@ const survival = 2 * time.Second
 
 // Idle declares that the game stops calling Version, Eval and Roll on purpose, as an empty server that
 // hibernates does. Until the next such call, it does not count as hung.
-func (rules *Rules) Idle() { atomic.StoreUint32(&rules.activity, activityIdle) }
+func (rules *Rules) Idle() { atomic.StoreUint32(rules.activity, activityIdle) }
 
-func (rules *Rules) progressed() { atomic.StoreUint32(&rules.activity, activityActive) }
+func (rules *Rules) progressed() {
+	// A load does not make the cores contend.
+	if atomic.LoadUint32(rules.activity) != activityActive {
+		atomic.StoreUint32(rules.activity, activityActive)
+	}
+}
 
 // reportProgress reports periodically until the rules are closed.
 func (rules *Rules) reportProgress() {
@@ -37,9 +42,9 @@ func (rules *Rules) reportProgress() {
 			return
 		case <-ticker.C:
 		}
-		activity := atomic.LoadUint32(&rules.activity)
+		activity := atomic.LoadUint32(rules.activity)
 		if activity == activityActive {
-			atomic.CompareAndSwapUint32(&rules.activity, activityActive, activityQuiet)
+			atomic.CompareAndSwapUint32(rules.activity, activityActive, activityQuiet)
 		}
 		if link, version := rules.current(); link != nil {
 			link.report(version, activity)

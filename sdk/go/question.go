@@ -7,6 +7,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -23,7 +24,7 @@ type Question struct {
 	// Fields must hold every field of the trigger: bool, integers, float64, string (also for decimals,
 	// enum values and durations such as "90s"), time.Duration, time.Time, or Raw.
 	Fields map[string]any
-	// Seed seeds the random draws, and Player identifies the player.
+	// Seed seeds the random draws: pass a new one each time. 0 warns once. Player identifies the player.
 	Seed, Player uint64
 	// Now is the evaluation time; the zero value means the current time.
 	Now time.Time
@@ -50,6 +51,28 @@ func (misses Misses) count() int {
 		count += len(entries)
 	}
 	return count
+}
+
+// set allocates the maps that are missing, and returns misses.
+func (misses Misses) set(table, entry string, count uint32) Misses {
+	if misses == nil {
+		misses = Misses{}
+	}
+	if misses[table] == nil {
+		misses[table] = map[string]uint32{}
+	}
+	misses[table][entry] = count
+	return misses
+}
+
+// merge sets the counters of other, and returns misses.
+func (misses Misses) merge(other Misses) Misses {
+	for table, entries := range other {
+		for entry, count := range entries {
+			misses = misses.set(table, entry, count)
+		}
+	}
+	return misses
 }
 
 type missing struct {
@@ -100,42 +123,93 @@ func appendText(to []byte, text string) []byte {
 	return append(appendUint16(to, uint16(len(text))), text...)
 }
 
-// pack appends contexts as a frame has them.
-func pack(to []byte, version *Version, contexts ...Context) ([]byte, error) {
+// batch is the contexts of one call, encoded for a version.
+type batch struct {
+	version *Version
+	body    []byte
+	valid   []Context
+	// The errors of the other contexts by position, and the first of them.
+	errors map[int]error
+	err    error
+}
+
+func packBatch(version *Version, contexts []Context) batch {
+	packed := batch{version: version, valid: contexts}
 	for at, context := range contexts {
-		about, misses := uint16(forTrigger), missesOf(context)
-		if known, ok := context.(missing); ok {
-			context = known.Context
-		}
-		var bytes []byte
-		switch known := context.(type) {
-		case Question:
-			var err error
-			if bytes, err = known.pack(version); err != nil {
-				return nil, err
-			}
-			if strings.HasPrefix(known.On, timerPrefix) {
-				about = forTimer
-			}
-		case seedOnly:
-			about, bytes = forNothing, known.Bytes()
-		case nil:
-			return nil, fmt.Errorf("context %d is nil", at)
+		body, err := pack(packed.body, version, at, context)
+		switch {
+		case err == nil && packed.err == nil:
+			packed.body = body
+		case err == nil:
+			packed.body, packed.valid = body, append(packed.valid, context)
+		case packed.err == nil:
+			packed.valid, packed.errors, packed.err = contexts[:at:at], map[int]error{at: err}, err
 		default:
-			if bytes = known.Bytes(); bytes == nil {
-				return nil, fmt.Errorf("a field of context %d is not set", at)
-			}
+			packed.errors[at] = err
 		}
-		count := misses.count()
-		if count > math.MaxUint16 {
-			return nil, fmt.Errorf("%d misses for one player, limit %d", count, math.MaxUint16)
+	}
+	return packed
+}
+
+// merge inserts the errors among the answers to the valid contexts.
+func (packed batch) merge(valid []Answer) []Answer {
+	if packed.err == nil {
+		return valid
+	}
+	answers := make([]Answer, len(valid)+len(packed.errors))
+	for at := range answers {
+		if err := packed.errors[at]; err != nil {
+			answers[at] = Answer{Version: packed.version, Err: err}
+		} else {
+			answers[at], valid = valid[0], valid[1:]
 		}
-		to = appendUint16(appendUint16(to, about), uint16(count))
-		to = append(appendUint32(to, uint32(len(bytes))), bytes...)
-		for table, entries := range misses {
-			for entry, count := range entries {
-				to = appendText(appendText(appendUint32(to, count), table), entry)
-			}
+	}
+	return answers
+}
+
+// zeroSeed limits the warning about the seed 0 to one per process.
+var zeroSeed sync.Once
+
+// pack appends the context at a position, as a frame has it.
+func pack(to []byte, version *Version, at int, context Context) ([]byte, error) {
+	about, misses := uint16(forTrigger), missesOf(context)
+	if known, ok := context.(missing); ok {
+		context = known.Context
+	}
+	var bytes []byte
+	switch known := context.(type) {
+	case Question:
+		var err error
+		if bytes, err = known.pack(version); err != nil {
+			return nil, err
+		}
+		if strings.HasPrefix(known.On, timerPrefix) {
+			about = forTimer
+		}
+	case seedOnly:
+		about, bytes = forNothing, known.Bytes()
+	case nil:
+		return nil, fmt.Errorf("context %d is nil", at)
+	default:
+		if bytes = known.Bytes(); bytes == nil {
+			return nil, fmt.Errorf("a field of context %d is not set", at)
+		}
+	}
+	count := misses.count()
+	if count > math.MaxUint16 {
+		return nil, fmt.Errorf("%d misses for one player, limit %d", count, math.MaxUint16)
+	}
+	if len(bytes) >= headBytes && binary.LittleEndian.Uint64(bytes[16:]) == 0 {
+		// Standard error may block.
+		zeroSeed.Do(func() {
+			go logLine("cairn: the seed is 0, so equal inputs always get the same draws and drops; set a random Seed\n")
+		})
+	}
+	to = appendUint16(appendUint16(to, about), uint16(count))
+	to = append(appendUint32(to, uint32(len(bytes))), bytes...)
+	for table, entries := range misses {
+		for entry, count := range entries {
+			to = appendText(appendText(appendUint32(to, count), table), entry)
 		}
 	}
 	return to, nil

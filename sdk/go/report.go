@@ -54,12 +54,15 @@ func newGameID() (string, error) {
 // a staged rollout. It lasts until these Rules signal ok or another version is live, and is sent again after the
 // agent restarts. On another machine, the token needs the publisher role.
 func (rules *Rules) Signal(ctx context.Context, ok bool, reason string) error {
-	rules.signalling.Lock()
-	defer rules.signalling.Unlock()
-	_, version := rules.current()
 	if reason == "" {
 		reason = "no reason given"
 	}
+	if rules.local != nil {
+		return rules.signalLocally(ok, reason)
+	}
+	rules.signalling.Lock()
+	defer rules.signalling.Unlock()
+	_, version := rules.current()
 	verdict := signal{OK: ok, Reason: reason, Version: version.Version}
 	if version.about.Reports {
 		verdict.Game = rules.game
@@ -125,29 +128,41 @@ func (rules *Rules) post(ctx context.Context, verdict signal) error {
 	return response.Body.Close()
 }
 
-// failed tells the agent of a batch that could not be encoded for a version, so that its gates count it.
-func (rules *Rules) failed(ctx context.Context, version *Version, contexts []Context, cause error) {
-	rules.mutex.Lock()
-	link, isCurrent := rules.link, rules.version == version
-	rules.mutex.Unlock()
-	if link == nil || !isCurrent || !version.about.Reports {
+// failed tells the agent of the contexts that could not be encoded, so that its gates count them.
+func (rules *Rules) failed(ctx context.Context, packed batch, contexts []Context) {
+	if packed.err == nil {
 		return
 	}
 	trigger := ""
-	for _, one := range contexts {
-		if question, ok := one.(Question); ok && trigger == "" {
-			if _, err := question.pack(version); err != nil {
-				trigger = question.On
-			}
+	for at, one := range contexts {
+		if trigger == "" && packed.errors[at] != nil {
+			trigger = triggerOf(one)
 		}
 	}
-	link.reportErrors(ctx, len(contexts), trigger, cause.Error())
+	if rules.local != nil {
+		if engine := rules.local.current(); engine.version == packed.version {
+			engine.report(kindFailed, failures(len(packed.errors), trigger, packed.err.Error()))
+		}
+	} else if link, version := rules.current(); link != nil && version == packed.version && version.about.Reports {
+		link.reportErrors(ctx, len(packed.errors), trigger, packed.err.Error())
+	}
+}
+
+// triggerOf returns the trigger of a Question, and otherwise the empty string.
+func triggerOf(one Context) string {
+	question, _ := one.(Question)
+	return question.On
+}
+
+// failures encodes the frame that counts errors.
+func failures(count int, trigger, message string) []byte {
+	return appendText(appendText(appendUint32(nil, uint32(count)), trigger), message)
 }
 
 // reportErrors counts errors against the last version that was announced.
 func (link *link) reportErrors(ctx context.Context, count int, trigger, message string) {
 	if link.lock(ctx) == nil {
 		defer link.unlock()
-		link.write(ctx, kindFailed, appendText(appendText(appendUint32(nil, uint32(count)), trigger), message))
+		link.write(ctx, kindFailed, failures(count, trigger, message))
 	}
 }

@@ -1,8 +1,8 @@
 // Package cairn reads game rules from the Cairn agent on the same machine, without native code.
 //
 // One connection carries binary batches of evaluations; parameters, data tables and files are cached in this
-// process. The client follows new versions and reconnects after an agent restart automatically. See
-// docs/games.md.
+// process. The client follows new versions and reconnects after an agent restart automatically. Package native
+// opens the same Rules inside this process instead. See docs/games.md.
 package cairn
 
 import (
@@ -60,8 +60,10 @@ type Rules struct {
 	game string
 	// Held while a signal is sent, so that signals arrive in order.
 	signalling sync.Mutex
-	// The activity since the last report; accessed atomically.
-	activity uint32
+	// The activity since the last report; accessed atomically. Pins share it.
+	activity *uint32
+	// Nil unless the rules evaluate in this process.
+	local *local
 
 	mutex sync.Mutex
 	// What is live; never nil.
@@ -76,6 +78,10 @@ type Rules struct {
 	alarm *signal
 }
 
+func newRules(activity *uint32) *Rules {
+	return &Rules{activity: activity, closing: make(chan struct{}), linked: make(chan struct{}), changed: make(chan struct{})}
+}
+
 // Open connects to the agent. It fails if the agent rejects the request or the context ends.
 func Open(ctx context.Context, options Options) (*Rules, error) {
 	if options.Address == "" {
@@ -84,7 +90,8 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 	if options.Address == "" {
 		options.Address = "http://127.0.0.1:7600"
 	}
-	rules := &Rules{options: options, closing: make(chan struct{}), linked: make(chan struct{}), changed: make(chan struct{})}
+	rules := newRules(new(uint32))
+	rules.options = options
 	var err error
 	if rules.game, err = newGameID(); err != nil {
 		return nil, err
@@ -151,6 +158,8 @@ func (rules *Rules) end(isFinished bool) {
 		close(rules.closing)
 		link, version := rules.current()
 		switch {
+		case rules.local != nil:
+			rules.endLocally(isFinished, isPanicking())
 		case link == nil:
 		case isPanicking():
 			link.reportLast(version, activityQuiet)
@@ -195,38 +204,72 @@ func (rules *Rules) Changed() <-chan struct{} {
 }
 
 // Connected reports whether the agent is reachable. While it is not, Version is unchanged and Eval
-// blocks.
+// blocks. Rules from package native need no agent, so they report true until they are closed.
 func (rules *Rules) Connected() bool {
 	rules.mutex.Lock()
 	defer rules.mutex.Unlock()
-	return rules.link != nil && !rules.isClosed()
+	return (rules.link != nil || rules.local != nil) && !rules.isClosed()
 }
 
 // Eval evaluates several contexts in one round trip, all on the same version. It returns one answer per
-// context, in order. An invalid context gets an Err and does not affect the others.
+// context, in order. An invalid context gets an Err and does not affect the others. If it cannot even be encoded,
+// as with an unknown field, Eval returns that error too, beside the answers.
 //
-// While the agent is unreachable, Eval blocks until ctx ends, so set a deadline.
+// While the agent is unreachable, Eval blocks until ctx ends, so set a deadline. Rules from package native never block.
 func (rules *Rules) Eval(ctx context.Context, contexts ...Context) ([]Answer, error) {
 	for {
-		var asked *Version
+		var asked batch
 		reply, err := rules.ask(ctx, func(version *Version) (uint32, []byte, error) {
-			asked = version
-			body, err := pack(nil, version, contexts...)
-			if err != nil {
-				rules.failed(ctx, version, contexts, err)
+			asked = packBatch(version, contexts)
+			rules.failed(ctx, asked, contexts)
+			if asked.err != nil && len(asked.valid) == 0 {
+				return 0, nil, asked.err
 			}
-			return kindEvaluate, body, err
+			return kindEvaluate, asked.body, nil
 		})
+		if err != nil && err == asked.err {
+			return asked.merge(nil), err
+		} else if err != nil {
+			return nil, err
+		}
+		answers, err := decodeAnswers(reply, asked.valid)
 		if err != nil {
 			return nil, err
 		}
-		answers, err := decodeAnswers(reply, contexts)
 		// Another version with other fields came in between: names are laid out anew.
-		if err == nil && reply.version != asked && isOutdated(answers) {
-			continue
+		if reply.version == asked.version || !isOutdated(answers) {
+			return asked.merge(answers), asked.err
 		}
-		return answers, err
 	}
+}
+
+// EvalInto evaluates one context, and overwrites answer. It returns the answer's Err too.
+//
+// It reuses the answer's slices, and updates the context's Misses in place, which the answer then shares. With rules
+// from package native and a generated context, it therefore allocates nothing once it is warm.
+func (rules *Rules) EvalInto(ctx context.Context, answer *Answer, one Context) error {
+	var err error
+	if rules.local != nil {
+		err = rules.evalLocally(answer, one)
+	} else {
+		err = rules.evalRemotely(ctx, answer, one)
+	}
+	if err != nil {
+		*answer = Answer{Version: answer.Version, Err: err, Fired: answer.Fired[:0], Off: answer.Off[:0], Outcomes: answer.Outcomes[:0]}
+	}
+	return err
+}
+
+func (rules *Rules) evalRemotely(ctx context.Context, answer *Answer, one Context) error {
+	answers, err := rules.Eval(ctx, one)
+	if err != nil {
+		return err
+	}
+	*answer = answers[0]
+	if given := missesOf(one); given != nil {
+		answer.Misses = given.merge(answer.Misses)
+	}
+	return answer.Err
 }
 
 // Roll is a request to roll a loot table outside any rule.
@@ -249,7 +292,7 @@ func (rules *Rules) Roll(ctx context.Context, roll Roll) (Rolled, error) {
 		one = WithMisses(seedOnly(roll.Seed), roll.Misses)
 	}
 	reply, err := rules.ask(ctx, func(version *Version) (uint32, []byte, error) {
-		body, err := pack(appendText(appendUint32(nil, roll.Count), roll.Table), version, one)
+		body, err := pack(appendText(appendUint32(nil, roll.Count), roll.Table), version, 0, one)
 		return kindRoll, body, err
 	})
 	if err != nil {
@@ -261,6 +304,9 @@ func (rules *Rules) Roll(ctx context.Context, roll Roll) (Rolled, error) {
 // ask sends one frame and waits for its answer. A connection that breaks is no answer: what is asked changes
 // nothing, so it is asked again on the next one.
 func (rules *Rules) ask(ctx context.Context, frame func(*Version) (uint32, []byte, error)) (reply, error) {
+	if rules.local != nil {
+		return rules.askLocally(frame)
+	}
 	rules.progressed()
 	for !rules.isClosed() {
 		rules.mutex.Lock()
@@ -313,7 +359,10 @@ func (rules *Rules) follow(link *link) {
 				logged = err.Error()
 				go rules.logFault(err)
 			}
-			if pause *= 2; pause > retryMax {
+			// Evaluations wait for an agent that restarts, and a refused connection costs it nothing.
+			if pause *= 2; errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, os.ErrNotExist) {
+				pause = retryFirst
+			} else if pause > retryMax {
 				pause = retryMax
 			}
 		}
@@ -325,7 +374,10 @@ func (rules *Rules) follow(link *link) {
 // logFault writes to standard error, which may block.
 func (rules *Rules) logFault(err error) {
 	_, version := rules.current()
-	line := fmt.Sprintf("cairn: %s: keeping %s and reconnecting: %v\n", version.Channel, version.Version, err)
+	logLine(fmt.Sprintf("cairn: %s: keeping %s and reconnecting: %v\n", version.Channel, version.Version, err))
+}
+
+func logLine(line string) {
 	// With os.Stderr, a closed pipe would end the process by SIGPIPE.
 	_, _ = syscall.Write(syscall.Stderr, []byte(line))
 }
@@ -354,7 +406,12 @@ func (rules *Rules) set(link *link, version *Version) {
 		rules.alarm = nil
 	}
 	if !before.isSame(version) {
-		close(rules.changed)
-		rules.changed = make(chan struct{})
+		rules.announce()
 	}
+}
+
+// announce closes the channel of Changed. The caller holds the mutex.
+func (rules *Rules) announce() {
+	close(rules.changed)
+	rules.changed = make(chan struct{})
 }

@@ -260,9 +260,10 @@ func (version *Version) value(slot slot, raw int64) Value {
 	default:
 		return value
 	}
-	value.Text = "#" + strconv.FormatInt(raw, 10)
 	if raw >= 0 && raw < int64(len(texts)) {
 		value.Text = texts[raw]
+	} else {
+		value.Text = "#" + strconv.FormatInt(raw, 10)
 	}
 	return value
 }

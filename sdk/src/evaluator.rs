@@ -32,6 +32,9 @@ pub struct Evaluator {
     page: Option<Key>,
     /// The applied kill switches; `None` after [`Evaluator::kill`].
     kills: Option<Kills>,
+    /// The revision of the version's overdue kill switches when they were last read, and those that it lacks.
+    overdue_revision: u64,
+    overdue: Vec<String>,
     /// Tables of the last [`Evaluator::request`] with their eligible entries.
     masks: Vec<(u16, u64)>,
     backend: Backend,
@@ -120,6 +123,8 @@ impl Evaluator {
             state: Evaluation::new(version, layout),
             page: Some(version.page().key),
             kills: Some(Kills::default()),
+            overdue_revision: 0,
+            overdue: Vec::new(),
             masks: Vec::new(),
             backend,
         };
@@ -211,12 +216,38 @@ impl Evaluator {
         self.set_kills(version.kills());
     }
 
+    /// Applies the kill switches that the game has not taken with a tick. Otherwise costs one atomic load.
+    #[inline(always)]
+    fn catch_up(&mut self) {
+        if let Some(revision) = self.version.overdue.as_ref().map(|overdue| overdue.revision())
+            && revision != self.overdue_revision
+        {
+            self.apply_overdue(revision);
+        }
+    }
+
+    #[cold]
+    fn apply_overdue(&mut self, revision: u64) {
+        self.overdue_revision = revision;
+        let version = &self.version;
+        let missed =
+            version.overdue.as_ref().map(|all| all.missed_by(version.digest, version.kills()));
+        let missed = missed.unwrap_or_default();
+        // The game's own calls of `kill` and `set_kills` stay in effect.
+        for name in std::mem::take(&mut self.overdue) {
+            self.kill(&name, false);
+        }
+        missed.iter().for_each(|name| _ = self.kill(name, true));
+        self.overdue = missed;
+    }
+
     /// Disables these rules, fragments and overrides, and enables all others. Names unknown to the version are
     /// ignored. Costs one comparison if the set is unchanged.
     pub fn set_kills(&mut self, kills: &Kills) {
         if self.kills.as_ref() == Some(kills) {
             return;
         }
+        (self.overdue_revision, self.overdue) = (0, Vec::new());
         self.state.kills.clear();
         self.state.patch.iter_mut().for_each(|patch| patch.killed.clear());
         for name in kills.names() {
@@ -269,6 +300,7 @@ impl Evaluator {
     pub fn eval(&mut self, context: &Context, outcome: &mut Outcome) -> Result<()> {
         self.check_version(context)?;
         let bytes = context.bytes_for_eval()?;
+        self.catch_up();
         outcome.clear();
         let Evaluator { source, state, .. } = self;
         let version = &*self.version;
@@ -295,6 +327,7 @@ impl Evaluator {
     pub fn decide(&mut self, context: &Context) -> Result<Decision<'_>> {
         self.check_version(context)?;
         let bytes = context.bytes_for_eval()?;
+        self.catch_up();
         let Evaluator { source, state, .. } = self;
         let version = &*self.version;
         match source {
@@ -336,6 +369,7 @@ impl Evaluator {
     ) -> Result<LootRequest<'_>> {
         self.check_version(context)?;
         let bytes = context.bytes()?;
+        self.catch_up();
         let Evaluator { source, version, state, masks, .. } = self;
         let (image, table) = (version.image(), version.table(table)?);
         masks.clear();
@@ -376,6 +410,7 @@ impl Evaluator {
     // Always inlined: a call would return the `Result` through memory, which adds 1 ns to about 20 ns.
     #[inline(always)]
     pub fn eval_raw(&mut self, fragment: u16, context: &[u8]) -> Result<&[u8]> {
+        self.catch_up();
         let Evaluator { source, state, .. } = self;
         let version = &*self.version;
         match source {

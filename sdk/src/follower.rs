@@ -18,6 +18,7 @@ use crate::host::Placement;
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
 use crate::mailbox::{Mailbox, Ready};
 use crate::map::GenerationWord;
+use crate::overdue::Overdue;
 use crate::permissions::{self, FileKind};
 use crate::report::Loaded;
 use crate::reporter::{self, Reporter};
@@ -50,6 +51,7 @@ pub(crate) struct Follower {
     pub(crate) factory: Arc<EvaluatorFactory>,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) reporter: Arc<Mutex<Reporter>>,
+    pub(crate) overdue: Arc<Overdue>,
     /// The generation word, and its value at the last successful poll.
     pub(crate) last_word: Option<(Arc<GenerationWord>, u64)>,
     /// The latest version delivered to the game, which may not have taken it yet.
@@ -75,6 +77,7 @@ impl Follower {
                 lock(&reporter).report();
                 report_at = Instant::now() + reporter::PERIOD;
             }
+            lock(&follower).overdue.poll(Instant::now());
             retired.retain(|version| Arc::strong_count(version) > 1);
             let interval = match (failures, &lock(&follower).last_word) {
                 (0, Some(_)) => POLL_INTERVAL,
@@ -288,10 +291,12 @@ impl Follower {
     /// Does the work that would otherwise slow the game's first frame on this version.
     fn prepare(
         &mut self,
-        version: Version,
+        mut version: Version,
         word: Option<&Arc<GenerationWord>>,
         word_value: u64,
     ) -> Result<Ready> {
+        self.overdue.follow(version.digest, version.kills(), version.fragments(), Instant::now());
+        version.overdue = Some(Arc::clone(&self.overdue));
         let version = Arc::new(version);
         version.windows_at(cairn_bundle::targeting::now_ms(), &mut None);
         let needs_evaluator = self.mailbox.needs_evaluator.load(Ordering::Relaxed);

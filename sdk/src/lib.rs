@@ -10,7 +10,7 @@
 //!
 //! ```no_run
 //! use cairn_sdk::{Context, Outcome, Pity, Reader, host_scope};
-//! # fn main() -> Result<(), cairn_sdk::Error> {
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let state = std::path::Path::new("/var/lib/cairn");
 //! let mut reader = Reader::open_at(state, "treasure_hunt/prod", host_scope())?;
 //! let mut version = reader.pin();
@@ -28,9 +28,11 @@
 //! ] {
 //!     context.set_text(field, value)?;
 //! }
-//! context.seed(7).player(1);
+//! // The seed decides every draw, so each evaluation needs a new one.
+//! let seed = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ());
+//! context.seed(seed).player(1);
 //! // Timers follow their schedules at this time.
-//! context.now_ms(1_700_000_000_000)?;
+//! context.now_ms(std::time::UNIX_EPOCH.elapsed()?.as_millis().try_into()?)?;
 //! reader.evaluator()?.eval(&context, &mut outcome)?;
 //! // The player's pity counters, from the player's stored record.
 //! let mut pity = Pity::new(&version);
@@ -128,6 +130,7 @@ mod map;
 #[doc(hidden)]
 pub mod meter;
 mod outcome;
+mod overdue;
 mod patch;
 mod permissions;
 mod pity;
@@ -145,6 +148,8 @@ mod roll;
 mod runner;
 #[cfg(unix)]
 mod signals;
+#[doc(hidden)]
+pub mod socket;
 mod tables;
 mod targeted;
 mod unit;

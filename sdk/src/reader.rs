@@ -22,6 +22,7 @@ use crate::map::GenerationWord;
 use crate::progress::Progress;
 use crate::report::Activity;
 use crate::reporter::Reporter;
+use crate::socket::Session;
 use crate::{Error, Evaluator, Result, Version, fault, kills, live};
 
 /// Poll interval while waiting for an agent.
@@ -153,8 +154,14 @@ impl Reader {
     }
 
     /// Starts with the agent's version if there is one, and otherwise with `version`.
-    fn serve(version: Version, state: &Path, channel: &str, is_standalone: bool) -> Result<Reader> {
+    fn serve(
+        mut version: Version,
+        state: &Path,
+        channel: &str,
+        is_standalone: bool,
+    ) -> Result<Reader> {
         let mut follower = follower(state, channel, version.scope().clone());
+        version.overdue = Some(Arc::clone(&follower.overdue));
         let mut version = Arc::new(version);
         (follower.live, follower.is_standalone) = (Some(Arc::clone(&version)), is_standalone);
         match follower.poll() {
@@ -237,6 +244,13 @@ impl Reader {
     #[inline]
     pub fn tick(&mut self) -> Result<bool> {
         self.progress.set(Activity::Active);
+        self.poll()
+    }
+
+    /// Like [`Reader::tick`], but no progress, for a wrapper that polls on the game's behalf.
+    #[doc(hidden)]
+    #[inline]
+    pub fn poll(&mut self) -> Result<bool> {
         let word = self.word.as_ref().map_or(0, |word| word.load());
         let has_news = match &self.pinned {
             None => self.mailbox.has_result(),
@@ -338,7 +352,8 @@ impl Reader {
     }
 
     /// The version as of the last [`Reader::tick`]. It stays consistent and mapped while it is
-    /// held, and never sees later kill switches: for a whole match, use [`Reader::pinned`].
+    /// held. Its parameters never see later kill switches, and its evaluators only after five seconds: for a
+    /// whole match, use [`Reader::pinned`].
     #[must_use]
     pub fn pin(&self) -> Arc<Version> {
         Arc::clone(&self.live)
@@ -370,6 +385,14 @@ impl Reader {
             });
         }
         Ok(())
+    }
+
+    /// Opens a session of the pinned version.
+    #[doc(hidden)]
+    pub fn session(&mut self) -> Result<Session> {
+        let _section = self.resume()?;
+        self.mailbox.needs_pool.store(true, Ordering::Relaxed);
+        Session::new(&self.background.channel, &self.live, &self.background.factory)
     }
 
     /// Reports the game's own health check of the pinned version. A failure (`ok` is false) fails this host's
@@ -443,6 +466,7 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
         factory: Arc::new(EvaluatorFactory::new(state.to_owned())),
         mailbox: Arc::default(),
         reporter: Arc::new(Mutex::new(Reporter::new(state, channel))),
+        overdue: Arc::default(),
         last_word: None,
         live: None,
         file: None,

@@ -22,6 +22,7 @@ use cairn_merkle::Digest;
 use crate::bundle_file::BundleFile;
 use crate::fork::{self, Section, SectionCell};
 use crate::meter::Meter;
+use crate::overdue::Overdue;
 use crate::report::Read as Lookup;
 use crate::tables::Loot;
 use crate::{Error, ImageBytes, Kills, Result};
@@ -59,6 +60,8 @@ pub struct Version {
     kills: Kills,
     /// Present if a reader reports on this version.
     pub(crate) meter: Option<Arc<Meter>>,
+    /// Set if a reader follows the version's channel.
+    pub(crate) overdue: Option<Arc<Overdue>>,
     /// Present if the version was read from a bundle file.
     pub(crate) origin: Option<BundleFile>,
 }
@@ -143,6 +146,7 @@ impl Version {
             pool: Arc::default(),
             kills: Kills::default(),
             meter: None,
+            overdue: None,
             origin: None,
         })
     }
@@ -200,6 +204,7 @@ impl Version {
             pool: Arc::clone(&self.pool),
             kills: Kills::default(),
             meter: self.meter.clone(),
+            overdue: self.overdue.clone(),
             origin: self.origin.clone(),
         };
         version.set_kills(kills);

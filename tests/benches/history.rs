@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use cairn_harness::eventually;
-use cairn_harness::http::{self, Connection};
+use cairn_harness::http::{self, Connection, Endpoint};
 use cairn_tests::cpu::cpu_nanos;
-use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role};
+use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role, small_rules};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -41,6 +41,9 @@ async fn main() -> Result<()> {
     let (ours, rival) = (common::under_test(), std::env::var_os("CAIRN_RIVAL").map(PathBuf::from));
     let builder = Fleet::builder(rival.as_ref().unwrap_or(&ours)).settings(&["RUST_LOG=warn"]);
     let mut fleet = builder.quiet().start(1).await?;
+    fleet.deploy(&write_rules(&fleet)?, "1.0.0").await?;
+    let empty_ms = first_evaluation_ms(&mut fleet, &ours).await?;
+    restart(&mut fleet, rival.as_ref().unwrap_or(&ours)).await?;
     publish(&mut fleet, rival.as_ref().unwrap_or(&ours), 0..EVENTS).await?;
     let mut baseline = None;
     if let Some(rival) = &rival {
@@ -55,6 +58,12 @@ async fn main() -> Result<()> {
         println!("{budget}");
     }
 
+    let full_ms = first_evaluation_ms(&mut fleet, &ours).await?;
+    println!(
+        "figure: a million events: first evaluation after a restart | {full_ms:.0} ms, {:.2}× of an empty agent's | 2×",
+        full_ms / empty_ms
+    );
+
     publish(&mut fleet, &ours, EVENTS..EVENTS_FULL).await?;
     let running = peak_mebibytes(&fleet)?;
     let (seconds, restarted) = restart(&mut fleet, &ours).await?;
@@ -63,6 +72,44 @@ async fn main() -> Result<()> {
          {running:.0} MiB while running | 512 MiB"
     );
     Ok(())
+}
+
+/// Writes a rule set without timers, whose events would be counted too.
+fn write_rules(fleet: &Fleet) -> Result<PathBuf> {
+    let text = std::fs::read_to_string(small_rules().join("bosses.rules.hcl"))?;
+    let folder = fleet.path("rules");
+    std::fs::create_dir(&folder)?;
+    std::fs::write(
+        folder.join("bosses.rules.hcl"),
+        text.split("timer ").next().unwrap_or_default(),
+    )?;
+    Ok(folder)
+}
+
+/// Returns the time from the controller's start to its first evaluation, as the best of three restarts.
+async fn first_evaluation_ms(fleet: &mut Fleet, binary: &Path) -> Result<f64> {
+    const BODY: &str = r#"{"requests":[{"trigger":"kill","context":{"level":5}}]}"#;
+    let (controller, mut best) = (&mut fleet.agents[CONTROLLER], f64::MAX);
+    controller.set_binary(binary.to_owned());
+    for _ in 0..3 {
+        controller.stop().await?;
+        // The agent lists its new port there.
+        let listing = controller.state().join("live/api");
+        std::fs::write(&listing, "")?;
+        let started = Instant::now();
+        let evaluated = async {
+            let evaluate = async || {
+                let api: Endpoint = std::fs::read_to_string(&listing)?.trim().parse()?;
+                http::send(api, "POST", "/v1/evaluate", &[], BODY).await?.ok()
+            };
+            while evaluate().await.is_err() {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+            Ok(started.elapsed())
+        };
+        best = best.min(tokio::try_join!(controller.start(), evaluated)?.1.as_secs_f64() * 1e3);
+    }
+    Ok(best)
 }
 
 /// Starts a sidecar, and returns its number.

@@ -19,12 +19,13 @@ const SCALE: &str = "scale";
 const EDGE: &str = "edge";
 
 /// Bench target and package.
-const BENCHES: [(&str, &str); 11] = [
+const BENCHES: [(&str, &str); 12] = [
     ("trie", "cairn-merkle"),
     ("eval", "cairn-sdk"),
     ("follow", "cairn-sdk"),
     ("lookup", "cairn-sdk"),
     ("pins", "cairn-tests"),
+    ("go", "cairn-tests"),
     ("api", "cairn-tests"),
     ("events", "cairn-tests"),
     ("fleet", "cairn-tests"),
@@ -85,6 +86,8 @@ fn bench_command(name: &str, package: &str) -> Result<Command, String> {
     bench.args(["bench", "--locked", "-p", package, "--bench", name]);
     if name == "events" {
         bench.env("CAIRN_NATS", tools::nats()?);
+    } else if name == "go" {
+        bench.env("CAIRN_GO", tools::go()?);
     } else if name == "api" {
         bench.env("CAIRN_NGINX", tools::nginx()?).env("CAIRN_WRK", tools::wrk()?);
     }

@@ -7,10 +7,11 @@ use crate::tools::{self, Programs};
 use crate::{kube, managed, script_lints};
 
 /// Programs that are not fetched, each with the Debian package that has it.
-const SYSTEM_PROGRAMS: [(&str, &str); 7] = [
+const SYSTEM_PROGRAMS: [(&str, &str); 8] = [
     ("c++", "g++"),
     ("git", "git"),
     ("gzip", "gzip"),
+    ("make", "make"),
     ("python3", "python3-pip python3-venv"),
     ("script", "bsdutils"),
     ("strip", "binutils"),
@@ -64,6 +65,7 @@ pub(crate) fn fetch(parts: &[Part]) -> Result<Programs, String> {
         programs.extend([
             ("CAIRN_NODE", tools::node()?),
             ("CAIRN_GO", tools::go()?),
+            ("CAIRN_CMAKE", tools::cmake()?),
             ("CAIRN_MCS", mcs),
             ("CAIRN_MONO", mono),
             ("CAIRN_JDK", managed::jdk()?),

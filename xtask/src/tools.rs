@@ -103,6 +103,11 @@ pub(crate) fn python() -> Result<PathBuf, String> {
     pip("python", &["hatchling==1.*", "mypy==2.*", "ruff==0.17.*"])
 }
 
+/// Installs CMake from PyPI, and returns the program.
+pub(crate) fn cmake() -> Result<PathBuf, String> {
+    Ok(pip("cmake", &["cmake==3.31.*"])?.join("cmake/data/bin/cmake"))
+}
+
 /// Installs Zig and cargo-zigbuild from PyPI, to link for other platforms and for an older glibc.
 pub(crate) fn zig() -> Result<PathBuf, String> {
     pip("zig", &["ziglang==0.13.*", "cargo-zigbuild==0.24.*"])

@@ -151,7 +151,7 @@ startupProbe:
   httpGet: {{ toJson (merge (dict "path" (ternary "/readyz" "/livez" $holdsGame)) $probe) }}
   periodSeconds: 1
   timeoutSeconds: 5
-  # An agent reads its event log before it responds, and a sidecar may have to wait for the first release. A
+  # An agent reads its event log before it answers probes, and a sidecar may have to wait for the first release. A
   # restart helps with neither, so the limit is beyond any pod's life.
   failureThreshold: 1000000000
 readinessProbe:

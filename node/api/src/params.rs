@@ -10,6 +10,7 @@ use cairn_bundle::targeting::Query as Target;
 use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{Live, Location, ParamInfo};
 use cairn_sdk::report;
+use cairn_sdk::socket::Assignment;
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
@@ -19,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::etag::{self, Read};
 use crate::served::Scope;
-use crate::targeting::{self, Assignment, Validity};
+use crate::targeting::{self, Validity};
 use crate::{Api, body, wait};
 
 #[derive(Debug, Deserialize)]
@@ -123,7 +124,7 @@ pub async fn list(
         Ok(body::json_text(&List {
             served,
             scope,
-            assignment: Assignment::of(live, target),
+            assignment: Assignment::of(live.served_version(), target),
             params,
         }))
     };
@@ -151,7 +152,7 @@ pub async fn read(
             .hint(suggest::hint(&name, live.param_names())));
         };
         let (served, scope) = (live.served(), Scope::of(target.scope));
-        let (name, assignment) = (info.name.clone(), Assignment::of(live, target));
+        let (name, assignment) = (info.name.clone(), Assignment::of(live.served_version(), target));
         let param = Param::of(info, live, target.player);
         Ok(body::json_text(&ParamResponse { served, scope, assignment, name, param }))
     };

@@ -2,7 +2,10 @@
 //! follow from it; a test compares `openapi.json` with it.
 
 use axum::Router;
+use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, get, on};
 use cairn_bundle::trust::Role;
 use cairn_trust::token::TokenRole;
@@ -181,10 +184,39 @@ impl Method {
     }
 }
 
+/// The routes that use only the live versions, and so are served while the agent reads its event log.
+const EARLY: [&str; 9] = [
+    "/v1/ruleset",
+    "/v1/params",
+    "/v1/tables",
+    "/v1/files",
+    "/v1/evaluate",
+    "/v1/socket",
+    "/v1/roll",
+    "/v1/signals",
+    "/ofrep/",
+];
+
+/// Holds a request until the agent has started. An upgrade of the chart replaces the next pod once the probes answer.
+async fn started(
+    State(api): State<Api>,
+    request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    api.agent.started().await.map_err(Problem::stopped)?;
+    Ok(next.run(request).await)
+}
+
 /// All routes, without authorization: [`crate::server`] adds a guard for each listener.
 pub fn router(api: Api) -> Router {
     let add = |router: Router<Api>, route: &Route| {
-        router.route(route.path, (route.handler)(route.method.filter()))
+        let handler = (route.handler)(route.method.filter());
+        match EARLY.iter().any(|prefix| route.path.starts_with(prefix)) {
+            true => router.route(route.path, handler),
+            false => {
+                router.route(route.path, handler.layer(from_fn_with_state(api.clone(), started)))
+            }
+        }
     };
     let mut routes = ROUTES.iter().fold(Router::new(), add);
     // Added only when needed, because a layer costs every evaluation an allocation.
@@ -200,6 +232,7 @@ pub fn probes(api: Api) -> Router {
         .route("/livez", get(health::live))
         .route("/readyz", get(health::ready_plain))
         .route("/metrics", get(metrics::read))
+        .layer(from_fn_with_state(api.clone(), started))
         .fallback(async || {
             Problem::not_found(
                 "unknown-path",

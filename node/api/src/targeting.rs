@@ -1,6 +1,5 @@
 //! The player and the time of a parameter read, and how long its result holds.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -9,36 +8,9 @@ use cairn_bundle::targeting::Query;
 use cairn_runtime::live::{Live, wall_ms};
 use cairn_sdk::Scope;
 use cairn_types::problem::Problem;
-use serde::Serialize;
 
 /// Sleeping ignores steps of the system clock, so a wait for an instant reads it this often.
 const CLOCK_CHECK_MS: i64 = 1_000;
-
-/// The part of a response that depends on the player and the time, apart from the values.
-#[derive(Debug, Serialize)]
-pub(crate) struct Assignment<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    player: Option<String>,
-    /// The player's arm by experiment. A control arm often has no override, and so no variant.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    arms: BTreeMap<&'a str, &'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_change_ms: Option<i64>,
-}
-
-impl<'a> Assignment<'a> {
-    pub(crate) fn of(live: &'a Live, Query { scope, player, now_ms }: Query<'_>) -> Assignment<'a> {
-        let arms = live.image().targeting().experiments.iter().filter_map(|experiment| {
-            let (arm, _) = experiment.arms.get(usize::from(experiment.arm(player)?))?;
-            Some((experiment.name.as_str(), arm.as_str()))
-        });
-        Assignment {
-            player: (player != 0).then(|| player.to_string()),
-            arms: arms.collect(),
-            next_change_ms: live.image().next_change(scope, now_ms),
-        }
-    }
-}
 
 /// Extends a version's entity tag. Two times with the same next change have the same values.
 pub(crate) fn tag(live: &Live, version_tag: String, query: Query<'_>) -> String {

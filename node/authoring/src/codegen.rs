@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use cairn_cli::output::{self, Format};
-use cairn_ruleset::codegen::{Language, generate, java, schema_hash};
+use cairn_ruleset::codegen::{Binding, Language, generate_with, java_with, schema_hash};
 use cairn_ruleset::contents::Contents;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -57,12 +57,12 @@ enum Lang {
     Java,
 }
 
-fn source(args: &Args, contents: &Contents) -> Result<String, Failure> {
+fn source(args: &Args, contents: &Contents, binding: Binding) -> Result<String, Failure> {
     let language = match args.lang {
         Lang::Java => {
             let file = args.out.as_ref().and_then(|path| path.file_name()?.to_str());
             let class = file.and_then(|file| file.strip_suffix(".java"));
-            return java(contents, args.package.as_deref(), class).map_err(|error| {
+            return java_with(contents, args.package.as_deref(), class, binding).map_err(|error| {
                 Failure::usage(error.to_string()).hint(
                     "use identifiers that are not reserved: --package com.example --out MyGame.java",
                 )
@@ -77,7 +77,7 @@ fn source(args: &Args, contents: &Contents) -> Result<String, Failure> {
         Lang::Csharp => Language::CSharp,
         Lang::Cpp => Language::Cpp,
     };
-    Ok(generate(contents, language))
+    Ok(generate_with(contents, language, binding))
 }
 
 /// Returns whether `found` is what Cairn 0.5 generated for the same declarations as `source`.
@@ -130,7 +130,8 @@ struct Report<'a> {
 /// Exit code 3 for invalid rules or an outdated file, 1 for a write error, 2 for an invalid Java name.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let contents = Version::open(&args.rules)?.contents;
-    let source = source(args, &contents)?;
+    let earlier = || source(args, &contents, Binding::ByPosition);
+    let source = source(args, &contents, Binding::ByName)?;
     let schema = schema_hash(&contents).to_string();
     let mut current = None;
     if let Some(path) = &args.out {
@@ -139,7 +140,9 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             let is_current = std::fs::metadata(path)
                 .is_ok_and(|m| m.len() <= 2 * source.len() as u64)
                 && std::fs::read_to_string(path).is_ok_and(|found| {
-                    found == source || is_equivalent_from_0_5(&found, &source, &schema)
+                    found == source
+                        || earlier().is_ok_and(|earlier| found == earlier)
+                        || is_equivalent_from_0_5(&found, &source, &schema)
                 });
             current = Some(is_current);
         } else {

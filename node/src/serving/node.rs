@@ -77,21 +77,32 @@ pub struct NodeInfo {
 }
 
 impl Node {
-    /// Binds the API, starts the agent and begins serving.
+    /// Binds the API, starts the agent and begins serving. Games are served while the agent reads its event log.
     pub async fn start(config: AgentConfig, api: ApiConfig) -> Result<Node, NodeError> {
-        // Bind first, so that a bad address fails before anything is written.
-        let bound = Listeners::bind(api).await?;
-        let agent = match agent::start(AgentConfig { api: Some(bound.addr()), ..config }).await {
-            Ok(agent) => agent,
-            Err(error) => {
-                bound.discard();
-                return Err(error.into());
+        loop {
+            // Bind first, so that a bad address fails before anything is written.
+            let bound = Listeners::bind(api.clone()).await?;
+            let config = AgentConfig { api: Some(bound.addr()), ..config.clone() };
+            let starting = match agent::open(config).await {
+                Ok(starting) => starting,
+                Err(error) => {
+                    bound.discard();
+                    return Err(error.into());
+                }
+            };
+            let api = ApiServer::start(starting.handle().clone(), bound, agent_page::routes);
+            starting.handle().announce_api(api.url(), api.socket());
+            match starting.finish().await {
+                Ok(Some(agent)) => {
+                    let controller = Some(controller::spawn(agent.clone()));
+                    return Ok(Node { agent, api, controller });
+                }
+                failed => {
+                    api.stop().await;
+                    failed?;
+                }
             }
-        };
-        let api = ApiServer::start(agent.clone(), bound, agent_page::routes);
-        agent.announce_api(api.url(), api.socket());
-        let controller = controller::spawn(agent.clone());
-        Ok(Node { agent, api, controller: Some(controller) })
+        }
     }
 
     pub fn agent(&self) -> &AgentHandle {

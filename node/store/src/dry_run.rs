@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use cairn_gossip::{NodeId, Paging};
+use cairn_gossip::NodeId;
 use rustix::fs::Access;
 
 use crate::dir::{self, DIRS};
@@ -40,7 +40,7 @@ pub fn dry_run(root: &Path) -> Result<(), StoreError> {
         if is_key_damaged {
             journal.commit(|tx| tx.retire_node(None))?;
         }
-        journal.recover(root, node, Paging::default()).map(drop)
+        journal.recover(root, node).map(drop)
     };
     // redb panics on some corruption.
     match catch_unwind(AssertUnwindSafe(recover)).unwrap_or(Ok(())) {

@@ -44,7 +44,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use cairn_core::Recovered;
-use cairn_gossip::{BundleHead, NodeId, Paging, SignedBatch, SignedDirective};
+use cairn_gossip::{BundleHead, NodeId, Paged, Paging, SignedBatch, SignedDirective};
 use cairn_merkle::Digest;
 
 use content::remove_if_exists;
@@ -73,6 +73,14 @@ fn quarantine_key(dir: &StateDir, name: &str) -> Result<(), StoreError> {
     sync_dir(dir.root())
 }
 
+/// redb detects only some corruption, and panics on the rest.
+fn catch_corruption<T>(read: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| {
+        let reason = "the database cannot be opened".to_owned();
+        Err(StoreError::Damaged { table: "all", key: String::new(), reason })
+    })
+}
+
 /// The state of one agent on disk. Cheap to clone; all clones read, one [`Writer`] writes.
 #[derive(Clone)]
 pub struct Store {
@@ -81,7 +89,7 @@ pub struct Store {
 
 struct Inner {
     dir: Arc<StateDir>,
-    journal: Journal,
+    journal: Arc<Journal>,
     swap: Arc<SwapFile>,
     /// See [`Store::pin`].
     pinned: Mutex<BTreeSet<Digest>>,
@@ -90,7 +98,7 @@ struct Inner {
 }
 
 impl Store {
-    /// Durably increments the start count, then recovers the stored state. `node` is the id of the node key.
+    /// Durably increments the start count, then recovers the stored state, apart from the events. `node` is the id of the node key.
     ///
     /// Envelopes are verified again with `open`, and fragments are rehashed. Invalid files and corrupt
     /// records are removed, and fetched again from peers. Worse database corruption is an error: see
@@ -102,14 +110,7 @@ impl Store {
     ) -> Result<(Store, Recovered), StoreError> {
         release_reserve(dir.root());
         let swap = SwapFile::new(&dir.path("tmp"));
-        let paging = Paging { swap: Some(swap.clone()), ..Paging::default() };
-        // redb detects only some corruption, and panics on the rest.
-        let opened = catch_unwind(AssertUnwindSafe(|| Journal::open(dir.root(), node, paging)));
-        let (journal, recorded) = opened.unwrap_or_else(|_| {
-            let (table, key, reason) =
-                ("all", String::new(), "the database cannot be opened".to_owned());
-            Err(StoreError::Damaged { table, key, reason })
-        })?;
+        let (journal, recorded) = catch_corruption(|| Journal::open(dir.root(), node))?;
         // The database may be new, and its directory entry must be as durable as its content.
         sync_dir(dir.root())?;
         dir.ensure_reserve()?;
@@ -122,11 +123,11 @@ impl Store {
             had_peers: false,
             epoch_age: recorded.meta.epoch_age,
             log_first: recorded.meta.log_first,
-            log: recorded.log,
-            dropped: recorded.evicted_prefixes,
-            dropped_keys: recorded.evicted_keys,
-            evicted: journal.evicted()?,
-            fetched_keys: journal.fetched_keys()?,
+            log: Paged::new(Paging::default()),
+            dropped: Vec::new(),
+            dropped_keys: Paged::new(Paging::default()),
+            evicted: Default::default(),
+            fetched_keys: Default::default(),
             forwarded: recorded.meta.forwarded,
             lamport: recorded.meta.lamport,
             log_ages: recorded.meta.log_ages,
@@ -144,11 +145,28 @@ impl Store {
             owners: recorded.owners,
             activations: recorded.activations,
         };
+        let journal = Arc::new(journal);
         let inner = Inner { dir, journal, swap, pinned: Mutex::default(), is_hung: false.into() };
         Ok((Store { inner: Arc::new(inner) }, recovery))
     }
 
-    /// Recovers from an error of [`Store::open`]. A corrupt database is quarantined and replaced, and the
+    /// Adds the events to what [`Store::open`] has recovered. That can take many seconds. Call it before
+    /// [`Store::writer`].
+    ///
+    /// # Errors
+    /// As [`Store::open`].
+    pub fn read_events(&self, recovered: &mut Recovered) -> Result<(), StoreError> {
+        let Inner { journal, swap, .. } = &*self.inner;
+        let paging = Paging { swap: Some(swap.clone()), ..Paging::default() };
+        let read = catch_corruption(|| journal.read_events(&mut recovered.replica, paging));
+        if read.as_ref().is_err_and(StoreError::is_corruption) {
+            // Closing a database writes to it, and would panic again.
+            std::mem::forget(Arc::clone(journal));
+        }
+        read
+    }
+
+    /// Recovers from an error of [`Store::open`] or [`Store::read_events`]. A corrupt database is quarantined and replaced, and the
     /// node key is retired, because its start counter is lost. Also completes an interrupted key retirement.
     ///
     /// # Errors
@@ -298,7 +316,7 @@ impl Store {
     /// Returns the journal for a write that bypasses the [`Writer`]. After a commit that runs out of space the
     /// database refuses all others, which would stop the agent.
     fn journal_with_space(&self) -> Result<&Journal, StoreError> {
-        self.check_record_space().map(|()| &self.inner.journal)
+        self.check_record_space().map(|()| &*self.inner.journal)
     }
 
     /// Reads an envelope; `None` if it is not stored.

@@ -36,7 +36,8 @@ struct Fixture {
 fn open(state: &Path) -> Result<Fixture, StoreError> {
     let dir = Arc::new(StateDir::open(state)?);
     let identity = node_key::load_or_create(&dir).unwrap();
-    let (store, recovered) = Store::open(dir, identity.node(), &decode_envelope)?;
+    let (store, mut recovered) = Store::open(dir, identity.node(), &decode_envelope)?;
+    store.read_events(&mut recovered)?;
     let (tx, done) = mpsc::channel();
     // A slow machine must not deactivate the write-ahead log.
     let idle_after = std::time::Duration::from_secs(3_600);
@@ -277,7 +278,8 @@ fn store_opens_after_corruption_of_any_page() {
             fs::write(&key, &intact[1]).unwrap();
             let state_dir = Arc::new(StateDir::open(&state).unwrap());
             let node = node_key::load_or_create(&state_dir).unwrap().node();
-            let store = Store::open(state_dir.clone(), node, &decode_envelope).map(drop);
+            let store = Store::open(state_dir.clone(), node, &decode_envelope)
+                .and_then(|(store, mut recovered)| store.read_events(&mut recovered));
             if let Err(error) = store {
                 let reset = Store::reinitialize(error, &state_dir, node);
                 reset.unwrap_or_else(|error| panic!("page {page} from {from}: {error:?}"));

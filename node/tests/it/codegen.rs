@@ -85,3 +85,14 @@ fn the_output_of_0_5_is_current_while_it_matches_the_rules() {
         }
     }
 }
+
+#[test]
+fn the_output_of_0_8_is_current_until_its_timers_move() {
+    let home = tempfile::tempdir().unwrap();
+    copy(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/codegen-0.8.0"), home.path().join("raid"));
+    let cli = cairn().dir(home.path().join("raid"));
+    cli.ok("codegen . --lang go --out go.txt --check");
+    let earlier = "timer \"jackpot\" { every = \"1d\" }\n";
+    std::fs::write(home.path().join("raid/a.rules.hcl"), earlier).unwrap();
+    cli.run("codegen . --lang go --out go.txt --check").exits(3);
+}

@@ -47,6 +47,11 @@ impl<'a> Guard<'a> {
         Some(Guard { claims, id: u64::from_le_bytes(*last) })
     }
 
+    #[inline]
+    pub(crate) fn bytes_count(self) -> usize {
+        (self.claims.len() + 1) * 8
+    }
+
     /// A hash of the claims, so that a reader checks them only once. Never 0.
     #[must_use]
     #[inline]

@@ -40,6 +40,7 @@ pub mod rng;
 pub mod schedule;
 pub mod schema_hash;
 pub mod scope;
+pub mod slot_names;
 pub mod trust;
 pub mod typed_name;
 pub mod upload;

@@ -77,7 +77,7 @@ pub(super) struct Context {
     pub(super) bytes: usize,
     /// Identifies the layout that the code was generated for. Stored at [`crate::layout::MADE_FOR_AT`].
     pub(super) layout_id: u64,
-    /// The offset and value of each word of the layout guard.
+    /// The offset and value of each word of the slot names and the layout guard.
     pub(super) guard: Vec<(usize, u64)>,
     /// One bit per field.
     pub(super) fields_mask: u64,

@@ -61,6 +61,17 @@ pub fn java(
     package: Option<&str>,
     class: Option<&str>,
 ) -> Result<String, JavaNameError> {
+    java_with(contents, package, class, walk::Binding::ByName)
+}
+
+/// Like [`java()`]; see [`super::generate_with`].
+#[doc(hidden)]
+pub fn java_with(
+    contents: &Contents,
+    package: Option<&str>,
+    class: Option<&str>,
+    binding: walk::Binding,
+) -> Result<String, JavaNameError> {
     let package = package.unwrap_or("cairn.generated");
     if !package.split('.').all(|part| is_identifier(part, &[KEYWORDS])) {
         return Err(JavaNameError { kind: "package", name: package.to_owned() });
@@ -70,7 +81,7 @@ pub fn java(
     if !is_identifier(&class, &[KEYWORDS, TYPES]) {
         return Err(JavaNameError { kind: "class", name: class });
     }
-    Ok(walk::file_in(contents, &BACKEND, package, &class))
+    Ok(walk::file(contents, &BACKEND, (package, &class), binding))
 }
 
 fn is_identifier(name: &str, reserved: &[&str]) -> bool {

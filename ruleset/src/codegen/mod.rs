@@ -26,8 +26,8 @@ mod text;
 mod ts;
 mod walk;
 
-pub use java::{JavaNameError, java};
-pub use walk::schema_hash;
+pub use java::{JavaNameError, java, java_with};
+pub use walk::{Binding, schema_hash};
 
 use crate::contents::Contents;
 
@@ -49,6 +49,13 @@ pub enum Language {
 /// Generates one source file in `language`.
 #[must_use]
 pub fn generate(contents: &Contents, language: Language) -> String {
+    generate_with(contents, language, Binding::ByName)
+}
+
+/// Like [`generate`]. `cairn codegen --check` needs it to recognize an earlier release's code.
+#[doc(hidden)]
+#[must_use]
+pub fn generate_with(contents: &Contents, language: Language, binding: Binding) -> String {
     let backend = match language {
         Language::Rust => &rust::BACKEND,
         Language::TypeScript => &ts::BACKEND,
@@ -56,7 +63,7 @@ pub fn generate(contents: &Contents, language: Language) -> String {
         Language::CSharp => &csharp::BACKEND,
         Language::Cpp => &cpp::BACKEND,
     };
-    walk::file(contents, backend)
+    walk::file(contents, backend, ("", ""), binding)
 }
 
 /// A Rust module `data` for `include!`, with the enums, the row types, and the text and list parameters. It

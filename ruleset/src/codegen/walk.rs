@@ -1,7 +1,7 @@
 //! Language-independent traversal of a rule set, which orders and names the generated items.
 
-use cairn_bundle::guard;
 use cairn_bundle::typed_name::TypedName;
+use cairn_bundle::{guard, slot_names};
 use cairn_merkle::Digest;
 
 use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
@@ -17,16 +17,21 @@ use crate::meta::{ParamMeta, Schema};
 use crate::schema_hash::{Label, labels, shape};
 use crate::targeting::is_synthetic;
 
-pub(super) fn file(contents: &Contents, backend: &Backend) -> String {
-    file_in(contents, backend, "", "")
+/// How a generated context identifies its counters and timers.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Binding {
+    ByName,
+    /// As before release 0.9.
+    ByPosition,
 }
 
-/// Generates a source file whose types are nested in `class`, and avoid its name.
-pub(super) fn file_in(
+/// Generates a source file whose types are nested in `class`, if that is not empty, and avoid its name.
+pub(super) fn file(
     contents: &Contents,
     backend: &Backend,
-    package: &str,
-    class: &str,
+    (package, class): (&str, &str),
+    binding: Binding,
 ) -> String {
     let schema = &contents.schema;
     let image = image(contents);
@@ -37,10 +42,12 @@ pub(super) fn file_in(
     let enums = enums(schema, backend, &mut types, &mut parts);
     let generator = Generator { contents, backend, enums };
     let fragments: Vec<_> = contents.fragments.iter().map(|code| &code.meta).collect();
+    let names = image.as_ref().filter(|_| binding == Binding::ByName).map(slot_names::words);
     for (index, trigger) in schema.triggers.iter().enumerate() {
         let ident = types.allocate(format!("{}Context", pascal(&trigger.name)));
         let guard = image.as_ref().map(|image| guard::words(image, &fragments, index as u16));
-        let context = generator.context(index, trigger, ident, &guard.unwrap_or_default());
+        let words = Vec::from_iter(names.iter().chain(&guard).flatten().copied());
+        let context = generator.context(index, trigger, ident, &words);
         parts.push((backend.context)(&context, &mut types));
     }
     // Strict compilers reject an empty `Params`, and rule sets with content often have no other parameters.

@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use cairn_bundle::guard;
+use cairn_bundle::{guard, slot_names};
 use cairn_ruleset::codegen::{Language, generate, java, schema_hash};
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::context::MadeFor;
@@ -89,7 +89,8 @@ fn exchanges(contents: &Contents) -> Vec<Exchange> {
         let max = u64::try_from(schema.counters[0].max).unwrap();
         slots.push(i64::try_from(rate.min(max)).unwrap());
         slots.push(active as i64);
-        let guard = guard::words(&image, &fragments, trigger as u16);
+        let guard =
+            [slot_names::words(&image), guard::words(&image, &fragments, trigger as u16)].concat();
         slots.extend(guard.iter().map(|word| *word as i64));
         let mut bytes = Vec::new();
         cairn_ruleset::context::write(&mut bytes, trigger as u32, now, seed, player, &slots);

@@ -227,6 +227,12 @@ typedef struct cairn_publisher cairn_publisher;
 typedef struct cairn_rules cairn_rules;
 
 /**
+ * Answers the frames of docs/socket.md on one version, for the Go package. Any thread may use it, but
+ * only one at a time, which is not checked. It may outlive its handle.
+ */
+typedef struct cairn_session cairn_session;
+
+/**
  * A UTF-8 string that is not NUL-terminated: print it with `%.*s`.
  */
 typedef struct cairn_text {
@@ -963,6 +969,37 @@ enum cairn_status cairn_content_param_for(const struct cairn_content *content,
                                           int64_t now_ms,
                                           struct cairn_cell *cell,
                                           struct cairn_text *variant);
+
+/**
+ * Like `cairn_update`, but does not count as the game's progress.
+ */
+enum cairn_status cairn_poll(struct cairn_rules *rules, bool *changed);
+
+/**
+ * Opens a session of the handle's current version and kill switches. On failure, `session` is set to null.
+ */
+enum cairn_status cairn_session_open(struct cairn_rules *rules,
+                                     struct cairn_session **session);
+
+/**
+ * Opens another session of the same version. On failure, `clone` is set to null.
+ */
+enum cairn_status cairn_session_clone(const struct cairn_session *session,
+                                      struct cairn_session **clone);
+
+/**
+ * Returns the frames that answer a request, which are binary and valid until the session's next call. They
+ * are empty if the request has no response, or after an internal error.
+ */
+struct cairn_text cairn_session_request(struct cairn_session *session,
+                                        uint32_t kind,
+                                        const uint8_t *body,
+                                        size_t length);
+
+/**
+ * Frees a session. Accepts null.
+ */
+void cairn_session_close(struct cairn_session *session);
 
 /**
  * Opens a publisher; the agent may start later. `agent` is the directory of `cairn_open`, `unix:PATH`

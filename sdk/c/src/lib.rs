@@ -20,6 +20,7 @@ mod failure;
 #[cfg(windows)]
 mod resident;
 mod rules;
+mod session;
 mod targeting;
 
 pub use calls::*;
@@ -29,4 +30,5 @@ pub use events::abi::*;
 pub use events::consumer::*;
 pub use events::publisher::*;
 pub use rules::cairn_rules;
+pub use session::*;
 pub use targeting::*;

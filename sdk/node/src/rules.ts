@@ -343,6 +343,10 @@ export class Rules {
         if (!this.#closed) {
           failed(error);
         }
+        // Evaluations wait for an agent that restarts, and a refused connection costs it nothing.
+        if (error instanceof Error && "code" in error && ["ECONNREFUSED", "ENOENT"].includes(String(error.code))) {
+          retries = 0;
+        }
       }
       await this.#awaitLink(backoffMs(retries));
     }

@@ -129,10 +129,14 @@ impl Meter {
     /// Counts an error. It never waits, and formats at most one message between two collections.
     #[cold]
     pub fn failed(&self, on: Option<On>, error: &dyn std::fmt::Display) {
+        self.add_errors(on, 1, error);
+    }
+
+    pub(crate) fn add_errors(&self, on: Option<On>, count: u32, error: &dyn std::fmt::Display) {
         let is_known = |on: &On| self.on(self.layout.slot(*on)) == Some(*on);
         let slot = on.filter(is_known).map_or(self.first_rule, |on| self.layout.slot(on));
         self.keep_message(error);
-        self.errors[slot].fetch_add(1, Relaxed);
+        self.errors[slot].fetch_add(count.into(), Relaxed);
     }
 
     /// Counts a successful read.
@@ -146,6 +150,15 @@ impl Meter {
     pub fn read_failed(&self, kind: Read, error: &dyn std::fmt::Display) {
         self.keep_message(error);
         self.read_errors[kind as usize].fetch_add(1, Relaxed);
+    }
+
+    /// Adds the reads that a client has counted itself.
+    pub(crate) fn add_reads(&self, kind: Read, [succeeded, failed]: [u32; 2], message: &str) {
+        if failed > 0 {
+            self.keep_message(&message);
+        }
+        self.reads[kind as usize].fetch_add(succeeded.into(), Relaxed);
+        self.read_errors[kind as usize].fetch_add(failed.into(), Relaxed);
     }
 
     fn keep_message(&self, error: &dyn std::fmt::Display) {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use cairn_bundle::context::{self, MadeFor};
-use cairn_bundle::guard;
-use cairn_bundle::layout::MADE_FOR_AT;
+use cairn_bundle::layout::{MADE_FOR_AT, SET_AT};
 use cairn_bundle::schema_hash::shape;
+use cairn_bundle::{guard, slot_names};
 use cairn_ruleset::lang::{self, Source};
 use cairn_sdk::{Context, Error, Type, Version};
 
@@ -100,4 +100,50 @@ fn a_parameter_is_read_only_with_its_generated_type() {
     let read = |text: &str| [0, 1, 2, 3].map(version(text).param_reader(&names));
     assert_eq!(read(RULES), [Some(1), None, None, None]);
     assert_eq!(read(&RULES.replace(r#""common", "#, r#""common", "uncommon", "#)), [None; 4]);
+}
+
+#[test]
+fn counters_and_timers_are_bound_by_name() {
+    let with = |names: &str| {
+        let declare = |name: char| match name.is_uppercase() {
+            true => format!("timer \"t_{}\" {{ every = \"1d\" }}\n", name.to_lowercase()),
+            false => {
+                format!("counter \"c_{name}\" {{\non = kill\nper = player\nwindow = \"1m\"\n}}\n")
+            }
+        };
+        version(&format!("{RULES}{}", String::from_iter(names.chars().map(declare))))
+    };
+    // Code for `bcQR` sets the counters to 1 and 0, and only the timer `R`.
+    let built_for = with("bcQR");
+    let fragments: Vec<_> = built_for.fragments().iter().collect();
+    let names = slot_names::words(built_for.image());
+    let stored =
+        [14_209_908_262_325_068_394, 15_290_833_185_299_578_934, 12_897_344_554_285_551_187];
+    assert_eq!(names, stored);
+    let words = [names, guard::words(built_for.image(), &fragments, 0)].concat();
+    let slots = Vec::from_iter(
+        [10, 0, 1, 0, 0, 1].into_iter().chain(words.iter().map(|word| *word as i64)),
+    );
+    let mut bytes = Vec::new();
+    context::write(&mut bytes, 0, 5_000, 0, 0, &slots);
+    let shape = shape("kill", [("level", Type::Int, ""), ("zone", Type::Enum(0), "zone")]);
+    let made_for = MadeFor { counters: 2, timers: 2 + words.len() as u16, shape };
+    bytes[MADE_FOR_AT as usize..][..8].copy_from_slice(&made_for.word().to_le_bytes());
+    bytes[SET_AT as usize] = 0b10;
+
+    for names in ["bcQR", "bcdQRS", "bQ", "abcPQR", "cbRQ", "cR", "aP", ""] {
+        let live = with(names);
+        let mut expected = Context::for_trigger(&live, "kill").unwrap();
+        expected.set(0, 10).unwrap().set(1, 0).unwrap().now_ms(5_000).unwrap();
+        assert_eq!(expected.rate_named("c_b", 1).is_ok(), names.contains('b'));
+        assert_eq!(expected.active_named("t_r", true).is_ok(), names.contains('R'));
+        let mut context = Context::for_trigger(&live, "kill").unwrap();
+        for _ in 0..2 {
+            assert_eq!(
+                context.load(&bytes).unwrap().bytes().unwrap(),
+                expected.bytes().unwrap(),
+                "{names}"
+            );
+        }
+    }
 }

@@ -529,3 +529,39 @@ fn pin_keeps_its_version_and_obeys_kill_switches_without_its_parent() {
     assert!(!copy.tick().unwrap() && copy.pin().kills().contains(rule));
     assert_eq!(copy.pin().digest, first.digest);
 }
+
+#[test]
+fn a_kill_reaches_evaluators_that_are_never_ticked_and_leaves_the_change_to_the_next_tick() {
+    let state = private_dir();
+    let first = activate(state.path(), 1, &program(1));
+    let mut reader = Reader::open(state.path(), CHANNEL).unwrap();
+    let (mut pin, version) = (reader.pinned().unwrap(), reader.pin());
+    let mut own = Evaluator::interpreted(&version).unwrap();
+    let on = version.timer("night").unwrap();
+    let fragment = version.fragments().iter().find(|fragment| fragment.on == on).unwrap();
+    let context = Context::new(&version, on).unwrap();
+    let is_off = |evaluator: &mut Evaluator| {
+        let mut outcome = Outcome::new();
+        evaluator.eval(&context, &mut outcome).unwrap();
+        outcome.off(&version).next().is_some()
+    };
+    let mut await_all = |expected: bool| {
+        let mut polls = std::iter::repeat_with(|| {
+            std::thread::park_timeout(Duration::from_millis(10));
+            [reader.evaluator().unwrap(), pin.evaluator().unwrap(), &mut own].map(is_off)
+        });
+        assert!(polls.by_ref().take(6_000).any(|all| all == [expected; 3]), "{expected}");
+    };
+    await_all(false);
+    // The live version has the rule in a fragment with another name.
+    let mut renamed = program(1);
+    renamed.fragments.iter_mut().for_each(|fragment| fragment.name.insert(0, 'x'));
+    let second = activate(state.path(), 2, &renamed);
+    set_kills(state.path(), &[&format!("x{}", fragment.name)], 2, 1);
+    await_all(true);
+    set_kills(state.path(), &[], 2, 2);
+    await_all(false);
+    assert_eq!(reader.pin().digest, first.digest);
+    assert!(reader.tick().unwrap());
+    assert_eq!(reader.pin().digest, second.digest);
+}

@@ -1,5 +1,8 @@
 //! How many monsters come with the next wave?
 
+use std::hash::{BuildHasher, RandomState};
+use std::time::UNIX_EPOCH;
+
 use cairn_sdk::{Context, Outcome, Reader, host_scope};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -13,7 +16,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     // When a wave starts:
     let mut wave = Context::for_trigger(&version, "wave_start")?;
-    wave.set_named("players", 4)?.seed(7).player(1).now_ms(1_800_000_000_000)?;
+    let now_ms = UNIX_EPOCH.elapsed()?.as_millis().try_into()?;
+    // Any random number will do.
+    let seed = RandomState::new().hash_one(now_ms);
+    wave.set_named("players", 4)?.seed(seed).player(1).now_ms(now_ms)?;
     rules.evaluator()?.eval(&wave, &mut outcome)?;
     for answer in outcome.emitted(&version) {
         for (name, value) in answer.payload() {

@@ -8,6 +8,7 @@ mod dialogue;
 mod dotnet;
 mod events;
 mod exits;
+mod go;
 mod java;
 mod pins;
 mod project;
@@ -104,6 +105,12 @@ fn program(variable: &str, name: &str, package: &str) -> Result<PathBuf> {
 /// Creates the starter rule set that the manual uses.
 fn starter_rules(folder: &Path) -> Result<PathBuf> {
     Cli::new(BINARY).dir(folder).ok("init my-game");
+    // The manual's programs use the clock, and print other numbers during the rush hour.
+    let hour = (std::time::UNIX_EPOCH.elapsed()?.as_secs() / 3_600 + 12) % 24;
+    let spawns = folder.join("my-game/spawns.rules.hcl");
+    let text = std::fs::read_to_string(&spawns)?;
+    std::fs::write(spawns, text.replace("\"0 20 * * *\"", &format!("\"0 {hour} * * *\"")))?;
+    std::fs::remove_file(folder.join("my-game/game.test.hcl"))?;
     Ok(folder.join("my-game"))
 }
 
@@ -243,61 +250,6 @@ fn python_passes_shared_cases() -> Result<()> {
     pins::check(&project, driver()?)
 }
 
-/// Runs `go` offline in the project.
-fn go(project: &Project, arguments: &[&str]) -> Result<()> {
-    let mut command = project.command(program("CAIRN_GO", "go", "golang")?)?;
-    command.envs(GO_ENV.iter().copied()).args(arguments);
-    run(&mut command).map(drop)
-}
-
-const GO_ENV: [(&str, &str); 4] = [
-    ("GOCACHE", concat!(env!("CARGO_TARGET_TMPDIR"), "/go-cache")),
-    ("GOPROXY", "off"),
-    ("GOTOOLCHAIN", "local"),
-    ("GOFLAGS", ""),
-];
-
-#[test]
-#[ignore = "needs go and tar"]
-fn go_passes_shared_cases() -> Result<()> {
-    let project = Project::start(shared_rules)?;
-    project.package("go")?;
-    let module = project.unpack("cairn-go-")?;
-    let replaced = format!("cairn.example/cairn={}", module.display());
-    std::fs::create_dir(project.path().join("cases"))?;
-    std::fs::create_dir(project.path().join("earlier"))?;
-    project.generate("go", ["cases/cases.go", "earlier/earlier.go"])?;
-    project.write("content.go", include_str!("languages/content.go"))?;
-    project.write("main.go", include_str!("languages/driver.go"))?;
-    go(&project, &["mod", "init", "cairn.test/driver"])?;
-    go(
-        &project,
-        &[
-            "mod",
-            "edit",
-            "-require",
-            concat!("cairn.example/cairn@v", env!("CARGO_PKG_VERSION")),
-            "-replace",
-            &replaced,
-        ],
-    )?;
-    go(&project, &["vet", ".", "./cases", "./earlier", "cairn.example/cairn"])?;
-    go(&project, &["build", "-o", "driver", "."])?;
-    let driver = || project.command(project.path().join("driver"));
-    project.run_cases(&driver)?;
-    exits::check_cases(&project, &driver, &[("fail returning", false), ("outlive rules", true)])?;
-
-    std::fs::create_dir(project.path().join("events"))?;
-    project.write("events/main.go", include_str!("languages/events.go"))?;
-    project.write("events/main_test.go", include_str!("languages/events_test.go"))?;
-    project.write("events/rules_test.go", include_str!("languages/rules_test.go"))?;
-    go(&project, &["test", "-vet=all", "-count=1", "-timeout=2m", "./events"])?;
-    go(&project, &["build", "-o", "events/driver", "./events"])?;
-    let driver = || project.command(project.path().join("events/driver"));
-    events::check(&driver)?;
-    events::check_discovery(&driver)
-}
-
 #[test]
 #[ignore = "needs node and npm"]
 fn typescript_passes_shared_cases() -> Result<()> {
@@ -343,18 +295,6 @@ fn typescript_passes_shared_cases() -> Result<()> {
 
 fn node() -> OsString {
     std::env::var_os("CAIRN_NODE").unwrap_or_else(|| "node".into())
-}
-
-#[test]
-#[ignore = "needs go and tar"]
-fn go_doc_examples_work() -> Result<()> {
-    let project = Project::start(starter_rules)?;
-    project.package("go")?;
-    let go = program("CAIRN_GO", "go", "golang")?;
-    let environment = GO_ENV.map(|(name, value)| (name, value.into()));
-    let folders = [go.parent().context("a folder")?];
-    project.run_docs("Go", &environment, &folders)?;
-    project.run_docs_in(events::MANUAL, "Go", &environment, &folders)
 }
 
 #[test]
@@ -415,7 +355,8 @@ fn c_and_cpp_doc_examples_work() -> Result<()> {
     let project = Project::start(starter_rules)?;
     project.package("c")?;
     project.run_docs("C", &[], &[])?;
-    project.run_docs("C++", &[], &[])?;
+    let cmake = program("CAIRN_CMAKE", "cmake", "cmake")?;
+    project.run_docs("C++", &[], &[cmake.parent().context("a folder")?])?;
     project.run_docs_in(events::MANUAL, "C", &[], &[])?;
     project.run_docs_in(events::MANUAL, "C++", &[], &[])
 }

@@ -18,7 +18,7 @@ use crate::{toolchain, tools};
 pub(super) const USAGE: &str = "\
 Usage: cargo xtask package games [c|csharp|nuget|java|wheel|go|npm]... [--library FILE] [--into DIR]
 
-  c               cairn-c-VERSION-OS-ARCH.tar.gz: headers for C and C++, libraries, pkg-config
+  c               cairn-c-VERSION-OS-ARCH.tar.gz: headers for C and C++, libraries, CMake, pkg-config
   csharp          cairn-csharp-VERSION-OS-ARCH.tar.gz: Cairn.cs and the shared library
   nuget           Cairn.Game.VERSION.nupkg: the same for .NET, compiled
   java            cairn-game-VERSION.jar with the shared library inside, its sources and its POM
@@ -170,6 +170,15 @@ fn c(library: &Library, into: &Path) -> Result<(), String> {
         pkg_config += "Libs.private: -lgcc_s -lpthread -lm -ldl -lc\n";
     }
     write_file(&tree.join("lib/pkgconfig/cairn.pc"), pkg_config.as_bytes(), 0o644)?;
+    let cmake = [
+        ("cairnConfig.cmake", include_str!("../../../sdk/c/cmake/cairnConfig.cmake")),
+        ("cairnConfigVersion.cmake", include_str!("../../../sdk/c/cmake/cairnConfigVersion.cmake")),
+    ];
+    for (file, text) in cmake {
+        let text = text.replace("@VERSION@", VERSION);
+        let text = text.replace("@LIBRARY@", &library.target.library("cairn"));
+        write_file(&tree.join("lib/cmake/cairn").join(file), text.as_bytes(), 0o644)?;
+    }
     archive_for(library.target, into, &name)
 }
 

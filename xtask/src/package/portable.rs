@@ -26,7 +26,9 @@ pub(super) fn copy_files(from: &str, into: &Path) -> Result<(), String> {
 pub(super) fn go(into: &Path) -> Result<(), String> {
     let name = format!("cairn-go-{VERSION}");
     recreate_dir(&into.join(&name))?;
-    copy_files("sdk/go", &into.join(&name))?;
+    for package in ["", "native", "internal/library"] {
+        copy_files(&format!("sdk/go/{package}"), &into.join(&name).join(package))?;
+    }
     archive(into, &name)
 }
 

@@ -45,6 +45,7 @@ pub use config::{AgentConfig, Limits};
 use distribution::advertised::advertised;
 pub use distribution::host_address::host_address;
 pub use distribution::incoming_bundle::Intake;
+pub use event_loop::Starting;
 pub use handle::AgentHandle;
 pub use handle::dead_letters::DeadLetterError;
 pub use handle::survey::SurveyError;
@@ -66,6 +67,15 @@ const CHANNELS_MAX: usize = 64;
 /// Starts an agent. On return, it is listening and serves the last live versions, even if no peer or
 /// coordinator is reachable. On error, no task is running and no port stays bound.
 pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
+    loop {
+        if let Some(agent) = open(config.clone()).await?.finish().await? {
+            return Ok(agent);
+        }
+    }
+}
+
+/// Does the quick part of [`start`], after which games can evaluate.
+pub async fn open(config: AgentConfig) -> Result<Starting, StartError> {
     let credentials = check(&config)?;
     let bind = |source| StartError::Bind { addr: config.gossip_listen, source };
     let listener = TcpListener::bind(config.gossip_listen).await.map_err(bind)?;

@@ -10,10 +10,8 @@ use axum::http::HeaderMap;
 use bytes::Bytes;
 use cairn_merkle::Digest;
 use cairn_runtime::live::{Live, Part};
+use cairn_sdk::socket::{Listing, frame};
 use tokio::task::{JoinError, JoinHandle};
-
-use super::catalog::Listing;
-use super::frame::{PIECE, Writer};
 
 /// The request header that selects content: `*`, or names of tables and `files` blocks.
 const HEADER: &str = "cairn-content";
@@ -66,13 +64,7 @@ impl Feed {
         {
             if !self.sent.contains(digest) {
                 let end = bytes.len().min(self.offset + PIECE_BYTES);
-                let mut writer = Writer::new(outbox, PIECE);
-                writer.bytes(digest.as_bytes());
-                // A version has at most 64 MiB.
-                writer.bytes(&(bytes.len() as u32).to_le_bytes());
-                writer.bytes(&(self.offset as u32).to_le_bytes());
-                writer.bytes(&bytes[self.offset..end]);
-                writer.finish();
+                frame::write_piece(outbox, *digest, bytes, self.offset..end);
                 self.offset = end;
                 if end < bytes.len() {
                     continue;
@@ -92,10 +84,7 @@ impl Feed {
     }
 
     fn start(&mut self, live: &Arc<Live>) {
-        let is_selected = |path: &str| {
-            let name = path.split_once('/').map_or(path, |(name, _)| name);
-            self.selected.contains("*") || self.selected.contains(name)
-        };
+        let is_selected = |path: &str| Listing::selects(&self.selected, path);
         let tables = live.content().tables().filter(|table| is_selected(&table.def().name));
         let tables = tables.map(|table| (table.def().name.clone(), live.table_part(table)));
         let files = live.content().files().filter(|file| is_selected(file.path));

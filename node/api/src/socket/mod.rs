@@ -1,14 +1,11 @@
 //! `GET /v1/socket`: binary evaluations on a persistent connection, for games that cannot load native code.
 //!
 //! The connection starts as an ordinary HTTP request, so any client with read access can open one, and is
-//! then upgraded to frames; see [`frame`]. The agent describes the live version first, and again before the
+//! then upgraded to frames; see [`cairn_sdk::socket`]. The agent describes the live version first, and again before the
 //! first response from a different version.
 
-mod catalog;
 mod feed;
-pub mod frame;
-mod values;
-pub mod version;
+mod inbox;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -24,6 +21,8 @@ use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{
     ChannelUsage, EvalError, EvalSession, Game, Live, Location, Presence, wall_ms,
 };
+use cairn_sdk::socket::frame::{self, ClientFrame, Writer};
+use cairn_sdk::socket::{Listing, Values, VersionInfo};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use futures::future::OptionFuture;
@@ -35,11 +34,7 @@ use tokio::time::timeout;
 use crate::Api;
 use crate::idle::{CONNECTION_STATE, ConnectionState};
 use crate::targeting::{self, Validity};
-use catalog::Listing;
 use feed::Feed;
-use frame::{ClientFrame, Writer};
-use values::Values;
-use version::VersionInfo;
 
 /// Initial capacity of the read buffer, which grows for longer frames.
 const INBOX_BYTES: usize = 16 << 10;
@@ -218,10 +213,10 @@ impl Connection {
 
     /// Reads the last frames of a client that left with responses outstanding. They may report a clean exit.
     async fn drain(&mut self, mut io: impl AsyncRead + Unpin, mut inbox: BytesMut) {
-        while let Ok(next) = frame::split(&mut inbox) {
+        while let Ok(next) = inbox::split(&mut inbox) {
             if let Some((kind, body)) = next {
                 if let Ok(ClientFrame::Progress { activity: Some(activity), .. }) =
-                    frame::read(kind, &body)
+                    inbox::read(kind, &body)
                 {
                     self.presence.iter().for_each(|presence| presence.report(activity));
                 }
@@ -265,7 +260,7 @@ impl Connection {
         // Content that is already in the outbox must not keep requests waiting.
         let flush_at = self.outbox.len() + OUTBOX_BYTES;
         while self.outbox.len() < flush_at {
-            match frame::split(inbox) {
+            match inbox::split(inbox) {
                 Ok(None) => return Next::Read,
                 Ok(Some((kind, body))) => {
                     state.touch();
@@ -273,11 +268,11 @@ impl Connection {
                     if let Err(problem) =
                         handle_frame(session, client, &mut self.outbox, kind, &body)
                     {
-                        write_error(&mut self.outbox, &problem);
+                        frame::write_json(&mut self.outbox, frame::REFUSED, &problem);
                     }
                 }
                 Err(problem) => {
-                    write_error(&mut self.outbox, &problem);
+                    frame::write_json(&mut self.outbox, frame::REFUSED, &problem);
                     return Next::Close;
                 }
             }
@@ -294,7 +289,7 @@ fn handle_frame(
     body: &[u8],
 ) -> Result<(), Problem> {
     let staleness_ms = session.live().staleness_ms();
-    let frame = frame::read(kind, body)?;
+    let frame = inbox::read(kind, body)?;
     if let (Some(presence), ClientFrame::Evaluate(_) | ClientFrame::Roll(..)) = (presence, &frame) {
         presence.note_evaluation();
     }
@@ -302,7 +297,7 @@ fn handle_frame(
         ClientFrame::Evaluate(batch) => {
             let mut writer = Writer::new(outbox, frame::RESULTS);
             writer.staleness(staleness_ms);
-            session.evaluate(&batch, &mut writer);
+            session.evaluate(&batch, &mut writer, problem_of);
             writer.finish();
         }
         ClientFrame::Resolve(now_ms, player) => {
@@ -310,12 +305,10 @@ fn handle_frame(
             let now_ms = given.unwrap_or_else(wall_ms);
             let target = Target { scope: session.scope(), player: player_id(player), now_ms };
             let values = match given.is_none() && follows_schedules {
-                true => Values::scheduled(session.live(), target),
-                false => Values::resolved(session.live(), target),
+                true => Values::scheduled(session.live().served_version(), target),
+                false => Values::resolved(session.live().served_version(), target),
             };
-            let mut writer = Writer::new(outbox, frame::RESOLVED);
-            writer.bytes(&serde_json::to_vec(&values).unwrap_or_default());
-            writer.finish();
+            frame::write_json(outbox, frame::RESOLVED, &values);
         }
         ClientFrame::Failed(trigger, count, message) => {
             session.live().record_errors(trigger, count, &message)
@@ -329,14 +322,7 @@ fn handle_frame(
             }
         }
         ClientFrame::Roll(table, count, request) => {
-            let rolled = session.roll(table, count, &request, |drops, misses| {
-                let mut writer = Writer::new(outbox, frame::ROLLED);
-                writer.staleness(staleness_ms);
-                writer.loot(drops);
-                writer.misses(misses);
-                writer.finish();
-            });
-            rolled.map_err(|error| problem_of(&error))?;
+            session.roll((table, count), &request, outbox).map_err(|error| problem_of(&error))?;
         }
     }
     Ok(())
@@ -356,21 +342,14 @@ fn announce(
         .scope(location)
         .map_or_else(|_| live.default_scope().clone(), |scope| scope.into_owned());
     let info = VersionInfo::of(
-        &live,
+        live.served(),
+        (live.served_version(), live.kills()),
         Target { scope: &scope, player: 0, now_ms },
         listing,
         follows_schedules,
     );
-    let mut writer = Writer::new(outbox, frame::VERSION);
-    writer.bytes(&serde_json::to_vec(&info).unwrap_or_default());
-    writer.finish();
+    frame::write_json(outbox, frame::VERSION, &info);
     EvalSession::new(live, scope)
-}
-
-fn write_error(outbox: &mut Vec<u8>, problem: &Problem) {
-    let mut writer = Writer::new(outbox, frame::REFUSED);
-    writer.bytes(&serde_json::to_vec(problem).unwrap_or_default());
-    writer.finish();
 }
 
 /// Converts an error, stripping the field's leading dot because there is no enclosing request.

@@ -9,6 +9,7 @@ use std::time::Instant;
 use cairn_bundle::image::{IMAGE_FORMAT, IMAGE_FORMAT_NEWEST};
 use cairn_core::ActivationRecord;
 use cairn_merkle::Digest;
+use cairn_sdk::Kills;
 use cairn_sdk::Version;
 use cairn_sdk::kills::{encode, kills_path};
 use cairn_sdk::live::{
@@ -39,6 +40,20 @@ impl LiveTable {
         if result.as_ref().is_err_and(|error| !may_last(error)) && slot.load().is_some() {
             return Ok(result?);
         }
+        self.serve(channel, record, staged, &disabled.kills);
+        Ok(result?)
+    }
+
+    /// Switches this process to a version. If it serves that already, its counts continue.
+    fn serve(&self, channel: &str, record: &ActivationRecord, staged: &Staged, kills: &Kills) {
+        let Some(slot) = self.slots.get(channel) else { return };
+        let is_same = |live: &Arc<Live>| {
+            (&live.record, &live.kills) == (record, kills)
+                && Arc::ptr_eq(&live.loaded, &staged.loaded)
+        };
+        if slot.load().as_ref().is_some_and(is_same) {
+            return self.note_change(channel);
+        }
         let metrics = slot.load().as_ref().map_or_else(GateMetrics::default, |previous| {
             GateMetrics::carry_over(previous.gate_metrics(), previous.digest(), record.digest)
         });
@@ -48,9 +63,9 @@ impl LiveTable {
             contact: self.contact.clone(),
             latency: self.latency.clone(),
             metrics: Arc::new(metrics),
-            kills: disabled.kills.clone(),
+            kills: kills.clone(),
             loaded: staged.loaded.clone(),
-            served: staged.loaded.version_under(&disabled.kills),
+            served: staged.loaded.version_under(kills),
             etags: Default::default(),
             digests: Arc::default(),
             traffic: self
@@ -70,7 +85,6 @@ impl LiveTable {
             previous.loaded.unload();
         }
         self.note_change(channel);
-        Ok(result?)
     }
 
     /// Replaces a channel's kill switches. They take effect in this process immediately, even if the files

@@ -158,25 +158,7 @@ impl EvalError {
 
     pub(super) fn from_sdk(error: &cairn_sdk::Error) -> EvalError {
         use cairn_sdk::Error as Sdk;
-        let (code, hint) = match error {
-            Sdk::Unknown { .. } => ("unknown-name", None),
-            Sdk::OutOfRange { min, max, .. } => {
-                ("out-of-range", Some(format!("use a value from {min} to {max}")))
-            }
-            Sdk::Value { .. } => ("bad-value", None),
-            Sdk::Unset { .. } => {
-                ("missing-field", Some("set every field of the trigger".to_owned()))
-            }
-            Sdk::Trap { .. } => {
-                ("fault", Some("report it to the author of this bundle".to_owned()))
-            }
-            Sdk::Loot(_) => ("loot", None),
-            Sdk::RawContext { .. } | Sdk::Shape { .. } | Sdk::Layout { .. } => {
-                let hint = "run `cairn codegen` on the current rules and rebuild the game";
-                ("bad-context", Some(hint.to_owned()))
-            }
-            _ => ("internal", None),
-        };
+        let (code, hint) = cairn_sdk::socket::classify(error);
         let mut converted = EvalError::new(code, with_sources(error));
         converted.hint = hint;
         converted.field = match error {

@@ -53,7 +53,7 @@ pub use gate_metrics::{GateFailure, GateMetrics, SignalSource};
 pub use kill_switch::KillState;
 pub use local::Runner;
 pub use location::Location;
-pub use packed::{EvalSession, Packed, ResultSink};
+pub use packed::EvalSession;
 pub use params::ParamInfo;
 pub use parts::Part;
 pub use pity::UnknownPity;
@@ -117,6 +117,11 @@ impl Live {
     /// The image and its names, for reads that need no evaluation.
     pub fn image(&self) -> &cairn_bundle::image::Image<cairn_sdk::ImageBytes> {
         self.served.image()
+    }
+
+    /// The version whose image [`Live::image`] returns.
+    pub fn served_version(&self) -> &cairn_sdk::Version {
+        &self.served
     }
 
     /// Returns the unquoted entity tag. It depends on the content and kill switches, not the generation.
@@ -244,6 +249,5 @@ impl LiveTable {
 pub use self::{
     EvalSession as Caller, Exclusion as LeftOut, GateFailure as Failed, GateMetrics as Figures,
     InputValue as Given, ItemDrop as Rolled, KillState as Switched, LastContact as Heard,
-    Location as Place, ResultSink as Answers, RollOutput as Spoils, SignalSource as Signaller,
-    input_value as given,
+    Location as Place, RollOutput as Spoils, SignalSource as Signaller, input_value as given,
 };

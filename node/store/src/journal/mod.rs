@@ -18,8 +18,8 @@ use cairn_core::{ActivationRecord, Owner};
 use cairn_gossip::directive::HISTORY_MAX;
 use cairn_gossip::event::format1::{OldSignedBatch, OldVector};
 use cairn_gossip::{
-    BatchHeader, BundleHead, ChannelRecord, Cursor, Directive, Dropped, DroppedKeys, NodeId,
-    Notice, Paged, Paging, SignedBatch, SignedDirective, VersionVector,
+    BatchHeader, BundleHead, ChannelRecord, Cursor, Directive, NodeId, Notice, Paged, Paging,
+    Recovered, SignedBatch, SignedDirective, VersionVector,
 };
 use redb::{
     Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition,
@@ -51,12 +51,9 @@ const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("acti
 /// The directives that this node received, by channel and generation. Informational only.
 const HISTORY: TableDefinition<'_, (&str, u64), &[u8]> = TableDefinition::new("history");
 
-/// The contents of the tables at startup.
+/// The contents of the tables at startup, apart from the events.
 pub(crate) struct Snapshot {
     pub(crate) meta: Meta,
-    pub(crate) log: Paged<BatchHeader>,
-    pub(crate) evicted_prefixes: Vec<Dropped>,
-    pub(crate) evicted_keys: Paged<(u64, DroppedKeys)>,
     pub(crate) channels: BTreeMap<String, ChannelRecord>,
     pub(crate) notices: Vec<Notice>,
     pub(crate) heads: Vec<BundleHead>,
@@ -79,23 +76,14 @@ pub(crate) struct Journal {
 impl Journal {
     /// Opens or creates the database and checks its format and owning node. The incremented start count is
     /// committed before anything is read.
-    pub(crate) fn open(
-        dir: &Path,
-        node: NodeId,
-        paging: Paging,
-    ) -> Result<(Journal, Snapshot), StoreError> {
+    pub(crate) fn open(dir: &Path, node: NodeId) -> Result<(Journal, Snapshot), StoreError> {
         let journal = Journal::open_unchecked(dir)?;
-        let snapshot = journal.recover(dir, node, paging)?;
+        let snapshot = journal.recover(dir, node)?;
         Ok((journal, snapshot))
     }
 
-    pub(crate) fn recover(
-        &self,
-        dir: &Path,
-        node: NodeId,
-        paging: Paging,
-    ) -> Result<Snapshot, StoreError> {
-        self.snapshot(self.init(dir, node)?, node, paging)
+    pub(crate) fn recover(&self, dir: &Path, node: NodeId) -> Result<Snapshot, StoreError> {
+        self.snapshot(self.init(dir, node)?)
     }
 
     /// Opens a database file without locking it, and keeps all changes in memory.
@@ -144,14 +132,19 @@ impl Journal {
         Ok(meta)
     }
 
-    fn snapshot(&self, meta: Meta, node: NodeId, paging: Paging) -> Result<Snapshot, StoreError> {
+    /// Reads the event log and the records of evicted events, which can take many seconds.
+    pub(crate) fn read_events(
+        &self,
+        into: &mut Recovered,
+        paging: Paging,
+    ) -> Result<(), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let mut log = Paged::new(paging);
         let table = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let batches = table.len().map_err(StoreError::database("read log"))?;
         let mut reported_at = Instant::now();
         for (expected, row) in
-            (meta.log_first..).zip(table.iter().map_err(StoreError::database("read log"))?)
+            (into.log_first..).zip(table.iter().map_err(StoreError::database("read log"))?)
         {
             let (key, value) = row.map_err(StoreError::database("read log"))?;
             if reported_at.elapsed() >= PROGRESS_PERIOD {
@@ -166,11 +159,18 @@ impl Journal {
             match skip_corrupt(header)? {
                 Some(header) => log.push(header),
                 None => {
-                    self.truncate_log(expected, &meta, node)?;
+                    self.truncate_log(expected, into)?;
                     break;
                 }
             }
         }
+        (into.dropped, into.dropped_keys) = self.prefixes_and_keys(log.paging().clone())?;
+        (into.log, into.evicted, into.fetched_keys) = (log, self.evicted()?, self.fetched_keys()?);
+        Ok(())
+    }
+
+    fn snapshot(&self, meta: Meta) -> Result<Snapshot, StoreError> {
+        let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let open_table = |name: &'static str, table| -> Result<_, StoreError> {
             tx.open_table::<&str, &[u8]>(table).map_err(StoreError::database(name))
         };
@@ -196,15 +196,11 @@ impl Journal {
                 skip_corrupt(cursor.map_err(|fault| decode_error("cursors", key.value(), fault)))?;
             cursors.extend(cursor.map(|cursor| (key.value().to_owned(), cursor)));
         }
-        let (evicted_prefixes, evicted_keys) = self.prefixes_and_keys(log.paging().clone())?;
         let idle = read_all("consumers_idle_s", &open_table("open idle times", IDLE)?)?;
         let idle =
             idle.into_iter().map(|(name, seconds)| (name, Duration::from_secs(seconds))).collect();
         Ok(Snapshot {
             meta,
-            log,
-            evicted_prefixes,
-            evicted_keys,
             channels: read_all("channels", &open_table("open channels", CHANNELS)?)?,
             notices,
             heads,
@@ -217,7 +213,7 @@ impl Journal {
 
     /// Truncates the log at the corrupt offset `first`. Peers resend the removed batches, as after a restore
     /// from backup. This node's own batches are dead-lettered unless they are known to be replicated.
-    fn truncate_log(&self, first: u64, meta: &Meta, node: NodeId) -> Result<(), StoreError> {
+    fn truncate_log(&self, first: u64, meta: &Recovered) -> Result<(), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         let mut unreplicated = Vec::new();
@@ -226,7 +222,7 @@ impl Journal {
             let offset = offset.value();
             let is_own = |header: BatchHeader| {
                 let origin = header.stream.origin;
-                origin == node || meta.former_ids.contains(&origin)
+                origin == meta.node || meta.former_ids.contains(&origin)
             };
             let is_replicated =
                 meta.replicated_before.is_some_and(|replicated_before| offset < replicated_before);

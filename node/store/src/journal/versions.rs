@@ -79,7 +79,7 @@ impl Journal {
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::{BundleRef, NodeId, Paging, Signature};
+    use cairn_gossip::{BundleRef, NodeId, Signature};
     use cairn_merkle::Digest;
 
     use super::*;
@@ -99,13 +99,13 @@ mod tests {
     fn version_outlives_its_bundle_and_first_write_wins() {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeId([1; 16]);
-        let (journal, _) = Journal::open(dir.path(), node, Paging::default()).unwrap();
+        let (journal, _) = Journal::open(dir.path(), node).unwrap();
         let (first, remote) = (head("1.0.0", b"first"), head("0.9.0", b"remote"));
         journal.commit(|tx| tx.put_head(&first)).unwrap();
         journal.commit(|tx| tx.remove_head(&first.bundle.digest)).unwrap();
         journal.insert_versions(&[head("1.0.0", b"second"), remote.clone()]).unwrap();
         drop(journal);
-        let (journal, _) = Journal::open(dir.path(), node, Paging::default()).unwrap();
+        let (journal, _) = Journal::open(dir.path(), node).unwrap();
         assert_eq!(journal.version("hunt", "1.0.0").unwrap(), Some(first.clone()));
         assert_eq!(journal.versions().unwrap(), [remote, first]);
         assert_eq!(journal.version("hunt", "1.1.0").unwrap(), None);

@@ -4,13 +4,18 @@
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
+use cairn_agent::agent::{self, AgentConfig, AgentHandle};
+use cairn_api::server::Listeners;
+use cairn_api::{ApiConfig, ApiServer};
+use cairn_coordinator::embedded::Embedded;
+use cairn_gossip::Gates;
 use cairn_harness::blocking::until;
 use cairn_harness::http::Request;
 use cairn_harness::signal::Signal;
 use cairn_harness::{Args, slot};
 use cairn_sdk::live::{GENERATION_BITS, generation_path, record_path};
 use cairn_sdk::{Code, Context, Engine, Evaluator, Pity, Reader};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::launch::{Server, solo};
 use super::socket::Frames;
@@ -182,6 +187,49 @@ fn release(agent: &Agent, version: &str, more: &str) {
     let rules = rules.display().to_string();
     agent.exec(&["publish", &rules, "--version", version], 0, &[]);
     agent.exec(&["rollout", version, "--reason", "test"], 0, &[]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_serves_games_with_its_kills_before_it_reads_its_event_log() {
+    let _slot = slot::take();
+    let home = tempfile::tempdir().unwrap();
+    let mut stored = start_and_deploy(home.path());
+    stored.exec("kill cheer --reason test", 0, &[]);
+    stored.server.process.stop(Signal::KILL);
+
+    let trust = cairn_trust::directory::open_with(&home.path().join("keys"), None).unwrap();
+    let (name, channels) = ("solo".to_owned(), vec![CHANNEL.to_owned()]);
+    let config = AgentConfig::new(stored.state(), name, trust, Embedded::in_memory(), channels);
+    let starting = agent::open(AgentConfig { coordinator: None, ..config }).await.unwrap();
+    let listen = "127.0.0.1:0".parse().unwrap();
+    let bound = Listeners::bind(ApiConfig { listen, https: None, socket: None, metrics: None });
+    let api =
+        ApiServer::start(starting.handle().clone(), bound.await.unwrap(), |_| Default::default());
+    let request = |line: &str| Request::new(api.url(), line);
+    let held = ["GET /livez", "GET /readyz", "GET /v1/status", "GET /v1/events/aside"];
+    let held = held.map(|line| tokio::spawn(request(line).send()));
+
+    let body = r#"{"requests":[{"trigger":"boss_kill","context":{"level":5}}]}"#;
+    let result = &request("POST /v1/evaluate").body(body).json()["results"][0];
+    assert_eq!((&result["fired"], &result["off"]), (&json!(["drop"]), &json!(["cheer"])));
+    let mut game = Reader::open(&stored.state(), CHANNEL).unwrap();
+    game.signal(false, "players leave");
+    let gates = Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None };
+    let failure = |agent: &AgentHandle| {
+        let live = agent.live(CHANNEL).unwrap();
+        live.gate_metrics().check(&gates, live.digest())
+    };
+    until(|| failure(starting.handle()).is_some());
+    game.close();
+    assert!(held.iter().all(|response| !response.is_finished()));
+
+    let agent = starting.finish().await.unwrap().unwrap();
+    for response in held {
+        assert_eq!(response.await.unwrap().unwrap().status, 200);
+    }
+    assert!(failure(&agent).is_some());
+    api.stop().await;
+    agent.shutdown().await;
 }
 
 #[test]

@@ -78,6 +78,30 @@ public static class Contract
         Decide(second, 2);
     }
 
+    private static async Task BeginLater(Rules rules, long caller)
+    {
+        await Task.Yield();
+        Begin(rules, caller);
+    }
+
+    // One caller abandons an evaluation, and begins the next in an async method or on another thread.
+    private static void Abandon(Rules rules, Func<Task> beginNext)
+    {
+        Rules first = Begin(rules, 1);
+        beginNext().Wait();
+        Start(() => Decide(Begin(rules, 9), 9)).Wait();
+        Throws<CairnException>(() => rules.Set("first", 0));
+        Decide(first, 1);
+    }
+
+    private static void SetDecimal(Rules rules)
+    {
+        Rules view = Begin(rules, 1).Set("first", 0).Set("took", 0);
+        Func<Rules, long> share = begun => begun.Decide().Outcomes[0].Raw["share"];
+        if (share(view.SetDecimal("share", 1)) != share(view.Set("share", 1000000))) throw new Exception("1 is not 1.0");
+        Throws<CairnException>(() => view.SetDecimal("share", 0.0000001m));
+    }
+
     private static void Work(Rules rules, long caller)
     {
         Begin(rules, caller);
@@ -120,6 +144,9 @@ public static class Contract
     {
         OneCaller(rules);
         Interleave(rules);
+        SetDecimal(rules);
+        using (Rules fresh = rules.Pinned()) Abandon(fresh, () => BeginLater(fresh, 2));
+        using (Rules fresh = rules.Pinned()) Abandon(fresh, () => Start(() => Begin(fresh, 2)));
         using (Rules fresh = rules.Pinned())
         {
             // This may be a second decision or a hand-over.

@@ -7,19 +7,57 @@
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use cairn_harness::blocking::until;
 use cairn_sdk::host::scope_path;
 use cairn_sdk::{Kills, kills, live};
 
 use super::dialogue::Dialogue;
 use super::{Project, TIMEOUT, run};
 
+const LOGIN: &str = "eval login now=1795208399999 seed=2 player=14";
+
 /// Copies the agent's files, so it must precede the checks that change them.
 pub(super) fn check(project: &Project, driver: Command) -> Result<()> {
+    let (mut game, path) = start_with_unreadable_kill(project, driver)?;
+    for place in ["/", "match/"] {
+        repeat_until(&mut game, &format!("tick now at={place}"), "refused")?;
+        assert_eq!(game.send(&format!("update now at={place}"))?, "unchanged");
+        assert!(game.send(&format!("{LOGIN} at={place}"))?.starts_with("fired=greeting"));
+    }
+    fs::set_permissions(path, Permissions::from_mode(0o600))?;
+    for place in ["/", "match/"] {
+        repeat_until(&mut game, &format!("update now at={place}"), "changed")?;
+        assert!(game.send(&format!("{LOGIN} at={place}"))?.contains("off=greeting"));
+    }
+    assert_eq!(game.send("stop exiting")?, "closed");
+    game.finish()
+}
+
+/// Like [`check`], for an SDK that follows changes by itself, and shows a fault only in its log.
+pub(super) fn check_without_frames(project: &Project, mut driver: Command) -> Result<()> {
+    let log = project.path().join("contract.log");
+    driver.stderr(File::create(&log)?);
+    let (mut game, path) = start_with_unreadable_kill(project, driver)?;
+    until(|| fs::read_to_string(&log).is_ok_and(|text| text.contains("keeping the current rules")));
+    for place in ["/", "match/"] {
+        assert!(game.send(&format!("{LOGIN} at={place}"))?.starts_with("fired=greeting"));
+    }
+    fs::set_permissions(path, Permissions::from_mode(0o600))?;
+    for place in ["/", "match/"] {
+        until(|| game.send(&format!("{LOGIN} at={place}")).unwrap().contains("off=greeting"));
+    }
+    assert_eq!(game.send("stop exiting")?, "closed");
+    game.finish()
+}
+
+/// Checks the host's scope and concurrent calls. Returns the game, which has the pin `match/`, and a file that disables
+/// `greeting` once its mode is corrected.
+fn start_with_unreadable_kill(project: &Project, driver: Command) -> Result<(Dialogue, PathBuf)> {
     // The agent would repair faults in its own directory.
     let (state, channel) = (project.path().join("copy"), project.ready_field("/channel")?);
     copy_state(Path::new(project.ready_field("/nodes/0/state")?), &state, channel)?;
@@ -38,20 +76,7 @@ pub(super) fn check(project: &Project, driver: Command) -> Result<()> {
     let (path, off) = (kills::kills_path(&state, channel), Kills::new(["greeting".to_owned()]));
     replace(&path, &kills::encode(channel, &off), 0o666)?;
     announce(&state, channel)?;
-    let login = "eval login now=1795208399999 seed=2 player=14";
-    for place in ["/", "match/"] {
-        repeat_until(&mut game, &format!("tick now at={place}"), "refused")?;
-        assert_eq!(game.send(&format!("update now at={place}"))?, "unchanged");
-        assert!(game.send(&format!("{login} at={place}"))?.starts_with("fired=greeting"));
-    }
-    fs::set_permissions(path, Permissions::from_mode(0o600))?;
-    for place in ["/", "match/"] {
-        repeat_until(&mut game, &format!("update now at={place}"), "changed")?;
-        assert!(game.send(&format!("{login} at={place}"))?.contains("off=greeting"));
-    }
-
-    assert_eq!(game.send("stop exiting")?, "closed");
-    game.finish()
+    Ok((game, path))
 }
 
 fn copy_state(from: &Path, to: &Path, channel: &str) -> Result<()> {

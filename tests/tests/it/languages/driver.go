@@ -241,7 +241,7 @@ func main() {
 
 // serve answers requests, and returns the exit code.
 func serve() int {
-	places := map[string]*cairn.Rules{}
+	places, changes := map[string]*cairn.Rules{}, map[string]<-chan struct{}{}
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
 		parts := strings.Fields(lines.Text())
@@ -261,19 +261,30 @@ func serve() int {
 			}
 		}
 		if places[place] == nil {
-			zone, shard, _ := strings.Cut(place, "/")
-			options := cairn.Options{Channel: os.Args[2], Zone: cairn.Somewhere(zone), Shard: cairn.Somewhere(shard)}
-			rules, err := cairn.Open(context.Background(), options)
-			if err != nil {
-				panic(err)
+			var zone, shard *string
+			if zoneName, shardName, isNamed := strings.Cut(place, "/"); isNamed {
+				zone, shard = &zoneName, &shardName
 			}
+			rules := must(open(os.Args[1], os.Args[2], zone, shard))
 			defer rules.Close()
-			places[place] = rules
+			places[place], changes[place] = rules, rules.Changed()
 		}
 		if lines.Text() == "fail returning" {
 			return 1
 		}
-		fmt.Println(answer(places[place], parts[0], parts[1], given, misses))
+		switch rules := places[place]; parts[0] {
+		case "pin":
+			places[parts[1]] = must(rules.Pinned())
+			fmt.Println("pinned")
+		case "tick":
+			fmt.Println("unchanged")
+		case "share":
+			fmt.Println(share(rules, changes[place]))
+		case "stop":
+			stop(rules)
+		default:
+			fmt.Println(answer(rules, parts[0], parts[1], given, misses))
+		}
 	}
 	for _, rules := range places {
 		rules.Finish()

@@ -96,7 +96,7 @@ fn payload(n: usize) -> Value {
     json!({"n": n, "item": "a \"rare\" sword"})
 }
 
-fn block_on(test: impl Future<Output = Result<()>>) -> Result<()> {
+pub(super) fn block_on(test: impl Future<Output = Result<()>>) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async { tokio::time::timeout(4 * TIMEOUT, test).await? })
 }

@@ -4,11 +4,13 @@ use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::net::UnixListener;
 use std::process::{Command, Stdio};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use cairn_sdk::report::{Activity, Count, Report, socket_path};
 
-use super::Project;
+use super::dialogue::Dialogue;
+use super::{Project, TIMEOUT};
 
 /// The activity and the failed reads in one frame.
 type Frame = (Option<Activity>, u32);
@@ -61,12 +63,40 @@ pub(super) fn check_cases(
         ensure!((end == Activity::Closed) == is_clean, "{last}: {frames:?}");
         ensure!(end != Activity::Exited, "{last}: {frames:?}");
         // Go has no exit handlers.
-        let is_go = requests.windows(3).any(|three| three == b"go ");
+        let is_go = driver()?.get_program().to_string_lossy().ends_with("go-driver");
         ensure!(last != "fail exiting" || is_go || end == Activity::Failed, "{last}: {frames:?}");
         let failed: u32 = frames.iter().map(|frame| frame.1).sum();
         ensure!(!is_clean || failed == 1, "{frames:?}");
     }
     Ok(())
+}
+
+/// An SDK that polls on the game's behalf reports no progress once the game has stopped calling it.
+pub(super) fn check_hang(project: &Project, driver: Command) -> Result<()> {
+    let socket = socket_path(project.ready_field("/nodes/0/state")?.as_ref());
+    std::fs::remove_file(&socket)?;
+    let reports = UnixListener::bind(socket)?;
+    let mut game = Dialogue::start(project, driver)?;
+    game.send("param coins")?;
+    let (mut stream, mut bytes) = (reports.accept()?.0, Vec::new());
+    let mut await_activities = |expected: &[Activity]| {
+        let (start, deadline) = (report_frames(&bytes)?.len(), Instant::now() + TIMEOUT);
+        loop {
+            let frames = report_frames(&bytes)?.into_iter().skip(start);
+            let seen = Vec::from_iter(frames.filter_map(|frame| frame.0));
+            if seen.windows(expected.len()).any(|window| window == expected) {
+                return Ok(());
+            }
+            let mut buffer = [0; 4_096];
+            let count = stream.read(&mut buffer)?;
+            ensure!(count > 0 && Instant::now() < deadline, "{seen:?} lacks {expected:?}");
+            bytes.extend(&buffer[..count]);
+        }
+    };
+    await_activities(&[Activity::Active, Activity::Quiet, Activity::Quiet])?;
+    game.send("idle now")?;
+    await_activities(&[Activity::Idle, Activity::Idle])?;
+    game.finish()
 }
 
 /// Relays a connection, and returns the game's bytes.

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"os/signal"
 	"strings"
 	"sync"
@@ -145,4 +146,38 @@ func TestGoroutinesGetTheirOwnAnswersUntilASignalClosesTheRules(t *testing.T) {
 	<-ctx.Done()
 	rules.Finish()
 	ended.Wait()
+}
+
+func TestABadQuestionLeavesTheOtherAnswers(t *testing.T) {
+	rules := must(cairn.Open(background, cairn.Options{}))
+	defer rules.Finish()
+	good, bad := cairn.Question{On: "login", Seed: 1}, cairn.Question{On: "nobody"}
+	for _, contexts := range [][]cairn.Context{{good, bad, good}, {bad, good, nil}, {bad}} {
+		answers, err := rules.Eval(background, contexts...)
+		equal(t, strings.Contains(err.Error(), "no trigger `nobody`"), true)
+		equal(t, len(answers), len(contexts))
+		for at, answer := range answers {
+			question, _ := contexts[at].(cairn.Question)
+			equal(t, answer.Err == nil && len(answer.Fired) > 0, question.On == good.On)
+		}
+	}
+}
+
+func TestTheSeedZeroWarnsOnce(t *testing.T) {
+	if os.Getenv("EVALUATE") == "" {
+		child := exec.Command(os.Args[0], "-test.run="+t.Name())
+		child.Env = append(os.Environ(), "EVALUATE=1")
+		input, output := must(child.StdinPipe()), bufio.NewReader(must(child.StderrPipe()))
+		check(child.Start())
+		equal(t, strings.Contains(must(output.ReadString('\n')), "the seed is 0"), true)
+		check(input.Close())
+		equal(t, string(must(io.ReadAll(output))), "")
+		check(child.Wait())
+		return
+	}
+	rules := must(cairn.Open(background, cairn.Options{}))
+	defer rules.Finish()
+	question := cairn.Question{On: "login"}
+	must(rules.Eval(background, question, question))
+	must(io.ReadAll(os.Stdin))
 }

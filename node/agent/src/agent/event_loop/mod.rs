@@ -20,6 +20,7 @@ use cairn_store::TicketId;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::components::Components;
+pub use self::setup::Starting;
 pub(super) use self::setup::launch;
 use super::events::drain::Drain;
 use super::handle::Shared;

@@ -1,6 +1,7 @@
 //! Building and starting the event loop.
 
 use std::net::SocketAddr;
+use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use crate::agent::control::archive::Archiver;
@@ -15,12 +16,14 @@ use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Hello, Input, Sign as _, Signature};
 use cairn_runtime::live::LiveTable;
 use cairn_runtime::stage::{Stager, StagerConfig};
-use cairn_store::StateDir;
+use cairn_store::{StateDir, Store};
 use cairn_trust::identity::Verifier;
 use cairn_trust::tls::Credentials;
 use cairn_types::text::with_sources;
+use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 
 use super::components::Components;
 use super::{EventLoop, Queues};
@@ -54,17 +57,38 @@ use crate::link::{LinkLimits, Links};
 /// Capacity of the queue from the connections to the loop. Each event is at most 64 KiB.
 const LINK_EVENTS_MAX: usize = 256;
 
-/// Recovers the state, activates the last live versions and spawns the loop. The work is bounded and local.
+/// An agent that serves its stored versions and takes its games' reports, but has not read its event log yet.
+pub struct Starting {
+    handle: AgentHandle,
+    /// Spawns the loop, and returns `true`; or replaces a corrupt database.
+    rest: BoxFuture<'static, Result<bool, StartError>>,
+}
+
+impl Starting {
+    /// Reads of the live versions work at once. Requests wait for [`Starting::finish`].
+    pub fn handle(&self) -> &AgentHandle {
+        &self.handle
+    }
+
+    /// Reads the event log, and starts the agent. Returns `None` if its database was corrupt, and has been replaced:
+    /// drop every handle, and open the agent again.
+    pub async fn finish(self) -> Result<Option<AgentHandle>, StartError> {
+        Ok(self.rest.await?.then_some(self.handle))
+    }
+}
+
+/// Recovers the state, and serves the last live versions. The work is local, and does not grow with the event log.
 pub(in crate::agent) fn launch(
     config: AgentConfig,
     credentials: Arc<Credentials>,
     (listener, gossip): (TcpListener, SocketAddr),
     advertised: Address,
-) -> Result<AgentHandle, StartError> {
+) -> Result<Starting, StartError> {
     let dir = Arc::new(StateDir::open(&config.state_dir)?);
     config.games.as_deref().map(games::prepare).transpose()?;
     let verifier = Arc::new(Verifier::new(config.trust.clone()));
-    let Opened { identity, store, recovered } = recovery::open(&dir, &verifier, &config.channels)?;
+    let Opened { identity, store, mut recovered } =
+        recovery::open(&dir, &verifier, &config.channels)?;
     let fleet = FleetFile::open(store.clone());
     config.fleet.check(fleet.id()).map_err(StartError::Fleet)?;
     let (node, boot, notices) =
@@ -95,11 +119,6 @@ pub(in crate::agent) fn launch(
         .map_err(|error| StartError::Engine { reason: with_sources(&error) })?;
     let (events, events_rx) = mpsc::channel(limits.requests_count_max);
     let (completions, completions_rx) = mpsc::unbounded_channel();
-    let (link_events, links_rx) = mpsc::channel(LINK_EVENTS_MAX);
-    let disk_tx = completions.clone();
-    // The loop waits for the writer before it ends, so a failed send loses nothing.
-    let writer = store.writer(move |done| drop(disk_tx.send(Completion::Disk(done))))?;
-    let retention = Retention::recover(store.clone(), metrics.clone())?;
     let archiver = config.coordinator.as_ref().and_then(|coordinator| {
         Archiver::new(
             coordinator,
@@ -110,175 +129,217 @@ pub(in crate::agent) fn launch(
             config.fleet.clone(),
         )
     });
-    let role = match (&config.coordinator, &archiver) {
-        (None, _) => NodeRole::Agent,
-        (Some(_), None) => NodeRole::Embedded,
-        (Some(_), Some(_)) => NodeRole::Controller,
-    };
-    let start = match floor_file::open(&dir, role, !recovered.replica.channels.is_empty()) {
-        Start::Blank if fleet.is_new(&config.fleet) => Start::Blank,
-        Start::Blank if role != NodeRole::Agent && config.fleet.is_complete() => Start::Rebuilt,
-        start => start,
-    };
-    // Only a controller with a new disk depends on etcd for the list of hosts.
-    let is_local = role == NodeRole::Embedded || fleet.id().is_some();
-    let runs = runs_file::read(&store);
-    let census = census_file::read(&store).or_else(|| is_local.then(Vec::new));
-    let api = config.api.map(|api| api_url(api, &advertised));
-    let hello = Hello {
-        fleet: fleet.id(),
-        game_channels: Some(if config.has_games { config.channels.clone() } else { Vec::new() }),
-        cluster: config.trust.cluster(),
-        protocol_min: PROTOCOL_MIN,
-        protocol_max: PROTOCOL_MAX,
-        key: identity.key(),
-        proof: Signature::default(),
-        boot,
-        addr: advertised.clone(),
-        name: config.name.chars().take(64).collect(),
-    };
-    let links = Links::start(
-        listener,
-        hello,
-        identity.clone(),
-        credentials.clone(),
-        link_limits(&config, role),
-        link_events,
-        metrics.clone(),
-    );
-    let own_record =
-        NodeRecord { id: node, name: config.name.clone(), addr: advertised.to_string() };
-    let (verify, sign) = (Box::new((*verifier).clone()), Box::new(identity));
-    let core_config = core_config(&config, advertised);
-    let core = cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random());
-    let clock = Clock::start();
     let games = Games::open(dir.root(), config.games.clone(), &config.channels, &config.scope);
-    let io = Components {
-        clock,
-        live: live.clone(),
-        disk: Disk::new(store.clone(), writer, metrics.clone(), limits.persists_count_max),
-        peers: Peers::new(links, fleet, credentials, store.clone(), limits.reads_count_max),
-        consumers: Consumers::new(store.clone(), limits.deliveries_count_max),
-        publishers: Publishers::default(),
-        retention,
-        uploads: Uploads::default(),
-        proposals: Proposals::default(),
-        surveys: Surveys::new(live.clone(), stager.clone()),
-        activator: Activator::new(
-            &config,
-            store.clone(),
-            stager,
-            live.clone(),
-            games.clone(),
-            metrics.clone(),
-            files,
-        ),
-        probes: Probes::new(&config.servers, host),
-        kill_switches: KillSwitches::new(
-            live.clone(),
-            games.clone(),
-            store.clone(),
-            verifier.clone(),
-            metrics.clone(),
-        ),
-        keys,
-        coordination: Coordination::new(
-            config.coordinator.clone(),
-            archiver.clone(),
-            own_record,
-            events.downgrade(),
-            store.clone(),
-            verifier.clone(),
-        ),
-        webhooks: Webhooks::new(&config.webhooks, core.replica(), verifier.clone(), clock.now()),
-        is_leaving: false,
-    };
-
-    let AgentConfig { name, channels, coordinator, fleet: fleet_pin, .. } = config;
-    let profile = Profile {
-        node,
-        name: name.clone(),
-        channels: channels.clone(),
-        role,
-        api,
-        follows_crash: dir.mark_running(),
-        start,
-        expects_hosts: config.expects_hosts,
-        metric_gates: config.gates.iter().map(|(name, gate)| (name.clone(), gate.rule)).collect(),
-        defects: Default::default(),
-    };
+    let mut activator = Activator::new(
+        &config,
+        store.clone(),
+        stager.clone(),
+        live.clone(),
+        games.clone(),
+        metrics.clone(),
+        files,
+    );
+    activator.serve_stored(&recovered.activations, &kills);
+    let mut tasks = JoinSet::new();
+    for (listener, path) in games.listen() {
+        tasks.spawn(Socket { listener, path }.serve(live.clone()));
+    }
     let (stopped_tx, stopped) = watch::channel(None);
     let (candidacy_tx, candidacy) = watch::channel(Candidacy::Follower(None));
-    let fx = Effects::new(clock, completions.clone());
+    let (started_tx, started) = watch::channel(false);
     let shared = Arc::new(Shared {
         node,
-        name,
+        name: config.name.clone(),
         gossip,
-        channels,
-        completions,
-        live,
-        games,
-        metrics,
-        coordinator,
+        channels: config.channels.clone(),
+        completions: completions.clone(),
+        live: live.clone(),
+        games: games.clone(),
+        metrics: metrics.clone(),
+        coordinator: config.coordinator.clone(),
         candidacy,
         has_agenda: watch::Sender::new(false),
+        started,
         stopped,
-        verifier,
-        store,
-        archiver,
-        fleet_pin,
-        gates: config.gates,
+        verifier: verifier.clone(),
+        store: store.clone(),
+        archiver: archiver.clone(),
+        fleet_pin: config.fleet.clone(),
+        gates: config.gates.clone(),
     });
-    let mut event_loop = EventLoop {
-        core,
-        control: Control::new(profile, kills, clock.now()),
-        io,
-        fx,
-        shared: shared.clone(),
-        candidacy: candidacy_tx,
-        timers: Timers::default(),
-        barrier: Barrier::default(),
-        comparison: Default::default(),
-        receipts: Vec::new(),
-        activation_waits: Vec::new(),
-        drain: None,
-        drain_timeout: limits.drain_timeout,
-        outputs: Vec::new(),
-        link_inputs: Vec::new(),
-    };
-    if let Some(census) = census.filter(|_| role != NodeRole::Agent) {
-        event_loop.control.load_census(&census, clock.now());
-    }
-    if !event_loop.control.load_runs(&runs) {
-        tracing::warn!(
-            "the state directory's file `runs` is damaged, so the counts of crashed runs start from zero"
+    let handle = AgentHandle { shared: shared.clone(), events: events.clone() };
+
+    let rest = async move {
+        let (verify, sign) = (Box::new((*verifier).clone()), Box::new(identity.clone()));
+        let (core_config, reading) = (core_config(&config, advertised.clone()), store.clone());
+        let has_channels = !recovered.replica.channels.is_empty();
+        let core = tokio::task::spawn_blocking(move || {
+            reading.read_events(&mut recovered)?;
+            Ok(cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random()))
+        });
+        let core = match core.await.unwrap_or_else(|error| resume_unwind(error.into_panic())) {
+            Ok(core) => core,
+            Err(error) => {
+                tasks.shutdown().await;
+                Store::reinitialize(error, &dir, node)?;
+                return Ok(false);
+            }
+        };
+        let limits = &config.limits;
+        let (link_events, links_rx) = mpsc::channel(LINK_EVENTS_MAX);
+        let disk_tx = completions.clone();
+        // The loop waits for the writer before it ends, so a failed send loses nothing.
+        let writer = store.writer(move |done| drop(disk_tx.send(Completion::Disk(done))))?;
+        let retention = Retention::recover(store.clone(), metrics.clone())?;
+        let role = match (&config.coordinator, &archiver) {
+            (None, _) => NodeRole::Agent,
+            (Some(_), None) => NodeRole::Embedded,
+            (Some(_), Some(_)) => NodeRole::Controller,
+        };
+        let start = match floor_file::open(&dir, role, has_channels) {
+            Start::Blank if fleet.is_new(&config.fleet) => Start::Blank,
+            Start::Blank if role != NodeRole::Agent && config.fleet.is_complete() => Start::Rebuilt,
+            start => start,
+        };
+        // Only a controller with a new disk depends on etcd for the list of hosts.
+        let is_local = role == NodeRole::Embedded || fleet.id().is_some();
+        let runs = runs_file::read(&store);
+        let census = census_file::read(&store).or_else(|| is_local.then(Vec::new));
+        let api = config.api.map(|api| api_url(api, &advertised));
+        let hello = Hello {
+            fleet: fleet.id(),
+            game_channels: Some(if config.has_games {
+                config.channels.clone()
+            } else {
+                Vec::new()
+            }),
+            cluster: config.trust.cluster(),
+            protocol_min: PROTOCOL_MIN,
+            protocol_max: PROTOCOL_MAX,
+            key: identity.key(),
+            proof: Signature::default(),
+            boot,
+            addr: advertised.clone(),
+            name: config.name.chars().take(64).collect(),
+        };
+        let links = Links::start(
+            listener,
+            hello,
+            identity,
+            credentials.clone(),
+            link_limits(&config, role),
+            link_events,
+            metrics.clone(),
         );
-    }
-    event_loop.start();
-    let starts = cairn_gossip::id::starts(boot);
-    tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
-    tokio::spawn(async move {
-        let ended = event_loop
-            .run(Queues {
-                events: events_rx,
-                links: crate::link::Inbox::new(links_rx),
-                completions: completions_rx,
-            })
-            .await;
-        tracing::info!(%node, reason = ended.reason, "agent stopped");
-        drop(dir);
-        // Sent after everything is released, so that the receiver may open the directory again.
-        let _ = stopped_tx.send(Some(ended));
-    });
-    Ok(AgentHandle { shared, events })
+        let own_record =
+            NodeRecord { id: node, name: config.name.clone(), addr: advertised.to_string() };
+        let clock = Clock::start();
+        let io = Components {
+            clock,
+            live: live.clone(),
+            disk: Disk::new(store.clone(), writer, metrics.clone(), limits.persists_count_max),
+            peers: Peers::new(links, fleet, credentials, store.clone(), limits.reads_count_max),
+            consumers: Consumers::new(store.clone(), limits.deliveries_count_max),
+            publishers: Publishers::default(),
+            retention,
+            uploads: Uploads::default(),
+            proposals: Proposals::default(),
+            surveys: Surveys::new(live.clone(), stager.clone()),
+            activator,
+            probes: Probes::new(&config.servers, host),
+            kill_switches: KillSwitches::new(
+                live.clone(),
+                games.clone(),
+                store.clone(),
+                verifier.clone(),
+                metrics.clone(),
+            ),
+            keys,
+            coordination: Coordination::new(
+                config.coordinator.clone(),
+                archiver.clone(),
+                own_record,
+                events.downgrade(),
+                store.clone(),
+                verifier.clone(),
+            ),
+            webhooks: Webhooks::new(
+                &config.webhooks,
+                core.replica(),
+                verifier.clone(),
+                clock.now(),
+            ),
+            is_leaving: false,
+        };
+
+        let profile = Profile {
+            node,
+            name: config.name.clone(),
+            channels: config.channels.clone(),
+            role,
+            api,
+            follows_crash: dir.mark_running(),
+            start,
+            expects_hosts: config.expects_hosts,
+            metric_gates: config
+                .gates
+                .iter()
+                .map(|(name, gate)| (name.clone(), gate.rule))
+                .collect(),
+            defects: Default::default(),
+        };
+        let mut fx = Effects::new(clock, completions);
+        *fx.tasks() = tasks;
+        let mut event_loop = EventLoop {
+            core,
+            control: Control::new(profile, kills, clock.now()),
+            io,
+            fx,
+            shared: shared.clone(),
+            candidacy: candidacy_tx,
+            timers: Timers::default(),
+            barrier: Barrier::default(),
+            comparison: Default::default(),
+            receipts: Vec::new(),
+            activation_waits: Vec::new(),
+            drain: None,
+            drain_timeout: limits.drain_timeout,
+            outputs: Vec::new(),
+            link_inputs: Vec::new(),
+        };
+        if let Some(census) = census.filter(|_| role != NodeRole::Agent) {
+            event_loop.control.load_census(&census, clock.now());
+        }
+        if !event_loop.control.load_runs(&runs) {
+            tracing::warn!(
+                "the state directory's file `runs` is damaged, so the counts of crashed runs start from zero"
+            );
+        }
+        event_loop.start();
+        let starts = cairn_gossip::id::starts(boot);
+        tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
+        tokio::spawn(async move {
+            let ended = event_loop
+                .run(Queues {
+                    events: events_rx,
+                    links: crate::link::Inbox::new(links_rx),
+                    completions: completions_rx,
+                })
+                .await;
+            tracing::info!(%node, reason = ended.reason, "agent stopped");
+            drop(dir);
+            // Sent after everything is released, so that the receiver may open the directory again.
+            let _ = stopped_tx.send(Some(ended));
+        });
+        started_tx.send_replace(true);
+        Ok(true)
+    };
+    Ok(Starting { handle, rest: Box::pin(rest) })
 }
 
 impl EventLoop {
     /// Activates the last known good versions, without depending on any other host.
     fn start(&mut self) {
-        for (listener, path) in self.shared.games.listen() {
-            self.fx.tasks().spawn(Socket { listener, path }.serve(self.io.live.clone()));
-        }
         self.input(Input::Start);
         self.io.keys.gossip(&mut self.fx);
         self.notify();

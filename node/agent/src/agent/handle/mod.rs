@@ -93,6 +93,8 @@ pub(crate) struct Shared {
     pub(crate) candidacy: watch::Receiver<Candidacy>,
     /// See [`cairn_control::Control::has_agenda`].
     pub(crate) has_agenda: watch::Sender<bool>,
+    /// Whether the event loop has begun. The sender is dropped if it never will.
+    pub(crate) started: watch::Receiver<bool>,
     pub(crate) stopped: watch::Receiver<Option<Ended>>,
     pub(crate) verifier: Arc<Verifier>,
     pub(crate) store: Store,
@@ -110,6 +112,12 @@ impl From<ArchiveError> for NoCoordinator {
 impl AgentHandle {
     pub fn node(&self) -> NodeId {
         self.shared.node
+    }
+
+    /// Waits until the agent has read its event log.
+    pub async fn started(&self) -> Result<(), Stopped> {
+        let mut started = self.shared.started.clone();
+        started.wait_for(|started| *started).await.map(drop).map_err(|_| self.stopped_error())
     }
 
     /// Lists the API's listeners for games, in the state and games directories.

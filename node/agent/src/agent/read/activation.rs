@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use cairn_control::records::kill::Kills;
+use cairn_control::records::kill::{Kills, Register};
 use cairn_core::{ActivationRecord, Agent, ChannelStatus, Input, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
@@ -67,6 +67,29 @@ impl Activator {
             prestaging: Prestaging::default(),
             retries: Retries::default(),
             files,
+        }
+    }
+
+    /// Serves the versions that the core will activate when it starts. That activation reports any failure.
+    pub(crate) fn serve_stored(
+        &mut self,
+        activations: &BTreeMap<String, Vec<ActivationRecord>>,
+        registers: &[Register],
+    ) {
+        let mut kills = Kills::default();
+        registers.iter().for_each(|register| kills.insert(register.clone(), Time::ZERO));
+        for channel in &self.channels {
+            let Some(record) = activations.get(channel).and_then(|all| all.first()) else {
+                continue;
+            };
+            let Ok(staged) = self.stager.restore(&record.digest) else { continue };
+            let disabled = resolve_disabled(&kills.disabled(channel), |rule, fragment| {
+                staged.has_rule_in(rule, fragment)
+            });
+            self.games.restore_state(self.store.dir());
+            let _ = self.live.activate(channel, record, &staged, &disabled, self.store.dir());
+            let _ = self.games.share(channel);
+            self.staged.insert(record.digest, staged);
         }
     }
 

@@ -3,6 +3,7 @@ import cairn.game.EventConsumer;
 import cairn.game.EventPublisher;
 import cairn.game.Rules;
 import cairn.generated.Cases;
+import java.math.BigDecimal;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
@@ -40,8 +41,15 @@ final class Contract {
     }
 
     private static void interleave(Rules rules) {
+        // One caller may have abandoned the first, until the second is decided.
         begin(rules, 1);
-        elsewhere(() -> begin(rules, 2));
+        Rules[] next = new Rules[1];
+        elsewhere(() -> next[0] = begin(rules, 2));
+        // Neither a failed call nor another caller's evaluation changes that.
+        Safety.thrown(CairnException.class, () -> next[0].set("level", 101));
+        elsewhere(() -> decide(begin(rules, 9), 9));
+        Safety.thrown(CairnException.class, () -> rules.set("first", false));
+        decide(next[0], 2);
         decide(rules, 1);
 
         Rules first = begin(rules, 3);
@@ -50,6 +58,16 @@ final class Contract {
         elsewhere(() -> decide(first, 3));
         decide(second, 4);
         decide(first, 3);
+    }
+
+    private static long sharePaid(Rules view) {
+        return view.decide().outcomes().getFirst().raw("share").getAsLong();
+    }
+
+    private static void setDecimal(Rules rules) {
+        Rules view = begin(rules, 1).set("first", false).set("took", 0);
+        Safety.equal(sharePaid(view.set("share", 1_000_000)), sharePaid(view.setDecimal("share", BigDecimal.ONE)));
+        Safety.thrown(CairnException.class, () -> view.setDecimal("share", new BigDecimal("0.0000001")));
     }
 
     private static void work(Rules rules, long caller) {
@@ -84,6 +102,7 @@ final class Contract {
     static String share(Rules rules) {
         oneCaller(rules);
         interleave(rules);
+        setDecimal(rules);
         try (Rules fresh = rules.pinned()) {
             // This may be a second decision or a hand-over.
             decide(begin(fresh, 1), 1);

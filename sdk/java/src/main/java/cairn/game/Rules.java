@@ -12,6 +12,7 @@ import java.lang.foreign.FunctionDescriptor;
 import java.lang.foreign.MemorySegment;
 import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandles;
+import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.OptionalLong;
@@ -116,7 +117,7 @@ public final class Rules implements AutoCloseable {
     private Rules(Handle.Command open) {
         finished = new boolean[1];
         lock = new ReentrantLock();
-        drafts = new Drafts();
+        drafts = new Drafts(lock.newCondition());
         MethodHandle isFinished =
                 MethodHandles.insertArguments(MethodHandles.arrayElementGetter(boolean[].class), 0, finished, 0);
         handle = new Handle("Rules", MethodHandles.guardWithTest(isFinished, C.CLOSE, C.RELEASE), true, open);
@@ -270,10 +271,18 @@ public final class Rules implements AutoCloseable {
         return begin(on, nowMs, seed, playerId(player));
     }
 
-    /** Sets a field to a raw value: an integer, a decimal times 1,000,000, milliseconds or an enum index. */
+    /**
+     * Sets a field to a raw value: an integer, milliseconds or an enum index. For a decimal, 2 means 0.000002: use
+     * {@link #setDecimal}.
+     */
     public Rules set(String field, long raw) {
         return input(Drafts.Kind.FIELD, field, (rules, arena) ->
                 (int) C.SET.invokeExact(rules, Native.string(arena, field), raw));
+    }
+
+    /** Sets a field of the type decimal to this number, which has at most six fractional digits. */
+    public Rules setDecimal(String field, BigDecimal value) {
+        return set(field, value.stripTrailingZeros().toPlainString());
     }
 
     /** Sets a field of the type bool. */
@@ -337,6 +346,7 @@ public final class Rules implements AutoCloseable {
         try {
             finished[0] = true;
             close();
+            drafts.awaitCalls();
         } finally {
             lock.unlock();
         }
@@ -378,7 +388,7 @@ public final class Rules implements AutoCloseable {
     }
 
     private Drafts.Draft draft() {
-        return bound != null ? bound : drafts.find();
+        return bound != null ? bound : drafts.find(() -> handle.shared((_, _) -> null));
     }
 
     private Rules input(Drafts.Kind kind, String name, Handle.Command set) {

@@ -5,22 +5,23 @@ use cairn_bundle::loot::Tables as _;
 use cairn_bundle::schema_hash::shape;
 use cairn_bundle::targeting::Query;
 use cairn_bundle::value::Names as _;
-use cairn_runtime::live::Live;
-use cairn_types::served::Served;
 use serde::Serialize;
 
 use super::catalog::{Catalog, Listing};
 use super::values::Values;
-use crate::served::Scope;
+use crate::{Kills, Version};
 
 /// A version in one scope. Frames refer to items by their index in these lists. 64-bit numbers are encoded as
 /// strings, because many JSON parsers have only 53 bits of precision.
 #[derive(Debug, Serialize)]
-pub struct VersionInfo<'a> {
+pub struct VersionInfo<'a, S> {
+    /// The channel, rule set, version, generation, digest and staleness.
     #[serde(flatten)]
-    served: Served,
-    #[serde(flatten)]
-    scope: Scope,
+    served: S,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    zone: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<String>,
     schema: String,
     /// Rules and fragments disabled by a kill switch, including names from other versions.
     off: Vec<String>,
@@ -125,19 +126,20 @@ impl Kind {
     }
 }
 
-impl<'a> VersionInfo<'a> {
+impl<'a, S> VersionInfo<'a, S> {
     /// Describes the live version in the client's scope. Linear in the size of the rule set.
-    pub(super) fn of(
-        live: &'a Live,
+    pub fn of(
+        served: S,
+        (live, kills): (&'a Version, &Kills),
         query: Query<'_>,
         listing: Option<&'a Listing>,
         follows_schedules: bool,
-    ) -> VersionInfo<'a> {
+    ) -> VersionInfo<'a, S> {
         let image = live.image();
         let (page, values) = (image.page_for(query), Values::scheduled(live, query));
         // A client whose schedule has run out must not fall back on an outdated value.
         let is_listed = |name: &str| !(follows_schedules && values.may_change(name));
-        let mut off = live.kills().names().to_vec();
+        let mut off = kills.names().to_vec();
         if !follows_schedules {
             // Within a generation, packages before 0.6 notify their game only if `off` changes.
             off.extend(
@@ -176,8 +178,9 @@ impl<'a> VersionInfo<'a> {
         VersionInfo {
             reports: true,
             progress: true,
-            served: live.served(),
-            scope: Scope::of(query.scope),
+            served,
+            zone: query.scope.zone.clone(),
+            shard: query.scope.shard.clone(),
             schema: live.schema_hash().to_string(),
             off,
             params: params.collect(),
@@ -215,7 +218,3 @@ impl<'a> Fragment<'a> {
         Fragment { name: &meta.name, rules: rules.collect() }
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::VersionInfo as Described;

@@ -1,6 +1,6 @@
 //! The JSON description of parameters that depend on the player or the time.
 //!
-//! The agent resolves players. Clients get the schedule of the values, so that their copy changes on time even
+//! The server resolves players. Clients get the schedule of the values, so that their copy changes on time even
 //! while the agent is down.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,19 +8,43 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_bundle::ir::TimerDef;
 use cairn_bundle::schedule::Clockwork;
 use cairn_bundle::targeting::{Condition, Override, Query};
-use cairn_runtime::live::Live;
-use cairn_sdk::Origin;
 use serde::Serialize;
 
 use super::catalog::{Item, type_name};
 use super::version::Kind;
-use crate::targeting::Assignment;
+use crate::{Origin, Version};
 
 /// Windows listed per timer. Every change renews them; a client that runs out fails the reads that need more.
 const WINDOWS_MAX: usize = 128;
 
+/// The part of a response that depends on the player and the time, apart from the values.
 #[derive(Debug, Serialize)]
-pub(super) struct Values<'a> {
+pub struct Assignment<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    player: Option<String>,
+    /// The player's arm by experiment. A control arm often has no override, and so no variant.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    arms: BTreeMap<&'a str, &'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_change_ms: Option<i64>,
+}
+
+impl<'a> Assignment<'a> {
+    pub fn of(live: &'a Version, Query { scope, player, now_ms }: Query<'_>) -> Assignment<'a> {
+        let arms = live.image().targeting().experiments.iter().filter_map(|experiment| {
+            let (arm, _) = experiment.arms.get(usize::from(experiment.arm(player)?))?;
+            Some((experiment.name.as_str(), arm.as_str()))
+        });
+        Assignment {
+            player: (player != 0).then(|| player.to_string()),
+            arms: arms.collect(),
+            next_change_ms: live.image().next_change(scope, now_ms),
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+pub struct Values<'a> {
     now_ms: i64,
     #[serde(flatten)]
     assignment: Assignment<'a>,
@@ -58,12 +82,12 @@ struct Windows {
 
 impl<'a> Values<'a> {
     /// One choice for each parameter that has targeted overrides or is not at its default.
-    pub(super) fn resolved(live: &'a Live, query: Query<'_>) -> Values<'a> {
+    pub fn resolved(live: &'a Version, query: Query<'_>) -> Values<'a> {
         Values::of(live, query, |_| false)
     }
 
     /// Like [`Values::resolved`], but with all of the player's choices for a value that may still change.
-    pub(super) fn scheduled(live: &'a Live, query: Query<'_>) -> Values<'a> {
+    pub fn scheduled(live: &'a Version, query: Query<'_>) -> Values<'a> {
         let targeting = live.image().targeting();
         let mut values = Values::of(live, query, |when| {
             targeting.matches(&when.without_time(), query, |_| true)
@@ -72,7 +96,7 @@ impl<'a> Values<'a> {
         let used: BTreeSet<u16> = choices.filter_map(|choice| choice.during).collect();
         let timers = (0_u16..).zip(live.image().timers()).filter(|(at, _)| used.contains(at));
         values.windows = timers
-            .map(|(at, timer)| (at, Windows::of(live.ruleset(), &timer, query.now_ms)))
+            .map(|(at, timer)| (at, Windows::of(&live.ruleset, &timer, query.now_ms)))
             .collect();
         values
     }
@@ -86,7 +110,7 @@ impl<'a> Values<'a> {
         self.params.get(name).is_some_and(|param| param.choices.len() > 1)
     }
 
-    fn of(live: &'a Live, query: Query<'_>, is_sent: impl Fn(&Condition) -> bool) -> Values<'a> {
+    fn of(live: &'a Version, query: Query<'_>, is_sent: impl Fn(&Condition) -> bool) -> Values<'a> {
         let (image, mut params) = (live.image(), BTreeMap::new());
         let (page, targeting) = (image.page(query.scope), image.targeting());
         let is_pending = |Override { when, .. }: &Override| {

@@ -1,23 +1,22 @@
 //! Encodes and decodes the frames of the socket protocol, which `docs/socket.md` specifies.
 
-use bytes::{Buf as _, Bytes, BytesMut};
+use std::ops::Range;
+
 use cairn_bundle::ir::On;
 use cairn_bundle::layout::context_bytes;
 use cairn_bundle::loot::Drop;
-use cairn_runtime::live::{EvalError, Packed, ResultSink};
-use cairn_sdk::report::{Activity, Read};
-use cairn_sdk::{Decision, Emission};
-use cairn_types::body::BODY_BYTES_MAX;
-use cairn_types::evaluate::REQUESTS_COUNT_MAX;
-use cairn_types::problem::Problem;
+use cairn_merkle::Digest;
+use serde::Serialize;
 
-use super::problem_of;
+use super::Packed;
+use crate::report::{Activity, Read};
+use crate::{Decision, Emission};
 
 /// The protocol's name and version in the `Upgrade` header.
 pub const PROTOCOL: &str = "cairn/1";
 
 /// Length of the body (`u32`), kind (`u32`).
-const HEADER_BYTES: usize = 8;
+pub const HEADER_BYTES: usize = 8;
 /// Size of an evaluation with an empty context.
 const PACKED_BYTES_MIN: usize = 8 + context_bytes(0);
 
@@ -31,6 +30,10 @@ const FAILED: u32 = 3;
 const PROGRESS: u32 = 4;
 /// Requests the parameters for a player and a time.
 const RESOLVE: u32 = 5;
+/// Requests a `VERSION` and its content from a session.
+pub(super) const DESCRIBE: u32 = 6;
+/// Requests text that is equal for two sessions if their descriptions are.
+pub(super) const IDENTIFY: u32 = 7;
 /// Announces the version that all subsequent responses use.
 pub const VERSION: u32 = 16;
 /// The response to `EVALUATE`.
@@ -40,7 +43,7 @@ pub const ROLLED: u32 = 18;
 /// The response to an invalid frame.
 pub const REFUSED: u32 = 19;
 /// Carries a piece of a file or a table of the next version.
-pub const PIECE: u32 = 20;
+const PIECE: u32 = 20;
 /// The response to `RESOLVE`.
 pub const RESOLVED: u32 = 21;
 
@@ -73,45 +76,26 @@ pub enum ClientFrame<'a> {
     },
 }
 
-/// Removes the first frame from the buffer, if it is complete, and returns its kind and body.
-///
-/// # Errors
-/// 413 if the declared length exceeds the limit. The rest of the stream is then unreadable.
-pub fn split(inbox: &mut BytesMut) -> Result<Option<(u32, Bytes)>, Problem> {
-    let Some((length, rest)) = inbox.split_first_chunk::<4>() else { return Ok(None) };
-    let length = u32::from_le_bytes(*length);
-    if length as usize > BODY_BYTES_MAX {
-        return Err(Problem::too_large("the frame", Some(length.into()), BODY_BYTES_MAX as u64));
-    }
-    let kind = rest.first_chunk::<4>().map_or(0, |kind| u32::from_le_bytes(*kind));
-    let total = HEADER_BYTES + length as usize;
-    if inbox.len() < total {
-        // Reserve space for the whole frame and the next header.
-        inbox.reserve(total + HEADER_BYTES - inbox.len());
-        return Ok(None);
-    }
-    let mut frame = inbox.split_to(total).freeze();
-    frame.advance(HEADER_BYTES);
-    Ok(Some((kind, frame)))
+/// The reason why a frame cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+pub enum BadFrame {
+    #[error("{0}")]
+    Malformed(String),
+    #[error("the batch has too many evaluations")]
+    TooMany,
+    #[error("unknown frame kind")]
+    UnknownKind,
 }
 
-/// Decodes a frame's body.
-///
-/// # Errors
-/// 400 for a malformed body or an unknown kind, 413 for too many evaluations.
-pub fn read(kind: u32, body: &[u8]) -> Result<ClientFrame<'_>, Problem> {
+/// Decodes a frame's body, with at most `count_max` evaluations.
+pub fn read(kind: u32, body: &[u8], count_max: usize) -> Result<ClientFrame<'_>, BadFrame> {
     let mut body = Reader { rest: body, length: body.len() };
     match kind {
         EVALUATE => {
-            let mut batch =
-                Vec::with_capacity((body.length / PACKED_BYTES_MIN).min(REQUESTS_COUNT_MAX));
+            let mut batch = Vec::with_capacity((body.length / PACKED_BYTES_MIN).min(count_max));
             while !body.rest.is_empty() {
-                if batch.len() == REQUESTS_COUNT_MAX {
-                    let title = "the batch has too many evaluations";
-                    let status = axum::http::StatusCode::PAYLOAD_TOO_LARGE;
-                    let problem = Problem::of(status, "too-many", title);
-                    let detail = format!("the limit is {REQUESTS_COUNT_MAX}");
-                    return Err(problem.detail(detail).hint("split the batch"));
+                if batch.len() == count_max {
+                    return Err(BadFrame::TooMany);
                 }
                 batch.push(body.packed()?);
             }
@@ -122,17 +106,20 @@ pub fn read(kind: u32, body: &[u8]) -> Result<ClientFrame<'_>, Problem> {
             let request = body.packed()?;
             match body.rest.len() {
                 0 => Ok(ClientFrame::Roll(table, count, request)),
-                more => Err(malformed(format!("{more} trailing bytes after the roll request"))),
+                more => Err(BadFrame::Malformed(format!(
+                    "{more} trailing bytes after the roll request"
+                ))),
             }
         }
         RESOLVE => {
             let now_ms = i64::from_le_bytes(body.array()?);
-            let player = std::str::from_utf8(body.rest)
-                .map_err(|error| malformed(format!("the player is not UTF-8: {error}")))?;
+            let player = std::str::from_utf8(body.rest).map_err(|error| {
+                BadFrame::Malformed(format!("the player is not UTF-8: {error}"))
+            })?;
             Ok(ClientFrame::Resolve(now_ms, player))
         }
         FAILED => {
-            let count = body.u32()?.min(REQUESTS_COUNT_MAX as u32);
+            let count = body.u32()?.min(count_max as u32);
             let (trigger, message) = (body.name()?, body.name()?);
             // The client would mistake an error frame for the response to its next request.
             let trigger = std::str::from_utf8(trigger).unwrap_or_default();
@@ -148,14 +135,8 @@ pub fn read(kind: u32, body: &[u8]) -> Result<ClientFrame<'_>, Problem> {
             let message = String::from_utf8_lossy(body.name()?).into_owned();
             Ok(ClientFrame::Progress { activity, reads, version, message })
         }
-        _ => Err(Problem::bad("unknown-kind", "unknown frame kind", kind.to_string())
-            .hint("docs/socket.md lists the frame kinds")),
+        _ => Err(BadFrame::UnknownKind),
     }
-}
-
-fn malformed(detail: String) -> Problem {
-    Problem::bad("bad-frame", "malformed frame", detail)
-        .hint("docs/socket.md specifies the frame formats")
 }
 
 struct Reader<'a> {
@@ -165,7 +146,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     #[inline]
-    fn bytes(&mut self, count: usize) -> Result<&'a [u8], Problem> {
+    fn bytes(&mut self, count: usize) -> Result<&'a [u8], BadFrame> {
         let Some((bytes, rest)) = self.rest.split_at_checked(count) else {
             return Err(self.truncated(count));
         };
@@ -174,39 +155,41 @@ impl<'a> Reader<'a> {
     }
 
     #[cold]
-    fn truncated(&self, count: usize) -> Problem {
+    fn truncated(&self, count: usize) -> BadFrame {
         let (at, left) = (self.length - self.rest.len(), self.rest.len());
-        malformed(format!("truncated at byte {at}: {count} bytes expected, {left} remain"))
+        BadFrame::Malformed(format!(
+            "truncated at byte {at}: {count} bytes expected, {left} remain"
+        ))
     }
 
     #[inline]
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Problem> {
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], BadFrame> {
         Ok(self.bytes(N)?.try_into().unwrap_or([0; N]))
     }
 
     #[inline]
-    fn u16(&mut self) -> Result<u16, Problem> {
+    fn u16(&mut self) -> Result<u16, BadFrame> {
         Ok(u16::from_le_bytes(self.array()?))
     }
 
     #[inline]
-    fn u32(&mut self) -> Result<u32, Problem> {
+    fn u32(&mut self) -> Result<u32, BadFrame> {
         Ok(u32::from_le_bytes(self.array()?))
     }
 
-    fn name(&mut self) -> Result<&'a [u8], Problem> {
+    fn name(&mut self) -> Result<&'a [u8], BadFrame> {
         let length = self.u16()?;
         self.bytes(length.into())
     }
 
-    fn text(&mut self) -> Result<&'a str, Problem> {
+    fn text(&mut self) -> Result<&'a str, BadFrame> {
         std::str::from_utf8(self.name()?)
-            .map_err(|error| malformed(format!("a name is not UTF-8: {error}")))
+            .map_err(|error| BadFrame::Malformed(format!("a name is not UTF-8: {error}")))
     }
 
     /// Reads the context kind, the context and the player's pity counters.
     #[inline]
-    fn packed(&mut self) -> Result<Packed<'a>, Problem> {
+    fn packed(&mut self) -> Result<Packed<'a>, BadFrame> {
         let (kind, misses) = (self.u16()?, self.u16()?);
         let length = self.u32()?;
         let context = self.bytes(length as usize)?;
@@ -219,7 +202,9 @@ impl<'a> Reader<'a> {
             1 => Some(On::Timer(index)),
             2 => None,
             other => {
-                return Err(malformed(format!("the context kind must be 0, 1 or 2, not {other}")));
+                return Err(BadFrame::Malformed(format!(
+                    "the context kind must be 0, 1 or 2, not {other}"
+                )));
             }
         };
         let mut pity = Vec::new();
@@ -323,11 +308,10 @@ impl<'a> Writer<'a> {
         self.add_at(self.result_at, end - self.result_at - 4);
         self.result_at = end;
     }
-}
 
-impl ResultSink for Writer<'_> {
+    /// Begins a successful result. Its outcomes and [`Writer::end`] follow, unless [`Writer::fail`] aborts it.
     #[inline(always)]
-    fn begin(&mut self, decision: &Decision<'_>) {
+    pub(super) fn begin(&mut self, decision: &Decision<'_>) {
         self.open(STATUS_OK);
         let fired = self.reserve_count();
         decision.fired().for_each(|rule| self.rule(rule));
@@ -338,7 +322,7 @@ impl ResultSink for Writer<'_> {
     }
 
     #[inline(always)]
-    fn add_outcome(&mut self, emission: Emission<'_>) {
+    pub(super) fn add_outcome(&mut self, emission: Emission<'_>) {
         let (index, payload) = (emission.place(), emission.payload());
         let index = u64::from(index.0) | u64::from(index.1) << 16 | u64::from(index.2) << 32;
         self.put_le::<10>(u128::from(index) | (payload.len() as u128) << 48);
@@ -348,7 +332,7 @@ impl ResultSink for Writer<'_> {
     }
 
     #[inline(always)]
-    fn add_drop(&mut self, Drop { item, count, .. }: Drop<'_>) {
+    pub(super) fn add_drop(&mut self, Drop { item, count, .. }: Drop<'_>) {
         // Names in a bundle are at most 128 bytes.
         self.put_le::<6>(u64::from(count) | (item.len() as u64) << 32);
         self.bytes(item.as_bytes());
@@ -356,22 +340,37 @@ impl ResultSink for Writer<'_> {
     }
 
     #[inline]
-    fn end(&mut self, misses: &[u32]) {
+    pub(super) fn end(&mut self, misses: &[u32]) {
         self.misses(misses);
         self.close();
     }
 
-    fn fail(&mut self, error: &EvalError) {
+    /// Replaces the partial result with an error.
+    pub fn fail(&mut self, problem: &impl Serialize) {
         self.outbox.truncate(self.result_at);
         self.open(STATUS_ERROR);
-        self.bytes(&serde_json::to_vec(&problem_of(error)).unwrap_or_default());
+        self.bytes(&serde_json::to_vec(problem).unwrap_or_default());
         self.close();
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::ClientFrame as Asked;
+/// Appends a frame whose body is JSON.
+pub fn write_json(outbox: &mut Vec<u8>, kind: u32, body: &impl Serialize) {
+    let mut writer = Writer::new(outbox, kind);
+    writer.bytes(&serde_json::to_vec(body).unwrap_or_default());
+    writer.finish();
+}
+
+/// Appends a piece of a part.
+pub fn write_piece(outbox: &mut Vec<u8>, digest: Digest, part: &[u8], piece: Range<usize>) {
+    let mut writer = Writer::new(outbox, PIECE);
+    writer.bytes(digest.as_bytes());
+    // A version has at most 64 MiB.
+    writer.bytes(&(part.len() as u32).to_le_bytes());
+    writer.bytes(&(piece.start as u32).to_le_bytes());
+    writer.bytes(&part[piece]);
+    writer.finish();
+}
 
 #[cfg(test)]
 mod tests {
@@ -379,7 +378,7 @@ mod tests {
 
     #[test]
     fn error_replaces_partially_written_result() {
-        let error = EvalError::from_pity(&cairn_sdk::PityError::NoTable { table: "boss".into() });
+        let error = serde_json::json!({"code": "loot"});
         let encode = |is_partial: bool| {
             let mut outbox = Vec::new();
             let mut writer = Writer::new(&mut outbox, RESULTS);
@@ -397,7 +396,7 @@ mod tests {
             outbox
         };
         assert_eq!(encode(true), encode(false));
-        let problem = serde_json::to_vec(&problem_of(&error)).unwrap();
+        let problem = serde_json::to_vec(&error).unwrap();
         let length = u32::try_from(2 + problem.len()).unwrap().to_le_bytes();
         let both = [&length[..], &[1, 0], &problem, &[6, 0, 0, 0], &[0; 6]].concat();
         assert_eq!(encode(true)[HEADER_BYTES..], [&[9, 0, 0, 0][..], &both, &both].concat());

@@ -1,19 +1,29 @@
 //! The JSON description of a version's content, for clients that keep it in their own process.
 
+use std::collections::BTreeSet;
+
 use cairn_bundle::content::{self, Cell, CellType, Kind};
 use cairn_bundle::targeting::Query;
 use cairn_merkle::Digest;
-use cairn_runtime::live::Live;
 use serde::Serialize;
+
+use crate::Version;
 
 // Tables are sent as they are stored, so another stored format would need a conversion here.
 const _: () = assert!(content::FORMAT == 1);
 
 /// The files and tables that a client has selected, by name, with the digests of their parts.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Listing {
-    pub(super) tables: Vec<(String, Digest)>,
-    pub(super) files: Vec<(String, Digest)>,
+pub struct Listing {
+    pub tables: Vec<(String, Digest)>,
+    pub files: Vec<(String, Digest)>,
+}
+
+impl Listing {
+    /// Returns whether `names`, which may be `*`, select a table or a file's block.
+    pub fn selects(names: &BTreeSet<String>, path: &str) -> bool {
+        names.contains("*") || names.contains(path.split_once('/').map_or(path, |(name, _)| name))
+    }
 }
 
 /// The text and list parameters in one scope, and a [`Listing`]. 64-bit numbers are encoded as strings.
@@ -69,7 +79,7 @@ struct File<'a> {
 
 impl<'a> Catalog<'a> {
     pub(super) fn of(
-        live: &'a Live,
+        live: &'a Version,
         query: Query<'_>,
         listing: &'a Listing,
         is_listed: impl Fn(&str) -> bool,
@@ -130,5 +140,14 @@ impl<'a> Column<'a> {
 
 /// The protocol's name for a type; the HTTP API appends the unit.
 pub(super) fn type_name(ty: &CellType) -> &'static str {
-    cairn_types::value::kind_name(&ty.kind).trim_end_matches("_ms")
+    match ty.kind {
+        Kind::Bool => "bool",
+        Kind::Int => "int",
+        Kind::Decimal => "decimal",
+        Kind::Duration => "duration",
+        Kind::Instant => "instant",
+        Kind::Enum(_) => "enum",
+        Kind::Symbol => "symbol",
+        _ => "text",
+    }
 }

@@ -1,0 +1,120 @@
+// A game backend that evaluates rules in its own process, and spawns a dragon for each event.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"math/rand"
+	"net"
+	"net/http"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"cairn.example/cairn"
+	"cairn.example/cairn/native"
+)
+
+func main() {
+	channel := flag.String("channel", "my_game/dev", "the channel, as RULESET/NAME")
+	listen := flag.String("listen", "127.0.0.1:8080", "the address of the HTTP API")
+	name := flag.String("name", "dragons", "the consumer's name, unique at its agent")
+	flag.Parse()
+	// Go 1.20 and later do this by themselves.
+	rand.Seed(time.Now().UnixNano())
+	if err := run(*channel, *listen, *name); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(channel, listen, name string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	opening, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	rules, err := native.OpenWhenReady(opening, native.Options{Channel: channel})
+	if err != nil {
+		return err
+	}
+	defer rules.Close()
+	rules.Idle()
+
+	listener, err := net.Listen("tcp", listen)
+	if err != nil {
+		return err
+	}
+	routes := http.NewServeMux()
+	routes.HandleFunc("/wave", func(response http.ResponseWriter, request *http.Request) { wave(rules, response, request) })
+	server := &http.Server{Handler: routes, ReadHeaderTimeout: 10 * time.Second}
+	go func() {
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			log.Fatal(err)
+		}
+	}()
+	fmt.Printf("listening on http://%s\n", listener.Addr())
+
+	consumer, err := cairn.NewConsumer(cairn.ConsumerOptions{Name: name, Topics: []string{"dragon.spawn"}})
+	if err != nil {
+		return err
+	}
+	if err = spawnDragons(ctx, consumer); ctx.Err() == nil {
+		return err
+	}
+	closing, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	if err = server.Shutdown(closing); err != nil {
+		return err
+	}
+	rules.Finish()
+	return consumer.Close(closing)
+}
+
+// wave answers GET /wave?players=N with the number of monsters.
+func wave(rules *cairn.Rules, response http.ResponseWriter, request *http.Request) {
+	// A service has no frames, so it is not hung between requests.
+	defer rules.Idle()
+	players, err := strconv.Atoi(request.URL.Query().Get("players"))
+	if err != nil {
+		http.Error(response, "players must be a number", http.StatusBadRequest)
+		return
+	}
+	var answer cairn.Answer
+	question := cairn.Question{On: "wave_start", Fields: map[string]any{"players": players}, Seed: rand.Uint64()}
+	if err = rules.EvalInto(request.Context(), &answer, question); err != nil {
+		http.Error(response, err.Error(), http.StatusUnprocessableEntity)
+		return
+	}
+	monsters := int64(0)
+	for _, outcome := range answer.Outcomes {
+		monsters += outcome.Raw()["monsters"]
+	}
+	response.Header().Set("Content-Type", "application/json")
+	// An error means that the client has left.
+	_ = json.NewEncoder(response).Encode(map[string]any{"monsters": monsters, "version": answer.Version.Version})
+}
+
+// spawnDragons gets each event once, also across restarts of the agent.
+func spawnDragons(ctx context.Context, consumer *cairn.Consumer) error {
+	for {
+		message, err := consumer.Next(ctx)
+		if err != nil {
+			return err
+		}
+		switch message.Kind {
+		case cairn.MessageSubscribed:
+			log.Print("waiting for dragons")
+		case cairn.MessageGap:
+			log.Print("some dragons were skipped")
+		case cairn.MessageEvent:
+			fmt.Println("dragon", string(message.Payload))
+		}
+		if err = consumer.Ack(message); err != nil {
+			return err
+		}
+	}
+}

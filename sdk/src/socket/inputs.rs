@@ -1,0 +1,147 @@
+//! Evaluation of binary contexts, in the layout that generated code uses.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use cairn_bundle::context::ContextView;
+use cairn_bundle::ir::On;
+use cairn_bundle::loot::Drop;
+
+use super::frame::{ROLLED, Writer};
+use crate::{Context, Error, Evaluator, Pity, Result, Version};
+
+/// One evaluation or roll request. It is untrusted, and every byte is validated.
+#[derive(Debug)]
+pub struct Packed<'a> {
+    /// The trigger or timer; `None` for a roll that evaluates no conditions.
+    pub on: Option<On>,
+    /// See [`cairn_bundle::layout`].
+    pub context: &'a [u8],
+    /// The player's pity counters: table, entry and misses.
+    pub pity: Vec<(&'a str, &'a str, u64)>,
+}
+
+/// The contexts and pity counters of one version, which are reused between requests.
+pub struct Inputs {
+    version: Arc<Version>,
+    contexts: BTreeMap<On, Context>,
+    pity: Pity,
+    /// Whether `pity` may hold nonzero counters.
+    has_pity: bool,
+}
+
+impl Inputs {
+    pub fn new(version: &Arc<Version>) -> Inputs {
+        let (version, pity) = (Arc::clone(version), Pity::new(version));
+        Inputs { version, contexts: BTreeMap::new(), pity, has_pity: false }
+    }
+
+    /// Evaluates one request, and writes its result. After an error, call [`Writer::fail`].
+    #[inline(always)]
+    pub fn evaluate(
+        &mut self,
+        evaluator: &mut Evaluator,
+        input: &Packed<'_>,
+        writer: &mut Writer<'_>,
+        on_drop: impl Fn(&Drop<'_>),
+    ) -> Result<()> {
+        self.restore_pity(input)?;
+        let Inputs { version, contexts, pity, has_pity } = self;
+        let decision = evaluator.decide(context(contexts, version, input)?)?;
+        writer.begin(&decision);
+        decision.emit(
+            #[inline(always)]
+            |emission| {
+                writer.add_outcome(emission);
+                *has_pity |= emission.has_loot();
+                emission.roll(version, pity, |drop| {
+                    on_drop(&drop);
+                    writer.add_drop(drop);
+                })
+            },
+        )?;
+        writer.end(if *has_pity { pity.counts() } else { &[] });
+        Ok(())
+    }
+
+    /// Rolls a table by id or name, and appends the response. Conditional entries are evaluated against the context,
+    /// and excluded if there is none.
+    pub fn roll(
+        &mut self,
+        evaluator: &mut Evaluator,
+        (table, count): (&str, u32),
+        input: &Packed<'_>,
+        (outbox, staleness_ms): (&mut Vec<u8>, u64),
+        on_drop: impl Fn(&Drop<'_>),
+    ) -> Result<()> {
+        self.restore_pity(input)?;
+        let Inputs { version, contexts, pity, has_pity } = self;
+        *has_pity = true;
+        let mut drops = Vec::new();
+        if input.on.is_none() {
+            let seed = ContextView::new(input.context, 0).map_or(0, |view| view.seed());
+            version.roll_table(version.table(table)?, seed, count, pity, &mut drops)?;
+        } else {
+            let request = evaluator.request(context(contexts, version, input)?, table, count)?;
+            version.roll_request(&request, pity, &mut drops)?;
+        }
+        drops.iter().for_each(on_drop);
+        let mut writer = Writer::new(outbox, ROLLED);
+        writer.staleness(staleness_ms);
+        writer.loot(&drops);
+        writer.misses(pity.counts());
+        writer.finish();
+        Ok(())
+    }
+
+    /// Loads the request's pity counters, ignoring any that this version does not define.
+    #[inline]
+    fn restore_pity(&mut self, input: &Packed<'_>) -> Result<()> {
+        // Clearing is linear in the number of counters, and most evaluations use none.
+        if std::mem::replace(&mut self.has_pity, !input.pity.is_empty()) {
+            self.pity.clear();
+        }
+        if self.has_pity {
+            self.pity.restore(&self.version, input.pity.iter().copied())?;
+        }
+        Ok(())
+    }
+}
+
+/// Loads the request into the cached context for its trigger or timer.
+#[inline]
+fn context<'a>(
+    contexts: &'a mut BTreeMap<On, Context>,
+    version: &Arc<Version>,
+    input: &Packed<'_>,
+) -> Result<&'a Context> {
+    // A roll without a trigger never gets here. An evaluation without one fails on the invalid index.
+    let on = input.on.unwrap_or(On::Trigger(u16::MAX));
+    let context = match contexts.entry(on) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(free) => free.insert(Context::new(version, on)?),
+    };
+    context.load(input.context)?;
+    Ok(context)
+}
+
+/// Returns an error's problem code, and a hint.
+pub fn classify(error: &Error) -> (&'static str, Option<String>) {
+    match error {
+        Error::Unknown { .. } => ("unknown-name", None),
+        Error::OutOfRange { min, max, .. } => {
+            ("out-of-range", Some(format!("use a value from {min} to {max}")))
+        }
+        Error::Value { .. } => ("bad-value", None),
+        Error::Unset { .. } => ("missing-field", Some("set every field of the trigger".to_owned())),
+        Error::Trap { .. } => ("fault", Some("report it to the author of this bundle".to_owned())),
+        Error::Pity(_) => ("out-of-range", None),
+        Error::Loot(_) => ("loot", None),
+        Error::RawContext { .. } | Error::Shape { .. } | Error::Layout { .. } => {
+            let hint = "run `cairn codegen` on the current rules and rebuild the game";
+            ("bad-context", Some(hint.to_owned()))
+        }
+        _ => ("internal", None),
+    }
+}

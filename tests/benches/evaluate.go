@@ -1,0 +1,79 @@
+// The game of go.rs. Its argument is the agent's process id.
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"bench/mygame"
+	"cairn.example/cairn"
+	"cairn.example/cairn/native"
+)
+
+const rounds = 7
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// cpuNanos returns the CPU time of this process and of the agent.
+func cpuNanos() (total float64) {
+	for _, process := range []string{"self", os.Args[1]} {
+		for _, thread := range must(filepath.Glob("/proc/" + process + "/task/*/schedstat")) {
+			// A thread may have ended.
+			if text, err := os.ReadFile(thread); err == nil {
+				var nanos float64
+				must(fmt.Sscan(string(text), &nanos))
+				total += nanos
+			}
+		}
+	}
+	return total
+}
+
+// measure returns the nanoseconds of CPU and the allocations of one call.
+func measure(count int, evaluate func()) (float64, float64) {
+	before := cpuNanos()
+	for done := 0; done < count; done++ {
+		evaluate()
+	}
+	return (cpuNanos() - before) / float64(count), testing.AllocsPerRun(1_000, evaluate)
+}
+
+func main() {
+	ctx := context.Background()
+	remote, local := must(cairn.Open(ctx, cairn.Options{})), must(native.Open(native.Options{Channel: "my_game/dev"}))
+	wave, seed := mygame.NewWaveStartContext(), uint64(0)
+	fill := func() {
+		seed++
+		wave.Seed(seed)
+		must(0, wave.NowMs(time.Now().UnixMilli()))
+		must(0, wave.SetPlayers(4))
+	}
+	read := func(answer *cairn.Answer) {
+		if spawn, ok := mygame.DecodeSpawnOutcome(answer.Outcomes[0].Raw()); !ok || spawn.Monsters < 12 {
+			panic(spawn.Monsters)
+		}
+	}
+	var answer cairn.Answer
+	ours, theirs, allocations := math.Inf(1), math.Inf(1), [2]float64{}
+	for round := 0; round < rounds; round++ {
+		var nanos float64
+		nanos, allocations[0] = measure(500_000, func() { fill(); must(0, local.EvalInto(ctx, &answer, wave)); read(&answer) })
+		ours = math.Min(ours, nanos)
+		nanos, allocations[1] = measure(10_000, func() { fill(); read(&must(remote.Eval(ctx, wave))[0]) })
+		theirs = math.Min(theirs, nanos)
+	}
+	fmt.Printf("figure: one caller in Go: CPU of game and agent | %.2f µs, %.0f allocations | on the socket = %.1f µs, %.0f allocations (%.0f×) | 5 %% of the socket\n",
+		ours/1e3, allocations[0], theirs/1e3, allocations[1], theirs/ours)
+	remote.Finish()
+	local.Finish()
+}

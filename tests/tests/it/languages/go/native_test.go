@@ -1,0 +1,115 @@
+// Tests of package native that the shared cases cannot express. They use the agent at CAIRN_ADDR and CAIRN_GAMES.
+package main
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+
+	"cairn.example/cairn"
+	"cairn.example/cairn/native"
+	"cairn.test/driver/cases"
+)
+
+var background = context.Background()
+
+func bossKill() *cases.BossKillContext {
+	given := words{"now": "1", "level": "50", "zone": "1", "first": "1", "took": "0", "share": "0", "born": "0"}
+	return boss(given).(*cases.BossKillContext)
+}
+
+func TestABundleNeedsNoAgentAndAnswersLikeOne(t *testing.T) {
+	local := must(native.Open(native.Options{Path: "cases.bundle", Channel: "cases/test"}))
+	defer local.Finish()
+	remote := must(cairn.Open(background, cairn.Options{}))
+	defer remote.Finish()
+	if local.AgentIsRunning() || !remote.AgentIsRunning() {
+		t.Fatal("a bundle has no agent, and a socket has one")
+	}
+	kill, reused, inPlace := bossKill(), cairn.Answer{}, cairn.Misses{"later": {"sword": 3}}
+	stored := cairn.Misses{"later": {"sword": 3}}
+	for seed := uint64(1); seed < 200; seed++ {
+		kill.Seed(seed)
+		expected := must(remote.Eval(background, cairn.WithMisses(kill, stored)))[0]
+		must(0, []*cairn.Rules{local, remote}[seed%7/6].EvalInto(background, &reused, cairn.WithMisses(kill, inPlace)))
+		stored, reused.Version = expected.Misses, expected.Version
+		if !reflect.DeepEqual(reused, expected) || !reflect.DeepEqual(inPlace, stored) {
+			t.Fatalf("seed %d: %v with %v, expected %v", seed, reused, inPlace, expected)
+		}
+	}
+	if _, hasPity := stored["chest"]["crown"]; !hasPity {
+		t.Fatal("no pity was counted")
+	}
+}
+
+func TestAWarmEvaluationAllocatesNothing(t *testing.T) {
+	rules := must(native.Open(native.Options{Channel: "cases/dev"}))
+	defer rules.Finish()
+	if !rules.AgentIsRunning() {
+		t.Fatal("no agent")
+	}
+	kill, answer, seed, coins := bossKill(), cairn.Answer{}, uint64(0), int64(0)
+	withPity := cairn.WithMisses(kill, cairn.Misses{})
+	evaluate := func() {
+		seed++
+		kill.Seed(seed)
+		must(0, rules.EvalInto(background, &answer, withPity))
+		credit, _ := cases.DecodeCreditOutcome(answer.Outcomes[0].Raw())
+		coins += credit.Coins
+	}
+	testing.AllocsPerRun(1_000, evaluate)
+	if count := testing.AllocsPerRun(1_000, evaluate); count != 0 || coins == 0 {
+		t.Fatalf("%v allocations, %d coins", count, coins)
+	}
+}
+
+func TestAnErrorLeavesNoEarlierResult(t *testing.T) {
+	rules := must(native.Open(native.Options{Channel: "cases/dev"}))
+	var answer cairn.Answer
+	fields := map[string]any{"level": 101, "zone": "crypt", "first": false, "took": "0s", "share": 0, "born": cairn.Raw(0)}
+	for expected, bad := range map[string]cairn.Context{"nobody": cairn.Question{On: "nobody"}, "101": cairn.Question{On: "boss_kill", Fields: fields}} {
+		must(0, rules.EvalInto(background, &answer, bossKill()))
+		err := rules.EvalInto(background, &answer, bad)
+		if err == nil || !strings.Contains(err.Error(), expected) || answer.Err != err || len(answer.Fired)+len(answer.Outcomes) != 0 {
+			t.Fatalf("%v: %v", err, answer)
+		}
+	}
+	pin, snapshot := must(rules.Pinned()), rules.Version()
+	rules.Finish()
+	_, pinError := rules.Pinned()
+	for _, err := range []error{pinError, rules.EvalInto(background, &answer, bossKill()), rules.Signal(background, true, "")} {
+		if !errors.Is(err, cairn.ErrClosed) {
+			t.Fatal(err)
+		}
+	}
+	// Pins and snapshots outlive their rules.
+	must(0, pin.EvalInto(background, &answer, bossKill()))
+	must(0, pin.Close())
+	if _, ok := snapshot.Table("weapons"); !ok {
+		t.Fatal("no table")
+	}
+}
+
+func TestOpeningNamesWhatIsWrong(t *testing.T) {
+	for expected, options := range map[string]native.Options{
+		"Options.Channel": {},
+		"NUL":             {Channel: "cases/\x00"},
+		"other":           {Path: "cases.bundle", Channel: "other/test"},
+	} {
+		if _, err := native.OpenWhenReady(background, options); err == nil || !strings.Contains(err.Error(), expected) {
+			t.Errorf("%s: %v", expected, err)
+		}
+	}
+	ended, cancel := context.WithCancel(background)
+	cancel()
+	missing := native.Options{Channel: "cases/missing"}
+	for _, options := range []native.Options{missing, {Path: "later", Channel: "cases/dev"}} {
+		if _, err := native.OpenWhenReady(ended, options); !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+	}
+	missing.Fallback = "cases.bundle"
+	must(native.Open(missing)).Finish()
+}
