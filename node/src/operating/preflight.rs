@@ -13,6 +13,7 @@ use cairn_control::command::{line, lockout};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::ir::TableDef;
+use cairn_ruleset::schedule::is_monthly;
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -35,6 +36,9 @@ const ALLOW_HINT: &str = "add --allow-breaking to deploy it anyway";
 pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay on their current \
     version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
     agents and games first";
+/// The warning for a version with a [monthly](is_monthly) timer.
+pub(super) const MONTHLY: &str = "games linked with an SDK before 0.9 keep their version, and have \
+    none on a new host: this one has `#` or `L` in a timer\n  hint: upgrade agents and games first";
 /// The warning for a version with targeting.
 pub(super) const TARGETING: &str = "games linked with an SDK before 0.6 cannot load a version with \
     values by time or player: they keep their version, and have none on a new host. Go and Node \
@@ -135,6 +139,9 @@ pub(super) async fn check(
     if is_extended(&new) && !is_extended(&old) && breaking::may_have_sdk_before(5, status, current)
     {
         output::note(&format!("warning: {EXTENDED_LOOT}"));
+    }
+    if new.timers.iter().any(is_monthly) && breaking::may_have_sdk_before(9, status, current) {
+        output::note(&format!("warning: {MONTHLY}"));
     }
     let has_targeting = !new.targeting().is_empty();
     let outdated = breaking::outdated_games(status, &current.channel);

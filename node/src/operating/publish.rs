@@ -15,7 +15,8 @@ use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::manifest::{FragmentKind, Manifest};
-use cairn_ruleset::meta::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT, LootTables, Segment as _};
+use cairn_ruleset::meta::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT, LootTables, Segment as _, Timers};
+use cairn_ruleset::schedule::is_monthly;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
 use cairn_trust::identity;
@@ -174,6 +175,10 @@ pub(super) fn compatibility_warning(
     manifest: &Manifest,
     blobs: &BTreeMap<Digest, Vec<u8>>,
 ) -> Option<CompatibilityWarning> {
+    let timers = Timers::decode(segment(manifest, blobs, FragmentKind::Timers));
+    if timers.is_ok_and(|all| all.timers.iter().any(is_monthly)) {
+        return Some(CompatibilityWarning { minor: 9, text: super::preflight::MONTHLY.to_owned() });
+    }
     if cairn_ruleset::content::chunk::has_targeting(manifest) {
         let text = super::preflight::TARGETING.to_owned();
         return Some(CompatibilityWarning { minor: 6, text });
@@ -182,11 +187,17 @@ pub(super) fn compatibility_warning(
     segment_warning(manifest, blobs).map(|text| CompatibilityWarning { minor: 5, text })
 }
 
+fn segment<'a>(
+    manifest: &Manifest,
+    blobs: &'a BTreeMap<Digest, Vec<u8>>,
+    kind: FragmentKind,
+) -> &'a [u8] {
+    let entry = manifest.fragments.iter().find(|entry| entry.kind == kind);
+    entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[], Vec::as_slice)
+}
+
 fn segment_warning(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<String> {
-    let of_kind = |kind| {
-        let entry = manifest.fragments.iter().find(|entry| entry.kind == kind);
-        entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[][..], Vec::as_slice)
-    };
+    let of_kind = |kind| segment(manifest, blobs, kind);
     let loot = of_kind(FragmentKind::Loot);
     if loot.first() == Some(&EXTENDED_LOOT_FORMAT) {
         return Some(super::preflight::EXTENDED_LOOT.to_owned());

@@ -34,6 +34,18 @@ fn check(evaluator: &mut Evaluator, context: &Context, expected: i64) {
 }
 
 #[test]
+fn the_golden_bundle_with_a_monthly_timer_has_an_image_that_older_sdks_refuse() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/monthly-1.cairn");
+    let version = Version::shipped(&path, Scope::default()).unwrap();
+    assert_eq!(version.image().format(), 7);
+    let noon_ms = |day: i64| 1_798_804_800_000 + (day - 1) * 86_400_000;
+    let timer = version.image().timers().next().unwrap();
+    let clock = cairn_bundle::schedule::Clockwork::new("monthly", &timer).unwrap();
+    let days = (1..=31).filter(|day| clock.active_at(timer.duration_ms, noon_ms(*day)));
+    assert_eq!(Vec::from_iter(days), [3, 29], "in January 2027");
+}
+
+#[test]
 fn the_golden_bundle_gives_values_and_variants() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/targeting-1.cairn");
     let version = Version::shipped(&path, zone("eu")).unwrap();

@@ -20,7 +20,8 @@ use self::approval::Signers;
 use crate::command::{BRIDGE, line};
 use crate::fleet::Member;
 use crate::report::{
-    LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, LEVEL_TARGETING, release_of,
+    LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_LOSSES, LEVEL_SERVERS, LEVEL_TARGETING,
+    release_of,
 };
 use crate::rollout::identity;
 
@@ -105,6 +106,8 @@ pub enum Needs {
     Content(&'static str),
     Templates,
     Targeting,
+    /// A timer with `#` or `L`.
+    MonthlyTimers,
     /// The signature of a key that is limited to some rule sets.
     ScopedPublisher,
 }
@@ -353,6 +356,9 @@ impl ChannelView {
             ),
             Needs::ScopedPublisher => self.admit_scoped_publisher(),
             Needs::Targeting => self.require(LEVEL_TARGETING, TARGETING),
+            Needs::MonthlyTimers => {
+                self.require(LEVEL_LOSSES, "a version with `#` or `L` in a timer")
+            }
             Needs::Templates => self.require(LEVEL_GAMES, "a version with templates"),
         }
     }
@@ -439,7 +445,7 @@ impl ChannelView {
 
     /// Returns whether all live nodes can read a version, whatever it [`Needs`].
     pub fn reads_every_version(&self) -> bool {
-        self.supports(LEVEL_TARGETING)
+        self.supports(LEVEL_LOSSES)
     }
 
     fn supports(&self, level: u8) -> bool {

@@ -13,8 +13,8 @@ use super::record::{
     Table, TableId, Text, Timer,
 };
 use super::{
-    FragmentView, IMAGE_FORMAT, IMAGE_FORMAT_IDS, IMAGE_FORMAT_LOOT, IMAGE_FORMAT_TARGETING, Image,
-    head_bytes,
+    FragmentView, IMAGE_FORMAT, IMAGE_FORMAT_IDS, IMAGE_FORMAT_LOOT, IMAGE_FORMAT_MONTHLY,
+    IMAGE_FORMAT_TARGETING, Image, head_bytes,
 };
 use crate::content::chunk;
 use crate::envelope::MANIFEST_DOMAIN;
@@ -25,7 +25,7 @@ use crate::meta::{
     self, FragmentMeta, LootTables, MetaError, ParamMeta, Params, Schema, Segment, Timers,
 };
 use crate::page::Overrides as _;
-use crate::schedule::Clockwork;
+use crate::schedule::{Clockwork, is_monthly};
 use crate::whitelist::{self, WhitelistError};
 
 /// Maximum sum of a table's weights.
@@ -448,7 +448,7 @@ fn write(manifest: &Manifest, bundle: &DecodedBundle) -> Result<Vec<u8>, ImageEr
         };
         writer.push(Section::Fragments, &fragment);
     }
-    finish(manifest, &writer, &bundle.loot.tables)
+    finish(manifest, &writer, &bundle.loot.tables, &bundle.timers)
 }
 
 fn write_params(writer: &mut Writer, bundle: &DecodedBundle) {
@@ -551,9 +551,11 @@ fn finish(
     manifest: &Manifest,
     writer: &Writer,
     tables: &[TableDef],
+    Timers { timers }: &Timers,
 ) -> Result<Vec<u8>, ImageError> {
     let plain = writer.sections.iter().skip(SECTIONS_V3).all(Vec::is_empty);
     let (format, count) = match plain {
+        _ if timers.iter().any(is_monthly) => (IMAGE_FORMAT_MONTHLY, SECTIONS),
         _ if chunk::has_targeting(manifest) => (IMAGE_FORMAT_TARGETING, SECTIONS),
         _ if tables.iter().any(TableDef::is_extended) => (IMAGE_FORMAT_LOOT, SECTIONS),
         true => (IMAGE_FORMAT, SECTIONS_V3),

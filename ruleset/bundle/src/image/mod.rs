@@ -38,8 +38,10 @@ pub const IMAGE_FORMAT_IDS: u32 = 4;
 const IMAGE_FORMAT_LOOT: u32 = 5;
 /// Version of the format whose content has [`crate::targeting`], which older SDKs would ignore.
 pub const IMAGE_FORMAT_TARGETING: u32 = 6;
+/// Version of the format with [monthly](crate::schedule::is_monthly) timers, with or without targeting.
+const IMAGE_FORMAT_MONTHLY: u32 = 7;
 /// The newest format that this build reads. All formats from [`IMAGE_FORMAT_IDS`] on have the same sections.
-pub const IMAGE_FORMAT_NEWEST: u32 = IMAGE_FORMAT_TARGETING;
+pub const IMAGE_FORMAT_NEWEST: u32 = IMAGE_FORMAT_MONTHLY;
 
 /// Returns the size of the header plus a table of `sections` sections.
 fn head_bytes(sections: usize) -> usize {

@@ -17,8 +17,11 @@ impl<B: AsRef<[u8]>> Image<B> {
         let is_declared = |at| self.slot(at as u16).is_some_and(|one| !is_synthetic(one.name));
         self.declared_params = (0..self.slot_count()).rposition(is_declared).map_or(0, |at| at + 1);
         let fail = |reason: String| contradiction("targeting of", self.ruleset(), reason);
-        if self.targeting().is_empty() == (self.format() == IMAGE_FORMAT_TARGETING) {
-            return Err(fail(format!("it does not match image format {}", self.format())));
+        let format = self.format();
+        if format <= IMAGE_FORMAT_TARGETING
+            && self.targeting().is_empty() == (format == IMAGE_FORMAT_TARGETING)
+        {
+            return Err(fail(format!("it does not match image format {format}")));
         }
         // The compiler's proofs against overflow and division by zero assume these ranges.
         for (slot, overrides) in &self.targeting().slots {

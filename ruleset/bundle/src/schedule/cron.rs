@@ -40,6 +40,25 @@ pub enum Mistake<'a> {
     Backwards(&'a str, u32, u32),
 }
 
+/// A list element that selects one day of each month. Sunday is the weekday 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Monthly {
+    /// `L` as the day of month.
+    LastDay,
+    /// `SUN#1`: a weekday, and its occurrence from 1 to 5.
+    Nth(u32, u32),
+    /// `FRIL`: a weekday's last occurrence.
+    Last(u32),
+}
+
+/// Whether an expression has a [`Monthly`] element, which releases before 0.9 cannot parse.
+#[must_use]
+pub fn is_monthly(expression: &str) -> bool {
+    let mut fields = expression.split_whitespace().zip(&FIELDS);
+    fields.any(|(text, field)| text.split(',').any(|part| field.monthly(part).is_some()))
+}
+
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum CronError {
     /// A message with the field, its value and the valid range.
@@ -48,8 +67,8 @@ pub(super) enum CronError {
     Never,
 }
 
-/// Normalizes each field to `*` or a list of numbers, which all cron implementations interpret alike. Linear
-/// in the expression's length, which the caller bounds.
+/// Normalizes each field to `*` or a list of numbers, which all cron implementations interpret alike, followed
+/// by its [`Monthly`] elements. Linear in the expression's length, which the caller bounds.
 ///
 /// # Errors
 /// A field is invalid, or no date matches.
@@ -68,9 +87,15 @@ pub(super) fn normalize(expression: &str) -> Result<String, CronError> {
         [minute, hour, day, month, weekday].into_iter().zip(&FIELDS).zip(&mut bits)
     {
         *bits = field.read(text).map_err(CronError::Malformed)?;
+        let numbers = (0..64).filter(|bit| *bits >> bit & 1 == 1).map(|bit| bit.to_string());
+        let monthly = text.split(',').filter_map(|part| field.monthly(part)).map(|day| match day {
+            Monthly::LastDay => "L".to_owned(),
+            Monthly::Nth(weekday, nth) => format!("{weekday}#{nth}"),
+            Monthly::Last(weekday) => format!("{weekday}L"),
+        });
         lists.push(match *text {
             "*" => "*".to_owned(),
-            _ => list(*bits),
+            _ => numbers.chain(monthly).collect::<Vec<_>>().join(","),
         });
     }
     // A selected weekday occurs in every month, so only date-only schedules can be empty.
@@ -83,23 +108,17 @@ pub(super) fn normalize(expression: &str) -> Result<String, CronError> {
         };
         bits[3] >> month & 1 == 1 && bits[2] & ((2 << longest) - 1) != 0
     };
-    if every_weekday && !(1..=12).any(fits) {
+    if every_weekday && !lists[2].ends_with('L') && !(1..=12).any(fits) {
         return Err(CronError::Never);
     }
     Ok(lists.join(" "))
 }
 
-/// Formats the indices of the set bits as a comma-separated list.
-fn list(bits: u64) -> String {
-    let numbers = (0..64).filter(|bit| bits >> bit & 1 == 1).map(|bit| bit.to_string());
-    numbers.collect::<Vec<_>>().join(",")
-}
-
 impl Field {
-    /// Parses a list into a bit set. Sunday is bit 0.
+    /// Parses a list into a bit set. Sunday is bit 0. [`Monthly`] elements are left out.
     fn read(&self, text: &str) -> Result<u64, String> {
         let mut bits = 0;
-        for part in text.split(',') {
+        for part in text.split(',').filter(|part| self.monthly(part).is_none()) {
             let (first, last, step) =
                 self.part(part).ok().filter(|_| part != "*" || text == "*").ok_or_else(|| {
                     let Field { name, least, most, .. } = self;
@@ -110,7 +129,21 @@ impl Field {
         Ok(if self.most == 7 { bits & 0x7f | bits >> 7 } else { bits })
     }
 
-    /// Parses a list element into its first value, last value and step.
+    /// Parses a list element that selects one day of each month, in the two fields that have them.
+    #[must_use]
+    pub fn monthly(&self, part: &str) -> Option<Monthly> {
+        let weekday = |text| Some(self.value(text)? % 7);
+        match (self.most, part.split_once('#')) {
+            (31, _) => part.eq_ignore_ascii_case("L").then_some(Monthly::LastDay),
+            (7, Some((day, nth))) => {
+                Some(Monthly::Nth(weekday(day)?, number(nth).filter(|nth| (1..=5).contains(nth))?))
+            }
+            (7, None) => weekday(part.strip_suffix(['L', 'l'])?).map(Monthly::Last),
+            _ => None,
+        }
+    }
+
+    /// Parses any other list element into its first value, last value and step.
     ///
     /// # Errors
     /// The first error found. The step is checked first.
@@ -196,6 +229,8 @@ mod tests {
             ("0 12 * * 7", "0 12 * * 0"),
             ("5/15 * * * *", "5,20,35,50 * * * *"),
             ("0 0 * * */2", "0 0 * * 0,2,4,6"),
+            ("0 0 * * fril,7#2,MON", "0 0 * * 1,5L,0#2"),
+            ("0 0 l,15 FEB *", "0 0 15,L 2 *"),
         ] {
             assert_eq!(normalize(expression), Ok(expected.to_owned()), "{expression}");
         }
@@ -203,7 +238,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_input_is_rejected_or_parseable(expression in "[-*/, 0-9A-Za-z]{0,24}") {
+        fn arbitrary_input_is_rejected_or_parseable(expression in "[-*/,# 0-9A-Za-z]{0,24}") {
             if let Ok(plain) = normalize(&expression) {
                 prop_assert!(CronParser::new().parse(&plain).is_ok(), "{expression}: {plain}");
             }

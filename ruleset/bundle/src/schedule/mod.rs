@@ -19,7 +19,7 @@ mod plan;
 mod windows;
 mod zone;
 
-use crate::ir::{Except, TimerDef};
+use crate::ir::{Except, Schedule, TimerDef};
 use crate::rng;
 use calendar::Calendar;
 
@@ -178,6 +178,12 @@ impl Clockwork {
 #[must_use]
 pub fn active_at(ruleset: &str, timer: &TimerDef, now: i64) -> bool {
     Clockwork::new(ruleset, timer).is_ok_and(|clock| clock.active_at(timer.duration_ms, now))
+}
+
+/// Whether a timer uses `#` or `L`. Older SDKs would never activate it, so they must refuse its version.
+#[must_use]
+pub fn is_monthly(timer: &TimerDef) -> bool {
+    matches!(&timer.schedule, Schedule::Cron { expression, .. } if cron::is_monthly(expression))
 }
 
 /// Suggests an IANA name for an invalid zone name: one that differs in case, a bare city name, or an

@@ -248,7 +248,7 @@ fn min_gap_ms(cron: &Cron) -> u64 {
         let mut at = daily.find_next_occurrence(&start, true).ok();
         // The pattern repeats after a week (weekdays only), a leap cycle (dates only) or 28 years (both).
         let cycle_days = match *days {
-            ["*", "*", _] => 7,
+            ["*", "*", weekdays] if !weekdays.contains(['#', 'L']) => 7,
             [_, _, "*"] => 4 * 366,
             _ => 28 * 366,
         };
@@ -271,9 +271,9 @@ fn parse(expression: &str) -> Result<Cron, ScheduleError> {
     if expression.len() > EXPRESSION_BYTES_MAX {
         return Err(fail(format!("{} bytes, limit {EXPRESSION_BYTES_MAX}", expression.len())));
     }
-    // Accept only portable syntax. `@daily`, `L`, `W`, `#` and `?` differ between implementations.
+    // Accept only portable syntax. `@daily`, `W` and `?` differ between implementations.
     if let Some(invalid) =
-        expression.chars().find(|c| !(c.is_ascii_alphanumeric() || "*,-/ ".contains(*c)))
+        expression.chars().find(|c| !(c.is_ascii_alphanumeric() || "*,-/# ".contains(*c)))
     {
         return Err(fail(format!("unexpected character `{invalid}`")));
     }
@@ -287,7 +287,7 @@ fn parse(expression: &str) -> Result<Cron, ScheduleError> {
     for field in [&mut cron.pattern.seconds, &mut cron.pattern.minutes, &mut cron.pattern.hours] {
         field.from_wildcard = true;
     }
-    // Any possible date occurs within eight years, the longest gap between leap days.
+    // Any possible date occurs within 40 years, the longest gap between fifth Sundays of February.
     let probe = DateTime::<Utc>::from_timestamp_millis(0)
         .map(|start| cron.find_next_occurrence(&start, true));
     match probe {

@@ -139,7 +139,7 @@ fn bad_schedules_are_refused() {
         "0 0 30-31 FEB-FEB *",
         "1-",
         "*/0 * * * *",
-        "0 0 L * *",
+        "0 0 LW * *",
         "foo * * * *",
         "99999999999999999999 * * * *",
     ];
@@ -454,5 +454,37 @@ proptest! {
             at = next;
         }
         prop_assert_eq!((plan.gap_ms(), plan.gap_ms_least()), (least, least));
+    }
+}
+
+#[test]
+fn monthly_schedules_match_a_count_of_days() {
+    use chrono::{Datelike as _, Days, NaiveDate};
+
+    fn is_last(date: NaiveDate, days: u64) -> bool {
+        (date + Days::new(days)).month() != date.month()
+    }
+    let weekday = |date: NaiveDate| date.weekday().num_days_from_sunday();
+    let cases: [(&str, u64, &dyn Fn(NaiveDate) -> bool); 6] = [
+        ("* * SUN#1", 28, &|date| weekday(date) == 0 && date.day() <= 7),
+        ("* * 7#5", 63, &|date| weekday(date) == 0 && date.day() > 28),
+        ("* * FRIL", 28, &|date| weekday(date) == 5 && is_last(date, 7)),
+        ("L * *", 28, &|date| is_last(date, 1)),
+        ("1,L * *", 1, &|date| date.day() == 1 || is_last(date, 1)),
+        ("* * SAT#1,SUNL", 6, &|date| {
+            weekday(date) == 6 && date.day() <= 7 || weekday(date) == 0 && is_last(date, 7)
+        }),
+    ];
+    for (days, gap_days, matches) in cases {
+        let plan = plan(&cron(&format!("30 9 {days}"), "UTC"));
+        let dates = NaiveDate::from_ymd_opt(2027, 1, 1).unwrap().iter_days().take(4 * 366);
+        let noon = |date: NaiveDate| date.and_hms_opt(9, 30, 0).unwrap().and_utc();
+        let instants =
+            dates.filter(|date| matches(*date)).map(|date| noon(date).timestamp_millis());
+        for pair in Vec::from_iter(instants).windows(2) {
+            assert_eq!(plan.next_after(pair[0]), Some(pair[1]), "{days}");
+            assert_eq!(plan.previous_at_or_before(pair[1] - 1), Some(pair[0]), "{days}");
+        }
+        assert_eq!(plan.gap_ms(), gap_days * 86_400_000, "{days}");
     }
 }

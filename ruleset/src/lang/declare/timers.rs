@@ -178,9 +178,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
                         Some(suggestion) => format!("write \"{suggestion}\""),
                         // No example here: copying it would also change the valid fields.
                         None if expression.split_whitespace().count() == 5 => {
-                            cron::nth_weekday_help(&expression).unwrap_or_else(|| {
-                                "correct this field and leave the others unchanged".to_owned()
-                            })
+                            "correct this field and leave the others unchanged".to_owned()
                         }
                         None => {
                             "write for example \"0 20 * * FRI\" for Fridays at 20:00".to_owned()

@@ -51,7 +51,7 @@ pub(crate) fn check(expression: &str) -> Result<(), CronError> {
         return Err(CronError { message, suggestion });
     }
     for (index, (text, field)) in fields.iter().zip(&FIELDS).enumerate() {
-        for part in text.split(',') {
+        for part in text.split(',').filter(|part| field.monthly(part).is_none()) {
             let Err(error) = field.part(part) else { continue };
             // Midnight at the end of a day is the beginning of the next one.
             let every_day = fields[2..] == ["*"; 3];
@@ -110,23 +110,6 @@ pub(crate) fn both_day_fields(expression: &str) -> Option<(&str, &str)> {
         [_, _, date, _, day] if date != "*" && day != "*" => Some((date, day)),
         _ => None,
     }
-}
-
-/// Returns help for `SUN#1` (the first Sunday of the month), which no single expression supports.
-pub(crate) fn nth_weekday_help(expression: &str) -> Option<String> {
-    let fields: Vec<&str> = expression.split_whitespace().collect();
-    let [minute, hour, "*", month, day] = fields[..] else { return None };
-    let (day, week) = day.split_once('#')?;
-    let week = number(week).filter(|week| (1..=5).contains(week) && !day.contains(','))?;
-    let (first, last) = (week * 7 - 6, (week * 7).min(31));
-    let dates = format!("{minute} {hour} {first}-{last} {month} *");
-    let weekday = format!("0 * * * {day}");
-    (check(&dates).is_ok() && check(&weekday).is_ok()).then(|| {
-        format!(
-            "`#` needs two timers: give this one \"{dates}\", add one with \"{weekday}\" and \
-             `duration = \"1h\"`, and require `active` of the second in the rule's `when`"
-        )
-    })
 }
 
 /// Returns the message for an invalid list element, and a suggested replacement.
@@ -196,8 +179,11 @@ fn invalid_value(field: &Field, name: &str, text: &str) -> (String, Option<Strin
     }
     let upper = text.to_ascii_uppercase();
     // Abbreviate only full names: `SUN#1` and `SUNL` mean one Sunday a month, and `SAT&SUN` two days.
+    let is_monthly = most == 7 && (upper.contains('#') || upper.ends_with('L'));
     let is_spelling = |rest: &str| {
-        rest != "L" && rest.trim_end_matches(['.', ';']).chars().all(char::is_alphabetic)
+        !is_monthly
+            && rest != "L"
+            && rest.trim_end_matches(['.', ';']).chars().all(char::is_alphabetic)
     };
     let suggestion =
         match names.iter().find(|word| upper.strip_prefix(**word).is_some_and(is_spelling)) {
@@ -206,6 +192,10 @@ fn invalid_value(field: &Field, name: &str, text: &str) -> (String, Option<Strin
             None => None,
         };
     let allowed = match (names.first(), names.last()) {
+        _ if is_monthly => {
+            "one day with #1 to #5 or L, as in SUN#1 (first Sunday) or FRIL (last Friday)"
+                .to_owned()
+        }
         (Some(first), Some(last)) => format!("{least} to {most} or {first} to {last}"),
         _ => format!("{least} to {most}"),
     };
@@ -336,15 +326,10 @@ mod tests {
 
     #[test]
     fn suggestions_never_change_days() {
-        for day in ["SUN#1", "sunday#2", "FRIL", "SAT&SUN", "MON..FRI"] {
-            assert_eq!(check(&format!("0 20 * * {day}")).unwrap_err().suggestion, None, "{day}");
-        }
-        for (day, dates) in [("SUN#1", "\"0 20 1-7 * *\""), ("SUN#5", "\"0 20 29-31 * *\"")] {
-            let help = nth_weekday_help(&format!("0 20 * * {day}")).unwrap();
-            assert!(help.contains(dates) && help.contains("\"0 * * * SUN\""), "{help}");
-        }
-        for expression in ["0 20 * * SUN#6", "0 20 * * SAT,SUN#1", "0 25 * * SUN#1"] {
-            assert_eq!(nth_weekday_help(expression), None, "{expression}");
+        for day in ["SUN#6", "sunday#2", "FRIDAYL", "MON-FRIL", "L", "SAT&SUN", "MON..FRI"] {
+            let error = check(&format!("0 20 * * {day}")).unwrap_err();
+            assert_eq!(error.suggestion, None, "{day}");
+            assert_eq!(error.message.contains("SUN#1"), !day.contains(['&', '.']), "{day}");
         }
     }
 
@@ -360,6 +345,9 @@ mod tests {
             "0,30 0 * jan,Dec 7",
             "5-50/5 * * * 0-6",
             "0 0 * * SUN-SAT",
+            "0 0 * * SUN#1,fril",
+            "0 0 * FEB 7#5",
+            "0 0 L FEB *",
         ] {
             assert_eq!(check(expression), Ok(()), "{expression}");
             let schedule = Schedule::Cron { expression: expression.into(), zone: "UTC".into() };

@@ -68,7 +68,8 @@ fn warn_either_day(session: &mut Session<'_>, at: At) {
         Diagnostic::warning(Code::EitherDay, span, message)
             .cause("in cron, a day of the month combined with a day of the week matches either one")
             .help(
-                "to require both, keep one here and test the other with `active` on a second timer",
+                "write the first Sunday of a month as `* * SUN#1`; otherwise, to require both, keep one \
+                 here and test the other with `active` on a second timer",
             ),
     );
 }

@@ -8,6 +8,7 @@ mod disks;
 mod events;
 mod load;
 mod loot;
+mod monthly;
 mod release;
 mod revocation;
 mod scopes;

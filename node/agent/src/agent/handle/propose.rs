@@ -6,7 +6,8 @@ use cairn_bundle::content::chunk;
 use cairn_bundle::envelope::Envelope;
 use cairn_bundle::key::{KeyId, PublicKey};
 use cairn_bundle::manifest::FragmentKind;
-use cairn_bundle::meta::EXTENDED_LOOT_FORMAT;
+use cairn_bundle::meta::{EXTENDED_LOOT_FORMAT, Segment as _, Timers};
+use cairn_bundle::schedule::is_monthly;
 use cairn_control::admission::approval::Signers;
 use cairn_control::admission::{ChannelView, Needs, Proposal, Refusal};
 use cairn_control::records::authority;
@@ -176,6 +177,12 @@ impl AgentHandle {
             let envelope = store.envelope(&digest).map_err(|error| with_sources(&error))?;
             let envelope = envelope.ok_or("it is not stored")?;
             let manifest = verifier.open_envelope(&digest, &envelope)?;
+            let timers = manifest.fragments.iter().find(|one| one.kind == FragmentKind::Timers);
+            let timers = timers.and_then(|entry| store.fragment(&entry.digest).ok()?);
+            let timers = timers.and_then(|bytes| Timers::decode(&bytes).ok());
+            if timers.is_some_and(|all| all.timers.iter().any(is_monthly)) {
+                return Ok(Some(Needs::MonthlyTimers));
+            }
             if chunk::has_targeting(&manifest) {
                 return Ok(Some(Needs::Targeting));
             }
