@@ -19,13 +19,14 @@ const SCALE: &str = "scale";
 const EDGE: &str = "edge";
 
 /// Bench target and package.
-const BENCHES: [(&str, &str); 12] = [
+const BENCHES: [(&str, &str); 13] = [
     ("trie", "cairn-merkle"),
     ("eval", "cairn-sdk"),
     ("follow", "cairn-sdk"),
     ("lookup", "cairn-sdk"),
     ("pins", "cairn-tests"),
     ("go", "cairn-tests"),
+    ("review", "cairn-tests"),
     ("api", "cairn-tests"),
     ("events", "cairn-tests"),
     ("fleet", "cairn-tests"),

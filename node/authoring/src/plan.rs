@@ -1,6 +1,7 @@
 //! `cairn plan`: shows the semantic difference between two versions.
 
 pub mod checkout;
+mod git;
 pub mod odds;
 pub mod remarks;
 pub mod reverts;
@@ -8,7 +9,7 @@ pub mod served;
 mod text;
 
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cairn_cli::flags::{ChannelArgs, NodeArgs};
@@ -141,7 +142,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
     }
     let options = (args.full, args.max_odds_change, &found.reverts[..]);
-    let exit = print((&old, &groups), &new, &fleet, at_ms, options, format)?;
+    let has_checkout = args.second.is_none() && new.contents.source.is_some();
+    let checkout = has_checkout.then_some((&*args.first, &found));
+    let exit = print((&old, &groups), (&new, checkout), &fleet, at_ms, options, format)?;
     found.print();
     Ok(exit)
 }
@@ -185,7 +188,7 @@ pub fn between(
     full: bool,
     format: Format,
 ) -> Result<Exit, Failure> {
-    print((old, &[]), new, &Fleet::default(), at_ms, (full, None, &[]), format)
+    print((old, &[]), (new, None), &Fleet::default(), at_ms, (full, None, &[]), format)
 }
 
 /// The plan for the hosts that have `old`.
@@ -199,7 +202,7 @@ struct Part<'a> {
 /// `groups` has the versions of a rollout. They affect the exit code only through `odds_max`.
 fn print(
     (old, groups): (&Version, &[(String, Version)]),
-    new: &Version,
+    (new, checkout): (&Version, Option<Local<'_>>),
     fleet: &Fleet,
     at_ms: i64,
     (full, odds_max, reverts): (bool, Option<Factor>, &[Revert]),
@@ -252,7 +255,9 @@ fn print(
                 None => output::note(&format!("{} → {}", old.label, new.label)),
             }
             let (mut out, colour) = (output::Stream::default(), diagnostics::colour_on_stdout());
-            let written = text::Text { out: &mut out, extent, colour }.comparison(comparison);
+            let mut text = text::Text { out: &mut out, extent, colour };
+            let written =
+                in_words(comparison, [old, new], checkout, at_ms, |it| text.comparison(it));
             out.finish(written)?;
             if comparison.plan().changes.iter().any(|change| change.kind == Kind::LootTable) {
                 output::note(&odds_note());
@@ -308,8 +313,35 @@ pub fn quick_compare<'a>(old: &'a Version, new: &'a Version) -> Result<Compariso
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
-pub fn markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
-    Ok(cairn_console::changes::changes(&compare(old, new, instant(None)?)?))
+pub fn markup(
+    old: &Version,
+    new: &Version,
+    checkout: Option<Local<'_>>,
+) -> Result<Markup, Failure> {
+    let at_ms = instant(None)?;
+    let compiled = compare(old, new, at_ms)?;
+    Ok(in_words(&compiled, [old, new], checkout, at_ms, cairn_console::changes::changes))
+}
+
+/// The path of the new version's sources, and what is known about the live versions.
+pub type Local<'a> = (&'a Path, &'a Found);
+
+/// Shows the comparison with the sources of `old` if Git has them, and otherwise the `compiled` one. The two
+/// always agree on whether anything has changed.
+fn in_words<T>(
+    compiled: &Comparison<'_>,
+    [old, new]: [&Version; 2],
+    checkout: Option<Local<'_>>,
+    at_ms: i64,
+    show: impl FnOnce(&Comparison<'_>) -> T,
+) -> T {
+    let sources =
+        checkout.filter(|_| !compiled.plan().changes.is_empty()).and_then(|(path, found)| {
+            let revision = found.revisions.get(&old.digest).map_or("", String::as_str);
+            checkout::sources_of(path, old, revision)
+        });
+    let worded = sources.as_ref().and_then(|(_, old)| compare(old, new, at_ms).ok());
+    show(worded.as_ref().filter(|worded| !worded.is_empty()).unwrap_or(compiled))
 }
 
 fn compare<'a>(old: &'a Version, new: &'a Version, at_ms: i64) -> Result<Comparison<'a>, Failure> {

@@ -12,10 +12,13 @@ mod overview;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde::Serialize;
 
 use crate::contents::Contents;
+use crate::ir::{Schedule, TimerDef};
+use crate::schedule::Clockwork;
 
 pub use day::{PeriodError, TimeZone};
 pub use ics::document;
@@ -78,6 +81,42 @@ pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calenda
     let mut calendar = windows(contents, from_ms, to_ms, TIMER_WINDOWS_MAX)?;
     overlaps(&mut calendar);
     Ok(calendar)
+}
+
+/// Says how long a timer stays active, in its own zone; `None` if it is not active at `now_ms`. Windows that
+/// touch count as one.
+#[doc(hidden)]
+#[must_use]
+pub fn active_until(contents: &Contents, timer: &TimerDef, now_ms: i64) -> Option<String> {
+    window_end(&contents.clockwork(timer)?, timer.duration_ms, &zone_of(timer), now_ms..i64::MAX)
+}
+
+/// Says until when a schedule is active from the start of `period` on, but not beyond its end.
+pub(crate) fn window_end(
+    schedule: &Clockwork,
+    duration_ms: u64,
+    zone: &TimeZone,
+    period: Range<i64>,
+) -> Option<String> {
+    let mut end = period.start;
+    for _ in 0..TIMER_WINDOWS_MAX {
+        let last = schedule.previous_at_or_before(end);
+        match last.map(|start| schedule.end_of(start, duration_ms).min(period.end)) {
+            Some(later) if later > end => end = later,
+            _ => return (end > period.start).then(|| format!("until {}", zone.text(end))),
+        }
+    }
+    Some(format!("until at least {}", zone.text(end)))
+}
+
+/// Returns the zone in which a timer's times are shown.
+#[doc(hidden)]
+#[must_use]
+pub fn zone_of(timer: &TimerDef) -> TimeZone {
+    match &timer.schedule {
+        Schedule::Cron { zone, .. } => TimeZone::named(zone).unwrap_or_default(),
+        Schedule::Every { .. } => TimeZone::default(),
+    }
 }
 
 /// Lists up to `count_max` windows of each timer, without overlaps.

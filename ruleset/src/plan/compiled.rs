@@ -1,9 +1,8 @@
-//! Compares rules by running their compiled fragments, when a version has no sources.
+//! Compares rules and loot conditions when a version has no sources.
 //!
-//! Fragments with equal digests behave identically under equal parameters and are not run. For the
-//! others, inputs are drawn from the same space as in the guided search, using the constants in
-//! both modules. Starting from inputs on which a rule fires, one input at a time is varied. Each
-//! run tests all rules of a fragment.
+//! Those whose expressions are equal (`symbolic`) are not listed. For the others, both fragments run on inputs
+//! from the same space as in the guided search. Starting from inputs on which a rule fires, one input at a
+//! time is varied. Each run tests all changed rules and conditions of a fragment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +12,11 @@ use super::guided::TRIES_MAX;
 use super::lookups::Lookups;
 use super::odds::{QUICK_STEPS_MAX, STEPS_MAX};
 use super::space::{Role, Side, Space};
+use super::symbolic::{self, Expressions, Place};
 use super::witness::{Decision, Witness};
 use super::{Action, Change, Detail, Kind, Version, join_by_name, seed};
 use crate::contents::{Code, Contents};
-use crate::ir::{Audience, On, OnFault};
+use crate::ir::{Audience, OnFault};
 use crate::layout::OutShape;
 use crate::meta::{FragmentMeta, OutcomeMeta, RuleMeta};
 use crate::rng;
@@ -24,7 +24,7 @@ use crate::value::Value;
 
 /// Maximum number of firing inputs that are kept per rule as starting points for variation.
 const HITS_MAX: usize = 4;
-/// Maximum number of constants extracted from a module.
+/// Maximum number of constants and of parameter values that a search takes from each version.
 const CONSTANTS_MAX: usize = 256;
 
 /// The limits of the searches of one plan.
@@ -64,7 +64,7 @@ pub(super) fn changes<'v>(
     let (before, after) = (old.contents, new.contents);
     let (rules_old, rules_new) = (before.rules(), after.rules());
     let mut found = Vec::new();
-    let mut shared: BTreeMap<(usize, usize), Vec<Pending<'_>>> = BTreeMap::new();
+    let mut shared: BTreeMap<(usize, usize), Vec<Pending>> = BTreeMap::new();
     let rule = |contents: &'_ Contents, (fragment, rule): (usize, usize)| -> Option<RuleMeta> {
         contents.fragments.get(fragment)?.meta.rules.get(rule).cloned()
     };
@@ -85,106 +85,140 @@ pub(super) fn changes<'v>(
                 if !details.is_empty() {
                     found.push(Change::new(Kind::Rule, name, Action::Changed, details));
                 }
-                let pending =
-                    Pending { name, old: prev.1, new: curr.1, witness: None, hits: Vec::new() };
+                let pending = Pending::new(name, name, [prev.1, curr.1].map(Place::Rule));
                 shared.entry((prev.0, curr.0)).or_default().push(pending);
             }
             (None, None) => {}
         }
     }
+    for (fragments, pending) in entries(before, after) {
+        shared.entry(fragments).or_default().push(pending);
+    }
+    let mut expressions = Expressions::new(before, after);
     for ((prev, curr), mut pending) in shared {
         let (Some(a), Some(b)) = (before.fragments.get(prev), after.fragments.get(curr)) else {
             continue;
         };
-        if a.digest == b.digest && has_same_names(before, after, &a.meta) {
+        if symbolic::is_identical((before, a), (after, b)) {
             continue;
         }
-        let inputs =
-            compare((old, prev, a), (new, curr, b), &mut pending, at_ms, lookups, &mut budget);
-        report(&mut found, &b.meta.name, pending, inputs);
+        let mut changed = Vec::new();
+        pending.retain(|Pending { places: [old, new], .. }| {
+            let both = expressions.of(0, prev, *old).zip(expressions.of(1, curr, *new));
+            let Some((old, new)) = both else { return true };
+            changed.extend(old.iter().chain(&new).filter(|_| old != new));
+            old != new
+        });
+        if !pending.is_empty() {
+            let constants = expressions.constants(changed);
+            let sides = ((&mut *old, prev, a), (&mut *new, curr, b));
+            let inputs = compare(sides, &mut pending, constants, at_ms, lookups, &mut budget);
+            report(&mut found, &b.meta.name, pending, inputs);
+        }
     }
     found
 }
 
-/// Whether the indexes in identical code name the same items in both versions, ignoring appended ones.
-pub(super) fn has_same_names(old: &Contents, new: &Contents, meta: &FragmentMeta) -> bool {
-    fn same_prefix<T, N: PartialEq>(old: &[T], new: &[T], name: impl Fn(&T) -> N) -> bool {
-        old.iter().zip(new).all(|(a, b)| name(a) == name(b))
-    }
-    let (a, b) = (&old.schema, &new.schema);
-    let params = usize::from(meta.params).min(a.params.len());
-    let values = a.enums.iter().zip(&b.enums);
-    same_prefix(&a.params[..params], &b.params, |param| param.name.clone())
-        && same_prefix(&a.symbols, &b.symbols, String::clone)
-        && same_prefix(&a.enums, &b.enums, |def| def.name.clone())
-        && values.into_iter().all(|(a, b)| same_prefix(&a.values, &b.values, String::clone))
-        && same_prefix(&a.counters, &b.counters, |def| def.name.clone())
-        && same_prefix(&old.timers, &new.timers, |timer| timer.name.clone())
-        && same_prefix(&old.tables, &new.tables, |table| table.name.clone())
-        && old.on_name(meta.on) == new.on_name(meta.on)
-        && match meta.on {
-            On::Timer(_) => true,
-            On::Trigger(at) => {
-                let fields = |contents: &Contents| {
-                    let trigger = contents.schema.triggers.get(usize::from(at));
-                    trigger.map(|trigger| trigger.fields.clone()).unwrap_or_default()
-                };
-                same_prefix(&fields(old), &fields(new), |field| field.name.clone())
+/// Pairs the conditions that loot entries have in both versions, once for each trigger that evaluates them.
+fn entries(old: &Contents, new: &Contents) -> Vec<((usize, usize), Pending)> {
+    /// The fragment and mask of each table and trigger. All fragments of a trigger have the same conditions.
+    fn masks(contents: &Contents) -> BTreeMap<u16, BTreeMap<String, (usize, usize)>> {
+        let mut found = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (fragment, code) in contents.fragments.iter().enumerate() {
+            for (mask, table) in code.meta.masks.iter().enumerate() {
+                let uses = found.entry(*table).or_default();
+                uses.entry(contents.on_name(code.meta.on)).or_insert((fragment, mask));
             }
         }
+        found
+    }
+    let (before, after, mut found) = (masks(old), masks(new), Vec::new());
+    let by_name = before.iter().filter_map(|(at, uses)| {
+        old.tables.get(usize::from(*at)).map(|table| (&table.name, (table, uses)))
+    });
+    let before: BTreeMap<_, _> = by_name.collect();
+    for (at, new_uses) in &after {
+        let Some(table) = new.tables.get(usize::from(*at)) else { continue };
+        let Some((old_table, old_uses)) = before.get(&table.name) else { continue };
+        let pairs = new_uses.iter().filter_map(|(on, curr)| Some((old_uses.get(on)?, curr)));
+        let mut pairs: Vec<_> = pairs.collect();
+        if pairs.is_empty() {
+            pairs.extend(old_uses.values().zip(new_uses.values()).next());
+        }
+        for (entry, def) in table.entries.iter().enumerate().filter(|(_, def)| def.conditional) {
+            let mut known = old_table.entries.iter();
+            let Some(old_entry) = known.position(|one| one.conditional && one.name == def.name)
+            else {
+                continue;
+            };
+            found.extend(pairs.iter().map(|(prev, curr)| {
+                let places = [(prev.1, old_entry), (curr.1, entry)];
+                let places = places.map(|(mask, entry)| Place::Entry { mask, entry });
+                let name = format!("{}.{}", table.name, def.name);
+                ((prev.0, curr.0), Pending::new(&name, &table.name, places))
+            }));
+        }
+    }
+    found
 }
 
-/// The search state of one rule.
-struct Pending<'a> {
-    name: &'a str,
-    old: usize,
-    new: usize,
+/// The search state of one rule or loot condition.
+struct Pending {
+    name: String,
+    /// The hash that its draws depend on.
+    hash: u64,
+    /// In the old and in the new fragment.
+    places: [Place; 2],
     witness: Option<Witness>,
-    /// Points at which the rule fires in either version.
+    /// Points at which it holds in either version.
     hits: Vec<Vec<i64>>,
 }
 
+impl Pending {
+    fn new(name: &str, owner: &str, places: [Place; 2]) -> Pending {
+        let (name, hash) = (name.to_owned(), rng::name_hash(owner));
+        Pending { name, hash, places, witness: None, hits: Vec::new() }
+    }
+}
+
+/// Adds the results of a search. Rules with no other sign of a change are listed under their fragment.
 fn report(
     found: &mut Vec<Change>,
     fragment: &str,
-    pending: Vec<Pending<'_>>,
+    pending: Vec<Pending>,
     inputs: Result<u64, String>,
 ) {
-    let mut unaffected = 0;
-    let undecided = match &inputs {
-        Ok(inputs) => Decision::NoDifferenceFound { inputs: *inputs },
-        Err(reason) => Decision::NotCompared { reason: reason.clone() },
+    let note = |what: String| Detail { what, old: None, new: None };
+    let undecided = match inputs {
+        Ok(inputs) => Decision::NoDifferenceFound { inputs },
+        Err(reason) => Decision::NotCompared { reason },
     };
-    for rule in pending {
-        let at = found.iter().position(|c| c.kind == Kind::Rule && c.name == rule.name);
-        match (rule.witness, at.and_then(|at| found.get_mut(at))) {
-            (Some(witness), Some(change)) => {
-                change.decision = Some(Decision::Differs(Box::new(witness)))
-            }
-            (Some(witness), None) => {
-                let mut change = Change::new(Kind::Rule, rule.name, Action::Changed, Vec::new());
-                change.decision = Some(Decision::Differs(Box::new(witness)));
-                found.push(change);
-            }
-            (None, Some(change)) => {
-                change.decision = Some(undecided.clone());
-                change.partial = change.has_unsearched_details();
-            }
-            (None, None) => unaffected += 1,
+    let mut rewritten = Vec::new();
+    for Pending { name, places, witness, .. } in pending {
+        let (kind, details) = match places[0] {
+            Place::Rule(_) => (Kind::Rule, Vec::new()),
+            Place::Entry { .. } => (Kind::Entry, vec![note("its condition changed".to_owned())]),
+        };
+        let at = found.iter().position(|change| change.kind == kind && change.name == name);
+        if kind == Kind::Rule && at.is_none() && witness.is_none() {
+            rewritten.push(note(format!("the code of rule {name} changed")));
+            continue;
+        }
+        let at = at.unwrap_or_else(|| {
+            found.push(Change::new(kind, &name, Action::Changed, details));
+            found.len() - 1
+        });
+        let change = &mut found[at];
+        // An entry is searched on each of its triggers.
+        if !matches!(change.decision, Some(Decision::Differs(_))) {
+            change.partial = witness.is_none() && change.has_unsearched_details();
+            let differs = witness.map(|witness| Decision::Differs(Box::new(witness)));
+            change.decision = differs.or_else(|| Some(undecided.clone()));
         }
     }
-    if unaffected > 0 {
-        let what = match unaffected {
-            1 => "its code, or a name that it refers to, changed; 1 rule is not known to differ"
-                .to_owned(),
-            n => format!(
-                "its code, or a name that it refers to, changed; {n} rules are not known to differ"
-            ),
-        };
-        let details = vec![Detail { what, old: None, new: None }];
-        let mut change = Change::new(Kind::Fragment, fragment, Action::Changed, details);
-        change.decision = Some(undecided);
-        found.push(change);
+    if !rewritten.is_empty() {
+        let change = Change::new(Kind::Fragment, fragment, Action::Changed, rewritten);
+        found.push(Change { decision: Some(undecided), ..change });
     }
 }
 
@@ -307,11 +341,14 @@ fn eligible(contents: &Contents, table: i64, mask: i64) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
+/// A version, and one of its fragments with its index.
+type Running<'b, 'v> = (&'b mut Version<'v>, usize, &'b Code);
+
 /// Runs two fragments side by side. Returns the number of inputs tried.
 fn compare<'v>(
-    old: (&mut Version<'v>, usize, &Code),
-    new: (&mut Version<'v>, usize, &Code),
-    pending: &mut [Pending<'_>],
+    (old, new): (Running<'_, 'v>, Running<'_, 'v>),
+    pending: &mut [Pending],
+    constants: BTreeSet<i64>,
     at_ms: i64,
     lookups: &Lookups,
     budget: &mut Budget,
@@ -321,8 +358,9 @@ fn compare<'v>(
     if before.on_name(old.2.meta.on) != on {
         return Err("its trigger changed".to_owned());
     }
-    let mut constants = module_constants(&old.2.wasm, CONSTANTS_MAX);
-    constants.extend(module_constants(&new.2.wasm, CONSTANTS_MAX));
+    let mut constants = Vec::from_iter(constants);
+    constants.sort_by_key(|value| value.unsigned_abs());
+    let mut constants: BTreeSet<i64> = constants.into_iter().take(2 * CONSTANTS_MAX).collect();
     for contents in [before, after] {
         constants.extend(contents.params.values.iter().take(CONSTANTS_MAX));
     }
@@ -345,8 +383,8 @@ fn compare<'v>(
 }
 
 struct Harness<'b, 'v> {
-    old: (&'b mut Version<'v>, usize, &'b Code),
-    new: (&'b mut Version<'v>, usize, &'b Code),
+    old: Running<'b, 'v>,
+    new: Running<'b, 'v>,
     space: Space,
     shapes: (OutShape, OutShape),
     on: String,
@@ -355,7 +393,7 @@ struct Harness<'b, 'v> {
 }
 
 impl Harness<'_, '_> {
-    fn search(&mut self, pending: &mut [Pending<'_>], tries_max: u64) -> Result<(), String> {
+    fn search(&mut self, pending: &mut [Pending], tries_max: u64) -> Result<(), String> {
         let seeds = self.seeds(pending);
         // Spend half of the budget on random sampling, and the rest on varying the inputs that fired.
         let mut round = 0;
@@ -374,7 +412,7 @@ impl Harness<'_, '_> {
     }
 
     /// Returns seeds that put a rule's draws at evenly spaced values, or next to a constant of its module.
-    fn seeds(&self, pending: &[Pending<'_>]) -> Vec<i64> {
+    fn seeds(&self, pending: &[Pending]) -> Vec<i64> {
         const ONE: u64 = 1_000_000;
         let mut targets: Vec<u64> = (0..64).map(|part| part * (ONE / 64)).collect();
         targets.push(ONE - 1);
@@ -385,7 +423,7 @@ impl Harness<'_, '_> {
         targets.truncate(512);
         let mut seeds = Vec::new();
         for rule in pending.iter().take(512) {
-            let hash = rng::name_hash(rule.name);
+            let hash = rule.hash;
             for draw in 0..2 {
                 for to in &targets {
                     let low = rng::draw(*to, hash, draw) as u32;
@@ -425,7 +463,7 @@ impl Harness<'_, '_> {
         &mut self,
         from: &[i64],
         rule: usize,
-        pending: &mut [Pending<'_>],
+        pending: &mut [Pending],
         seeds: &[i64],
         tries_max: u64,
     ) -> Result<(), String> {
@@ -458,18 +496,18 @@ impl Harness<'_, '_> {
     }
 
     /// Runs both versions at a point and records the result of each pending rule.
-    fn probe(&mut self, point: &[i64], pending: &mut [Pending<'_>]) -> Result<(), String> {
+    fn probe(&mut self, point: &[i64], pending: &mut [Pending]) -> Result<(), String> {
         let (before, after) = self.run(point)?;
         for index in 0..pending.len() {
             let Some(rule) = pending.get_mut(index).filter(|rule| rule.witness.is_none()) else {
                 continue;
             };
-            let fired = (has_fired(&before, rule.old), has_fired(&after, rule.new));
-            if (fired.0 || fired.1) && rule.hits.len() < HITS_MAX {
+            let places = rule.places;
+            if self.holds(places, &before, &after) != (false, false) && rule.hits.len() < HITS_MAX {
                 rule.hits.push(point.to_vec());
             }
-            if self.difference(rule.old, rule.new, &before, &after).is_some() {
-                let witness = self.witness(point, rule.old, rule.new)?;
+            if self.difference(places, &before, &after).is_some() {
+                let witness = self.witness(point, places)?;
                 if let Some(rule) = pending.get_mut(index) {
                     rule.witness = Some(witness);
                 }
@@ -487,15 +525,26 @@ impl Harness<'_, '_> {
         Ok((before, after))
     }
 
-    /// Describes a rule's old and new behavior, if they differ.
+    /// Returns whether a rule fires, or a condition is true, in the old and in the new version.
+    fn holds(&self, places: [Place; 2], before: &[i64], after: &[i64]) -> (bool, bool) {
+        let bit = |place, shape: &OutShape, slots| match place {
+            Place::Rule(rule) => has_fired(slots, rule),
+            Place::Entry { mask, entry } => has_fired(slots, 64 * shape.mask_slot(mask) + entry),
+        };
+        (bit(places[0], &self.shapes.0, before), bit(places[1], &self.shapes.1, after))
+    }
+
+    /// Describes the old and the new behavior, if they differ.
     fn difference(
         &self,
-        old: usize,
-        new: usize,
+        places: [Place; 2],
         before: &[i64],
         after: &[i64],
     ) -> Option<(String, String)> {
-        let fired = (has_fired(before, old), has_fired(after, new));
+        let fired = self.holds(places, before, after);
+        let [Place::Rule(old), Place::Rule(new)] = places else {
+            return (fired.0 != fired.1).then(|| (fired.0.to_string(), fired.1.to_string()));
+        };
         let status = |fired| if fired { "fires" } else { "does not fire" };
         if fired.0 != fired.1 {
             return Some((status(fired.0).to_owned(), status(fired.1).to_owned()));
@@ -507,15 +556,16 @@ impl Harness<'_, '_> {
         let prev = outputs(a, &self.old.2.meta, &self.shapes.0, old, before);
         let curr = outputs(b, &self.new.2.meta, &self.shapes.1, new, after);
         // A value that only one version emits is already reported from the metadata.
-        let differs =
-            prev.iter().find(|(name, value)| curr.get(*name).is_some_and(|n| n != *value));
+        // Eligibility is reported by entry.
+        let mut values = prev.iter().filter(|(name, _)| !name.ends_with(": eligible"));
+        let differs = values.find(|(name, value)| curr.get(*name).is_some_and(|n| n != *value));
         differs.and_then(|(name, value)| {
             Some((format!("{name} = {value}"), format!("{name} = {}", curr.get(name)?)))
         })
     }
 
     /// Builds a minimal witness, resetting each input to its default if the difference persists.
-    fn witness(&mut self, point: &[i64], old: usize, new: usize) -> Result<Witness, String> {
+    fn witness(&mut self, point: &[i64], places: [Place; 2]) -> Result<Witness, String> {
         let mut point = point.to_vec();
         for index in 0..point.len() {
             let Some(default) =
@@ -528,12 +578,12 @@ impl Harness<'_, '_> {
                 continue;
             }
             let (before, after) = self.run(&point)?;
-            if self.difference(old, new, &before, &after).is_none() {
+            if self.difference(places, &before, &after).is_none() {
                 point[index] = saved;
             }
         }
         let (before, after) = self.run(&point)?;
-        let behavior = self.difference(old, new, &before, &after).unwrap_or_default();
+        let behavior = self.difference(places, &before, &after).unwrap_or_default();
         let contents = (self.old.0.contents, self.new.0.contents);
         Ok(Witness::new(&self.space, &point, contents, self.on.clone(), behavior))
     }
@@ -544,15 +594,13 @@ pub(super) fn has_fired(slots: &[i64], rule: usize) -> bool {
 }
 
 /// Extracts a module's `i64` constants, which include the thresholds of its rules.
-pub(super) fn module_constants(wasm: &[u8], count_max: usize) -> BTreeSet<i64> {
+pub(super) fn module_constants(wasm: &[u8]) -> BTreeSet<i64> {
     let mut found = BTreeSet::new();
     for payload in Parser::new(0).parse_all(wasm) {
         let Ok(Payload::CodeSectionEntry(body)) = payload else { continue };
         let Ok(operators) = body.get_operators_reader() else { continue };
         for operator in operators {
-            if let Ok(Operator::I64Const { value }) = operator
-                && found.len() < count_max
-            {
+            if let Ok(Operator::I64Const { value }) = operator {
                 found.insert(value);
             }
         }

@@ -1,5 +1,6 @@
 //! Finds the first time at which two overrides of one parameter can both apply, so that one hides the other.
 
+use crate::calendar::{TimeZone, window_end};
 use crate::contents::Contents;
 use crate::ir::Schedule;
 use crate::schedule::Clockwork;
@@ -25,6 +26,14 @@ impl Reach {
         });
         let timer = timer.and_then(|def| Some((contents.clockwork(def)?, def.duration_ms)));
         Reach { when, timer, zone: zone.to_owned() }
+    }
+
+    /// Says until when the override applies, if its timer is active at `at_ms`.
+    pub(super) fn active_until(&self, at_ms: i64) -> Option<String> {
+        let (clock, duration_ms) =
+            self.timer.as_ref().filter(|_| self.when.from_ms <= Some(at_ms))?;
+        let zone = TimeZone::named(&self.zone).unwrap_or_default();
+        window_end(clock, *duration_ms, &zone, at_ms..self.when.until_ms.unwrap_or(i64::MAX))
     }
 
     /// Returns the first instant from `at_ms` on at which both can hold for one game and player.

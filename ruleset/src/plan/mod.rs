@@ -3,7 +3,7 @@
 //! [`plan`] compares semantics, and ignores formatting, comments, file order and internal indexes. For a rule
 //! or condition whose logic changed, it searches for a witness, an input on which the two versions decide
 //! differently, and verifies it by running both. If both versions have sources, their expressions guide the
-//! search (`guided`). Otherwise the compiled fragments are tested as black boxes (`compiled`).
+//! search (`guided`). Otherwise the compiled fragments are compared and run (`compiled`).
 //!
 //! A [`Comparison`] adds the versions' content: data tables, files, and text and list parameters.
 //!
@@ -40,6 +40,7 @@ mod seed;
 #[doc(hidden)]
 pub mod settings;
 mod space;
+mod symbolic;
 mod targets;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -64,7 +64,7 @@ impl<'a> Side<'a> {
     }
 
     /// [`Side::exact_odds`] as text.
-    fn formatted(&self, table: &TableDef, steps: &mut u64) -> FormattedRows {
+    fn formatted(&self, table: &TableDef, steps: Option<&mut u64>) -> FormattedRows {
         let rows = self.exact_odds(table, steps)?.into_iter();
         let lines = rows.map(|((of, entry), odds)| {
             let inner = self.contents.tables.get(of);
@@ -81,15 +81,16 @@ impl<'a> Side<'a> {
 
     /// The exact drops of one roll, unless they take too many steps.
     pub(super) fn drops(&self, table: &TableDef, steps: &mut u64) -> Option<Drops> {
-        let rows = self.exact_odds(table, steps).ok()?.into_iter();
+        let rows = self.exact_odds(table, Some(steps)).ok()?.into_iter();
         Some(rows.map(|(row, odds)| (row, odds.items)).collect())
     }
 
-    /// Returns the exact odds per roll of each row, in table order.
+    /// Returns the exact odds per roll of each row, in table order. Without `steps`, they are those of the long
+    /// run, which have a budget of their own.
     fn exact_odds(
         &self,
         table: &TableDef,
-        steps: &mut u64,
+        steps: Option<&mut u64>,
     ) -> Result<Vec<(Row, odds::Declared)>, String> {
         let unreadable = || "its image cannot be read".to_owned();
         let image = self.image.as_ref().ok_or_else(unreadable)?;
@@ -106,7 +107,10 @@ impl<'a> Side<'a> {
         if rows.len() > ROWS_MAX {
             return Err(format!("{} entries can drop from it, limit {ROWS_MAX}", rows.len()));
         }
-        let declared = odds::declared_within(image, &plan, &rows, steps);
+        let declared = match steps {
+            Some(steps) => odds::declared_within(image, &plan, &rows, steps),
+            None => odds::long_run(image, &plan, &rows),
+        };
         let declared = declared.map_err(|error| error.to_string())?;
         let declared = declared.ok_or("the pities combine to too many states")?;
         Ok(rows.into_iter().map(|(of, entry)| (of.into(), entry.into())).zip(declared).collect())
@@ -135,7 +139,7 @@ pub(super) fn changes(
     mut steps: u64,
 ) -> BTreeMap<String, Vec<Detail>> {
     let (before, after) = (Side::new(old), Side::new(new));
-    let mut found = BTreeMap::new();
+    let (mut found, is_quick) = (BTreeMap::new(), steps <= QUICK_STEPS_MAX);
     for (name, prev, curr) in join_by_name(&old.tables, &new.tables, |table| &table.name) {
         let mut through: Vec<&str> = prev
             .map_or(BTreeSet::new(), |prev| reachable(&old.tables, prev))
@@ -146,10 +150,15 @@ pub(super) fn changes(
         if through.is_empty() || prev.is_none_or(is_simple) && curr.is_none_or(is_simple) {
             continue;
         }
-        let mut details = rows(
-            prev.map(|prev| before.formatted(prev, &mut steps)),
-            curr.map(|curr| after.formatted(curr, &mut steps)),
-        );
+        let sides = [prev.zip(Some(&before)), curr.zip(Some(&after))];
+        let first =
+            sides.map(|one| one.map(|(table, side)| side.formatted(table, Some(&mut steps))));
+        let mut details = if is_quick || first.iter().flatten().all(Result::is_ok) {
+            rows(first, "per roll")
+        } else {
+            let long_run = sides.map(|one| one.map(|(table, side)| side.formatted(table, None)));
+            rows(long_run, "per roll in the long run")
+        };
         if !changed.contains(&name) && !details.is_empty() {
             through.retain(|table| *table != name);
             let tables: Vec<String> =
@@ -165,7 +174,7 @@ pub(super) fn changes(
 type FormattedRows = Result<Vec<(String, String)>, String>;
 
 /// Lists the changed rows in the new version's order, followed by removed rows.
-fn rows(prev: Option<FormattedRows>, curr: Option<FormattedRows>) -> Vec<Detail> {
+fn rows([prev, curr]: [Option<FormattedRows>; 2], basis: &str) -> Vec<Detail> {
     let (prev, curr) = match (prev.transpose(), curr.transpose()) {
         (Ok(prev), Ok(curr)) => (prev, curr),
         (Err(reason), _) | (_, Err(reason)) => {
@@ -180,7 +189,7 @@ fn rows(prev: Option<FormattedRows>, curr: Option<FormattedRows>) -> Vec<Detail>
     let removed = prev.iter().filter(|row| find(&curr, &row.0).is_none());
     let labels = curr.iter().chain(removed).map(|row| &row.0);
     let details = labels.map(|label| Detail {
-        what: format!("{label} per roll"),
+        what: format!("{label} {basis}"),
         old: find(&prev, label),
         new: find(&curr, label),
     });

@@ -211,6 +211,9 @@ fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>, at_ms: i64) ->
         }
         let name = format!("override #{}", at + 1);
         let timing = new.and_then(|one| one.timing(at_ms)).map(|text| format!("{name} {text}"));
+        let active = new.and_then(|one| one.reach.active_until(at_ms));
+        let active = active.map(|until| format!("active now, {until}: {name}"));
+        details.extend(active.map(|what| Detail { what, old: None, new: None }));
         let [old, new] = [old, new].map(|side| side.map(|one| one.description.clone()));
         details.push(Detail { what: format!("{name} (default {default})"), old, new });
         details.extend(timing.map(|what| Detail { what, old: None, new: None }));

@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::compiled::{has_fired, has_same_names, module_constants};
+use super::compiled::{has_fired, module_constants};
 use super::estimate::{Drops, Estimate, Masks};
 use super::odds_change::{Odds, OddsChange, TOLERANCE, by_item};
 use super::scenario::{DATES_MAX, Scenario, dates};
 use super::space::{Side, Space};
+use super::symbolic::is_identical;
 use super::targets::Targets;
 use super::{Machine, Version, odds};
 use crate::contents::{Code, Contents};
@@ -281,9 +282,7 @@ fn space(samplers: &[Sampler<'_>; 2], targets: &Targets, at_ms: i64) -> Result<S
     let mut numbers = targets.dates().collect::<BTreeSet<_>>();
     for side in samplers {
         numbers.extend(&side.contents.params.values);
-        numbers.extend(
-            side.fragments.iter().flat_map(|(_, code, _)| module_constants(&code.wasm, usize::MAX)),
-        );
+        numbers.extend(side.fragments.iter().flat_map(|(_, code, _)| module_constants(&code.wasm)));
     }
     let space = Space::new(old, new, &numbers, at_ms);
     match space.incompatible_input() {
@@ -297,8 +296,7 @@ fn has_same_rules([old, new]: &[Sampler<'_>; 2], targets: &Targets) -> bool {
         && (new.fragments.is_empty() || targets.targeting[0] == targets.targeting[1])
         && old.fragments.iter().zip(&new.fragments).all(|((_, a, _), (_, b, _))| {
             let read = ..usize::from(a.meta.params);
-            a.digest == b.digest
-                && has_same_names(old.contents, new.contents, &a.meta)
+            is_identical((old.contents, a), (new.contents, b))
                 && old.contents.params.values.get(read) == new.contents.params.values.get(read)
         })
 }

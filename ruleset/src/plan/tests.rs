@@ -2,6 +2,7 @@
 
 mod completeness;
 mod content;
+mod edits;
 mod equivalence;
 mod loot;
 mod odds;
@@ -106,12 +107,12 @@ fn between(old: &str, new: &str, sources: bool) -> Plan {
 
 #[test]
 fn a_quick_comparison_tries_few_inputs_and_finds_a_common_difference() {
-    let new = edited("bucket(100) < 20", "bucket(100) < 60");
+    let new = edited("bucket(100) < 20", "bucket(100) < 60").replace("level >= 10", "level > 9");
     let (before, after) = (contents(BASE, false), contents(&new, false));
     let (mut a, mut b) = (FakeMachine(contents(BASE, true)), FakeMachine(contents(&new, true)));
     let quick = Comparison::quick((&before, &mut a), (&after, &mut b), AT).unwrap();
     assert_eq!(quick.plan().differing(), 1);
-    // The unchanged rule of the same fragment uses up the budget.
+    // The equivalent rewrite uses up the budget.
     let tried = quick.plan().changes.iter().find_map(|change| match change.decision {
         Some(Decision::NoDifferenceFound { inputs }) => Some(inputs),
         _ => None,

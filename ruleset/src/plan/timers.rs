@@ -1,7 +1,7 @@
 //! Compares timers' schedules and upcoming firings.
 
 use super::{Action, Change, Detail, Kind, join_by_name};
-use crate::calendar::TimeZone;
+use crate::calendar::{active_until, zone_of};
 use crate::contents::Contents;
 use crate::ir::{Missed, Schedule, TimerDef};
 use crate::schedule::date_text;
@@ -13,7 +13,7 @@ const NEXT_COUNT: usize = 3;
 pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Change> {
     let mut found = Vec::new();
     for (name, prev, curr) in join_by_name(&old.timers, &new.timers, |timer| &timer.name) {
-        let (action, details) = match (prev, curr) {
+        let (action, mut details) = match (prev, curr) {
             (None, Some(curr)) => (Action::Added, describe(new, curr, at_ms, Detail::added)),
             (Some(prev), None) => (Action::Removed, describe(old, prev, at_ms, Detail::removed)),
             (Some(prev), Some(curr)) if prev != curr => {
@@ -21,6 +21,20 @@ pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Change>
             }
             _ => continue,
         };
+        let before = prev.and_then(|timer| active_until(old, timer, at_ms));
+        let after = curr.and_then(|timer| active_until(new, timer, at_ms));
+        let now = match (before, after) {
+            (None, None) => None,
+            (Some(before), None) => Some(format!("ends at once; it was active {before}")),
+            (Some(before), Some(after)) if before != after => {
+                Some(format!("active now, {after} instead of {before}"))
+            }
+            (None, Some(after)) if prev.is_some() => {
+                Some(format!("active now, {after}; it was not active"))
+            }
+            (_, Some(after)) => Some(format!("active now, {after}")),
+        };
+        details.splice(..0, now.map(|what| Detail { what, old: None, new: None }));
         found.push(Change::new(Kind::Timer, &name, action, details));
     }
     found
@@ -91,14 +105,7 @@ fn jitter(timer: &TimerDef) -> String {
 
 /// Formats the end of a timer's schedule in its own zone.
 fn until(timer: &TimerDef) -> String {
-    timer.except.until_ms.map_or("forever".to_owned(), |until| zone(timer).text(until))
-}
-
-fn zone(timer: &TimerDef) -> TimeZone {
-    match &timer.schedule {
-        Schedule::Cron { zone, .. } => TimeZone::named(zone).unwrap_or_default(),
-        Schedule::Every { .. } => TimeZone::default(),
-    }
+    timer.except.until_ms.map_or("forever".to_owned(), |until| zone_of(timer).text(until))
 }
 
 fn excluded_dates(timer: &TimerDef) -> String {
@@ -124,7 +131,7 @@ fn schedule(timer: &TimerDef) -> String {
 /// Lists the next firings in the timer's own zone.
 fn next_firings(contents: &Contents, timer: &TimerDef, at_ms: i64) -> String {
     let Some(firings) = contents.clockwork(timer) else { return "never".to_owned() };
-    let zone = zone(timer);
+    let zone = zone_of(timer);
     let mut instants = Vec::new();
     let mut at = at_ms;
     while instants.len() < NEXT_COUNT {

@@ -56,6 +56,15 @@ pub fn declared_within<T: Tables + ?Sized>(
     compute(tables, plan, rows, (Basis::Plan, Grouping::Entry), steps)
 }
 
+/// Like [`declared`], in the long run, as in an odds sheet.
+pub(crate) fn long_run<T: Tables + ?Sized>(
+    tables: &T,
+    plan: &Plan,
+    rows: &[(u16, u16)],
+) -> Result<Option<Vec<Declared>>, SimError> {
+    compute(tables, plan, rows, (Basis::LongRun, Grouping::Entry), &mut { STEPS_MAX })
+}
+
 /// Like [`declared`], as if no table had a pity.
 ///
 /// # Errors

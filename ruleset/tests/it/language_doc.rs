@@ -61,6 +61,22 @@ fn the_guide_is_one_rule_set_whose_tests_pass() {
 }
 
 #[test]
+fn the_banner_recipe_has_its_published_rate() {
+    let blocks = doc::blocks("docs/language.md", GUIDE);
+    let good: Vec<Source> = blocks.iter().filter(|block| block.info == "hcl").map(file).collect();
+    let program = lang::check_with_cases(&good).checked.program.expect("the guide compiles");
+    let table = program.tables.iter().find(|table| table.name == "banner").expect("the recipe");
+    let (pity, [five, three]) = (&table.pities[0], [0, 1].map(|at| table.entries[at].weight));
+    let (mut reached, mut pulls) = (1.0, 0.0);
+    for misses in 0..=pity.after {
+        let extra = pity.soft_step * (misses + 1).saturating_sub(pity.soft_from);
+        pulls += reached;
+        reached *= f64::from(three) / f64::from(five + extra + three);
+    }
+    assert_eq!(format!("{:.3} %", 100.0 / pulls), "1.605 %");
+}
+
+#[test]
 fn every_block_attribute_and_function_has_an_example() {
     let mut texts: Vec<String> = examples().into_iter().map(|block| block.text).collect();
     texts.extend(crate::grammar::files(Path::new(concat!(

@@ -1,7 +1,13 @@
-//! Asks Git whether a version's sources include a released commit.
+//! Asks Git whether a version's sources include a released commit, and which commit a version was built from.
 
 use std::path::Path;
-use std::process::Command;
+
+use cairn_ruleset::contents::Contents;
+use cairn_ruleset::image::Image;
+
+use super::git;
+use crate::compile;
+use crate::version::Version;
 
 /// The location of a version's sources in Git.
 #[derive(Clone, Copy)]
@@ -21,13 +27,7 @@ impl Checkout<'_> {
             Checkout::Revision(_) => return false,
         };
         let folder = path.parent().filter(|_| path.is_file()).unwrap_or(&path);
-        let git = |args: &[&str]| {
-            let mut git = Command::new("git");
-            // Neither run a program from the repository's configuration nor contact a remote.
-            git.args(["-c", "core.fsmonitor=", "-c", "protocol.allow=never"]).args(args);
-            let output = git.env("GIT_NO_LAZY_FETCH", "1").current_dir(folder).output().ok()?;
-            output.status.success().then_some(output.stdout)
-        };
+        let git = |args: &[&str]| git::run(folder, args);
         is_hash(revision)
             && git(&["ls-tree", head]).is_some_and(|tracked| !tracked.is_empty())
             && git(&["rev-parse", "--is-shallow-repository"])
@@ -41,4 +41,40 @@ fn is_hash(text: &str) -> bool {
     (7..=64).contains(&text.len())
         && text.bytes().all(|byte| byte.is_ascii_hexdigit())
         && text.parse::<u64>().is_err()
+}
+
+/// Returns the commit in which the rules at `path` compile to the content of `version`, and those sources. It
+/// tries only `revision` and `HEAD`.
+pub fn sources_of(path: &Path, version: &Version, revision: &str) -> Option<(String, Version)> {
+    let folder = cairn_sources::base(path).ok()?;
+    let commits = [revision, "HEAD"].into_iter().filter_map(|name| git::commit(&folder, name));
+    let mut commits: Vec<String> = commits.collect();
+    commits.dedup();
+    commits.into_iter().find_map(|commit| {
+        let found = compile_at(path, &folder, &commit)?;
+        is_same(&found.contents, &version.contents).then_some((commit, found))
+    })
+}
+
+fn compile_at(path: &Path, folder: &Path, commit: &str) -> Option<Version> {
+    // Imports and content outside the folder, as far as the checkout still names them.
+    let sources = cairn_sources::read(path).ok()?;
+    let quoted = sources.iter().flat_map(|file| file.text.split('"'));
+    let names = quoted.chain(sources.iter().map(|file| file.name.as_str()));
+    let paths: Vec<&str> = names.filter(|name| name.starts_with("../")).chain(["."]).collect();
+    let parent = tempfile::tempdir().ok()?;
+    let mut copy = parent.path().join(folder.file_name()?);
+    git::export(folder, commit, &paths, &copy)?;
+    copy.extend(path.file_name().filter(|_| path.is_file()));
+    let compiled = compile::check(&copy).ok().filter(|compiled| compiled.program.is_some())?;
+    Version::compiled(&copy, compiled).ok()
+}
+
+/// Whether two versions differ only in their number and provenance.
+fn is_same(a: &Contents, b: &Contents) -> bool {
+    let [code, other_code] = [a, b].map(|one| one.fragments.iter().map(|code| code.digest));
+    let images = Image::open(&a.image[..]).ok().zip(Image::open(&b.image[..]).ok());
+    (&a.schema, &a.params, &a.tables, &a.timers) == (&b.schema, &b.params, &b.tables, &b.timers)
+        && code.eq(other_code)
+        && images.is_some_and(|(a, b)| a.content().bytes() == b.content().bytes())
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use cairn_cli::output;
 use cairn_client::compare::Downloads;
 use cairn_gossip::BundleRef;
+use cairn_merkle::Digest;
 use cairn_ruleset::plan::reverts::{self, Undoes, Undone};
 use cairn_ruleset::plan::settings::{Settings, differences};
 use cairn_types::channels::{Channel, History, Quarantined};
@@ -93,6 +94,8 @@ pub struct Found {
     pub reach: Option<String>,
     /// The reason why `reverts` is unknown.
     pub unchecked: Option<String>,
+    /// The recorded revisions of the live versions.
+    pub revisions: BTreeMap<Digest, String>,
 }
 
 impl Found {
@@ -139,9 +142,11 @@ pub async fn find(
         let history: History = downloads.client.read(&path).await?;
         for live in &served {
             let step = history.generations.iter().find(|step| step.digest == live.version.digest);
-            if let Some(revision) = step.and_then(|step| step.authorship.revision.as_ref())
-                && checkout.is_some_and(|checkout| checkout.lacks(revision))
-            {
+            let Some(revision) = step.and_then(|step| step.authorship.revision.as_ref()) else {
+                continue;
+            };
+            found.revisions.insert(live.version.digest, revision.clone());
+            if checkout.is_some_and(|checkout| checkout.lacks(revision)) {
                 found.missing_commits.push(format!(
                     "these rules lack commit {revision}, from which {} was built; merge it first",
                     live.version.version

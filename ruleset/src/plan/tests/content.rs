@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{AT, FakeMachine};
+use super::{AT, BASE, FakeMachine};
 use crate::breaking::{CONTENT_RULES, compare_all};
 use crate::content::chunk;
 use crate::contents::Contents;
@@ -383,4 +383,23 @@ fn remarks_name_killed_overrides_and_changed_ones_for_unknown_zones() {
     check(r#"zone = "ue""#, Some("eu"), &["did you mean `eu`?"]);
     check(r#"until = "2020-01-01T00:00:00Z""#, None, &[]);
     check(r#"until = "2030-01-01T00:00:00Z""#, None, &["cairn unkill --param motd"]);
+}
+
+#[test]
+fn a_new_override_says_that_its_running_timer_applies_it_at_once() {
+    let folder = |duration: &str, overrides: &str| {
+        let rules = format!(
+            "{BASE}timer \"z\" {{\ncron = \"0 0 * * MON\"\nzone = \"UTC\"\nduration = \"{duration}\"\n}}\n\
+             param \"price\" {{\ntype = int(1, 9)\ndefault = 9\n{overrides}}}\n"
+        );
+        Folder(BTreeMap::new()).with("rules", rules)
+    };
+    let first = |duration| {
+        let sale = folder(duration, "override {\nduring = z\nvalue = 5\n}\n");
+        compared(&folder(duration, ""), &sale, false, |all| {
+            all.plan().changes[0].details[0].what.clone()
+        })
+    };
+    assert_eq!(first("3d"), "active now, until Thu 2026-12-03 00:00 +00:00: override #1");
+    assert_eq!(first("1h"), "override #1 (default 9)");
 }

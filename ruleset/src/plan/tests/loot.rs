@@ -155,3 +155,18 @@ fn chances_and_unique_draws_are_compared_as_odds() {
         ]
     );
 }
+
+#[test]
+fn odds_that_exceed_the_budget_are_given_for_the_long_run() {
+    let [old, new] = ["89", "79"].map(|after| {
+        let banner = "entry \"five\" { weight = 6 }\nentry \"three\" { weight = 994 }";
+        let text = format!(
+            "{BASE}loot_table \"t\" {{\n{banner}\npity \"five\" {{ after = {after} }}\n}}\n"
+        );
+        contents(&text, false)
+    });
+    let budget = crate::plan::odds::QUICK_STEPS_MAX + 1;
+    let found = crate::plan::odds::changes(&old, &new, &["t".to_owned()].into(), budget);
+    let expected = Detail::changed("five per roll in the long run", "1.435 %", "1.57 %");
+    assert_eq!(found["t"][0], expected);
+}

@@ -69,7 +69,7 @@ fn without_sources_the_fragments_are_run() {
         ("trigger.level >= 10", "trigger.level >= 11", "crypt_drop"),
         ("rate(claims) < 5", "rate(claims) < 6", "crypt_drop"),
         ("chance(0.05 *", "chance(0.1 *", "crypt_drop"),
-        ("trigger.level >= 40", "trigger.level > 40", "crypt_drop"),
+        ("trigger.level >= 40", "trigger.level > 40", "crypt_rare.crown"),
         ("? 2 : 1", "? 3 : 1", "crypt_drop"),
         ("mood  = \"glad\"", "mood  = \"sad\"", "crypt_drop"),
         ("> \"1d\"", "> \"25h\"", "group"),
@@ -77,7 +77,8 @@ fn without_sources_the_fragments_are_run() {
         ("hp = 500", "hp = 501", "dragon"),
     ] {
         let plan = between(BASE, &edited(from, to), false);
-        let witness = witness(&plan, Kind::Rule, name);
+        let witness =
+            witness(&plan, if name.contains('.') { Kind::Entry } else { Kind::Rule }, name);
         assert_ne!(witness.old, witness.new, "{from}");
     }
 }
