@@ -29,7 +29,7 @@ pub fn switch(path: &str, query: &str, channel: &str) -> String {
     pin(&format!("{path}?{}", others.join("&")), channel)
 }
 
-/// Adds the channel to every link and form, and to the empty header of a [`crate::page::subpage`].
+/// Adds the channel to every link and form.
 ///
 /// `markup` must come from `maud`, which escapes `<`, `>` and `"` in users' text, so that only tags match.
 #[must_use]
@@ -49,8 +49,6 @@ pub fn pin_html(markup: &str, channel: &str) -> String {
         if element == "<form" && !tag.contains(" method=\"post\"") {
             // The fields of a GET form replace the query of its address.
             pinned.push_str(&html! { input type="hidden" name="channel" value=(name); }.0);
-        } else if tag == "<header id=\"channel\">" {
-            pinned.push_str(&html! { "Channel " strong { (name) } }.0);
         }
     }
     pinned
@@ -84,7 +82,7 @@ mod tests {
         let text = "<a href=\"/edit\"><form>";
         let page = |url| html! { a title=(text) href=(url) { (text) } input value=(text); }.0;
         assert_eq!(pin_html(&page("/?x=<&y"), "a"), page("/?x=<&y&channel=a"));
-        let page = html! { header id="channel" {} form {} a href="/" {} };
+        let page = html! { form {} a href="/" {} };
         assert!(!pin_html(&page.0, "\"><script>").contains("<script"));
     }
 }

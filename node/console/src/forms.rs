@@ -11,6 +11,8 @@ use maud::{Markup, html};
 
 use crate::actions::Action;
 use crate::arguments::{BAKE, Fields, STEPS, form_args, shell_command};
+use crate::kill_picker::{self, picker};
+use crate::listing::search;
 use crate::parts::{authorship, confirmation, sentence};
 use crate::tracker::timestamp;
 use crate::view::{View, ago, grouped};
@@ -47,9 +49,9 @@ pub fn return_url(channel: &str, action: Action) -> String {
     format!("/?channel={}#do-{}", escape(channel), action.slug())
 }
 
-/// Renders the Cancel button. It has the initial focus, so one key press leaves a form opened by accident.
+/// Renders the Cancel link. It has the initial focus, so one key press leaves a form opened by accident.
 fn cancel(view: &View, action: Action) -> Markup {
-    html! { p { a class="button" id="cancel" autofocus href=(return_url(&view.channel, action)) { "Cancel" } } }
+    html! { p { a class="back" id="cancel" autofocus href=(return_url(&view.channel, action)) { "Cancel" } } }
 }
 
 fn alert(failure: &Failure) -> Markup {
@@ -166,6 +168,9 @@ impl Form<'_> {
             }
             @if let Some(changes) = &self.changes { section id="changes" { h2 { "Changes" } (changes) } }
             @if let Some(preview) = &self.preview { section id="preview" { h2 { "Preview on recent inputs" } (preview) } }
+            @if self.action == Action::Kill && !kill_picker::has(self.view, self.field("rule")) {
+                (search("Search rules, files and parameters", self.field("q"), &[], false))
+            }
             form method="post" action=(query) {
                 input type="hidden" name="token" value=(self.token);
                 (self.action_fields())
@@ -174,11 +179,10 @@ impl Form<'_> {
                     label for="reason" { "Reason" }
                     input id="reason" name="reason" required autocomplete="off" value=(self.field("reason"));
                 }
-                button class="main" { (title) " on " (self.view.channel) }
+                button.main.danger[matches!(self.action, Action::Kill | Action::Rollback)] { (title) " on " (self.view.channel) }
             }
             @if let Some(command) = self.command() {
-                h2 { "Equivalent command" }
-                pre { (command) }
+                details { summary { "Equivalent command" } pre { (command) } }
             }
         }
     }
@@ -201,18 +205,7 @@ impl Form<'_> {
             },
             Action::Unkill => hidden("rule"),
             Action::Kill => html! {
-                p {
-                    label for="rule" { "Rule, fragment (all rules of a file on one trigger), or a parameter's overrides" }
-                    select id="rule" name="rule" required {
-                        option value="" { "Choose one" }
-                        @for rule in &self.view.rules {
-                            option value=(rule) selected[*rule == self.field("rule")] { (rule) }
-                        }
-                        @for name in self.view.params.iter().map(|param| format!("{KILL_PREFIX}{param}")) {
-                            option value=(name) selected[name == self.field("rule")] { (name) }
-                        }
-                    }
-                }
+                (picker(self.view, self.field("rule"), self.field("q")))
                 p {
                     label for="for" { "Duration, such as 2h; leave empty to disable it until it is enabled again" }
                     input id="for" name="for" autocomplete="off" value=(self.field("for"));

@@ -17,13 +17,17 @@
 )]
 
 pub mod actions;
+mod activity;
 pub mod address;
 pub mod arguments;
 pub mod changes;
 pub mod editor;
 pub mod fleet;
 pub mod forms;
+pub mod frame;
 mod heat;
+mod kill_picker;
+mod listing;
 pub mod page;
 pub mod parts;
 pub mod pending;

@@ -1,7 +1,7 @@
 // @ts-check
 "use strict";
 
-// Applies live updates to the page. Without JavaScript, the page reloads every few seconds.
+// Applies live updates to the page, and filters lists. Without JavaScript, the page reloads every few seconds.
 
 /** Time without updates after which the page is stale. Exceeds one polling interval plus a slow poll. */
 const SILENCE_MS = 2600;
@@ -89,4 +89,21 @@ if (address) {
   setInterval(() => {
     if (performance.now() - lastUpdate > SILENCE_MS) show(true);
   }, 200);
+}
+
+const filter = document.getElementById("filter");
+if (filter instanceof HTMLInputElement && document.querySelector(".listing")) {
+  // The server has left out the rows that its query does not match.
+  const served = filter.defaultValue.toLowerCase();
+  const closed = [...document.querySelectorAll(".listing details:not([open])")];
+  filter.addEventListener("input", () => {
+    const words = filter.value.toLowerCase().split(/\s+/).filter(Boolean);
+    if (served && words.length === 0) filter.form?.submit();
+    for (const row of document.querySelectorAll(".listing li")) {
+      const text = row.getAttribute("data-text")?.toLowerCase() ?? "";
+      // A form never submits a choice that is out of sight.
+      row.toggleAttribute("hidden", !words.every((word) => text.includes(word)) && !row.querySelector(":checked"));
+    }
+    for (const file of closed) file.toggleAttribute("open", words.length > 0 || file.querySelector(":checked") !== null);
+  });
 }

@@ -6,6 +6,7 @@ use cairn_types::text::sanitize;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::actions::{Action, buttons};
+use crate::frame;
 use crate::heat::heat_map;
 use crate::parts::{authorship, bar, sentence};
 use crate::traffic;
@@ -85,22 +86,21 @@ pub fn page(view: &View, ctx: &PageContext) -> String {
         let selected = sections.iter().filter(|(id, _)| ids.contains(id));
         PreEscaped(selected.map(|(_, section)| section.as_str()).collect::<String>())
     };
+    let frame = frame::Frame {
+        base,
+        path: "/",
+        channel: &view.channel,
+        channels: &view.channels,
+        has_controls: ctx.controls.is_some(),
+        has_editor: ctx.controls.as_ref().is_some_and(|controls| controls.has_editor),
+    };
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             (head(&title(view, ctx), base, true))
             body data-live=(format!("{base}/live?{query}")) {
                 a class="skip" href="#verdict" { "Skip to the summary" }
-                header {
-                    strong { "Cairn" }
-                    nav aria-label="Channels" {
-                        @for channel in &view.channels {
-                            a href=(format!("{base}/?channel={}", escape(channel)))
-                                aria-current=[(*channel == view.channel).then_some("page")] { (channel) }
-                        }
-                    }
-                    p id="live" role="status" { "as of " (clock(&view.now_ms)) }
-                }
+                header { (frame.markup(&html! { p id="live" role="status" { "as of " (clock(&view.now_ms)) } })) }
                 main {
                     div role="status" { (select(&["verdict"])) }
                     (select(&["acts", "deeds"]))
@@ -127,9 +127,19 @@ pub fn subpage(title: &str, base: &str, refresh: bool, body: &Markup) -> String 
         (DOCTYPE)
         html lang="en" {
             (head(title, base, refresh))
-            body { main class="sheet" { header id="channel" {} (body) } }
+            body {
+                a class="skip" href="#content" { "Skip to the content" }
+                header {}
+                main id="content" class="sheet" { (body) }
+            }
         }
     })
+}
+
+/// Fills the empty header of a [`subpage`]. Users' text cannot contain it, because `maud` escapes that.
+#[must_use]
+pub fn with_frame(page: &str, frame: &frame::Frame<'_>) -> String {
+    page.replacen("<header></header>", &text(&html! { header { (frame.markup(&html! {})) } }), 1)
 }
 
 /// Renders `<head>`. With `refresh`, browsers without JavaScript reload the page every few seconds.
@@ -226,10 +236,13 @@ fn action_bar(view: &View, ctx: &PageContext) -> Markup {
             }
         };
     };
-    let url = format!("/pending?channel={}", escape(&view.channel));
-    let links = html! {
-        a class="button" id="pending" href=(url) { "Unreleased versions" }
-        @if controls.has_editor { a class="button" id="edit" href="/edit" { "Edit rules…" } }
+    let links = html! { @if controls.has_editor { a class="button" id="edit" href="/edit" { "Edit rules…" } } };
+    let main = match &view.release {
+        Some(release) if release.fails => Action::Rollback,
+        _ if view.frozen => Action::Unfreeze,
+        Some(release) if release.paused => Action::Resume,
+        Some(_) => Action::Promote,
+        None => Action::Release,
     };
     if let Some(reason) = &controls.key_error {
         return html! { section id="acts" { p class="soft" { (sentence(reason)) } (links) } };
@@ -239,7 +252,7 @@ fn action_bar(view: &View, ctx: &PageContext) -> Markup {
             @for item in buttons(view) {
                 @match item.blocked {
                     Some(reason) => span class="button blocked" { (item.title) small { (reason) } }
-                    None => a class="button" id=(format!("do-{}", item.action.slug())) href=(form_url(ctx, view, item.action)) {
+                    None => a.button.main[item.action == main] id=(format!("do-{}", item.action.slug())) href=(form_url(ctx, view, item.action)) {
                         (item.title) "…"
                     }
                 }

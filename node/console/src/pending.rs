@@ -21,7 +21,6 @@ pub fn page(
     let channel = escape(&current.channel);
     let live = current.version.as_deref().unwrap_or_default();
     html! {
-        p { a class="button" autofocus href=(format!("/?channel={channel}#pending")) { "Back" } }
         h1 { (current.channel) ": Unreleased versions" }
         @if current.needs_approval { p { "This channel requires a second person: a version's publisher cannot release it." } }
         @if versions.is_empty() { p { "No published version is waiting for a release." } }
@@ -38,7 +37,7 @@ pub fn page(
                 } @else if !live.is_empty() {
                     p class="soft" { "The rollout form shows the changes and the preview." }
                 }
-                a class="button" href=(format!("/do/release?channel={channel}&version={}", escape(&version.version))) {
+                a.button.main[index == 0] href=(format!("/do/release?channel={channel}&version={}", escape(&version.version))) {
                     "Roll out " (version.version) " on " (current.channel) "…"
                 }
             }

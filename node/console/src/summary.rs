@@ -30,7 +30,7 @@ pub fn headline(view: &View) -> Headline {
     };
     let problems = view.problems.as_slice();
     let mut headline = match &view.release {
-        Some(release) => rollout_headline(release, &view.fleet),
+        Some(release) => rollout_headline(release, &view.fleet, view.frozen),
         None => steady_headline(version, &view.fleet, problems),
     };
     if view.release.is_some() && !problems.is_empty() {
@@ -90,7 +90,7 @@ fn steady_headline(version: &str, fleet: &Fleet, problems: &[Problem]) -> Headli
     Headline { health, sentence, advice, notes: Vec::new() }
 }
 
-fn rollout_headline(release: &Release, fleet: &Fleet) -> Headline {
+fn rollout_headline(release: &Release, fleet: &Fleet, is_frozen: bool) -> Headline {
     let Release { version, from, .. } = release;
     let canaries = grouped(release.canaries);
     let sentence = match release.fails {
@@ -104,6 +104,11 @@ fn rollout_headline(release: &Release, fleet: &Fleet) -> Headline {
         (true, false, _) => (
             Health::Critical,
             format!("Roll back to {from} manually: no live agent has controller.key."),
+        ),
+        (false, ..) if is_frozen => (
+            Health::Progressing,
+            "The rollout does not advance while the channel is frozen: unfreeze it, or roll back."
+                .to_owned(),
         ),
         (false, _, true) => (
             Health::Progressing,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_gossip::rollout::{CONTROLLER, Share};
+use cairn_gossip::rollout::Share;
 use cairn_types::channels::{Progress, Rollout, Step, StepState};
 use cairn_types::duration;
 use cairn_types::kills::KillStatus;
@@ -21,13 +21,7 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
     let Responses { status, channels, channel, progress, history, kills, rules, params } =
         responses;
     let members = nodes(responses);
-    let newest = history.first();
-    let description = newest.map(|step| {
-        let to = step.step.as_ref().map(|step| format!(", {step}")).unwrap_or_default();
-        // Automatic steps are attributed to the controller, not to the operator.
-        let author = if step.writer == CONTROLLER { &step.writer } else { &step.actor };
-        format!("{author} made {} live{to}: {}", step.version, step.reason)
-    });
+    let description = crate::activity::describe(history, channel);
     tracker.observe(channel.generation, &members, now_ms, description);
     let release = channel.rollout.as_ref().map(|rollout| {
         let is_healthy =

@@ -317,7 +317,7 @@ fn repeated_polls_track_propagation_and_activity() {
     let first = build_view(&responses, &mut tracker, 1_000);
     assert!(first.propagation.is_none() && first.activity.is_empty());
     responses.channel.generation = 8;
-    responses.history.insert(0, history_entry(8, "1.4.2", "cli rollout", None));
+    responses.history.insert(0, history_entry(8, "1.4.3", "cli rollout", None));
     responses.status.channels[0].active_generation = 8;
     responses.status.members[0].channels[0].active_generation = 8;
     let half = build_view(&responses, &mut tracker, 1_200);
@@ -333,7 +333,32 @@ fn repeated_polls_track_propagation_and_activity() {
         Some((Some(200), Some(500)))
     );
     let activity: Vec<&str> = all.activity.iter().map(|activity| activity.text.as_str()).collect();
-    assert_eq!(activity, ["game-3 went DOWN", "alice made 1.4.2 live: because"]);
+    assert_eq!(activity, ["game-3 went DOWN", "alice made 1.4.3 live: because"]);
+}
+
+#[test]
+fn a_pause_or_a_freeze_is_not_shown_as_progress() {
+    let mut responses = responses(4);
+    start_rollout(&mut responses, "baking", "");
+    let mut change = |step, frozen, paused| {
+        let newest = Step { frozen, ..history_entry(9, "1.4.3", "cli", Some(step)) };
+        responses.history.insert(0, newest);
+        responses.channel.frozen = frozen;
+        responses.channel.rollout.as_mut().unwrap().paused = paused;
+        let activity = crate::activity::describe(&responses.history, &responses.channel).unwrap();
+        format!("{activity}. {}", view_of(&responses).headline.advice)
+    };
+    for (step, frozen, paused, expected) in [
+        ("step 0", false, false, "1.4.3"),
+        ("step 1", false, false, "alice advanced 1.4.3 to step 1"),
+        ("step 1", false, true, "alice paused the rollout of 1.4.3"),
+        ("step 1", false, false, "alice resumed the rollout of 1.4.3"),
+        ("step 1", true, false, "alice froze the channel: because. The rollout does not advance"),
+        ("step 1", false, false, "alice unfroze the channel"),
+    ] {
+        let text = change(step, frozen, paused);
+        assert!(text.contains(expected), "{text}");
+    }
 }
 
 #[test]

@@ -3,16 +3,6 @@
 
 // Conveniences for the rule editor. Its forms also work without them.
 
-const filter = document.getElementById("filter");
-if (filter instanceof HTMLInputElement) {
-  filter.addEventListener("input", () => {
-    const wanted = filter.value.trim().toLowerCase();
-    for (const row of document.querySelectorAll(".declarations tbody tr")) {
-      row.toggleAttribute("hidden", !row.textContent?.toLowerCase().includes(wanted));
-    }
-  });
-}
-
 const zone = document.getElementById("time_zone");
 if (zone instanceof HTMLInputElement) zone.value ||= Intl.DateTimeFormat().resolvedOptions().timeZone;
 

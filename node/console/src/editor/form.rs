@@ -8,11 +8,11 @@ use cairn_types::failure::Failure;
 
 use super::new_timer;
 use super::patch::Patch;
-use super::value::{Kind, quote};
+use super::value::Kind;
 use crate::arguments::Fields;
 
-const CRON_HELP: &str =
-    "Minute, hour, day, month and weekday: 30 20 * * FRI is every Friday at 20:30.";
+const CRON_HELP: &str = "Minute, hour, day, month and weekday: 30 20 * * FRI is every Friday at 20:30. \
+    FRI#1 is the first Friday of a month, and FRIL the last.";
 const UNTIL_HELP: &str = "Its end, such as 2027-01-08 18:00. Empty means that it repeats forever.";
 
 /// The top-level blocks of a rule set.
@@ -145,7 +145,9 @@ pub(super) enum Part<'a> {
     Override(Block<'a>),
     NewOverride,
     /// A timer that will follow the form's block.
-    NewTimer,
+    NewTimer {
+        is_once: bool,
+    },
 }
 
 impl<'a> Rules<'a> {
@@ -167,16 +169,16 @@ impl<'a> Rules<'a> {
     }
 
     /// Returns a declaration's form. `part` selects a parameter's override: its index, or `new`.
-    /// The kind `new` with the name `timer` creates a timer.
+    /// The kind `new` with the name `timer` creates a recurring timer, and with `once` a one-off event.
     pub fn form(&'a self, kind: &'a str, name: &str, part: Option<&str>) -> Option<Form<'a>> {
-        if (kind, name) == ("new", "timer") {
+        if let ("new", "timer" | "once") = (kind, name) {
             let places = self.all("ruleset").chain(self.all("timer"));
             let block = places.filter(|block| block.is_editable()).last()?;
             return Some(Form {
                 rules: self,
                 block,
-                part: Part::NewTimer,
-                inputs: new_timer_inputs(),
+                part: Part::NewTimer { is_once: name == "once" },
+                inputs: new_timer_inputs(name == "once"),
             });
         }
         let block = self.find(kind, name).filter(|block| block.is_editable())?;
@@ -241,7 +243,9 @@ impl<'a> Rules<'a> {
     fn override_inputs(&'a self, param: Block<'a>, block: Option<Block<'a>>) -> Vec<Input<'a>> {
         let label = |block: Block<'_>| block.raw.label.clone();
         let audiences = Kind::Name(self.all("audience").map(label).collect());
-        let timers = self.all("timer").filter(|timer| timer.get("duration").is_some());
+        let timers = self
+            .all("timer")
+            .filter(|timer| timer.get("duration").or(timer.get("until")).is_some());
         let arms = self.all("experiment").flat_map(|experiment| {
             let arms = raw::keys(experiment.get("arms").unwrap_or("")).into_iter();
             arms.map(move |arm| format!("{}.{arm}", experiment.raw.label))
@@ -344,19 +348,35 @@ fn timer_inputs(timer: Block<'_>) -> Vec<Input<'_>> {
         .collect()
 }
 
-fn new_timer_inputs() -> Vec<Input<'static>> {
+fn new_timer_inputs(is_once: bool) -> Vec<Input<'static>> {
     let input = |name, label, help| Input::new(None, name, label, Kind::Word, help);
-    let days = Kind::Enum(new_timer::DAYS.map(|(name, _)| name.to_owned()).into());
-    vec![
-        Input { optional: false, ..input("name", "Name", "Such as double_gold.") },
+    let required = |kind, input| Input { optional: false, kind, ..input };
+    let choice =
+        |all: &[(&str, &str)]| Kind::Enum(all.iter().map(|one| one.0.to_owned()).collect());
+    let mut inputs = vec![
+        required(Kind::Word, input("name", "Name", "Such as double_gold.")),
         input("time_zone", "Time zone", "The schedule follows its daylight saving time."),
-        Input { optional: false, kind: days, ..input("days", "Days", "") },
-        input("start", "Start time", "Such as 20:30."),
-        input("cron", "Or a cron expression", CRON_HELP),
-        input("every", "Or a period", "A duration, such as 1h30m."),
-        input("duration", "Duration", "How long it stays active, such as 2h. Overrides need one."),
-        input("until", "Until", UNTIL_HELP),
-    ]
+    ];
+    inputs.extend(match is_once {
+        true => vec![
+            required(Kind::Instant, input("from", "Start", "Such as 2027-01-08 18:00.")),
+            required(Kind::Instant, input("until", "End", "It is over at this instant.")),
+        ],
+        false => vec![
+            required(choice(&new_timer::DAYS), input("days", "Days", "")),
+            required(choice(&new_timer::WEEKS), input("week", "Weeks", "For a single weekday.")),
+            input("start", "Start time", "Such as 20:30."),
+            input(
+                "duration",
+                "Duration",
+                "How long it stays active, such as 2h. Overrides need one.",
+            ),
+            input("until", "Until", UNTIL_HELP),
+            input("cron", "Cron expression", CRON_HELP),
+            input("every", "Period", "A duration, such as 1h30m."),
+        ],
+    });
+    inputs
 }
 
 impl Form<'_> {
@@ -368,18 +388,22 @@ impl Form<'_> {
     /// Summarizes a submission for its commit.
     pub fn message(&self, fields: &Fields) -> String {
         match self.part {
-            Part::NewTimer => format!("Add timer {}", field(fields, "name")),
+            Part::NewTimer { .. } => format!("Add timer {}", field(fields, "name")),
             _ => format!("Change {} {}", self.block.raw.kind, self.block.raw.label),
         }
     }
 
-    fn add_timer(&self, patch: &mut Patch<'_>, fields: &Fields) -> Result<(), String> {
+    fn add_timer(&self, patch: &mut Patch<'_>, fields: &Fields, now_ms: i64) -> Result<(), String> {
         let name = checked_name(field(fields, "name"))?;
         if self.rules.find("timer", name).is_some() {
             return Err(format!("`{name}` already exists; choose another name"));
         }
-        let body = new_timer::attributes(|name| field(fields, name))?;
-        let body: Vec<_> = body.into_iter().map(|(name, text)| (name, quote(&text))).collect();
+        let body = match self.part {
+            Part::NewTimer { is_once: true } => {
+                new_timer::once(|name| field(fields, name), now_ms)?
+            }
+            _ => new_timer::recurring(|name| field(fields, name))?,
+        };
         patch.add_timer(self.block.raw, name, &body);
         Ok(())
     }
@@ -388,10 +412,10 @@ impl Form<'_> {
     ///
     /// # Errors
     /// Exit code 2, naming the first invalid input.
-    pub fn apply(&self, fields: &Fields) -> Result<String, Failure> {
+    pub fn apply(&self, fields: &Fields, now_ms: i64) -> Result<String, Failure> {
         let mut patch = Patch::new(&self.file().text);
-        if let Part::NewTimer = self.part {
-            self.add_timer(&mut patch, fields)
+        if let Part::NewTimer { .. } = self.part {
+            self.add_timer(&mut patch, fields, now_ms)
                 .map_err(|reason| Failure::usage(format!("New event: {reason}")))?;
             return Ok(patch.finish());
         }

@@ -40,6 +40,8 @@ pub fn values(
     rules: &Rules<'_>,
     since: Option<&[Difference]>,
 ) -> Markup {
+    let (fragments, released): (Vec<_>, Vec<_>) =
+        released.iter().partition(|one| one.key.kind == "rules");
     html! {
         h2 { "Changes in " (new) " from " (old) }
         p { "Restoring fills in a form with the former value. Save it, then publish and roll out as usual." }
@@ -53,6 +55,10 @@ pub fn values(
             } } }
         }
         @if released.len() > ROWS_MAX { p { "and " (released.len() - ROWS_MAX) " more" } }
+        @if !fragments.is_empty() { details open[released.is_empty()] {
+            summary { "Files whose compiled rules differ, by trigger" }
+            ul { @for one in fragments.iter().take(ROWS_MAX) { li { (one.key.name) } } }
+        } }
     }
 }
 

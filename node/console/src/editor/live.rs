@@ -1,5 +1,7 @@
 //! Compares a form with the live version. Adopting a live value is a link that fills in the form.
 
+use std::collections::BTreeMap;
+
 use cairn_client::escape;
 use cairn_ruleset::plan::settings::{Difference, Setting};
 use cairn_ruleset::value::parse_instant;
@@ -19,6 +21,8 @@ pub struct Context {
     pub error: Option<String>,
     /// The next occurrences of the form's timer.
     pub next: Vec<String>,
+    /// The saved timers that are active now, each with its end in words.
+    pub active: BTreeMap<String, String>,
 }
 
 /// Something in which the live version differs from a form's declaration.
@@ -59,7 +63,7 @@ impl Context {
                 {
                     notes.extend(self.attributes(form, typed, (None, live, saved.as_ref())));
                 }
-                (_, _, Part::Override(_) | Part::NewOverride | Part::NewTimer) => {}
+                (_, _, Part::Override(_) | Part::NewOverride | Part::NewTimer { .. }) => {}
                 (None, ..) => notes.push(note(format!("is not in {version}."), None)),
                 (Some(live), None, _) => {
                     let url = if is_override {

@@ -3,8 +3,10 @@
 //! Forms come from the source text, so they also open while the rules have errors. The caller compiles and
 //! tests the edited text before it writes it.
 
+pub mod data;
 mod form;
 pub mod history;
+mod index;
 mod live;
 mod new_timer;
 pub mod pages;
@@ -14,8 +16,9 @@ mod tests;
 mod value;
 
 pub use form::{Form, Rules};
+pub use index::index;
 pub use live::Context;
 pub use value::instant_ms;
 
-/// Filters the index, proposes the browser's time zone, adds date pickers, and updates odds while the user types.
+/// Proposes the browser's time zone, adds date pickers, and updates odds while the user types.
 pub const SCRIPT: &str = include_str!("editor.js");

@@ -1,38 +1,58 @@
-//! The declaration that the form of a new timer adds.
+//! The declaration that the form of a new event adds.
 
-use cairn_ruleset::schedule::cron::number;
+use cairn_ruleset::schedule::cron::{MONTHS, number};
+use cairn_ruleset::schedule::{Zone, local_instant};
 
-/// The choices of days, each with its cron field.
-pub(super) const DAYS: [(&str, &str); 10] = [
-    ("Every day", "*"),
-    ("Monday to Friday", "MON-FRI"),
-    ("Saturday and Sunday", "SAT,SUN"),
-    ("Monday", "MON"),
-    ("Tuesday", "TUE"),
-    ("Wednesday", "WED"),
-    ("Thursday", "THU"),
-    ("Friday", "FRI"),
-    ("Saturday", "SAT"),
-    ("Sunday", "SUN"),
+use super::value::{instant_ms, quote};
+
+/// The choices of days, each with the last three fields of its cron expression.
+pub(super) const DAYS: [(&str, &str); 12] = [
+    ("Every day", "* * *"),
+    ("Monday to Friday", "* * MON-FRI"),
+    ("Saturday and Sunday", "* * SAT,SUN"),
+    ("Monday", "* * MON"),
+    ("Tuesday", "* * TUE"),
+    ("Wednesday", "* * WED"),
+    ("Thursday", "* * THU"),
+    ("Friday", "* * FRI"),
+    ("Saturday", "* * SAT"),
+    ("Sunday", "* * SUN"),
+    ("First day of the month", "1 * *"),
+    ("Last day of the month", "L * *"),
 ];
 
-/// Returns the timer's attributes as text without quotes. `field` reads the submission. The compiler checks
+/// The choices of weeks, each with the suffix of its weekday.
+pub(super) const WEEKS: [(&str, &str); 6] = [
+    ("Every week", ""),
+    ("First in the month", "#1"),
+    ("Second in the month", "#2"),
+    ("Third in the month", "#3"),
+    ("Fourth in the month", "#4"),
+    ("Last in the month", "L"),
+];
+
+/// A longer one-off event would contain the next year's occurrence.
+const ONCE_DAYS_MAX: i64 = 364;
+
+type Attributes = Vec<(&'static str, String)>;
+
+/// Returns a recurring timer's attributes as literals. `field` reads the submission. The compiler checks
 /// the values.
-pub(super) fn attributes<'a>(
-    field: impl Fn(&str) -> &'a str,
-) -> Result<Vec<(&'static str, String)>, String> {
+pub(super) fn recurring<'a>(field: impl Fn(&str) -> &'a str) -> Result<Attributes, String> {
     let mut body = vec![match ["start", "cron", "every"].map(&field) {
         ["", "", ""] => return Err("enter a start time, a cron expression or a period".to_owned()),
-        [start, "", ""] => ("cron", weekly(field("days"), start)?),
+        [start, "", ""] => ("cron", expression(field("days"), field("week"), start)?),
         ["", cron, ""] => ("cron", cron.to_owned()),
         ["", "", every] => ("every", every.to_owned()),
         _ => return Err("enter only one of start time, cron expression and period".to_owned()),
     }];
-    if field("start").is_empty() && !["", DAYS[0].0].contains(&field("days")) {
-        return Err(format!(
-            "“{}” needs a start time; otherwise choose “Every day”",
-            field("days")
-        ));
+    for (name, default) in [("days", DAYS[0].0), ("week", WEEKS[0].0)] {
+        if field("start").is_empty() && !["", default].contains(&field(name)) {
+            return Err(format!(
+                "“{}” needs a start time; otherwise choose “{default}”",
+                field(name)
+            ));
+        }
     }
     if field("every").is_empty() || !field("until").is_empty() {
         if field("time_zone").is_empty() {
@@ -41,17 +61,68 @@ pub(super) fn attributes<'a>(
         body.push(("zone", field("time_zone").to_owned()));
     }
     body.extend(["duration", "until"].map(|name| (name, field(name).to_owned())));
-    body.retain(|(_, value)| !value.is_empty());
-    Ok(body)
+    let given = body.into_iter().filter(|(_, value)| !value.is_empty());
+    Ok(given.map(|(name, value)| (name, quote(&value))).collect())
 }
 
-fn weekly(days: &str, start: &str) -> Result<String, String> {
-    let Some((_, days)) = DAYS.iter().find(|(name, _)| *name == days) else {
-        return Err(format!("`{days}` is not one of {}", DAYS.map(|(name, _)| name).join(", ")));
-    };
+fn choose<'a>(choices: &[(&str, &'a str)], choice: &str) -> Result<&'a str, String> {
+    choices.iter().find(|(name, _)| *name == choice).map(|(_, cron)| *cron).ok_or_else(|| {
+        let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
+        format!("`{choice}` is not one of {}", names.join(", "))
+    })
+}
+
+fn expression(days: &str, week: &str, start: &str) -> Result<String, String> {
+    let (fields, suffix) =
+        (choose(&DAYS, days)?, if week.is_empty() { "" } else { choose(&WEEKS, week)? });
+    if !suffix.is_empty() && days.contains(' ') {
+        return Err(format!("“{week}” needs a single weekday, not “{days}”"));
+    }
     let clock = start.split_once(':').filter(|(_, minute)| minute.len() == 2);
     match clock.and_then(|(hour, minute)| number(hour).zip(number(minute))) {
-        Some((hour @ ..24, minute @ ..60)) => Ok(format!("{minute} {hour} * * {days}")),
+        Some((hour @ ..24, minute @ ..60)) => Ok(format!("{minute} {hour} {fields}{suffix}")),
         _ => Err(format!("`{start}` is not a time from 00:00 to 23:59")),
     }
+}
+
+/// Returns the attributes of a timer that is active once. The language has no start date, so it is a yearly timer
+/// with an end, which excludes its occurrences since the year before `now_ms`.
+pub(super) fn once<'a>(field: impl Fn(&str) -> &'a str, now_ms: i64) -> Result<Attributes, String> {
+    let name = field("time_zone");
+    let zone = Zone::named(name).ok_or_else(|| {
+        format!("“{name}” is not a time zone; enter one such as Europe/Paris or UTC")
+    })?;
+    let (start, end) = (instant_ms(field("from"), name)?, instant_ms(field("until"), name)?);
+    if end <= start {
+        return Err(format!(
+            "the end, {}, is not after the start, {}",
+            field("until"),
+            field("from")
+        ));
+    }
+    if end - start > ONCE_DAYS_MAX * 86_400_000 {
+        return Err(format!(
+            "it lasts more than {ONCE_DAYS_MAX} days; give an override a From and an Until instead"
+        ));
+    }
+    let text =
+        |ms, format| zone.local(ms).map(|at| at.format(format).to_string()).unwrap_or_default();
+    // Cron has no seconds, and takes the first of two equal local times.
+    let is_plain = |ms| {
+        let local = text(ms, "%Y-%m-%dT%H:%M:00").parse();
+        local.is_ok_and(|local| local_instant(name, local) == Ok(ms))
+    };
+    if !is_plain(start) {
+        return Err(format!("`{}` is not a whole minute that occurs once", field("from")));
+    }
+    let [month, year, this_year] = [(start, "%m"), (start, "%Y"), (now_ms, "%Y")]
+        .map(|(ms, format)| text(ms, format).parse::<usize>().unwrap_or(1));
+    let day = text(start, "%m-%d");
+    let earlier = (year.min(this_year) - 1..year).filter(|year| day != "02-29" || year % 4 == 0);
+    let earlier: Vec<String> = earlier.map(|year| quote(&format!("{year}-{day}"))).collect();
+    let until = text(end, if is_plain(end) { "%Y-%m-%d %H:%M" } else { "%Y-%m-%dT%H:%M:%S%:z" });
+    let cron = format!("{} {} *", text(start, "%-M %-H %-d"), MONTHS[month - 1]);
+    let mut body = vec![("cron", quote(&cron)), ("zone", quote(name)), ("until", quote(&until))];
+    body.extend((!earlier.is_empty()).then(|| ("except", format!("[{}]", earlier.join(", ")))));
+    Ok(body)
 }

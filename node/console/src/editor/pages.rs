@@ -5,7 +5,7 @@ use cairn_ruleset::schedule::zone_names;
 use cairn_types::failure::Failure;
 use maud::{Markup, PreEscaped, html};
 
-use super::form::{Block, Form, Input, Part, Rules, entry_inputs};
+use super::form::{Block, Form, Input, Part, entry_inputs};
 use super::live::{Context, Note};
 use super::value::Kind;
 use crate::arguments::Fields;
@@ -13,15 +13,15 @@ use crate::page::subpage;
 use crate::parts::{confirmation, sentence};
 use crate::schedule::words;
 
-/// Renders a whole page with the editor's navigation.
+/// Renders a whole page of the editor.
 pub fn page(title: &str, body: &Markup) -> String {
+    page_with(title, &html! {}, body)
+}
+
+/// Like [`page`], with buttons beside the title.
+pub(super) fn page_with(title: &str, actions: &Markup, body: &Markup) -> String {
     let body = html! {
-        nav aria-label="Editor" {
-            strong { "Cairn" } a href="/" { "Fleet" } a href="/edit" { "Rules" }
-            a href="/edit/calendar" { "Calendar" } a href="/edit/player" { "Player" }
-            a href="/edit/history" { "History" } a href="/edit/plan" { "Review changes" }
-        }
-        h1 { (title) }
+        div class="title" { h1 { (title) } (actions) }
         // `subpage` would display line breaks and tabs as escapes.
         div class="editor" { (PreEscaped(body.0.replace('\n', "&#10;").replace('\t', "&#9;"))) }
         script src="/edit/editor.js" {}
@@ -40,33 +40,33 @@ pub fn alert(headline: &str, failure: &Failure) -> Markup {
     }
 }
 
-fn link(block: Block<'_>) -> Markup {
+pub(super) fn link(block: Block<'_>) -> Markup {
     html! {
         @if block.is_editable() { a href=(block.url()) { (block.raw.label) } } @else { (block.raw.label) " (imported)" }
     }
 }
 
-fn schedule(block: Block<'_>) -> Option<String> {
+pub(super) fn schedule(block: Block<'_>) -> Option<String> {
     words(&format!("{} {}", block.text("cron"), block.text("zone")))
 }
 
-fn summary(block: Block<'_>) -> String {
+pub(super) fn summary(block: Block<'_>) -> String {
     let share = block.get("share").and_then(|share| Kind::Percent.show(share));
     match (block.raw.kind, share, block.get("players")) {
         ("param", ..) => format!("{:.60} {}", block.text("default"), block.text("unit")),
-        ("loot_table", ..) => block.children("entry").count().to_string(),
+        ("loot_table", ..) => match block.children("entry").count() {
+            1 => "1 entry".to_owned(),
+            count => format!("{count} entries"),
+        },
         ("timer", ..) => {
-            let parts = ["cron", "zone", "every", "duration"]
+            let parts = ["cron", "zone", "every", "duration", "until"]
                 .into_iter()
                 .filter(|name| block.get(name).is_some());
-            let word = |name| {
-                if name == "duration" {
-                    "for "
-                } else if name == "every" {
-                    "every "
-                } else {
-                    ""
-                }
+            let word = |name| match name {
+                "duration" => "for ",
+                "every" => "every ",
+                "until" => "until ",
+                _ => "",
             };
             parts
                 .map(|name| format!("{}{}", word(name), block.text(name)))
@@ -79,43 +79,7 @@ fn summary(block: Block<'_>) -> String {
     }
 }
 
-/// Renders the list of declarations.
-pub fn index(rules: &Rules<'_>, context: &Context) -> String {
-    let sections = [
-        ("param", "Parameters", "Default"),
-        ("audience", "Audiences", "Players"),
-        ("loot_table", "Loot tables", "Entries"),
-        ("timer", "Timers", "Schedule"),
-    ];
-    let body = html! {
-        p { label for="filter" { "Filter" } input id="filter" type="search" autofocus autocomplete="off"; }
-        p { a class="button" href="/edit/new/timer" { "Create an event…" } }
-        (uncompared(context))
-        @for (kind, title, column) in sections {
-            @if rules.all(kind).next().is_some() {
-                section class="declarations" {
-                    h2 { (title) }
-                    table {
-                        thead { tr { th { "Name" } th { (column) } th { "File" } } }
-                        tbody { @for block in rules.all(kind) { tr {
-                            td { (link(block)) small { (block.text("doc")) } }
-                            td {
-                                (summary(block))
-                                @if let Some(schedule) = schedule(block) { small { (schedule) } }
-                                @if block.children("override").next().is_some() { small { "has overrides" } }
-                                @if context.of(block).next().is_some() { small class="live" { "differs from " (context.live) ", which is live" } }
-                            }
-                            td class="soft" { (block.file.name) }
-                        } } }
-                    }
-                }
-            }
-        }
-    };
-    page("Edit rules", &body)
-}
-
-fn uncompared(context: &Context) -> Markup {
+pub(super) fn uncompared(context: &Context) -> Markup {
     html! { @if let Some(error) = &context.error { p class="soft" { "Live values are not shown: " (sentence(error)) } } }
 }
 
@@ -145,14 +109,22 @@ pub fn form(
         Part::Declaration => (name.clone(), "/edit".to_owned()),
         Part::Override(_) => (format!("Override of {name}"), block.url()),
         Part::NewOverride => (format!("New override of {name}"), block.url()),
-        Part::NewTimer => ("New event".to_owned(), "/edit".to_owned()),
+        Part::NewTimer { .. } => ("New event".to_owned(), "/edit".to_owned()),
     };
     let is_time = |input: &Input<'_>| {
         [Kind::Instant, Kind::List(Box::new(Kind::Instant))].contains(&input.kind)
     };
+    let active = context.active.get(name).filter(|_| matches!(form.part, Part::Declaration));
     let body = html! {
+        @if let Part::NewTimer { is_once } = form.part { nav class="tabs" aria-label="Kind of event" {
+            a href="/edit/new/timer" aria-current=[(!is_once).then_some("page")] { "Recurring" }
+            a href="/edit/new/once" aria-current=[is_once.then_some("page")] { "One-off" }
+        } }
+        @if let Some(until) = active.filter(|_| block.raw.kind == "timer") {
+            p id="active" class="notice look" { "As saved, it is active now, " (until) "." }
+        }
         p {
-            @if let Part::NewTimer = form.part {
+            @if let Part::NewTimer { .. } = form.part {
                 "An event is a timer. After saving it, give a parameter an override during that timer."
             } @else if let Some(schedule) = schedule(block) {
                 "As saved, it starts " (schedule) "."
@@ -162,13 +134,19 @@ pub fn form(
         @if let Some(error) = error { (alert("Nothing was saved:", error)) }
         (uncompared(context))
         @if others.clone().next().is_some() { ul class="notice moving" id="differences" { @for one in others { li { (note(one)) } } } }
-        form method="post" autocomplete="off" {
+        form class="card" method="post" autocomplete="off" {
             input type="hidden" name="token" value=(token);
             @if block.raw.kind == "loot_table" {
                 (weights(form, filled))
                 fieldset { legend { "Add an entry" } div class="pair" { @for input in &entry_inputs() { (field(input, filled)) } } }
-            } @else if let Part::NewTimer = form.part {
-                @for pair in form.inputs.chunks(2) { div class="pair" { @for input in pair { (field(input, filled)) } } }
+            } @else if let Part::NewTimer { .. } = form.part {
+                @let (advanced, usual): (Vec<_>, Vec<_>) =
+                    form.inputs.iter().partition(|input| ["cron", "every"].contains(&input.attribute));
+                div class="pair" { @for input in usual { (field(input, filled)) } }
+                @if !advanced.is_empty() { fieldset {
+                    legend { "Instead of days and a start time" }
+                    div class="pair" { @for input in advanced { (field(input, filled)) } }
+                } }
                 (zones())
             } @else if let Part::Declaration = form.part {
                 @for input in &form.inputs { (field(input, filled)) }
@@ -204,7 +182,7 @@ pub fn conflict(
     mut error: Failure,
 ) -> String {
     let current = shown.0;
-    if let Part::NewOverride | Part::NewTimer = current.part {
+    if let Part::NewOverride | Part::NewTimer { .. } = current.part {
         return form(shown, token, sent, Some(&error.hint("check your input, and save again")));
     }
     let added = entry_inputs();
@@ -371,7 +349,7 @@ fn control(input: &Input<'_>, Filled { typed, notes }: Filled<'_>) -> Markup {
 pub fn publish_form(token: &str, version: &str, revision: &str, confirm: Option<&str>) -> Markup {
     html! {
         h2 { "Publish" }
-        form method="post" autocomplete="off" {
+        form class="card" method="post" autocomplete="off" {
             p { "A published version never changes. Players get it only when it is rolled out." }
             input type="hidden" name="token" value=(token);
             div class="pair" {

@@ -33,7 +33,7 @@ fn edit(text: &str, form: &str, pairs: &[(&str, &str)]) -> Result<String, String
     let fields = pairs.iter().map(|(name, text)| (name.to_string(), text.to_string())).collect();
     let rules = Rules::scan(&files);
     let form = rules.form(words[0], words[1], words.get(2).copied()).unwrap();
-    let edited = form.apply(&fields).map_err(|failure| failure.message)?;
+    let edited = form.apply(&fields, NOW_MS).map_err(|failure| failure.message)?;
     assert_eq!(lang::check_declarations(&sources(&edited)).errors().next(), None, "{edited}");
     Ok(edited)
 }
@@ -105,6 +105,10 @@ fn new_timer_takes_exactly_one_schedule() {
         ),
         (form(&[("cron", "0 9 1 * *")]), "cron = \"0 9 1 * *\"\n\tzone = \"Asia/Tokyo\""),
         (form(&[("every", "1h")]), "every = \"1h\""),
+        (
+            form(&[("days", "Friday"), ("week", "Last in the month"), ("start", "09:00")]),
+            "cron = \"0 9 * * FRIL\"\n\tzone = \"Asia/Tokyo\"",
+        ),
     ] {
         check(
             "new timer",
@@ -121,9 +125,44 @@ fn new_timer_takes_exactly_one_schedule() {
         (form(&[("start", "20:00"), ("every", "1h")]), "only one of"),
         (form(&[("days", "Friday"), ("every", "1h")]), "needs a start time"),
         (form(&[("start", "20:00"), ("time_zone", "")]), "enter a time zone"),
+        (form(&[("week", "First in the month"), ("start", "20:00")]), "needs a single weekday"),
         (form(&[("name", "a\" {")]), "is not a name"),
     ] {
         assert!(edit(RULES, "new timer", &pairs).unwrap_err().contains(message), "{message}");
+    }
+}
+
+/// 2027-01-02.
+const NOW_MS: i64 = 1_798_848_000_000;
+
+#[test]
+fn a_one_off_event_is_active_only_from_its_start_to_its_end() {
+    const ZONE: &str = "Europe/Paris";
+    let add = |from, until| {
+        let pairs = [("name", "fair"), ("time_zone", ZONE), ("from", from), ("until", until)];
+        edit(RULES.split_once("audience").unwrap().0, "new once", &pairs)
+    };
+    for (from, until) in [
+        ("2027-01-01 00:00", "2027-01-03 00:00"),
+        // Last year's occurrence would still be running.
+        ("2027-12-20 18:00", "2028-01-10 06:30"),
+        ("2030-03-30 12:00", "2030-03-31 12:00"),
+        ("2032-02-29 00:00", "2032-03-01 00:00"),
+    ] {
+        let program = lang::check(&sources(&add(from, until).unwrap())).program.unwrap();
+        let timer = program.timers.iter().find(|timer| timer.name == "fair").unwrap();
+        let clock = cairn_ruleset::schedule::Clockwork::new("r", timer).unwrap();
+        let [start, end] = [from, until].map(|time| super::instant_ms(time, ZONE).unwrap());
+        assert_eq!(clock.next_after(NOW_MS - 366 * 86_400_000), Some(start), "{from}");
+        assert_eq!((clock.end_of(start, timer.duration_ms), clock.next_after(start)), (end, None));
+    }
+    for (from, until, message) in [
+        ("2027-03-01 10:00", "2027-03-01 10:00", "is not after the start"),
+        ("2027-03-01 10:00", "2028-03-01 12:00", "more than 364 days"),
+        ("2027-03-01 10:00:30", "2027-03-02 10:00", "not a whole minute"),
+        ("2027-03-28 02:30", "2027-03-29 10:00", "skip"),
+    ] {
+        assert!(add(from, until).unwrap_err().contains(message), "{message}");
     }
 }
 
@@ -144,7 +183,7 @@ fn input_never_becomes_syntax_or_markup() {
         assert_eq!(form.inputs[0].current().unwrap(), text);
         assert!(
             !(pages::form((&form, &Context::default()), "", &Fields::new(), None)
-                + &pages::index(&rules, &Context::default()))
+                + &super::index(&rules, &Context::default(), "<b>"))
                 .contains("<b>")
         );
     }

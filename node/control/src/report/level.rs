@@ -14,7 +14,8 @@ pub(crate) const LEVEL_TARGETING: u8 = 5;
 pub(crate) const LEVEL_SERVERS: u8 = 6;
 /// The feature level of release 0.8: counts of clean and crashed runs, and rollbacks for silent canaries.
 pub(crate) const LEVEL_RUNS: u8 = 7;
-/// The feature level of release 0.9: reports on the servers that are gone or left running, and a controller as the aggregator.
+/// The feature level of release 0.9: reports on the servers that are gone or left running, a controller as the
+/// aggregator, and monthly timers.
 pub(crate) const LEVEL_LOSSES: u8 = 8;
 /// The feature level of this release.
 pub(crate) const LEVEL: u8 = LEVEL_LOSSES;

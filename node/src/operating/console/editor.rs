@@ -88,6 +88,7 @@ pub(super) fn routes(
         )
         .route("/edit/plan", get(review::show).post(review::submit))
         .route("/edit/calendar", get(views::calendar))
+        .route("/edit/data", get(views::data))
         .route("/edit/history", get(history::show))
         .route("/edit/player", get(views::player))
         .route("/edit/odds.csv", get(views::odds))
@@ -130,11 +131,13 @@ fn status(failure: &Failure) -> StatusCode {
     }
 }
 
-async fn index(editor: Shared, uri: Uri) -> Response {
-    handle(editor, uri, |editor| {
+async fn index(editor: Shared, uri: Uri, Query(query): Query<Fields>) -> Response {
+    handle(editor, uri, move |editor| {
         let sources = editor.read()?;
         let context = editor.context(&sources, None);
-        Ok(Html(pages::index(&Rules::scan(&sources), &context)).into_response())
+        let page =
+            cairn_console::editor::index(&Rules::scan(&sources), &context, field(&query, "q"));
+        Ok(Html(page).into_response())
     })
     .await
 }
@@ -205,7 +208,8 @@ impl Editor {
             return Ok((StatusCode::CONFLICT, Html(page)).into_response());
         }
         let message = form.message(sent);
-        Ok(match form.apply(sent).and_then(|text| self.save(&sources, file, &text, &message)) {
+        let edited = form.apply(sent, cairn_authoring::plan::instant(None)?);
+        Ok(match edited.and_then(|text| self.save(&sources, file, &text, &message)) {
             Ok(()) => Redirect::to("/edit/plan?saved").into_response(),
             Err(failure) => {
                 let page = pages::form(

@@ -386,7 +386,7 @@ impl Console {
         }
         let old = Version::download(&self.client, &old).await?;
         let new = Version::download(&self.client, &new).await?;
-        let compared = tokio::task::spawn_blocking(move || plan::markup(&old, &new));
+        let compared = tokio::task::spawn_blocking(move || plan::markup(&old, &new, None));
         compared.await.map_err(|error| Failure::internal(error.to_string()))?.map(Some)
     }
 }
@@ -406,7 +406,7 @@ async fn compare(
     let CompareQuery { channel, old, new } = &query;
     let changes = console.render_changes(channel, old, new, REQUESTED).await;
     let body = html! {
-        p { a class="button" autofocus href=(format!("/?channel={}#history", escape(channel))) { "Back" } }
+        p { a class="back" autofocus href=(format!("/?channel={}#history", escape(channel))) { "Back" } }
         h1 { "Changes in " (new) " from " (old) }
         (changes)
     };

@@ -1,6 +1,7 @@
-//! The layer that keeps every page and redirect on its channel, whichever route serves it.
+//! The layer that gives every page its navigation, and keeps it and each redirect on its channel, whichever route serves it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::to_bytes;
 use axum::extract::{Query, Request, State};
@@ -10,9 +11,14 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use cairn_client::Client;
 use cairn_console::address;
+use cairn_console::frame::Frame;
+use cairn_console::page::with_frame;
 use cairn_console::poller::ChannelQuery;
 use cairn_console::site::{Site, error_page};
 use cairn_types::failure::Failure;
+
+/// After this time, a page is served without its links to other channels.
+const CHANNELS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A response extension from a route that chooses its own channel, or finds none.
 #[derive(Clone)]
@@ -56,8 +62,22 @@ pub(super) async fn layer(
     }
     if is_html {
         head.headers.remove(CONTENT_LENGTH);
+        let polled =
+            tokio::time::timeout(CHANNELS_TIMEOUT, site.poller.poll(Some(&channel), false));
+        let polled = polled.await.ok().and_then(Result::ok);
+        let frame = Frame {
+            base: site.base,
+            path: uri.path(),
+            channel: &channel,
+            channels: polled.as_ref().map_or(&[], |cached| &cached.view.channels),
+            has_controls: true,
+            has_editor: site.controls.as_ref().is_some_and(|controls| controls().has_editor),
+        };
         body = match to_bytes(body, usize::MAX).await {
-            Ok(page) => address::pin_html(&String::from_utf8_lossy(&page), &channel).into(),
+            Ok(page) => {
+                let page = with_frame(&String::from_utf8_lossy(&page), &frame);
+                address::pin_html(&page, &channel).into()
+            }
             Err(error) => return error_page(&Failure::internal(error.to_string()), ""),
         };
     }

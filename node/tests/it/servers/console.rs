@@ -4,6 +4,7 @@
 //! README's screenshot.
 
 mod designers;
+mod events;
 mod live_ops;
 
 use std::ffi::OsString;
@@ -59,7 +60,7 @@ fn node() -> OsString {
 }
 
 /// Writes the scenarios next to a `node_modules` link and returns their paths.
-fn scripts(home: &Path) -> [PathBuf; 3] {
+fn scripts(home: &Path) -> [PathBuf; 4] {
     std::os::unix::fs::symlink(tools("playwright/node_modules"), home.join("node_modules"))
         .unwrap();
     let write = |name: &str, text: &str| {
@@ -71,6 +72,7 @@ fn scripts(home: &Path) -> [PathBuf; 3] {
         write("drive.mjs", include_str!("console/drive.mjs")),
         write("live_ops.mjs", include_str!("console/live_ops.mjs")),
         write("designers.mjs", include_str!("console/designers.mjs")),
+        write("events.mjs", include_str!("console/events.mjs")),
     ]
 }
 
@@ -115,10 +117,11 @@ fn release_rollback_and_kill_work_by_keyboard_alone() {
 #[ignore = "needs node and tsc"]
 fn scripts_pass_type_checking() {
     let home = tempfile::tempdir().unwrap();
-    let [script, live_ops, designers] = scripts(home.path());
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/src/live.js");
     let compiler = tools("node-package/node_modules");
-    for file in [page.with_file_name("editor/editor.js"), page, script, live_ops, designers] {
+    for file in
+        [page.with_file_name("editor/editor.js"), page].into_iter().chain(scripts(home.path()))
+    {
         Cli::new(node())
             .arg(compiler.join("typescript/bin/tsc"))
             .args("--noEmit --allowJs --checkJs --strict --noUnusedLocals --noImplicitReturns")

@@ -29,6 +29,7 @@ mod param_kills;
 mod plan;
 mod released;
 mod remote;
+mod reviews;
 mod service;
 mod setup;
 mod socket;

@@ -33,9 +33,7 @@ fn address(element: &str, attribute: &str) -> Option<String> {
 
 /// Checks that a page names its channel and stays on it. Returns its links.
 fn check(page: &str, channel: &str) -> Vec<String> {
-    let names =
-        [format!("Channel <strong>{channel}<"), format!("aria-current=\"page\">{channel}<")];
-    assert!(names.iter().any(|name| page.contains(name)), "{page}");
+    contains(page, &[&format!("Channel <strong>{channel}<"), ">Fleet<", ">Data tables<"]);
     let parameter = format!("channel={channel}");
     for form in elements(page, "form") {
         if !form.contains("method=\"post\"") {
@@ -47,7 +45,7 @@ fn check(page: &str, channel: &str) -> Vec<String> {
             }
         }
     }
-    let is_switch = |link: &str| link.contains(">tiny/") || link.contains(">Switch to tiny/");
+    let is_switch = |link: &str| link.contains(">tiny/");
     let links = elements(page, "a").into_iter().filter(|link| !is_switch(link));
     let urls = links.filter_map(|link| address(link, "href"));
     urls.inspect(|url| contains(url, &[&parameter])).collect()

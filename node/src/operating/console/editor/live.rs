@@ -6,9 +6,8 @@ use cairn_authoring::version::Version;
 use cairn_authoring::{compile, plan};
 use cairn_client::channel;
 use cairn_console::editor::Context;
-use cairn_ruleset::calendar::TimeZone;
+use cairn_ruleset::calendar::{active_until, zone_of};
 use cairn_ruleset::contents::Contents;
-use cairn_ruleset::ir::Schedule;
 use cairn_ruleset::lang::raw::scan_blocks;
 use cairn_ruleset::lang::{Options, Source};
 use cairn_ruleset::plan::settings::differences;
@@ -98,6 +97,10 @@ impl Editor {
             let (saved, now_ms) = (self.compile(sources)?.contents, plan::instant(None)?);
             context.next =
                 timer.and_then(|name| occurrences(&saved, name, now_ms)).unwrap_or_default();
+            let active = saved.timers.iter().filter_map(|timer| {
+                Some((timer.name.clone(), active_until(&saved, timer, now_ms)?))
+            });
+            context.active = active.collect();
             // `cairn dev` makes every saved change live.
             if !self.workspace.is_watched
                 && let Some((current, live)) = self.selected(&saved.ruleset, Hosts::Canaries)?
@@ -116,10 +119,7 @@ impl Editor {
 /// Lists a timer's next occurrences in its own zone.
 fn occurrences(contents: &Contents, name: &str, now_ms: i64) -> Option<Vec<String>> {
     let timer = contents.timers.iter().find(|timer| timer.name == name)?;
-    let zone = match &timer.schedule {
-        Schedule::Cron { zone, .. } => TimeZone::named(zone).ok()?,
-        Schedule::Every { .. } => TimeZone::default(),
-    };
+    let zone = zone_of(timer);
     let clock = contents.clockwork(timer)?;
     let starts = std::iter::successors(clock.next_after(now_ms), |start| clock.next_after(*start));
     let describe = |start| match clock.end_of(start, timer.duration_ms) {

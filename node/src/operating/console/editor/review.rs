@@ -4,7 +4,7 @@ use axum::extract::Form as Sent;
 use axum::http::{StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Response};
 use cairn_authoring::draft::Draft;
-use cairn_authoring::plan::checkout::Checkout;
+use cairn_authoring::plan::checkout::{Checkout, sources_of};
 use cairn_authoring::plan::remarks::{self, Fleet};
 use cairn_authoring::plan::reverts::{self, Found, New, Revert};
 use cairn_authoring::plan::served;
@@ -134,16 +134,19 @@ impl Editor {
         let new = Version::compiled(&self.workspace.rules, draft.compiled)?;
         let baseline = Handle::current().block_on(self.baseline(&new));
         let olds = baseline.as_ref().map_or(&[][..], |baseline| &baseline.versions);
+        let (rules, is_watched) = (&*self.workspace.rules, self.workspace.is_watched);
+        let checkout =
+            baseline.as_ref().ok().filter(|_| !is_watched).map(|one| (rules, &one.found));
         let changes = html! { @for (heading, old) in olds {
             @if let Some(heading) = heading { h3 class="hosts" { (heading) } }
-            (plan::markup(old, &new)?)
+            (plan::markup(old, &new, checkout)?)
         } };
         let body = html! {
             @if let Some(error) = error { (pages::alert("Publishing failed:", error)) }
             @else if query.contains_key("saved") { (self.saved) }
             @if let Ok(Baseline { rollout: Some(notice), .. }) = &baseline { p id="rollout" class="notice look" { "Warning: " (notice) } }
             p { "The rules have no errors" @if cases > 0 { ", and pass " (plural(cases, "test case")) "." } @else { ". They have no tests." } }
-            @if !warnings.is_empty() { details class="notice look" open { summary { "Warnings" } pre { (warnings) } } }
+            @if !warnings.is_empty() { details class="notice look" { summary { "The compiler has warnings" } pre { (warnings) } } }
             @if let (Ok(Baseline { fleet, .. }), [(_, old), ..]) = (&baseline, olds) {
                 @for remark in remarks::remarks(&old.contents, &new.contents, fleet, plan::instant(None)?) {
                     p class="notice look" { "Remark: " (cairn_console::parts::sentence(&remark)) }
@@ -156,7 +159,7 @@ impl Editor {
                     p { code { "cairn dev" } " publishes and rolls out every saved change. " a href="/" { "Show the fleet" } }
                 }
                 Ok(baseline) => {
-                    @let Baseline { channels, published, found: Found { reverts, missing_commits, reach, unchecked }, .. } = baseline;
+                    @let Baseline { channels, published, found: Found { reverts, missing_commits, reach, unchecked, .. }, .. } = baseline;
                     @for warning in missing_commits { p class="notice act" { "Warning: " (warning) } }
                     @if let Some(reason) = unchecked { p class="notice look" { "This may undo earlier changes. The check failed: " (reason) } }
                     @if !reverts.is_empty() { (reverts_notice(reverts)) }
@@ -165,15 +168,13 @@ impl Editor {
                         p class="soft" {
                             @if let Some(((_, old), name)) = olds.first().zip(channels.first()) { "Compared with " (old.label) ", which is live on " (name) ". Times that end in Z are in UTC." }
                             @else { "There is no live version to compare with." }
-                            @for name in channels.iter().skip(1) {
-                                " " a href=(format!("/edit/plan?channel={}", escape(name))) { "Switch to " (name) }
-                            }
                         }
                         (changes)
                         @if let Some(reach) = reach { p class="soft" { (cairn_console::parts::sentence(reach)) } }
                     }
                     @let version = sent.get("version").cloned().unwrap_or_else(|| next_version(published));
-                    (pages::publish_form(&token, &version, field(sent, "revision"), self.confirmation(baseline).as_deref()))
+                    @let revision = sent.get("revision").cloned().or_else(|| Some(sources_of(rules, &new, "")?.0));
+                    (pages::publish_form(&token, &version, &revision.unwrap_or_default(), self.confirmation(baseline).as_deref()))
                 }
             }
         };
@@ -204,7 +205,7 @@ impl Editor {
             @if let Some(warning) = warning { p class="notice look" { "Warning: " (warning) } }
             p { "Players get this version when it is rolled out. A channel can require a second person for that." }
             @if let Some(name) = channels.first() { p class="buttons" {
-                a class="button" id="release" href=(format!("/do/release?channel={}&version={}", escape(name), escape(version))) {
+                a class="button main" id="release" href=(format!("/do/release?channel={}&version={}", escape(name), escape(version))) {
                     "Roll out " (version) " on " (name) "…"
                 }
                 a class="button" href=(format!("/pending?channel={}", escape(name))) { "Unreleased versions" }

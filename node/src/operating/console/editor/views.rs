@@ -1,4 +1,4 @@
-//! The editor's read-only pages: the calendar, a player's values, and the odds.
+//! The editor's read-only pages: data tables, the calendar, a player's values, and the odds.
 
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::http::{StatusCode, Uri};
@@ -6,7 +6,8 @@ use axum::response::{Html, IntoResponse as _, Response};
 use cairn_authoring::version::Version;
 use cairn_authoring::{calendar, export, plan};
 use cairn_console::arguments::Fields;
-use cairn_console::editor::{instant_ms, pages};
+use cairn_console::editor::{Rules, data, instant_ms, pages};
+use cairn_ruleset::image::Image;
 use cairn_ruleset::lang::raw::scan_blocks;
 use cairn_ruleset::scope::Scope;
 use cairn_ruleset::targeting::{self, Condition, Targeting, player_id};
@@ -76,7 +77,7 @@ impl Editor {
             })
         });
         let body = html! {
-            form method="get" autocomplete="off" {
+            form class="card" method="get" autocomplete="off" {
                 div class="pair" {
                     @for [name, label, help] in inputs { p {
                         label for=(name) { (label) }
@@ -111,6 +112,28 @@ fn picker(name: &str) -> Option<&'static str> {
         "at" => Some("datetime-local"),
         _ => None,
     }
+}
+
+pub(super) async fn data(editor: Shared, uri: Uri, Query(fields): Query<Fields>) -> Response {
+    handle(editor, uri, move |editor| {
+        let [table, query, page, rules] =
+            ["table", "q", "page", "rules"].map(|name| field(&fields, name));
+        let request = data::Request { table, query, page, rules };
+        let (subject, sources) = (editor.subject(&fields)?, editor.read()?);
+        let image =
+            Image::open(&subject.version.contents.image[..]).map_err(plan::comparison_error)?;
+        let result = data::browse(image.content(), &Rules::scan(&sources), request);
+        let body = html! {
+            p class="soft" { (subject.description) " " (request.other()) }
+            @match &result {
+                Ok(rows) => (rows),
+                Err(failure) => (pages::alert("Error:", failure)),
+            }
+        };
+        let page = pages::page(if table.is_empty() { "Data tables" } else { table }, &body);
+        Ok((result.as_ref().err().map_or(StatusCode::OK, status), Html(page)).into_response())
+    })
+    .await
 }
 
 pub(super) async fn calendar(editor: Shared, uri: Uri, Query(query): Query<Fields>) -> Response {

@@ -26,7 +26,7 @@ fn neither_of_two_designers_loses_the_work_of_the_other() {
     let urls = consoles.each_mut().map(|console| console.line(|line| line.starts_with("http://")));
     let shots = std::env::var("CAIRN_SHOTS").ok();
     let config = json!({"browser": chromium(), "url": urls[0], "bob": urls[1], "agents": [], "shots": shots});
-    let [.., script] = scripts(home);
+    let [.., script, _] = scripts(home);
     cli.program(node())
         .env("HOME", home)
         .timeout(10 * TIMEOUT)

@@ -170,8 +170,10 @@ await says(/all 20 nodes serve 0\.0\.1/);
 check((await page.locator("#history").innerText()).includes(SCRIPT), "the reason is not shown as it was written");
 
 await open("Disable a rule");
-await tabTo("rule");
+await tabTo("q");
 await page.keyboard.type("crypt_drop");
+await tabTo("rule");
+await page.keyboard.press("Space");
 await send("drops twice");
 await says(/crypt_drop is disabled: drops twice/);
 await page.locator("#off", { hasText: "Disabled on 20 of 20 nodes" }).waitFor();

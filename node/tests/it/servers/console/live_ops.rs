@@ -78,7 +78,7 @@ fn one_person_schedules_a_change_and_only_another_can_release_it() {
         "shots": std::env::var("CAIRN_SHOTS").ok(),
         "screenshot": std::env::var("CAIRN_LIVE_OPS_SCREENSHOT").ok(),
     });
-    let [_, script, _] = scripts(home);
+    let [_, script, ..] = scripts(home);
     let drive = cli.program(node()).env("HOME", home).timeout(10 * TIMEOUT).arg(script);
     let instant: i64 = drive.ok(&[config.to_string()]).trim().parse().unwrap();
 

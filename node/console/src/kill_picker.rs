@@ -1,0 +1,50 @@
+//! The kill form's choice of a rule, a fragment or a parameter's overrides. Pure.
+
+use cairn_types::kills::KILL_PREFIX;
+use maud::{Markup, html};
+
+use crate::listing::{Row, listing};
+use crate::view::View;
+
+/// Renders only `chosen` if the channel has that name, and otherwise every name that matches `query`.
+pub(crate) fn picker(view: &View, chosen: &str, query: &str) -> Markup {
+    let row = |kind, file, name: &str, label: Markup| Row {
+        kind,
+        file,
+        text: name.to_owned(),
+        is_notable: false,
+        markup: html! { label class="inline" {
+            input type="radio" name="rule" value=(name) checked[name == chosen]; " " (label)
+        } },
+    };
+    let (mut rows, mut place) = (Vec::new(), ("", ""));
+    // Each fragment, `FILE/TRIGGER`, precedes its rules.
+    for name in &view.rules {
+        let label = match name.rsplit_once('/') {
+            Some(fragment) => {
+                place = fragment;
+                html! { "all rules of this file on " (place.1) }
+            }
+            None => html! { strong { (name) } span class="soft" { " on " (place.1) } },
+        };
+        rows.push(row("Rules", place.0, name, label));
+    }
+    rows.extend(view.params.iter().map(|param| {
+        let label =
+            html! { strong { (param) } span class="soft" { ", its overrides by time or player" } };
+        row("Parameters", "with overrides", &format!("{KILL_PREFIX}{param}"), label)
+    }));
+    match rows.iter().find(|row| row.text == chosen) {
+        Some(row) => {
+            html! { p class="card chosen" { (row.markup) a href="/do/kill" { "Choose another" } } }
+        }
+        None => listing(rows, query),
+    }
+}
+
+/// Whether [`picker`] shows only `chosen`.
+pub(crate) fn has(view: &View, chosen: &str) -> bool {
+    let param = chosen.strip_prefix(KILL_PREFIX);
+    view.rules.iter().any(|name| name == chosen)
+        || view.params.iter().any(|name| Some(&**name) == param)
+}

@@ -1,0 +1,57 @@
+//! A searchable list of names, grouped by kind and file. `live.js` also filters it while the user types.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+
+/// With more rows than this, files start collapsed.
+const OPEN_ROWS_MAX: usize = 30;
+
+pub(crate) struct Row<'a> {
+    /// The heading of its section.
+    pub(crate) kind: &'a str,
+    pub(crate) file: &'a str,
+    /// The text that a search matches, besides the file's name.
+    pub(crate) text: String,
+    /// Whether its file starts expanded in a long list too.
+    pub(crate) is_notable: bool,
+    pub(crate) markup: Markup,
+}
+
+/// Renders a form that repeats the page's request with `q`, and these other fields.
+pub(crate) fn search(label: &str, query: &str, fields: &[(&str, &str)], has_focus: bool) -> Markup {
+    html! { form class="search" role="search" method="get" {
+        @for (name, value) in fields { input type="hidden" name=(name) value=(value); }
+        input id="filter" name="q" type="search" value=(query) placeholder=(label) aria-label=(label)
+            autocomplete="off" autofocus[has_focus];
+        button { "Search" }
+    } }
+}
+
+/// Renders the rows that match `query`. Those of one kind must be adjacent.
+pub(crate) fn listing(mut rows: Vec<Row<'_>>, query: &str) -> Markup {
+    let words: Vec<String> = query.split_whitespace().map(str::to_lowercase).collect();
+    rows.retain(|row| {
+        let text = format!("{} {}", row.file, row.text).to_lowercase();
+        words.iter().all(|word| text.contains(word))
+    });
+    let is_short = rows.len() <= OPEN_ROWS_MAX || !words.is_empty();
+    html! { div class="listing" {
+        p class="soft nothing" { "Nothing matches the search." }
+        @for rows in rows.chunk_by(|a, b| a.kind == b.kind) { section {
+            h2 { (rows[0].kind) " " span class="count" { (rows.len()) } }
+            div class="files" { @for (file, rows) in by_file(rows) {
+                details open[is_short || rows.iter().any(|row| row.is_notable)] {
+                    summary { (file) " " span class="count" { (rows.len()) } }
+                    ul { @for row in rows { li data-text=(format!("{file} {}", row.text)) { (row.markup) } } }
+                }
+            } }
+        } }
+    } }
+}
+
+fn by_file<'a>(rows: &'a [Row<'a>]) -> BTreeMap<&'a str, Vec<&'a Row<'a>>> {
+    let mut files = BTreeMap::<_, Vec<_>>::new();
+    rows.iter().for_each(|row| files.entry(row.file).or_default().push(row));
+    files
+}
