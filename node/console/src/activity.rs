@@ -18,6 +18,7 @@ pub(crate) fn describe(history: &[Step], channel: &Channel) -> Option<String> {
                 format!("advanced {version} to {step}")
             }
             (None, _) if before.step.is_some() => format!("completed the rollout of {version}"),
+            (Some(step), _) if newest.writer == CONTROLLER => format!("kept {version} at {step}"),
             (_, Some(rollout)) if rollout.paused => format!("paused the rollout of {version}"),
             (_, Some(_)) => format!("resumed the rollout of {version}"),
             (_, None) => format!("kept {version} live"),

@@ -20,6 +20,8 @@ pub fn changes(comparison: &Comparison<'_>) -> Markup {
         comparison.plan().changes.iter().partition(|change| change.kind == Kind::Fragment);
     let files = comparison.content(Extent::Brief);
     let rewritten: usize = fragments.iter().map(|change| change.details.len()).sum();
+    let is_prominent = rules.is_empty()
+        || fragments.iter().any(|one| matches!(one.decision, Some(Decision::NotCompared { .. })));
     let more = rules.len().saturating_sub(CHANGES_MAX) + files.len().saturating_sub(CHANGES_MAX);
     html! {
         @if comparison.is_empty() { p { "No semantic changes." } }
@@ -27,8 +29,8 @@ pub fn changes(comparison: &Comparison<'_>) -> Markup {
             @for change in rules.iter().take(CHANGES_MAX) { (rule_change(&comparison.localized(change))) }
             @for change in files.take(CHANGES_MAX) { (content(change)) }
         }
-        @if !fragments.is_empty() { details class="notice look" {
-            summary { "The code of " (plural(rewritten, "rule")) " changed, with no known effect" }
+        @if !fragments.is_empty() { details class="notice look" open[is_prominent] {
+            summary { "The code of " (plural(rewritten, "rule")) " changed. No example of a difference was found, so review the source" }
             ul class="changes" { @for change in fragments.iter().take(CHANGES_MAX) { (rule_change(change)) } }
         } }
         @if more > 0 { p { "and " (more) " more, which `cairn plan --full` shows" } }

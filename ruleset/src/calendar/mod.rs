@@ -106,7 +106,7 @@ pub(crate) fn window_end(
             _ => return (end > period.start).then(|| format!("until {}", zone.text(end))),
         }
     }
-    Some(format!("until at least {}", zone.text(end)))
+    Some("without interruption".to_owned())
 }
 
 /// Returns the zone in which a timer's times are shown.

@@ -3,16 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Action, Change, Detail, Kind, join_by_name, odds};
-use crate::contents::Contents;
+use crate::contents::{Code, Contents};
 use crate::ir::{EntryDef, Loot, PityDef, TableDef};
 
 pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Change> {
-    let mut found = BTreeMap::new();
+    let (mut found, triggers) = (BTreeMap::new(), Triggers::of(old, new));
     for (name, prev, curr) in join_by_name(&old.tables, &new.tables, |table| &table.name) {
         let (action, details) = match (prev, curr) {
             (None, Some(curr)) => (Action::Added, lines(new, curr, Detail::added)),
             (Some(prev), None) => (Action::Removed, lines(old, prev, Detail::removed)),
-            (Some(prev), Some(curr)) => (Action::Changed, entries(old, prev, new, curr)),
+            (Some(prev), Some(curr)) => {
+                let mut details = entries(old, prev, new, curr);
+                details.extend(triggers.change(prev, curr));
+                (Action::Changed, details)
+            }
             (None, None) => continue,
         };
         if action != Action::Changed || !details.is_empty() {
@@ -32,6 +36,51 @@ pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Ch
         }
     }
     found.into_values().collect()
+}
+
+/// For both versions and each table, the triggers on which its conditions are evaluated, and whether a rule on that
+/// trigger rolls it. Otherwise the game does, through `on`.
+struct Triggers<'a>([BTreeMap<&'a str, BTreeMap<String, bool>>; 2]);
+
+impl<'a> Triggers<'a> {
+    fn of(old: &'a Contents, new: &'a Contents) -> Triggers<'a> {
+        Triggers([old, new].map(|contents| {
+            let table = |index: u16| contents.tables.get(usize::from(index));
+            let mut found = BTreeMap::<_, BTreeMap<_, _>>::new();
+            for Code { meta, .. } in
+                contents.fragments.iter().filter(|one| !one.meta.masks.is_empty())
+            {
+                let outcomes = meta.rules.iter().flat_map(|rule| &rule.outcomes);
+                let rolled = outcomes.filter_map(|outcome| table(outcome.loot.as_ref()?.table));
+                let rolled: BTreeSet<&str> =
+                    rolled.flat_map(|table| odds::reachable(&contents.tables, table)).collect();
+                for name in meta.masks.iter().filter_map(|index| Some(table(*index)?.name.as_str()))
+                {
+                    let uses = found.entry(name).or_default();
+                    *uses.entry(contents.on_name(meta.on)).or_default() |= rolled.contains(name);
+                }
+            }
+            found
+        }))
+    }
+
+    /// Describes a change of a table's triggers, unless a changed rule or a first or last condition explains it.
+    fn change(&self, prev: &TableDef, curr: &TableDef) -> Option<Detail> {
+        let has_conditions = |table: &TableDef| table.entries.iter().any(|entry| entry.conditional);
+        (has_conditions(prev) && has_conditions(curr)).then_some(())?;
+        let [old, new] =
+            self.0.each_ref().map(|all| all.get(&*curr.name).cloned().unwrap_or_default());
+        let has_own = |one: &BTreeMap<String, bool>, other: &BTreeMap<String, bool>| {
+            one.iter().any(|(on, is_rolled)| !is_rolled && !other.contains_key(on))
+        };
+        (has_own(&old, &new) || has_own(&new, &old)).then(|| {
+            let [old, new] = [old, new].map(|all| match all.is_empty() {
+                true => "no trigger".to_owned(),
+                false => Vec::from_iter(all.into_keys()).join(", "),
+            });
+            Detail::changed("its conditions apply on", old, new)
+        })
+    }
 }
 
 /// Sum of the weights when every condition holds.

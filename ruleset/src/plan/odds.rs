@@ -19,6 +19,14 @@ use crate::sim::{self, ROLLS_PER_PLAYER, odds};
 pub(super) const STEPS_MAX: u64 = 10_000_000;
 /// Step budget for a quick comparison: a few milliseconds.
 pub(super) const QUICK_STEPS_MAX: u64 = 20_000;
+/// Budget for the long-run odds of the tables that exceed it: enough for both versions of any table in an odds sheet.
+const LONG_RUN_STEPS_MAX: u64 = 2 * odds::STEPS_MAX;
+
+/// Over which rolls odds are averaged, with the remaining steps.
+enum Basis<'a> {
+    FirstRolls(&'a mut u64),
+    LongRun(&'a mut u64),
+}
 /// Maximum number of rows in a table whose odds are reported.
 const ROWS_MAX: usize = 512;
 
@@ -64,8 +72,8 @@ impl<'a> Side<'a> {
     }
 
     /// [`Side::exact_odds`] as text.
-    fn formatted(&self, table: &TableDef, steps: Option<&mut u64>) -> FormattedRows {
-        let rows = self.exact_odds(table, steps)?.into_iter();
+    fn formatted(&self, table: &TableDef, basis: Basis<'_>) -> FormattedRows {
+        let rows = self.exact_odds(table, basis)?.into_iter();
         let lines = rows.map(|((of, entry), odds)| {
             let inner = self.contents.tables.get(of);
             let name = inner.and_then(|inner| inner.entries.get(entry));
@@ -81,16 +89,15 @@ impl<'a> Side<'a> {
 
     /// The exact drops of one roll, unless they take too many steps.
     pub(super) fn drops(&self, table: &TableDef, steps: &mut u64) -> Option<Drops> {
-        let rows = self.exact_odds(table, Some(steps)).ok()?.into_iter();
+        let rows = self.exact_odds(table, Basis::FirstRolls(steps)).ok()?.into_iter();
         Some(rows.map(|(row, odds)| (row, odds.items)).collect())
     }
 
-    /// Returns the exact odds per roll of each row, in table order. Without `steps`, they are those of the long
-    /// run, which have a budget of their own.
+    /// Returns the exact odds per roll of each row, in table order.
     fn exact_odds(
         &self,
         table: &TableDef,
-        steps: Option<&mut u64>,
+        basis: Basis<'_>,
     ) -> Result<Vec<(Row, odds::Declared)>, String> {
         let unreadable = || "its image cannot be read".to_owned();
         let image = self.image.as_ref().ok_or_else(unreadable)?;
@@ -107,9 +114,9 @@ impl<'a> Side<'a> {
         if rows.len() > ROWS_MAX {
             return Err(format!("{} entries can drop from it, limit {ROWS_MAX}", rows.len()));
         }
-        let declared = match steps {
-            Some(steps) => odds::declared_within(image, &plan, &rows, steps),
-            None => odds::long_run(image, &plan, &rows),
+        let declared = match basis {
+            Basis::FirstRolls(steps) => odds::declared_within(image, &plan, &rows, steps),
+            Basis::LongRun(steps) => odds::long_run(image, &plan, &rows, steps),
         };
         let declared = declared.map_err(|error| error.to_string())?;
         let declared = declared.ok_or("the pities combine to too many states")?;
@@ -140,6 +147,7 @@ pub(super) fn changes(
 ) -> BTreeMap<String, Vec<Detail>> {
     let (before, after) = (Side::new(old), Side::new(new));
     let (mut found, is_quick) = (BTreeMap::new(), steps <= QUICK_STEPS_MAX);
+    let mut reserve = LONG_RUN_STEPS_MAX;
     for (name, prev, curr) in join_by_name(&old.tables, &new.tables, |table| &table.name) {
         let mut through: Vec<&str> = prev
             .map_or(BTreeSet::new(), |prev| reachable(&old.tables, prev))
@@ -151,12 +159,15 @@ pub(super) fn changes(
             continue;
         }
         let sides = [prev.zip(Some(&before)), curr.zip(Some(&after))];
-        let first =
-            sides.map(|one| one.map(|(table, side)| side.formatted(table, Some(&mut steps))));
+        let first = sides.map(|one| {
+            one.map(|(table, side)| side.formatted(table, Basis::FirstRolls(&mut steps)))
+        });
         let mut details = if is_quick || first.iter().flatten().all(Result::is_ok) {
             rows(first, "per roll")
         } else {
-            let long_run = sides.map(|one| one.map(|(table, side)| side.formatted(table, None)));
+            let long_run = sides.map(|one| {
+                one.map(|(table, side)| side.formatted(table, Basis::LongRun(&mut reserve)))
+            });
             rows(long_run, "per roll in the long run")
         };
         if !changed.contains(&name) && !details.is_empty() {

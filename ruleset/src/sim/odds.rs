@@ -56,13 +56,14 @@ pub fn declared_within<T: Tables + ?Sized>(
     compute(tables, plan, rows, (Basis::Plan, Grouping::Entry), steps)
 }
 
-/// Like [`declared`], in the long run, as in an odds sheet.
+/// Like [`declared_within`], in the long run, as in an odds sheet.
 pub(crate) fn long_run<T: Tables + ?Sized>(
     tables: &T,
     plan: &Plan,
     rows: &[(u16, u16)],
+    steps: &mut u64,
 ) -> Result<Option<Vec<Declared>>, SimError> {
-    compute(tables, plan, rows, (Basis::LongRun, Grouping::Entry), &mut { STEPS_MAX })
+    compute(tables, plan, rows, (Basis::LongRun, Grouping::Entry), steps)
 }
 
 /// Like [`declared`], as if no table had a pity.

@@ -34,7 +34,7 @@ fn check(evaluator: &mut Evaluator, context: &Context, expected: i64) {
 }
 
 #[test]
-fn the_golden_bundle_with_a_monthly_timer_has_an_image_that_older_sdks_refuse() {
+fn the_golden_bundle_with_a_monthly_timer_has_image_format_7_and_its_days() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/monthly-1.cairn");
     let version = Version::shipped(&path, Scope::default()).unwrap();
     assert_eq!(version.image().format(), 7);

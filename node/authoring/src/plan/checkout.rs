@@ -61,10 +61,13 @@ fn compile_at(path: &Path, folder: &Path, commit: &str) -> Option<Version> {
     let sources = cairn_sources::read(path).ok()?;
     let quoted = sources.iter().flat_map(|file| file.text.split('"'));
     let names = quoted.chain(sources.iter().map(|file| file.name.as_str()));
-    let paths: Vec<&str> = names.filter(|name| name.starts_with("../")).chain(["."]).collect();
+    let is_beside = |name: &&str| name.strip_prefix("../").is_some_and(|rest| !rest.contains(".."));
+    let paths: Vec<&str> = names.filter(is_beside).chain(["."]).collect();
     let parent = tempfile::tempdir().ok()?;
     let mut copy = parent.path().join(folder.file_name()?);
-    git::export(folder, commit, &paths, &copy)?;
+    // Such a text may be no path at all, or lie outside the repository.
+    git::export(folder, commit, &paths, &copy)
+        .or_else(|| git::export(folder, commit, &["."], &copy))?;
     copy.extend(path.file_name().filter(|_| path.is_file()));
     let compiled = compile::check(&copy).ok().filter(|compiled| compiled.program.is_some())?;
     Version::compiled(&copy, compiled).ok()

@@ -117,12 +117,16 @@ pub(super) fn once<'a>(field: impl Fn(&str) -> &'a str, now_ms: i64) -> Result<A
     }
     let [month, year, this_year] = [(start, "%m"), (start, "%Y"), (now_ms, "%Y")]
         .map(|(ms, format)| text(ms, format).parse::<usize>().unwrap_or(1));
-    let day = text(start, "%m-%d");
-    let earlier = (year.min(this_year) - 1..year).filter(|year| day != "02-29" || year % 4 == 0);
-    let earlier: Vec<String> = earlier.map(|year| quote(&format!("{year}-{day}"))).collect();
+    // Whole years, so that the event can be moved to another day of its year.
+    let earlier = year.min(this_year) - 1..year;
+    let earlier = Vec::from_iter(earlier.map(|year| quote(&format!("{year}-01-01..{year}-12-31"))));
     let until = text(end, if is_plain(end) { "%Y-%m-%d %H:%M" } else { "%Y-%m-%dT%H:%M:%S%:z" });
     let cron = format!("{} {} *", text(start, "%-M %-H %-d"), MONTHS[month - 1]);
-    let mut body = vec![("cron", quote(&cron)), ("zone", quote(name)), ("until", quote(&until))];
-    body.extend((!earlier.is_empty()).then(|| ("except", format!("[{}]", earlier.join(", ")))));
-    Ok(body)
+    let except = format!("[{}]", earlier.join(", "));
+    Ok(vec![
+        ("cron", quote(&cron)),
+        ("zone", quote(name)),
+        ("until", quote(&until)),
+        ("except", except),
+    ])
 }

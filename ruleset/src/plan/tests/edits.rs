@@ -28,7 +28,7 @@ loot_table "inner" {
   <entry "crown" {;weight = 1;when = WHEN;};entry "orb" {;weight = 1;when = trigger.level == 1;}¦entry "orb" {;weight = 1;when = trigger.level == 2;};entry "crown" {;weight = 1;when = trigger.level == 1;}>
 }
 loot_table "chest" {;entry "coin" { weight = 1 };entry "more" {;weight = 1;table = inner;when = <WHEN>;};}
-loot_table "barrel" {;id = "b";on = open;entry "dirt" { weight = 1 };entry "wings" {;weight = 1;when = <WHEN>;};}
+loot_table "barrel" {;id = "b";on = <open¦kill>;entry "dirt" { weight = 1 };entry "wings" {;weight = 1;when = <WHEN>;};}
 rule "drop" {;on = kill;when = <WHEN>;emit "drop" {;table = <chest¦inner>;count = <1¦param.low>;};}
 rule "shout" {
   on = kill
@@ -38,7 +38,7 @@ rule "shout" {
 "#;
 const CONDITIONS: &str = r#"trigger.level == 6¦trigger.level == 3¦3 == trigger.level¦trigger.level == param.low¦trigger.level == param.high¦active(day)¦active(night)¦trigger.mode == "easy"¦trigger.mode == "hard""#;
 /// More than [`SOURCES`] has.
-const CHOICES_COUNT: usize = 16;
+const CHOICES_COUNT: usize = 18;
 
 fn text(choices: &[u8]) -> String {
     let template = SOURCES.replace("<WHEN>", &format!("<{CONDITIONS}>"));
@@ -121,8 +121,14 @@ proptest! {
         let (before, after) = (behavior(&contents(&old, true)), behavior(&contents(&new, true)));
         let listed = listed(&old, &new);
         for (key, results) in &before {
-            let differs = after.get(key).is_some_and(|later| later != results);
-            prop_assert!(!differs || listed.contains(&key.0), "{key:?} is not in {listed:?}");
+            let owner = match after.get(key) {
+                Some(later) if later == results => continue,
+                // A condition that a trigger no longer evaluates: the game's own roll, or that of `drop`.
+                None if key.0.starts_with("barrel.") => "barrel",
+                None => "drop",
+                Some(_) => &key.0,
+            };
+            prop_assert!(listed.contains(owner), "{key:?} is not in {listed:?}");
         }
     }
 
