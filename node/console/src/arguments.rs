@@ -63,6 +63,7 @@ pub fn form_args(
         }
         Action::Kill => {
             let mut args = vec!["kill".to_owned(), required("rule", "which rule")?];
+            args.extend(field(&format!("unchecked-{}", args[1])).map(|_| "--unchecked".to_owned()));
             args.extend(option("for"));
             args
         }

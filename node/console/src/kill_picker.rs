@@ -1,5 +1,7 @@
 //! The kill form's choice of a rule, a fragment or a parameter's overrides. Pure.
 
+use std::collections::BTreeSet;
+
 use cairn_types::kills::KILL_PREFIX;
 use maud::{Markup, html};
 
@@ -15,6 +17,7 @@ pub(crate) fn picker(view: &View, chosen: &str, query: &str) -> Markup {
         is_notable: false,
         markup: html! { label class="inline" {
             input type="radio" name="rule" value=(name) checked[name == chosen]; " " (label)
+            @if view.kill_switches.iter().any(|kill| kill.rule == name) { " " span class="badge act" { "disabled" } }
         } },
     };
     let (mut rows, mut place) = (Vec::new(), ("", ""));
@@ -29,22 +32,31 @@ pub(crate) fn picker(view: &View, chosen: &str, query: &str) -> Markup {
         };
         rows.push(row("Rules", place.0, name, label));
     }
-    rows.extend(view.params.iter().map(|param| {
+    rows.extend(params(view).into_iter().map(|param| {
         let label =
             html! { strong { (param) } span class="soft" { ", its overrides by time or player" } };
         row("Parameters", "with overrides", &format!("{KILL_PREFIX}{param}"), label)
     }));
-    match rows.iter().find(|row| row.text == chosen) {
-        Some(row) => {
-            html! { p class="card chosen" { (row.markup) a href="/do/kill" { "Choose another" } } }
+    html! {
+        // The agent that checks the name may not serve the canary.
+        @for param in params(view).into_iter().filter(|param| !view.params.contains(param)) {
+            input type="hidden" name=(format!("unchecked-{KILL_PREFIX}{param}")) value="yes";
         }
-        None => listing(rows, query),
+        @match rows.iter().position(|row| row.text == chosen) {
+            Some(at) => p class="card chosen" { (rows[at].markup) a href="/do/kill" { "Choose another" } }
+            None => (listing(rows, query)),
+        }
     }
+}
+
+/// The parameters that have overrides in the agent's version, or running ones in a canary.
+fn params(view: &View) -> BTreeSet<&String> {
+    view.params.iter().chain(view.overrides.iter().map(|one| &one.param)).collect()
 }
 
 /// Whether [`picker`] shows only `chosen`.
 pub(crate) fn has(view: &View, chosen: &str) -> bool {
     let param = chosen.strip_prefix(KILL_PREFIX);
     view.rules.iter().any(|name| name == chosen)
-        || view.params.iter().any(|name| Some(&**name) == param)
+        || params(view).iter().any(|name| Some(name.as_str()) == param)
 }

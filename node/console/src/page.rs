@@ -170,7 +170,7 @@ pub fn sections(view: &View, ctx: &PageContext) -> Vec<(&'static str, String)> {
     let all = [
         ("verdict", headline(view, ctx.outage.as_ref())),
         ("acts", action_bar(view, ctx)),
-        ("deeds", submissions(ctx)),
+        ("deeds", submissions(view, ctx)),
         ("troubles", problems(view)),
         ("release", release(view.release.as_ref())),
         ("fleet", fleet(&view.fleet, view.propagation.as_ref())),
@@ -262,8 +262,12 @@ fn action_bar(view: &View, ctx: &PageContext) -> Markup {
     }
 }
 
-fn submissions(ctx: &PageContext) -> Markup {
-    let submissions = ctx.controls.as_ref().map_or(&[][..], |controls| &controls.submissions);
+fn submissions(view: &View, ctx: &PageContext) -> Markup {
+    let is_here = |one: &&Submission| {
+        one.command.rsplit_once(" --channel=").is_none_or(|(_, channel)| channel == view.channel)
+    };
+    let all = ctx.controls.iter().flat_map(|controls| &controls.submissions);
+    let submissions: Vec<&Submission> = all.filter(is_here).collect();
     if submissions.is_empty() {
         return html! {};
     }

@@ -21,8 +21,7 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
     let Responses { status, channels, channel, progress, history, kills, rules, params } =
         responses;
     let members = nodes(responses);
-    let description = crate::activity::describe(history, channel);
-    tracker.observe(channel.generation, &members, now_ms, description);
+    tracker.observe(channel.generation, &members, now_ms);
     let release = channel.rollout.as_ref().map(|rollout| {
         let is_healthy =
             progress.as_ref().is_some_and(|progress| progress.state == StepState::Baking);
@@ -58,7 +57,7 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
             .cloned()
             .collect(),
         history: changes(history),
-        activity: tracker.activity(),
+        activity: crate::activity::feed(history, tracker.activity()),
         events: tracker.events(status.delivered_count, now_ms),
         ..View::default()
     };

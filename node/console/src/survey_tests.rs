@@ -315,7 +315,7 @@ fn user_input_is_escaped() {
 fn repeated_polls_track_propagation_and_activity() {
     let (mut responses, mut tracker) = (responses(4), Tracker::default());
     let first = build_view(&responses, &mut tracker, 1_000);
-    assert!(first.propagation.is_none() && first.activity.is_empty());
+    assert!(first.propagation.is_none() && first.activity.len() == responses.history.len());
     responses.channel.generation = 8;
     responses.history.insert(0, history_entry(8, "1.4.3", "cli rollout", None));
     responses.status.channels[0].active_generation = 8;
@@ -333,7 +333,12 @@ fn repeated_polls_track_propagation_and_activity() {
         Some((Some(200), Some(500)))
     );
     let activity: Vec<&str> = all.activity.iter().map(|activity| activity.text.as_str()).collect();
-    assert_eq!(activity, ["game-3 went DOWN", "alice made 1.4.3 live: because"]);
+    assert_eq!(activity.len(), first.activity.len() + 2);
+    for entry in ["game-3 went DOWN", "alice made 1.4.3 live: because"] {
+        assert!(activity.contains(&entry), "{activity:?}");
+    }
+    responses.channel.generation = 9;
+    assert!(build_view(&responses, &mut tracker, 60_000).propagation.is_none(), "nobody watched");
 }
 
 #[test]
@@ -341,12 +346,15 @@ fn a_pause_or_a_freeze_is_not_shown_as_progress() {
     let mut responses = responses(4);
     start_rollout(&mut responses, "baking", "");
     let mut change = |step, frozen, paused| {
-        let newest = Step { frozen, ..history_entry(9, "1.4.3", "cli", Some(step)) };
+        let newest = Step {
+            frozen,
+            ..history_entry(9, "1.4.3", if paused { "cli pause" } else { "cli resume" }, Some(step))
+        };
         responses.history.insert(0, newest);
         responses.channel.frozen = frozen;
         responses.channel.rollout.as_mut().unwrap().paused = paused;
-        let activity = crate::activity::describe(&responses.history, &responses.channel).unwrap();
-        format!("{activity}. {}", view_of(&responses).headline.advice)
+        let view = view_of(&responses);
+        format!("{}. {}", view.activity[0].text, view.headline.advice)
     };
     for (step, frozen, paused, expected) in [
         ("step 0", false, false, "1.4.3"),

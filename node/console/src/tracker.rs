@@ -9,7 +9,9 @@ use crate::fleet::NodeInfo;
 use crate::view::{Activity, BUCKETS_MS, Events, NodeState, Propagation, Timestamp};
 
 /// Maximum length of the activity feed. The oldest entry is evicted first.
-const ACTIVITY_MAX: usize = 40;
+pub(crate) const ACTIVITY_MAX: usize = 40;
+/// After a longer gap between polls, the propagation of a new generation was not observed.
+const POLL_GAP_MAX_MS: u64 = 10_000;
 /// Sampling window for the event rate.
 const EVENTS_PERIOD_MS: u64 = 2_000;
 /// Maximum number of nodes named in one activity entry.
@@ -36,24 +38,16 @@ pub struct Tracker {
 }
 
 impl Tracker {
-    /// Records a poll. `description` is added to the activity feed if the generation has changed.
-    pub fn observe(
-        &mut self,
-        generation: u64,
-        nodes: &[NodeInfo],
-        now_ms: u64,
-        description: Option<String>,
-    ) {
+    /// Records a poll.
+    pub fn observe(&mut self, generation: u64, nodes: &[NodeInfo], now_ms: u64) {
         let is_first = self.polled_ms.is_none();
         if generation != self.generation {
-            self.began_ms = self.polled_ms;
+            self.began_ms =
+                self.polled_ms.filter(|at| now_ms.saturating_sub(*at) <= POLL_GAP_MAX_MS);
             self.generation = generation;
             (self.propagation, self.zone_times_ms) = (Propagation::default(), BTreeMap::new());
             self.pending = nodes.iter().map(|node| node.id.clone()).collect();
             self.healthy_since = None;
-            if let Some(description) = description.filter(|_| !is_first) {
-                self.push_activity(description, now_ms);
-            }
         }
         self.record_arrivals(nodes, now_ms);
         if !is_first {
@@ -159,7 +153,7 @@ impl Tracker {
         &self.zone_times_ms
     }
 
-    /// Returns the activity feed, newest first.
+    /// Returns the nodes' changes of state, newest first.
     #[must_use]
     pub fn activity(&self) -> Vec<Activity> {
         self.activity.iter().cloned().collect()

@@ -14,6 +14,7 @@ use crate::view::grouped;
 const PAGE_ROWS: usize = 50;
 /// Longer cells are truncated. A search covers their whole text.
 const CELL_CHARS_MAX: usize = 200;
+const EXPANDED_CHARS_MAX: usize = 10_000;
 
 /// The fields of the page's address.
 #[derive(Clone, Copy)]
@@ -114,10 +115,12 @@ fn rows(table: Table<'_>, request: Request<'_>) -> Markup {
     let cell = |cell| {
         let mut text = String::new();
         write_cell(&mut text, cell);
-        match text.char_indices().nth(CELL_CHARS_MAX) {
-            Some((end, _)) => format!("{}…", &text[..end]),
-            None => text,
-        }
+        let cut =
+            |chars| text.char_indices().nth(chars).map(|(end, _)| format!("{}…", &text[..end]));
+        html! { @match cut(CELL_CHARS_MAX) {
+            Some(start) => details { summary { (start) } (cut(EXPANDED_CHARS_MAX).as_ref().unwrap_or(&text)) }
+            None => (text),
+        } }
     };
     let links = [("First", 1), ("Previous", page - 1), ("Next", page + 1), ("Last", last)];
     html! {

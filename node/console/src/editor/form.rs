@@ -50,6 +50,11 @@ impl<'a> Block<'a> {
         format!("/edit/{}/{}", self.raw.kind, escape(&self.raw.label))
     }
 
+    /// The start and the end, if this is a one-off event.
+    pub(super) fn period(self) -> Option<[String; 2]> {
+        new_timer::period(|name| self.text(name))
+    }
+
     fn literals(self, name: &str) -> Vec<String> {
         let value = self.get(name).unwrap_or("");
         raw::literals(value).into_iter().map(|span| raw::text(&value[span])).collect()
@@ -148,6 +153,8 @@ pub(super) enum Part<'a> {
     NewTimer {
         is_once: bool,
     },
+    /// Another start and end for a one-off event.
+    Move,
 }
 
 impl<'a> Rules<'a> {
@@ -169,7 +176,8 @@ impl<'a> Rules<'a> {
     }
 
     /// Returns a declaration's form. `part` selects a parameter's override: its index, or `new`.
-    /// The kind `new` with the name `timer` creates a recurring timer, and with `once` a one-off event.
+    /// The kind `new` with the name `timer` creates a recurring timer, and with `once` a one-off event,
+    /// which the kind `move` postpones.
     pub fn form(&'a self, kind: &'a str, name: &str, part: Option<&str>) -> Option<Form<'a>> {
         if let ("new", "timer" | "once") = (kind, name) {
             let places = self.all("ruleset").chain(self.all("timer"));
@@ -180,6 +188,11 @@ impl<'a> Rules<'a> {
                 part: Part::NewTimer { is_once: name == "once" },
                 inputs: new_timer_inputs(name == "once"),
             });
+        }
+        if kind == "move" {
+            let block = self.find("timer", name).filter(|block| block.is_editable())?;
+            let inputs = new_timer_inputs(true).into_iter().skip(1).collect();
+            return block.period().map(|_| Form { rules: self, block, part: Part::Move, inputs });
         }
         let block = self.find(kind, name).filter(|block| block.is_editable())?;
         let part = match part {
@@ -417,6 +430,12 @@ impl Form<'_> {
         if let Part::NewTimer { .. } = self.part {
             self.add_timer(&mut patch, fields, now_ms)
                 .map_err(|reason| Failure::usage(format!("New event: {reason}")))?;
+            return Ok(patch.finish());
+        }
+        if let Part::Move = self.part {
+            let body =
+                new_timer::once(|name| field(fields, name), now_ms).map_err(Failure::usage)?;
+            body.into_iter().for_each(|(name, value)| patch.set(self.block.raw, name, Some(value)));
             return Ok(patch.finish());
         }
         if let (Part::Override(block), true) = (self.part, fields.contains_key("remove")) {

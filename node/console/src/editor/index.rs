@@ -22,7 +22,9 @@ pub fn index(rules: &Rules<'_>, context: &Context, query: &str) -> String {
         rules.all(kind).map(|block| {
             let entries = block.children("entry").map(|entry| entry.raw.label.clone());
             let words = [block.raw.label.clone(), block.text("doc"), block.text("on")];
-            let text = words.into_iter().chain(entries).collect::<Vec<_>>().join(" ");
+            let condition = block.get("when").map(str::to_owned);
+            let text =
+                words.into_iter().chain(condition).chain(entries).collect::<Vec<_>>().join(" ");
             let is_notable = context.of(block).next().is_some();
             Row {
                 kind: title,
@@ -34,7 +36,7 @@ pub fn index(rules: &Rules<'_>, context: &Context, query: &str) -> String {
         })
     });
     let body = html! {
-        (search("Search names, descriptions and loot entries", query, &[], false))
+        (search("Search names, descriptions, conditions and loot", query, &[], false))
         (uncompared(context))
         (listing(rows.collect(), query))
     };

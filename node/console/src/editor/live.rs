@@ -63,7 +63,11 @@ impl Context {
                 {
                     notes.extend(self.attributes(form, typed, (None, live, saved.as_ref())));
                 }
-                (_, _, Part::Override(_) | Part::NewOverride | Part::NewTimer { .. }) => {}
+                (
+                    _,
+                    _,
+                    Part::Override(_) | Part::NewOverride | Part::NewTimer { .. } | Part::Move,
+                ) => {}
                 (None, ..) => notes.push(note(format!("is not in {version}."), None)),
                 (Some(live), None, _) => {
                     let url = if is_override {

@@ -100,6 +100,9 @@ pub(super) fn once<'a>(field: impl Fn(&str) -> &'a str, now_ms: i64) -> Result<A
             field("from")
         ));
     }
+    if end <= now_ms {
+        return Err(format!("the end, {}, has already passed", field("until")));
+    }
     if end - start > ONCE_DAYS_MAX * 86_400_000 {
         return Err(format!(
             "it lasts more than {ONCE_DAYS_MAX} days; give an override a From and an Until instead"
@@ -118,7 +121,8 @@ pub(super) fn once<'a>(field: impl Fn(&str) -> &'a str, now_ms: i64) -> Result<A
     let [month, year, this_year] = [(start, "%m"), (start, "%Y"), (now_ms, "%Y")]
         .map(|(ms, format)| text(ms, format).parse::<usize>().unwrap_or(1));
     // Whole years, so that the event can be moved to another day of its year.
-    let earlier = year.min(this_year) - 1..year;
+    let is_leap_day = text(start, "%m-%d") == "02-29";
+    let earlier = (year.min(this_year) - 1..year).filter(|year| !is_leap_day || year % 4 == 0);
     let earlier = Vec::from_iter(earlier.map(|year| quote(&format!("{year}-01-01..{year}-12-31"))));
     let until = text(end, if is_plain(end) { "%Y-%m-%d %H:%M" } else { "%Y-%m-%dT%H:%M:%S%:z" });
     let cron = format!("{} {} *", text(start, "%-M %-H %-d"), MONTHS[month - 1]);
@@ -129,4 +133,20 @@ pub(super) fn once<'a>(field: impl Fn(&str) -> &'a str, now_ms: i64) -> Result<A
         ("until", quote(&until)),
         ("except", except),
     ])
+}
+
+/// Returns the start and the end of a timer that [`once`] has written, given its attributes.
+pub(super) fn period(attribute: impl Fn(&str) -> String) -> Option<[String; 2]> {
+    let [cron, until, except, duration] = ["cron", "until", "except", "duration"].map(attribute);
+    let [minute, hour, day, month, "*"] = cron.split(' ').collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let month = MONTHS.iter().position(|name| *name == month)? + 1;
+    let (minute, hour, day) = (number(minute)?, number(hour)?, number(day)?);
+    (duration.is_empty() && (except.contains("-01-01..") || (month, day) == (2, 29)))
+        .then_some(())?;
+    let (year, end) = until.split_once('-')?;
+    let start = format!("{month:02}-{day:02} {hour:02}:{minute:02}");
+    let year = year.parse::<i32>().ok()? - i32::from(start > end.replace('T', " "));
+    Some([format!("{year}-{start}"), until.clone()])
 }

@@ -47,7 +47,12 @@ pub(super) fn link(block: Block<'_>) -> Markup {
 }
 
 pub(super) fn schedule(block: Block<'_>) -> Option<String> {
-    words(&format!("{} {}", block.text("cron"), block.text("zone")))
+    match block.period() {
+        Some([from, until]) => {
+            Some(format!("once, at {from}, and ends at {until}, {} time", block.text("zone")))
+        }
+        None => words(&format!("{} {}", block.text("cron"), block.text("zone"))),
+    }
 }
 
 pub(super) fn summary(block: Block<'_>) -> String {
@@ -110,6 +115,7 @@ pub fn form(
         Part::Override(_) => (format!("Override of {name}"), block.url()),
         Part::NewOverride => (format!("New override of {name}"), block.url()),
         Part::NewTimer { .. } => ("New event".to_owned(), "/edit".to_owned()),
+        Part::Move => (format!("Move {name}"), block.url()),
     };
     let is_time = |input: &Input<'_>| {
         [Kind::Instant, Kind::List(Box::new(Kind::Instant))].contains(&input.kind)
@@ -128,6 +134,10 @@ pub fn form(
                 "An event is a timer. After saving it, give a parameter an override during that timer."
             } @else if let Some(schedule) = schedule(block) {
                 "As saved, it starts " (schedule) "."
+                @if let (Some([from, until]), Part::Declaration) = (block.period(), form.part) {
+                    " " a class="button main" href=(format!("/edit/move/{}?from={}&until={}&time_zone={}",
+                        escape(name), escape(&from), escape(&until), escape(&block.text("zone")))) { "Move this event…" }
+                }
             } @else { (block.text("doc")) }
             small { (block.file.name) }
         }
@@ -139,7 +149,7 @@ pub fn form(
             @if block.raw.kind == "loot_table" {
                 (weights(form, filled))
                 fieldset { legend { "Add an entry" } div class="pair" { @for input in &entry_inputs() { (field(input, filled)) } } }
-            } @else if let Part::NewTimer { .. } = form.part {
+            } @else if let Part::NewTimer { .. } | Part::Move = form.part {
                 @let (advanced, usual): (Vec<_>, Vec<_>) =
                     form.inputs.iter().partition(|input| ["cron", "every"].contains(&input.attribute));
                 div class="pair" { @for input in usual { (field(input, filled)) } }

@@ -155,9 +155,17 @@ fn a_one_off_event_is_active_only_from_its_start_to_its_end() {
         let [start, end] = [from, until].map(|time| super::instant_ms(time, ZONE).unwrap());
         assert_eq!(clock.next_after(NOW_MS - 366 * 86_400_000), Some(start), "{from}");
         assert_eq!((clock.end_of(start, timer.duration_ms), clock.next_after(start)), (end, None));
+
+        let saved = sources(&add(from, until).unwrap());
+        let rules = Rules::scan(&saved);
+        assert_eq!(rules.find("timer", "fair").unwrap().period().unwrap(), [from, until]);
+        let later = ["2029-05-01 10:00", "2029-05-02 10:00"];
+        let pairs = [("time_zone", ZONE), ("from", later[0]), ("until", later[1])];
+        assert_eq!(edit(&saved[0].text, "move fair", &pairs), add(later[0], later[1]));
     }
     for (from, until, message) in [
         ("2027-03-01 10:00", "2027-03-01 10:00", "is not after the start"),
+        ("2026-11-01 10:00", "2026-11-02 10:00", "has already passed"),
         ("2027-03-01 10:00", "2028-03-01 12:00", "more than 364 days"),
         ("2027-03-01 10:00:30", "2027-03-02 10:00", "not a whole minute"),
         ("2027-03-28 02:30", "2027-03-29 10:00", "skip"),

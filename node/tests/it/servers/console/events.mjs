@@ -44,6 +44,16 @@ await look("one-off");
 await save();
 await shows(".changes .now", /^active now, until .* 06:00/);
 
+await follow("Rules", "Edit rules");
+await type({ q: "sale" });
+await follow("Search", "Edit rules");
+await follow("sale", "sale");
+await follow("Move this event", "Move sale");
+await type({ until: `${day(4)} 07:00` });
+await look("move");
+await save();
+await shows(".changes .now", /^active now, until .* 07:00/);
+
 await follow("Data tables", "Data tables");
 await look("tables");
 await follow("items", "items");
