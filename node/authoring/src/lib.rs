@@ -10,6 +10,7 @@
     reason = "an I/O crate: it uses the real clock and the system's random source"
 )]
 
+pub mod accidents;
 pub mod breaking;
 pub mod build;
 pub mod calendar;

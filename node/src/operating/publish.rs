@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use cairn_authoring::{build, local};
+use cairn_authoring::{accidents, build, local};
 use cairn_cli::flags::NodeArgs;
 use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel, directive, keys};
@@ -230,7 +230,8 @@ fn content(args: &Args) -> Result<Content, Failure> {
             .hint("sources have no version of their own: add --version 1.4.2")
     })?;
     build::check_version(version)?;
-    let built = local::build(&args.source, version, &args.revision)?;
+    let built =
+        local::bundle(&args.source, accidents::check(&args.source)?, version, &args.revision)?;
     Ok((built.manifest, built.blobs))
 }
 

@@ -47,6 +47,11 @@ impl Snapshot {
         self.sets.values().flat_map(Listing::paths)
     }
 
+    /// The plain files that are named like an editor's swap or backup file, relative to the rule set's folder.
+    pub fn editor_copies(&self) -> impl Iterator<Item = String> {
+        self.sets.values().flat_map(Listing::editor_copies)
+    }
+
     /// Like [`super::overlooked()`], but omits files that a `files` block includes, such as Nomad's `*.hcl`.
     #[must_use]
     pub fn overlooked(&self, folder: &Path, read: &[Source]) -> Vec<Overlooked> {

@@ -17,6 +17,16 @@ const VERSION_CONTROL: [&str; 7] = [".git", ".hg", ".svn", ".bzr", ".jj", ".piju
 /// Also ignored: Finder and Explorer files, which would make the digest machine-dependent.
 const FILE_MANAGERS: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
+/// Returns the names of which `name` may be an editor's copy: `.NAME.sw?`, `NAME~` or `#NAME#`. Vim adds no second dot
+/// to the name of a hidden file.
+fn originals(name: &str) -> impl Iterator<Item = &str> {
+    let is_swap = |(stem, end): &(&str, &str)| stem.starts_with('.') && end.chars().count() == 1;
+    let swapped = name.rsplit_once(".sw").filter(is_swap).map(|(stem, _)| [&stem[1..], stem]);
+    let saved = name.strip_prefix('#').and_then(|rest| rest.strip_suffix('#'));
+    let all = swapped.into_iter().flatten().chain(saved).chain(name.strip_suffix('~'));
+    all.filter(|original| !original.is_empty())
+}
+
 /// The files that one block selects. Listing stops as soon as the file limit is exceeded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Listing {
@@ -56,6 +66,13 @@ impl Listing {
         self.files.keys().map(|path| self.folder.join(path))
     }
 
+    /// The selected files that are named like an editor's copy, relative to the rule set's folder.
+    pub(crate) fn editor_copies(&self) -> impl Iterator<Item = String> {
+        let is_copy =
+            |path: &&String| path.rsplit('/').take(1).flat_map(originals).next().is_some();
+        self.files.keys().filter(is_copy).map(|path| self.name(path))
+    }
+
     /// A file's name relative to the rule set's folder.
     pub(super) fn name(&self, path: &str) -> String {
         format!("{}{path}", self.prefix)
@@ -91,6 +108,10 @@ impl Listing {
                 let is_ignored =
                     VERSION_CONTROL.iter().chain(&FILE_MANAGERS).any(|name| *name == file_name);
                 if is_ignored || exclude.matches(&path) {
+                    continue;
+                }
+                let is_excluded = |name: &str| exclude.matches(&format!("{parent}{name}"));
+                if originals(&file_name).any(is_excluded) && !entry.path().is_dir() {
                     continue;
                 }
                 let is_included = set.include.is_empty() || include.matches(&path);
