@@ -11,6 +11,7 @@ use super::TelemetryError;
 use super::settings::Environment;
 
 /// The contents of the configured PEM files.
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Tls {
     /// Replaces the system's certificate authorities.
     ca: Option<Vec<u8>>,

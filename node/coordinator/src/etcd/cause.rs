@@ -26,7 +26,13 @@ enum Retry {
 
 /// Known etcd messages, each with an explanation and a retry class. Their gRPC codes are misleading: for
 /// example, a change to the users is reported as an invalid argument.
-const KNOWN_ERRORS: [(&str, &str, Retry); 11] = [
+const KNOWN_ERRORS: [(&str, &str, Retry); 12] = [
+    // Newer learners answer with `failed precondition`.
+    (
+        "not supported for learner",
+        "this etcd member is a learner, which serves no clients",
+        Retry::Always,
+    ),
     (
         "no leader",
         "etcd has no leader: a majority of its members are down or partitioned",
@@ -91,13 +97,17 @@ impl Cause {
             }
             other => return Cause::transient(truncated(&other.to_string())),
         };
-        if let Some(known) = Cause::known(message, can_reauth) {
-            return known;
-        }
         let code = match error {
             Error::GRpcStatus(status) => status.code() as i32,
             _ => 0,
         };
+        Cause::of_response(code, message, can_reauth)
+    }
+
+    fn of_response(code: i32, message: &str, can_reauth: bool) -> Cause {
+        if let Some(known) = Cause::known(message, can_reauth) {
+            return known;
+        }
         match PERMANENT_CODES.iter().find(|(known, _)| *known == code) {
             Some((_, name)) => {
                 Cause { is_transient: false, text: format!("{name}: {}", truncated(message)) }
@@ -170,6 +180,13 @@ mod tests {
         check("permission denied", false, false);
         check("mvcc: database space exceeded", false, false);
         check("requested lease not found", false, false);
+    }
+
+    #[test]
+    fn a_learner_is_the_only_failed_precondition_that_another_endpoint_may_not_have() {
+        let is_transient = |message| Cause::of_response(9, message, false).is_transient;
+        assert!(is_transient("etcdserver: rpc not supported for learner"));
+        assert!(!is_transient("etcdserver: authentication is not enabled"));
     }
 
     #[test]

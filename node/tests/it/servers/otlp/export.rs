@@ -33,11 +33,20 @@ fn mutual_tls(home: &Path) -> TlsAcceptor {
     TlsAcceptor::from(Arc::new(config))
 }
 
-/// Checks that an outage of the collector is logged once and counted, and that spans arrive after it.
-/// Returns the agent's log.
+/// Checks that an outage of the collector is logged once and counted, and that spans arrive after it, with a client
+/// certificate that was renewed meanwhile. Returns the agent's log.
 async fn check_outage(protocol: &'static str) -> String {
     let home = home();
     let acceptor = mutual_tls(home.path());
+    let outdated = rcgen::generate_simple_self_signed(["client".to_owned()]).unwrap();
+    let files =
+        [("client.pem", outdated.cert.pem()), ("client.key", outdated.signing_key.serialize_pem())];
+    let renewed = files.map(|(name, outdated)| {
+        let (path, renewed) =
+            (home.path().join(name), std::fs::read(home.path().join(name)).unwrap());
+        std::fs::write(&path, outdated).unwrap();
+        (path, renewed)
+    });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("https://{}", listener.local_addr().unwrap());
     let (is_up, seen) = (Arc::new(AtomicBool::new(false)), Spans::default());
@@ -80,6 +89,7 @@ async fn check_outage(protocol: &'static str) -> String {
     until(|| lost() > before);
     assert_eq!(agent.process.stderr().matches("cannot export spans").count(), 1);
 
+    renewed.iter().for_each(|(path, content)| std::fs::write(path, content).unwrap());
     is_up.store(true, Ordering::Relaxed);
     until(|| {
         event(&agent).returns(201);
