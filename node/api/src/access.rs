@@ -26,8 +26,11 @@ use http_body_util::BodyExt as _;
 
 use crate::Api;
 use crate::key_access::ClientKeys;
+use crate::key_scope::KeyScope;
 use crate::routes::{ROUTES, Route};
 
+/// The one route on which a token has the scope of the key that signed it, because it restarts servers.
+const REPAIR: &str = "/v1/repair";
 /// Timeout for draining the body of a rejected request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -40,7 +43,7 @@ pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Resp
             let (_, _, route) = find_route(&head);
             keys.authorize(&api, route, &mut head).await
         }
-        None => authorize_token(&api, &head),
+        None => authorize_token(&api, &mut head),
     };
     if let Err(problem) = authorized {
         return refuse(&api, problem, body).await;
@@ -80,7 +83,7 @@ fn find_route(request: &Parts) -> (&str, &str, Option<&'static Route>) {
     (method, path, route)
 }
 
-fn authorize_token(api: &Api, request: &Parts) -> Result<(), Problem> {
+fn authorize_token(api: &Api, request: &mut Parts) -> Result<(), Problem> {
     let (method, path, route) = find_route(request);
     // Plain health probes need no token. Their details require the reader role.
     if route.is_some_and(|route| route.role.is_none()) && request.uri.query().is_none() {
@@ -119,6 +122,13 @@ fn authorize_token(api: &Api, request: &Parts) -> Result<(), Problem> {
                      role"
                 ))
                 .hint(format!("create a token with `cairn token --role {needed}`")))
+        }
+        _ if route.path == REPAIR => {
+            let scope = token::signer_scope(token.unwrap_or_default(), api.agent.verifier());
+            if let Some(scope) = scope {
+                request.extensions.insert(KeyScope(scope));
+            }
+            Ok(())
         }
         _ => Ok(()),
     }

@@ -10,7 +10,7 @@ use crate::Api;
 use crate::key_scope::KeyScope;
 
 /// Restores the managed files, and reloads the servers that may differ from them. Servers outside the
-/// key's scope are left alone.
+/// scope of the client's key, or of its token's signer, are left alone.
 ///
 /// # Errors
 /// 403 if the scope includes none of this agent's channels, 503 if the agent is stopping.

@@ -138,6 +138,14 @@ pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<TokenR
     Ok(claims.role)
 }
 
+/// Returns the channels to which the signer of a [checked](check) token is limited, if it is. An unknown signer has none.
+pub fn signer_scope(token: &str, verifier: &Verifier) -> Option<Vec<String>> {
+    match parse(token).and_then(|(header, ..)| verifier.operator(&header.kid)) {
+        Some(key) => verifier.keyring().scope(key.id()).map(<[String]>::to_vec),
+        None => Some(Vec::new()),
+    }
+}
+
 fn parse(token: &str) -> Option<(Header, Claims, &str, [u8; 64])> {
     if token.len() > CHARS_MAX {
         return None;

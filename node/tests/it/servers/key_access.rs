@@ -217,6 +217,16 @@ fn repair_leaves_servers_outside_the_scope_alone() {
     assert_eq!(contents(), ["edited", "edited"]);
     fleet.user("alice").ok("repair");
     assert_eq!(contents(), ["released", "edited"]);
+
+    // A token has the scope of its signer.
+    files::write(&configs[0], "edited");
+    let home = fleet.home.path();
+    files::copy(home.join("keys"), home.join("signer"));
+    fs::copy(home.join("alice/operator.key"), home.join("signer/operator.key")).unwrap();
+    let token = fleet.cli.ok("token --keys signer --role publisher");
+    let remote = fleet.cli.agent(format!("https://{}", fleet.host)).env("CAIRN_TRUST", "trust");
+    remote.env("CAIRN_TOKEN", token.trim()).ok("repair");
+    assert_eq!(contents(), ["released", "edited"]);
     admin.ok("repair");
     assert_eq!(contents(), ["released", "released"]);
 }
