@@ -9,7 +9,9 @@ use super::Core;
 use crate::content::root::ContentKey;
 use crate::interface::effects::{Done, Effects};
 use crate::interface::output::{Class, Output, Write};
-use crate::records::notice::{Epoch, NOTICE_BYTES_MAX, NOTICES_MAX, Notice, NoticeInfo, Signed};
+use crate::records::notice::{
+    Epoch, NOTICE_BYTES_MAX, NOTICES_MAX, NOTICES_SUBJECT, Notice, NoticeInfo, Signed,
+};
 use crate::records::verify::Verify;
 use crate::types::fault::Fault;
 use crate::types::id::{NodeId, Peer};
@@ -96,7 +98,7 @@ impl Notices {
                 _ => {}
             },
             None if self.count(notice.kind) >= NOTICES_MAX => {
-                return over_limit("notices of a kind", self.count(notice.kind) + 1, NOTICES_MAX);
+                return over_limit(NOTICES_SUBJECT, self.count(notice.kind) + 1, NOTICES_MAX);
             }
             None => {}
         }

@@ -14,6 +14,8 @@ use crate::types::signature::Signature;
 pub const NOTICE_BYTES_MAX: usize = 32 * 1024;
 /// Maximum number of registers per kind. Further notices are rejected, with an alarm if sent by a peer.
 pub const NOTICES_MAX: usize = 1_024;
+/// The subject of the fault for one more.
+pub const NOTICES_SUBJECT: &str = "notices of a kind";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {

@@ -11,13 +11,16 @@ use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::ProposeError;
 use cairn_bundle::trust::Role;
 use cairn_control::admission::ChannelView;
+use cairn_control::records::kill::{Kill, Record};
 use cairn_gossip::directive::DIRECTIVE_BYTES_MAX;
 use cairn_gossip::{Directive, SignedDirective};
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Channels, History, Proposed, Step};
+use cairn_types::kills::KillEvent;
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::signers::KeyNames;
+use cairn_types::signers::Signer;
 
 use crate::{Api, body, stored, versions};
 
@@ -59,6 +62,9 @@ pub async fn history(
     generations.retain(|step| step.plan.is_none_or(|plan| !immediate.contains(&plan)));
     let (store, names) = (api.agent.store().clone(), KeyNames::of(&api.agent.verifier().keyring()));
     name_signers(&names, &mut generations);
+    let kills =
+        api.agent.kill_history().await.into_iter().filter(|one| one.kill.channel == channel);
+    let kills = kills.map(|record| kill_event(&names, record)).collect();
     let read = tokio::task::spawn_blocking(move || {
         let mut known = BTreeMap::new();
         // Oldest first, because a release records its version's revision for the steps after it.
@@ -68,7 +74,7 @@ pub async fn history(
             authorship.revision = authorship.revision.take().or(step.authorship.revision.take());
             step.authorship = authorship.clone();
         }
-        History { channel, generations }
+        History { channel, generations, kills }
     });
     Ok(Json(read.await.map_err(Problem::stopped)?).into_response())
 }
@@ -110,6 +116,13 @@ fn render_channel(api: &Api, known: &ChannelView) -> Result<Channel, Problem> {
 }
 
 /// Fills in the names that the key list has for the signers, revoked ones included.
+fn kill_event(names: &KeyNames, Record { kill, signed }: Record) -> KillEvent {
+    let mut signer = Signer::of(&signed.key);
+    signer.iter_mut().for_each(|signer| names.identify(signer));
+    let Kill { rule, off, actor, reason, time_ms, duration_ms, .. } = kill;
+    KillEvent { rule, off, actor, reason, time_ms, lasts_ms: duration_ms, signer }
+}
+
 fn name_signers(names: &KeyNames, steps: &mut [Step]) {
     for step in steps {
         step.signer.iter_mut().chain(&mut step.plan_signer).for_each(|one| names.identify(one));

@@ -104,7 +104,9 @@ pub async fn submit(
 
 fn to_problem(error: &KillError) -> Problem {
     let (status, code) = match error {
-        KillError::Refused { .. } => (StatusCode::FORBIDDEN, "kill-refused"),
+        KillError::Refused { .. } | KillError::TooManyNames => {
+            (StatusCode::FORBIDDEN, "kill-refused")
+        }
         KillError::Superseded { .. } => (StatusCode::CONFLICT, "conflict"),
         KillError::Stopped(stopped) => return Problem::stopped(stopped),
     };

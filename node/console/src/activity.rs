@@ -3,17 +3,26 @@
 use cairn_gossip::directive::Kind;
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::Step;
+use cairn_types::kills::KillEvent;
 
 use crate::tracker::{ACTIVITY_MAX, timestamp};
 use crate::view::Activity;
 
 /// Merges the recorded changes with what the console has `observed`, newest first.
-pub(crate) fn feed(history: &[Step], observed: Vec<Activity>) -> Vec<Activity> {
+pub(crate) fn feed(
+    history: &[Step],
+    kills: &[KillEvent],
+    observed: Vec<Activity>,
+) -> Vec<Activity> {
     let recorded = history.iter().enumerate().take(ACTIVITY_MAX).map(|(at, step)| Activity {
         at: timestamp(step.time_ms),
         text: describe(step, history.get(at + 1)),
     });
-    let mut all = Vec::from_iter(observed.into_iter().chain(recorded));
+    let kills = kills.iter().take(ACTIVITY_MAX).map(|kill| Activity {
+        at: timestamp(kill.time_ms),
+        text: format!("{} {}: {}", kill.actor, kill.action(), kill.reason),
+    });
+    let mut all = Vec::from_iter(observed.into_iter().chain(recorded).chain(kills));
     all.sort_by_key(|one| std::cmp::Reverse(one.at.ms));
     all.truncate(ACTIVITY_MAX);
     all

@@ -12,7 +12,7 @@ use cairn_types::channels::{Channel, Channels, History, Progress, Step};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::kills::Kills;
+use cairn_types::kills::{KillEvent, KillStatus, Kills};
 use cairn_types::status::Status;
 use cairn_types::traffic::Traffic;
 use cairn_types::versions::{Version, Versions};
@@ -85,7 +85,7 @@ struct Cache {
 struct Entry {
     tracker: Tracker,
     /// The cached history, with the state in which it was fetched.
-    history: (Stamp, Vec<Step>),
+    history: (Stamp, Vec<Step>, Vec<KillEvent>),
     cached: Arc<CachedView>,
     /// Expiry times of the cached view, for normal and for fast polling.
     expires_at: [Instant; 2],
@@ -161,7 +161,8 @@ impl<A: AgentApi> Poller<A> {
                     ..build_view(&responses, &mut tracker, wall_ms())
                 };
                 let cached = Arc::new(CachedView { view, outage: None });
-                let history = (Stamp::of(&responses.status, &responses.channel), responses.history);
+                let stamp = Stamp::of(&responses.status, &responses.channel, &responses.kills);
+                let history = (stamp, responses.history, responses.kill_history);
                 cache.default_channel = first;
                 let entry = Entry {
                     tracker,
@@ -195,7 +196,7 @@ impl<A: AgentApi> Poller<A> {
     async fn responses(
         &self,
         channel: Option<&str>,
-        (known, history): (Stamp, Vec<Step>),
+        (known, history, kill_history): (Stamp, Vec<Step>, Vec<KillEvent>),
     ) -> Result<Responses, Failure> {
         let status: Status = self.read("/v1/status").await?;
         let channels = match status.channels.is_empty() {
@@ -213,15 +214,25 @@ impl<A: AgentApi> Poller<A> {
             Some(_) => Some(self.read(&format!("/v1/channels/{name}/rollout")).await?),
             None => None,
         };
-        let history = match known == Stamp::of(&status, &channel) {
-            true => history,
+        let (history, kill_history) = match known == Stamp::of(&status, &channel, &kills.kills) {
+            true => (history, kill_history),
             false => {
                 let all: History = self.read(&format!("/v1/channels/{name}/history")).await?;
-                all.generations
+                (all.generations, all.kills)
             }
         };
         let Kills { kills, names: rules, params, .. } = kills;
-        Ok(Responses { status, channels, channel, progress, history, kills, rules, params })
+        Ok(Responses {
+            status,
+            channels,
+            channel,
+            progress,
+            history,
+            kill_history,
+            kills,
+            rules,
+            params,
+        })
     }
 
     /// Fetches the traffic of a channel with games. A failure gives `None`: the page works without traffic.
@@ -281,15 +292,21 @@ struct Stamp {
     active_generation: Option<u64>,
     /// A new key list may revoke a signer.
     key_serial: u64,
+    /// Grows with every kill and unkill.
+    kills: u64,
 }
 
 impl Stamp {
-    fn of(status: &Status, channel: &Channel) -> Stamp {
+    fn of(status: &Status, channel: &Channel, kills: &[KillStatus]) -> Stamp {
         let own = status.channels.iter().find(|own| own.channel == channel.channel);
         Stamp {
             generation: channel.generation,
             active_generation: own.map(|own| own.active_generation),
             key_serial: status.keys.serial,
+            kills: kills
+                .iter()
+                .map(|kill| u64::from(kill.counter) + kill.signed.len() as u64)
+                .sum(),
         }
     }
 }
@@ -311,7 +328,7 @@ mod tests {
         let poller = Poller::new(Unresponsive);
         let entry = Entry {
             tracker: Tracker::default(),
-            history: (Stamp::default(), Vec::new()),
+            history: Default::default(),
             cached: Arc::new(CachedView { view: View::default(), outage: None }),
             expires_at: [Instant::now(); 2],
             traffic_at: Instant::now(),

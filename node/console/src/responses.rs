@@ -17,6 +17,8 @@ pub struct Responses {
     pub progress: Option<Progress>,
     /// `GET /v1/channels/…/history`, newest first.
     pub history: Vec<Step>,
+    /// The kills and unkills of the same response.
+    pub kill_history: Vec<cairn_types::kills::KillEvent>,
     /// `GET /v1/kills?channel=…`.
     pub kills: Vec<KillStatus>,
     /// The rules and fragments that can be disabled, also from `/v1/kills`.

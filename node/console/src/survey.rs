@@ -18,8 +18,17 @@ const HISTORY_MAX: usize = 50;
 
 /// Builds the view at `now_ms` and records the poll in `tracker`.
 pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> View {
-    let Responses { status, channels, channel, progress, history, kills, rules, params } =
-        responses;
+    let Responses {
+        status,
+        channels,
+        channel,
+        progress,
+        history,
+        kill_history,
+        kills,
+        rules,
+        params,
+    } = responses;
     let members = nodes(responses);
     tracker.observe(channel.generation, &members, now_ms);
     let release = channel.rollout.as_ref().map(|rollout| {
@@ -57,7 +66,7 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
             .cloned()
             .collect(),
         history: changes(history),
-        activity: crate::activity::feed(history, tracker.activity()),
+        activity: crate::activity::feed(history, kill_history, tracker.activity()),
         events: tracker.events(status.delivered_count, now_ms),
         ..View::default()
     };

@@ -82,6 +82,7 @@ fn responses(count: usize) -> Responses {
     let status = serde_json::from_value(status).unwrap();
     let (kills, rules) = (Vec::new(), vec!["crypt_drop".to_owned()]);
     Responses {
+        kill_history: Vec::new(),
         status,
         channels: vec![HUNT.to_owned()],
         channel,
@@ -417,4 +418,19 @@ fn pending_node_is_named_and_is_not_a_problem() {
     assert_eq!((view.fleet.settled, view.headline.health), (2, Health::Progressing));
     assert_eq!(view.headline.notes, ["A busy server's reload is pending on game-1."]);
     assert!(view.fleet.zones.iter().all(|zone| zone.unhealthy == 0));
+}
+
+#[test]
+fn a_kill_stays_in_the_activity_after_its_end() {
+    let event = |off: bool, actor: &str, time_ms: u64| {
+        let event =
+            json!({"rule": "pay", "off": off, "actor": actor, "reason": "why", "time_ms": time_ms});
+        serde_json::from_value(event).unwrap()
+    };
+    let kill_history = vec![event(false, "bob", 3), event(true, "ann", 2)];
+    let activity = view_of(&Responses { kill_history, ..responses(1) }).activity;
+    assert_eq!(
+        [&activity[0].text, &activity[1].text],
+        ["bob enabled pay: why", "ann disabled pay: why"]
+    );
 }

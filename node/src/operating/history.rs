@@ -1,4 +1,4 @@
-//! `cairn history`: lists the generations of a channel, or compares two of its versions.
+//! `cairn history`: lists the generations and kill switches of a channel, or compares two of its versions.
 
 use cairn_authoring::plan;
 use cairn_authoring::version::Version;
@@ -10,11 +10,12 @@ use cairn_ruleset::value::instant_text;
 use cairn_types::channels::History;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::kills::KillEvent;
 use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 
 const EXAMPLES: &str = "Examples:
-  cairn history              # list generations, newest first
+  cairn history              # list generations and kills, newest first
   cairn history 1.4.1 1.4.2  # compare two versions
   cairn history -o json      # include digests, for scripts";
 
@@ -30,7 +31,7 @@ pub struct Args {
     old: Option<String>,
     /// New version to compare
     new: Option<String>,
-    /// Number of generations to show
+    /// Number of generations to show, and of kills
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     limit: usize,
     /// Show all differences, rows, lines and values without truncation
@@ -57,12 +58,18 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if !status.controller {
         output::note(&sanitize(&partial_notice(&status.controllers())));
     }
-    let more = history.generations.len().saturating_sub(args.limit);
+    let more =
+        [history.generations.len(), history.kills.len()].map(|all| all.saturating_sub(args.limit));
+    let more: usize = more.iter().sum();
     history.generations.truncate(args.limit);
+    history.kills.truncate(args.limit);
     match format {
         Format::Json => output::json(&history)?,
         Format::Table => {
             output::line(&show(&history));
+            if !history.kills.is_empty() {
+                output::line(&format!("\n{}", show_kills(&history.kills)));
+            }
             if history.generations.iter().any(|step| step.authorship.revision.is_none()) {
                 output::note(
                     "?: this node does not store that version, and its release recorded no revision",
@@ -131,6 +138,15 @@ fn show(history: &History) -> String {
         ],
         &rows,
     )
+}
+
+fn show_kills(kills: &[KillEvent]) -> String {
+    let rows = kills.iter().map(|kill| {
+        let time = instant_text(i64::try_from(kill.time_ms).unwrap_or(i64::MAX));
+        let key = kill.signer.as_ref().map_or_else(|| "-".to_owned(), ToString::to_string);
+        vec![time, kill.action(), kill.actor.clone(), key, kill.reason.clone()]
+    });
+    output::table(&["TIME", "KILL SWITCH", "ACTOR", "KEY", "REASON"], &Vec::from_iter(rows))
 }
 
 #[cfg(test)]

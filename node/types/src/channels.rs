@@ -464,6 +464,9 @@ pub struct History {
     pub channel: String,
     /// The generations that the node has received, newest first; at most 1,000.
     pub generations: Vec<Step>,
+    /// The kills and unkills, newest first. Only controllers record them.
+    #[serde(default)]
+    pub kills: Vec<crate::kills::KillEvent>,
 }
 
 /// The status of a staged rollout.

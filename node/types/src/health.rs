@@ -105,6 +105,7 @@ codes! {
         BridgeBroken = "bridge_broken",
         ApprovalRule = "approval_rule",
         KeyRetention = "key_retention",
+        KillLimit = "kill_limit",
         ConsumerWaiting = "consumer_waiting",
         WebhookFailing = "webhook_failing",
         WebhookMissing = "webhook_missing",

@@ -1,10 +1,14 @@
 //! `/v1/kills`: kill switches.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub use cairn_bundle::targeting::KILL_PREFIX;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
+
+use crate::duration;
+use crate::signers::Signer;
 
 /// All kill switches, and the names that can be disabled.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -20,6 +24,39 @@ pub struct Kills {
     /// The parameters of that version that have targeted overrides.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub params: Vec<String>,
+}
+
+/// A kill or an unkill in the audit history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KillEvent {
+    /// Name of the rule or of the fragment, or `overrides:` and that of a parameter.
+    pub rule: String,
+    /// Whether it disabled the rule.
+    pub off: bool,
+    pub actor: String,
+    pub reason: String,
+    /// The signer's wall clock, in milliseconds since the Unix epoch.
+    pub time_ms: u64,
+    /// The duration of a kill that was to expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lasts_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signer: Option<Signer>,
+}
+
+impl KillEvent {
+    /// Returns `disabled RULE for 2h`, or `enabled RULE`.
+    pub fn action(&self) -> String {
+        let lasts = self
+            .lasts_ms
+            .map(|ms| format!(" for {}", duration::format_exact(Duration::from_millis(ms))));
+        format!(
+            "{} {}{}",
+            if self.off { "disabled" } else { "enabled" },
+            self.rule,
+            lasts.unwrap_or_default()
+        )
+    }
 }
 
 /// The response to a signed request that sets or clears a kill switch.

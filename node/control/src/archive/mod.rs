@@ -8,6 +8,7 @@
 //! | `identity/cluster`, `identity/fleet` | hexadecimal text, create-only | [`identity`] |
 //! | `notice/{keys,epoch,kill}/<digest>`, `notice-{receipt,outbox}/<digest>` | a signed notice | [`notices`] |
 //! | `history/<channel>/<generation>-<digest>` | a signed directive | [`history`] |
+//! | `kills/<time>-<counter>-<digest>` | a signed kill or unkill | [`kills`] |
 //! | `bundle/<digest>` | a signed head and its envelope | [`content`] |
 //! | `chunk/<digest>/<index>` | a piece of a fragment | [`content`] |
 //! | `timers/<channel>` | a signed checkpoint, which the leader overwrites | `timers::ledger` |
@@ -23,6 +24,7 @@ pub mod content;
 pub(crate) mod digests;
 pub mod history;
 pub mod identity;
+pub mod kills;
 pub mod notices;
 
 use bytes::Bytes;

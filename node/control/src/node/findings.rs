@@ -150,6 +150,7 @@ impl Control {
             records: replica.channels().map(chain).collect(),
             due: replica.channels().map(due).collect(),
             awaits_hosts: self.startup.discovery.awaits_any_host(),
+            killed_names: self.kills.registers().count(),
             time_ms: facts.time_ms,
         });
         self.onsets.apply(&mut all, facts.time_ms);

@@ -201,3 +201,22 @@ async fn restarted_agents_find_each_other_while_their_only_seed_is_down() -> Res
     })
     .await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn replaced_controller_has_the_history_of_kills() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = start_cluster().await?;
+    cluster.cli(1)?.ok("kill pay --reason duplicates").await?;
+    cluster.cli(1)?.ok("unkill pay --reason fixed").await?;
+    eventually(async || {
+        ensure!(cluster.etcd_entries("/cairn/v2/kills/").await?.len() == 2, "not stored");
+        Ok(())
+    })
+    .await?;
+    replace_controller(&mut cluster).await?;
+    eventually(async || {
+        assert_contains(&cluster.cli(0)?.ok("history").await?, &["duplicates", "fixed"])
+    })
+    .await
+}

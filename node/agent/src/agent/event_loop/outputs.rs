@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_control::Effect;
+use cairn_control::records::kill::Register;
 use cairn_core::Output;
 use cairn_gossip::{Batch, DuplicateIdentity, Notice, ProposeError, Write};
 use cairn_merkle::Digest;
@@ -207,7 +208,7 @@ impl EventLoop {
             Output::NoticeRefused { kind, fault } => {
                 tracing::error!(kind, %fault, "notice created by this node was refused");
                 if kind == Notice::KILL {
-                    io.kill_switches.on_refused(fault.to_string());
+                    io.kill_switches.on_refused(&fault);
                 }
             }
             Output::NewKeyNeeded(copied) => self.replace_node_key(&copied),
@@ -270,6 +271,12 @@ impl EventLoop {
             }
             Notice::KILL => {
                 self.io.kill_switches.on_stored(&notice, self.control.kills_mut(), &mut self.fx);
+                if let Some((history, register)) =
+                    self.shared.kill_history.as_ref().zip(Register::decode(&notice).ok())
+                {
+                    register.records().for_each(|record| history.add(record));
+                    self.io.coordination.archiver().into_iter().for_each(Archiver::kills_changed);
+                }
                 self.notify();
             }
             Notice::OUTBOX => self.notify(),

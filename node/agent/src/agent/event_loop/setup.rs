@@ -50,6 +50,7 @@ use crate::agent::read::kill_switch::KillSwitches;
 use crate::agent::read::probes::Probes;
 use crate::agent::read::reports::Socket;
 use crate::agent::state::disk::Disk;
+use crate::agent::state::kill_history::KillHistory;
 use crate::agent::state::recovery::{self, Opened};
 use crate::agent::state::{census_file, floor_file, runs_file};
 use crate::link::{LinkLimits, Links};
@@ -119,11 +120,16 @@ pub(in crate::agent) fn launch(
         .map_err(|error| StartError::Engine { reason: with_sources(&error) })?;
     let (events, events_rx) = mpsc::channel(limits.requests_count_max);
     let (completions, completions_rx) = mpsc::unbounded_channel();
+    let kill_history = config.coordinator.as_ref().map(|_| KillHistory::start(&store));
+    if let Some(history) = &kill_history {
+        kills.iter().flat_map(|register| register.records()).for_each(|record| history.add(record));
+    }
     let archiver = config.coordinator.as_ref().and_then(|coordinator| {
         Archiver::new(
             coordinator,
             events.downgrade(),
             store.clone(),
+            kill_history.clone()?,
             verifier.clone(),
             limits.etcd_budget_bytes,
             config.fleet.clone(),
@@ -164,6 +170,7 @@ pub(in crate::agent) fn launch(
         verifier: verifier.clone(),
         store: store.clone(),
         archiver: archiver.clone(),
+        kill_history,
         fleet_pin: config.fleet.clone(),
         gates: config.gates.clone(),
     });

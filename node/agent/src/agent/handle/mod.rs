@@ -49,6 +49,7 @@ use super::read::games::{Games, Listener};
 use super::interface::request::{Consumer, PublishEvent, Published};
 
 use super::interface::timer_channels::TimerChannels;
+use crate::agent::state::kill_history::KillHistory;
 use crate::telemetry::Metrics;
 
 /// Time for the event loop to note the running games, including a last round of health probes.
@@ -88,6 +89,8 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) coordinator: Option<Arc<dyn Coordinator>>,
     pub(crate) archiver: Option<Arc<Archiver>>,
+    /// Only controllers have one.
+    pub(crate) kill_history: Option<KillHistory>,
     pub(crate) gates: cairn_outbound::gate::Gates,
     pub(crate) fleet_pin: cairn_control::archive::identity::Pin,
     pub(crate) candidacy: watch::Receiver<Candidacy>,
@@ -175,12 +178,19 @@ impl AgentHandle {
         if self.status().await.is_ok_and(|status| status.coordinator.is_usable()) {
             let restored = async {
                 archiver.verify_fleet(false).await?;
-                archiver.reconcile_history(channel).await
+                archiver.reconcile_history(channel).await?;
+                archiver.reconcile_kills().await
             };
             if let Ok(Err(error)) = tokio::time::timeout(HISTORY_TIMEOUT, restored).await {
                 tracing::info!(channel, %error, "cannot read the channel history from etcd");
             }
         }
+    }
+
+    /// Returns the recorded kills and unkills of all channels, newest first. Only controllers record them.
+    pub async fn kill_history(&self) -> Vec<cairn_control::records::kill::Record> {
+        let Some(history) = &self.shared.kill_history else { return Vec::new() };
+        history.read().await
     }
 
     /// Updates the gauges, and returns all metrics as OpenMetrics text.

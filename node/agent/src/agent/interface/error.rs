@@ -421,9 +421,14 @@ impl ProposeError {
 /// A kill switch change failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum KillError {
-    /// The signature or content is invalid, or there is no capacity for the record.
+    /// The signature or content is invalid.
     #[error("kill switch record refused: {reason}")]
     Refused { reason: String },
+    #[error(
+        "the fleet has reached its limit of {} killed names, including those enabled again",
+        cairn_gossip::notice::NOTICES_MAX
+    )]
+    TooManyNames,
     /// The kill switch changed concurrently, or the caller's view was stale.
     #[error("`{rule}` on {channel} was {} concurrently by {actor}: {reason}", state(*off))]
     Superseded {
@@ -459,6 +464,9 @@ impl KillError {
         match self {
             KillError::Refused { .. } => {
                 "sign it with an operator key of this cluster whose scope includes the channel"
+            }
+            KillError::TooManyNames => {
+                "roll back, or release a version without the rule; names that were killed before still work"
             }
             KillError::Superseded { .. } => {
                 "`cairn kill` lists the disabled rules; retry if the change still applies"

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cairn_control::records::kill::{Disabled, Kill, Kills, Record, Register};
 use cairn_core::StageFault;
-use cairn_gossip::{Input, Notice, Time};
+use cairn_gossip::notice::NOTICES_SUBJECT;
+use cairn_gossip::{Fault, Input, Notice, Time};
 use cairn_runtime::live::{KillState, LiveTable};
 use cairn_runtime::stage::StageError;
 use cairn_store::Store;
@@ -86,9 +87,12 @@ impl KillSwitches {
     }
 
     /// Fails the latest submission after the replica has rejected it, for example at its record limit.
-    pub(crate) fn on_refused(&mut self, reason: String) {
+    pub(crate) fn on_refused(&mut self, fault: &Fault) {
         if let Some((_, reply)) = self.waiting.pop() {
-            let _ = reply.send(Err(KillError::Refused { reason }));
+            let _ = reply.send(Err(match fault {
+                Fault::OverLimit { subject: NOTICES_SUBJECT, .. } => KillError::TooManyNames,
+                _ => KillError::Refused { reason: fault.to_string() },
+            }));
         }
     }
 

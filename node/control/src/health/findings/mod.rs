@@ -10,6 +10,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use cairn_gossip::notice::NOTICES_MAX;
 use cairn_gossip::{Directive, NodeId, Time};
 use cairn_types::health::{Code, Finding};
 use cairn_types::kills::KillStatus;
@@ -36,6 +37,8 @@ pub(crate) struct Inputs<'a> {
     pub(crate) due: BTreeMap<&'a str, u64>,
     /// This node is a replaced controller that no host has found.
     pub(crate) awaits_hosts: bool,
+    /// The number of names that have ever been killed, on all channels.
+    pub(crate) killed_names: usize,
     pub(crate) time_ms: u64,
 }
 
@@ -50,6 +53,7 @@ pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(bridges::findings(&inputs.reports));
     all.extend(approval::findings(inputs));
     all.extend(inputs.status.kills.iter().filter_map(ignored_kill));
+    all.extend(kill_limit(inputs.killed_names));
     all.sort_by_key(|finding| finding.severity);
     all
 }
@@ -90,6 +94,16 @@ fn control_plane(Inputs { status, leaders, awaits_hosts, .. }: &Inputs<'_>) -> V
         Finding::new(Code::AwaitsMembers, AWAITS_MEMBERS, "wait; this ends within a minute")
     }));
     all
+}
+
+fn kill_limit(names: usize) -> Option<Finding> {
+    (names >= NOTICES_MAX / 4 * 3).then(|| {
+        Finding::new(
+            Code::KillLimit,
+            format!("{names} of at most {NOTICES_MAX} names have been killed, including those enabled again; at the limit, no other name can be"),
+            "kill whole fragments instead of many rules, and keep the remaining names for incidents",
+        )
+    })
 }
 
 fn ignored_kill(kill: &KillStatus) -> Option<Finding> {

@@ -34,6 +34,7 @@ impl Fleet {
             records: self.records.clone(),
             due: BTreeMap::new(),
             awaits_hosts: false,
+            killed_names: 0,
             time_ms: 9_000,
         })
     }
@@ -194,4 +195,12 @@ fn bridges_report_warnings_about_themselves_and_their_objects() {
     let all = fleet.findings();
     assert!(all.iter().all(|one| one.severity == Severity::Warning));
     assert_eq!((&all[0].channel, &*all[0].next_step), (&None, "grant it"));
+}
+
+#[test]
+fn the_limit_of_killed_names_is_a_plain_warning_from_three_quarters_on() {
+    assert_eq!(kill_limit(767), None);
+    let warning = kill_limit(768).unwrap();
+    assert_eq!(warning.severity, cairn_types::health::Severity::Warning);
+    assert!(warning.message.starts_with("768 of at most 1024 names"), "{}", warning.message);
 }

@@ -6,6 +6,7 @@
 
 mod census;
 mod content;
+mod kills;
 mod records;
 mod rollouts;
 mod timers;
@@ -28,6 +29,7 @@ use cairn_types::text::with_sources;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::agent::interface::event::{Event, Request};
+use crate::agent::state::kill_history::KillHistory;
 
 /// Delay of the passes that follow a directive, so that they do not compete with its propagation. Durability
 /// does not depend on them: the channel's record and its version are stored separately.
@@ -54,6 +56,7 @@ pub(crate) struct Archiver {
     /// Weak, so that the agent stops when its last handle is dropped.
     events: mpsc::WeakSender<Event>,
     store: Store,
+    kill_history: KillHistory,
     verifier: Arc<Verifier>,
     archive_verifier: Verifier,
     budget_bytes: u64,
@@ -74,6 +77,7 @@ struct Work {
     is_census_loaded: bool,
     /// The census that etcd is known to have.
     census: Option<bytes::Bytes>,
+    are_kills_synced: bool,
     synced_histories: BTreeSet<String>,
     history_progress: BTreeMap<String, cairn_control::archive::history::Progress>,
     /// The versions that the last pass over the content left in etcd.
@@ -90,6 +94,7 @@ impl Archiver {
         coordinator: &Arc<dyn Coordinator>,
         events: mpsc::WeakSender<Event>,
         store: Store,
+        kill_history: KillHistory,
         verifier: Arc<Verifier>,
         budget_bytes: u64,
         fleet_pin: Pin,
@@ -99,6 +104,7 @@ impl Archiver {
             coordinator: coordinator.clone(),
             events,
             store,
+            kill_history,
             archive_verifier: verifier.accepting_revoked(),
             verifier,
             budget_bytes,
@@ -132,7 +138,7 @@ impl Archiver {
         self.work().synced_histories.clear();
         self.work().history_progress.clear();
         self.work().census = None;
-        self.notices_changed();
+        self.kills_changed();
         self.bundles_changed();
     }
 

@@ -48,6 +48,7 @@ impl Archiver {
                 return Err(error);
             }
         }
+        self.maintain_kills().await;
         notices.and(census)
     }
 
